@@ -9,6 +9,7 @@ mod edit;
 mod exit;
 mod generate;
 mod help;
+mod invocation;
 mod manual;
 #[cfg(mounts)]
 mod mount;
@@ -26,14 +27,17 @@ mod without_mounts;
 use std::ffi::{OsStr, OsString};
 use std::process::ExitCode;
 
-use clap::FromArgMatches;
-use os_display::Quotable;
+use clap::{ArgMatches, FromArgMatches};
 
 use crate::bolt::survive_lost_bytes;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind};
 use crate::host::process::command::{self, EXECUTE};
-use crate::host::terminal::logging::{self, say};
+use crate::host::terminal::logging::{self};
+use crate::host::terminal::message::{Message, Note};
+use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::print;
+use crate::host::text::quote::Quotable;
 use args::{Cli, TopCommand};
 use command_fallback::Process;
 use exit::{FAILURE, Failed, SUCCESS, TROUBLE, USAGE, usage};
@@ -66,43 +70,48 @@ pub fn run_as_typed(args: &[OsString]) -> u8 {
     match suggestions::interpret(args, &definition()) {
         Meaning::Run(args) => run_with(&args, Process::Caller),
         Meaning::Mistake(message) => {
-            say(&message);
+            say(Message::error(message));
             USAGE
         }
-        Meaning::Help(help) => print(help).inspect_err(say).map_or(TROUBLE, |()| SUCCESS),
+        Meaning::Help(help) => print(help).inspect_err(|e| say(e)).map_or(TROUBLE, |()| SUCCESS),
     }
 }
 
-fn parse(args: &[OsString]) -> clap::error::Result<Cli> {
-    Cli::from_arg_matches(&mount_options::parse(help::definition_for(args), args)?)
+fn parse(args: &[OsString]) -> clap::error::Result<(Cli, ArgMatches)> {
+    let matches = mount_options::parse(help::definition_for(args), args)?;
+    Ok((Cli::from_arg_matches(&matches)?, matches))
+}
+
+/// Returns true if `args` would run a command or print its help.
+fn is_valid(args: &[OsString]) -> bool {
+    match suggestions::interpret(args, &definition()) {
+        Meaning::Run(args) => parse(&args).err().is_none_or(|e| !e.use_stderr()),
+        Meaning::Mistake(_) => false,
+        Meaning::Help(_) => true,
+    }
 }
 
 /// Runs `boltfs` with these arguments. Returns its exit status.
 fn run_with(args: &[OsString], process: Process) -> u8 {
-    let cli = match parse(args) {
-        Ok(cli) => cli,
+    let (cli, matches) = match parse(args) {
+        Ok(parsed) => parsed,
         Err(e) => return usage(e),
     };
+    invocation::record(args, &matches, is_valid);
     logging::start(cli.verbose);
     dispatch(cli, args, process).unwrap_or_else(|Failed { failure, status }| {
-        say(&with_snapshot_hint(failure, args));
+        say(with_snapshot_hint(failure));
         status
     })
 }
 
 /// Adds the command line with `--snapshot` to the failure for a held lock, if the command takes it.
-fn with_snapshot_hint(failure: Failure, args: &[OsString]) -> Failure {
-    let option = OsString::from("--snapshot");
-    if failure.kind() != FailureKind::InUse || args.contains(&option) {
+fn with_snapshot_hint(failure: Failure) -> Failure {
+    let command = CommandLine::again().flag("--snapshot");
+    if failure.kind() != FailureKind::InUse || !command.is_valid() {
         return failure;
     }
-    let mut args = args.to_vec();
-    args.insert(args.iter().position(|arg| arg == "--").unwrap_or(args.len()), option);
-    if parse(&args).is_err() {
-        return failure;
-    }
-    let words: Vec<_> = args.iter().map(|arg| arg.maybe_quote().to_string()).collect();
-    failure.with_alternative_line(format!("To read a copy meanwhile: boltfs {}", words.join(" ")))
+    failure.with(Note::hint("to read a copy meanwhile").run(command))
 }
 
 /// Replaces this process with the COMMAND of `boltfs DB -- COMMAND`. Returns only on failure.
@@ -113,7 +122,7 @@ fn execute(args: &[OsString]) -> u8 {
     };
     let (status, e) = command::execute(open_files, command);
     let name = command.first().map(OsString::as_os_str).unwrap_or_default();
-    say(&format!("cannot run {}: {e}", name.maybe_quote()));
+    say(Message::error(format!("cannot run {}: {e}", name.maybe_quote())));
     status
 }
 
@@ -130,7 +139,7 @@ fn dispatch(cli: Cli, args: &[OsString], process: Process) -> Result<u8, Failed>
 /// Turns `--shell` into a COMMAND that starts a shell in the mount.
 fn expand_shell_option(mut cli: Cli) -> Cli {
     if cli.shell {
-        say(&"this shell is in the database; `exit 0` commits your edits");
+        say("this shell is in the database; `exit 0` commits your edits");
         let start = "cd \"$BOLTFS_MOUNT\" && exec \"${SHELL:-/bin/sh}\"";
         cli.run = ["/bin/sh", "-c", start].map(OsString::from).to_vec();
     }

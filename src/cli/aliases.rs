@@ -7,10 +7,9 @@ use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use os_display::Quotable;
-
 use super::programs::program_of;
 use crate::etcd::open;
+use crate::host::text::quote::Quotable;
 use crate::ops::direct::path::find_one;
 use crate::value::dump::parse::verify_start;
 use crate::value::name::{self, Parent};

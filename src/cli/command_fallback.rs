@@ -12,7 +12,7 @@ use crate::fs::commit::request::CommitPolicy;
 use crate::fs::overlay::{Owner, ViewOptions};
 use crate::fs::recovery::refusals::Decision;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::ops::direct::DatabaseSource;
 use crate::ops::export::apply::ApplyRequest;
 use crate::ops::export::run_command::{CommandOutcome, CommandRequest, run_command};

@@ -8,7 +8,7 @@ use super::exit::FAILURE_WITH_COMMAND;
 use super::suggestions::shell_join;
 use crate::host::failure::Result;
 use crate::host::process::signals;
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::ops::direct::editor::{self, EditOutcome, EditRequest};
 
 /// Runs the editor. Returns its exit status, or [`FAILURE_WITH_COMMAND`] if boltfs failed.

@@ -5,7 +5,7 @@ use clap::error::{ContextKind, ErrorKind};
 use crate::fs::commit::report::CommitReport;
 use crate::fs::database::doubt::Doubt;
 use crate::host::failure::Failure;
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 
 /// The command succeeded, and any edits are committed.
 pub const SUCCESS: u8 = 0;

@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 
 use clap::error::ErrorKind;
 use clap::{Args, Command, ValueEnum};
-use os_display::Quotable;
 
 use super::exit::{SUCCESS, usage};
 use super::manual;
 use super::version::VERSION;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::printed;
+use crate::host::text::quote::Quotable;
 
 /// The kinds of output that `boltfs generate` can print.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

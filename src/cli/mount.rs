@@ -5,8 +5,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use os_display::Quotable;
-
 use super::command_fallback;
 use super::commands::args::destination;
 use super::exit::FAILURE_WITH_COMMAND;
@@ -29,7 +27,8 @@ use crate::host::mount::syscall::{self, Allow, MountPlan, UnmountMode};
 use crate::host::mount::{mountinfo, mountpoint, stuck};
 use crate::host::process::timeout::SlowNotice;
 use crate::host::process::{background, root_fs, signals};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
+use crate::host::text::quote::Quotable;
 use crate::mount::serve::{Ended, ServeMode, serve};
 
 /// Mounts a database and returns the exit status. `cli` was parsed from `args`.

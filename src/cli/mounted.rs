@@ -13,7 +13,8 @@ use crate::cli::run_with;
 use crate::host::failure::Failure;
 use crate::host::process::background;
 use crate::host::process::procfs::LEARN;
-use crate::host::terminal::logging::{self, say};
+use crate::host::terminal::logging::{self};
+use crate::host::terminal::printer::say;
 use crate::mount::control::identity;
 use crate::mount::ready;
 
@@ -37,7 +38,7 @@ pub fn run_special(name: &OsStr, args: &[OsString]) -> Option<u8> {
 /// Runs as the helper of mount(8) or umount(8). Returns the exit status.
 fn run_helper(helper: Helper, args: Vec<OsString>) -> u8 {
     let report_usage_error = |message: String| {
-        say(&message);
+        say(message);
         mount_helper::USAGE
     };
     match helper {

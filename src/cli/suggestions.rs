@@ -5,10 +5,10 @@ use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
 use clap::{Arg, Command};
-use os_display::Quotable;
 
 use super::aliases::{self, is_database, see_help};
 use super::help::definition;
+use crate::host::text::quote::Quotable;
 use crate::ops::direct::path::requires_bucket;
 
 /// The interpretation of a command line.

@@ -6,8 +6,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use os_display::Quotable;
-
 use super::directory::DataDir;
 use super::meta::{AlarmKind, Cluster};
 use super::mvcc::compact::{CompactError, CompactionPlan, plan};
@@ -24,6 +22,7 @@ use crate::fs::database::archive;
 use crate::fs::database::doubt::Doubt;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::terminal::progress::Phase;
+use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
 use crate::ops::job::{Job, Start, Written};
 

@@ -10,7 +10,7 @@
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
+use crate::host::text::quote::Quotable;
 
 /// The name of the data directory in `/var/lib/etcd`, with the etcd package of Debian and Ubuntu.
 pub const DEBIAN_NAME: &str = "default";

@@ -11,8 +11,6 @@ use std::fmt::Display;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use os_display::Quotable;
-
 use super::buckets::{KEY_BUCKET, USERS_BUCKET};
 use super::cluster::discovery::Discovery;
 use super::datadir::key_files::read_keys_for;
@@ -29,6 +27,7 @@ use crate::fs::commit::proof::accept_all;
 use crate::fs::database::doubt::Doubt;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Phase;
+use crate::host::text::quote::Quotable;
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::k8s::object::MAGIC;
 use crate::ops::direct::path::find_exact;

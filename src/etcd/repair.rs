@@ -26,8 +26,6 @@ mod volumes;
 
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
-
 use super::datadir::diagnosis::{Diagnosis, DirectoryFiles};
 use super::datadir::member::backups_of;
 use super::datadir::outlook::Outlook;
@@ -41,9 +39,10 @@ use crate::fs::commit::destination::NewFileOption;
 use crate::fs::copy;
 use crate::fs::database::{OpenDatabase, OpenMode};
 use crate::host::failure::{Failure, FailureKind, Result};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::terminal::progress::Progress;
 use crate::host::text::plural::count;
+use crate::host::text::quote::Quotable;
 use crate::ops::job::{Job, TransactionRequest};
 use crate::ops::repair;
 pub use crate::ops::repair::{RepairCommit, RepairedFile, Trust};
@@ -209,7 +208,7 @@ impl Repair {
                 files.directory.repair_access()?
             };
             if let Some(note) = &note {
-                say(note);
+                say(note.as_str());
             }
             let corrected_access = note.is_some();
             return Ok(DirectoryOutcome::Sound { corrected_access });

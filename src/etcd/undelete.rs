@@ -17,8 +17,6 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use os_display::Quotable;
-
 use super::cluster::layout::all_roots;
 use super::cluster::selector::join_kind_and_names;
 use super::datadir::history::{HistoryRange, old_member, old_members};
@@ -42,6 +40,7 @@ use crate::fs::vfs::{self, RenameMode, SetXattr, Vfs};
 use crate::fs::{damage, recovery};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
+use crate::host::text::quote::Quotable;
 use crate::host::text::{plural, visible};
 use crate::ops::direct::commit::commit;
 use crate::ops::direct::steps::{make_bucket, store_value};

@@ -16,8 +16,6 @@ use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
-
 use super::commit::destination::NewFileOption;
 use super::commit::errors::{kind_of, may_be_written, space_advice};
 use super::database::OpenDatabase;
@@ -30,6 +28,7 @@ use crate::host::file::new_file::{self, NewFile, PutError, Replace};
 use crate::host::file::xattr;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 use early::EarlyCopy;
 use snapshot_hash::SnapshotHash;
 

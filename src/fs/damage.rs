@@ -15,8 +15,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use os_display::Quotable;
-
 use super::commit::destination::Destination;
 use super::commit::lost_commit::{refuse_overwriting, refuse_overwriting_mounted};
 use super::copy::salvaged::SalvageLosses;
@@ -29,6 +27,7 @@ use crate::bolt::check::{self, Finding, Kind, Report, Severity, check};
 use crate::bolt::repair::Plan;
 use crate::bolt::{Disk, OpenOptions, Snapshot};
 use crate::host::failure::Result;
+use crate::host::text::quote::Quotable;
 
 /// Largest database that is checked in the background, in bytes.
 const MAX_IN_BACKGROUND: u64 = 1 << 30;

@@ -13,7 +13,6 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use os_display::Quotable;
 use rustix::io::Errno;
 
 use super::commit::lost_commit::damaged_newer_meta;
@@ -22,6 +21,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::file::deleted;
 use crate::host::file::lock::{self, Lockable};
 use crate::host::file::new_file::{NewFile, PutError, Replace};
+use crate::host::text::quote::Quotable;
 use advice::{for_path_error, unusable};
 use archive::{ArchiveFormat, openshift};
 use directory::no_permission;

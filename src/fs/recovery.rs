@@ -14,7 +14,6 @@ pub mod uncommitted;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use os_display::Quotable;
 use rustix::fs::Access;
 
 use super::commit::destination::Destination;
@@ -24,6 +23,7 @@ use super::store::Store;
 use super::vfs::{JournalBase, JournalStorage, Resumed};
 use crate::bolt::{DbFile, Map};
 use crate::host::failure::{Failure, Result};
+use crate::host::text::quote::Quotable;
 use journal_file::{JournalOpenError, abandoned_output};
 use journal_state::{JournalDamage, JournalRelation, relation_of};
 use refusals::{Decision, ask_about_edits};

@@ -9,7 +9,6 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use jiff::Timestamp;
-use os_display::Quotable;
 use parking_lot::Mutex;
 
 use super::commit::destination::Destination;
@@ -28,6 +27,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::file::{new_file, permissions};
 use crate::host::terminal::progress::Progress;
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 
 /// An open, locked database and the file system over it.
 pub struct Store {

@@ -3,6 +3,7 @@
 pub mod backlog;
 pub mod logging;
 pub mod message;
+pub mod printer;
 pub mod progress;
 pub mod prompt;
 pub mod stdout;

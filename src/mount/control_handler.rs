@@ -7,7 +7,6 @@ use std::thread;
 use std::time::Duration;
 
 use fuser::Notifier;
-use os_display::Quotable;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
@@ -30,6 +29,7 @@ use crate::host::process::timeout::{self, NOTICE_DELAY};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::Message;
 use crate::host::terminal::progress::Listener;
+use crate::host::text::quote::Quotable;
 use crate::mount::watch::Event;
 
 /// Handles the control requests of one mount.

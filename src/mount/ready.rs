@@ -15,7 +15,6 @@ use std::sync::mpsc::{Receiver, TryRecvError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use os_display::Quotable;
 use rustix::io::Errno;
 
 use super::fuse::{EVENT_LOOPS, ReadyBarrier};
@@ -23,6 +22,7 @@ use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::mountpoint;
 use crate::host::mount::syscall::{self, Refused, UnmountMode};
 use crate::host::process::procfs;
+use crate::host::text::quote::Quotable;
 use crate::mount::watch::{Event, SessionEnd};
 
 /// Time limit for the first reply of all FUSE threads.

@@ -6,8 +6,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender};
 use std::sync::{Arc, OnceLock};
 
-use os_display::Quotable;
-
 use super::control::protocol::MountPhase;
 use super::control::server::{Server, Socket, Waiters};
 use super::control_handler::{CommitDiscardHandler, ControlHandler};
@@ -27,9 +25,11 @@ use crate::host::process::background;
 use crate::host::process::command::{self, Exit, Running};
 use crate::host::process::signals::{self, Blocked};
 use crate::host::process::timeout::{self, SlowNotice};
-use crate::host::terminal::logging::{self, say};
+use crate::host::terminal::logging::{self};
+use crate::host::terminal::printer::say;
 use crate::host::terminal::progress::Listener;
 use crate::host::terminal::prompt;
+use crate::host::text::quote::Quotable;
 
 /// The process that serves a mount, and the mount's lifetime.
 #[derive(Debug, Clone)]
@@ -92,7 +92,7 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
         && exit.status < command::NOT_RUN
         && !live.accessed.load(Ordering::Relaxed)
     {
-        say(&not_accessed_note(store));
+        say(not_accessed_note(store));
     }
     let mut chosen_action = exit
         .and_then(|exit| decide_on_command_exit(exit, command_has_terminal, store, &live.event_rx));
@@ -142,7 +142,7 @@ fn announce_and_start(
         ServeMode::Foreground => {
             if io::stderr().is_terminal() {
                 let mounted = mounted_message(plan);
-                say(&format!("{mounted}; Ctrl-C unmounts and commits"));
+                say(format!("{mounted}; Ctrl-C unmounts and commits"));
             }
             print_keys_location(plan, store);
             None
@@ -186,7 +186,7 @@ fn print_keys_location(plan: &MountPlan, store: &Store) {
         return;
     };
     let keys = summary.keys.map_or(String::new(), |keys| format!(", {keys} keys"));
-    say(&format!(
+    say(format!(
         "etcd's keys are in {} (revision {}{keys})",
         plan.point.path().join(summary.name).join("").maybe_quote(),
         summary.revision

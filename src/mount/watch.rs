@@ -6,7 +6,6 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use os_display::Quotable;
 
 use crate::fs::store::Store;
 use crate::host::mount::busy::users;
@@ -14,6 +13,7 @@ use crate::host::mount::mountinfo::Mount;
 use crate::host::mount::own_mount::OwnMount;
 use crate::host::mount::syscall::Refused;
 use crate::host::process::command::{Exit, Running};
+use crate::host::text::quote::Quotable;
 
 /// Time limit for the kernel to end the session after an unmount. It takes longer only if another
 /// mount namespace still has the mount.

@@ -2,8 +2,6 @@
 
 use std::path::Path;
 
-use os_display::Quotable;
-
 use super::job::{Job, Start, Written};
 use crate::bolt::check::Report;
 use crate::bolt::compact::{compact, compact_in_place};
@@ -12,6 +10,7 @@ use crate::fs::database::lost_writes;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file;
 use crate::host::terminal::progress::Phase;
+use crate::host::text::quote::Quotable;
 
 /// Refuses a database that a compaction would lose content of. `force` accepts stale pages.
 ///

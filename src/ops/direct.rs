@@ -19,8 +19,6 @@ pub mod walk;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use os_display::Quotable;
-
 use crate::bolt::live::Selection;
 use crate::fs::commit::destination::Destination;
 use crate::fs::overlay::ViewOptions;
@@ -28,6 +26,7 @@ use crate::fs::recovery::refusals::Decision;
 use crate::fs::store::Store;
 use crate::fs::{damage, recovery, vfs};
 use crate::host::failure::{Failure, Result};
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::value::name::MAX_NAME;
 

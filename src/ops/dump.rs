@@ -6,13 +6,12 @@ use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::Path;
 
-use os_display::Quotable;
-
 use crate::bolt::{self, Bucket, Element, Snapshot};
 use crate::fs::database::lost_writes;
 use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
+use crate::host::text::quote::Quotable;
 use crate::ops::direct::path::{find, stored_keys};
 use crate::ops::job::LockedDatabase;
 use crate::value::dump::{path, write};

@@ -8,8 +8,6 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use os_display::Quotable;
-
 use crate::bolt::check::Report;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Snapshot};
 use crate::fs::commit::destination::{Destination, NewFileOption};
@@ -26,6 +24,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file;
 use crate::host::process::signals;
 use crate::host::terminal::progress::Progress;
+use crate::host::text::quote::Quotable;
 
 /// The content of the disk that a command writes to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -13,8 +13,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use os_display::Quotable;
-
 use super::direct::commit::edit_and_commit;
 use super::direct::{DatabaseSource, Opener, vfs_failure};
 use crate::bolt::check::Report;
@@ -33,8 +31,9 @@ use crate::fs::store::Store;
 use crate::fs::vfs::{self, BulkContent, Vfs};
 use crate::fs::{copy, program};
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::text::quote::Quotable;
 use crate::value::dump::write::sequence_advice;
 use crate::value::name;
 use spool::{LowSequence, Spool, SpoolKind, SpoolRecord, SpoolRecords, bad_line, spool_failure};
@@ -104,7 +103,7 @@ impl Load {
         if let Some(low) = &spool.summary.low_sequence {
             let failure = low_sequence_failure(low);
             if self.policy.strict {
-                say(&"--strict: nothing was written");
+                say("--strict: nothing was written");
                 return Err(failure);
             }
             log::warn!("{failure}");

@@ -3,8 +3,6 @@
 
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
-
 use super::job::{Job, Start, TransactionRequest, has_all_keys};
 use crate::bolt::check::{Finding, Kind, Severity};
 use crate::bolt::lost_writes::{Cure, Evidence, Examination, Rollback};
@@ -17,6 +15,7 @@ use crate::fs::database::lost_writes;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::side_file::backup_name;
 use crate::host::text::plural::count;
+use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
 
 /// The outcome of the repair of a database file.

@@ -4,8 +4,6 @@ pub mod report;
 
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
-
 use crate::bolt::Disk;
 use crate::bolt::salvage::{self, Start};
 use crate::fs::commit::destination::{NewFileOption, resolve_new};
@@ -16,6 +14,7 @@ use crate::fs::copy::{self, Model};
 use crate::fs::recovery::warn_of_edits;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
+use crate::host::text::quote::Quotable;
 
 /// The parameters of a salvage.
 #[derive(Debug, Clone)]

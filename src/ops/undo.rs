@@ -6,14 +6,13 @@
 
 use std::path::Path;
 
-use os_display::Quotable;
-
 use super::job::{Job, LockedDatabase, TransactionRequest};
 use super::repair::{FileRepair, Refusal, RepairCommit, Trust};
 use crate::bolt::meta::other_slot;
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::fs::commit::destination::Destination;
 use crate::host::failure::{Failure, Result};
+use crate::host::text::quote::Quotable;
 
 /// The outcome of an undo.
 pub struct Undone {

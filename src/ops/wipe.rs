@@ -2,8 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
-
 use super::job::{Job, Start, has_all_keys};
 use crate::bolt::Error;
 use crate::bolt::check::{Report, Severity};
@@ -14,9 +12,10 @@ use crate::fs::copy::snapshot_hash;
 use crate::fs::database::lost_writes;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file;
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::terminal::progress::Phase;
 use crate::host::text::plural::count;
+use crate::host::text::quote::Quotable;
 
 /// The outcome of a wipe.
 #[derive(Debug)]
@@ -125,14 +124,14 @@ fn remove_leftover(path: &Path, dry_run: bool) -> Result<()> {
     let leftover =
         format!("{}, a copy that an interrupted command left behind", hidden.maybe_quote());
     if dry_run {
-        say(&format!("dry run: would remove {leftover}"));
+        say(format!("dry run: would remove {leftover}"));
         return Ok(());
     }
     new_file::remove_stale(path).map_err(|e| {
         let next = "Nothing was written. Remove that file, then wipe again.";
         Failure::new(format!("cannot remove {leftover}: {e}"), next)
     })?;
-    say(&format!("removed {leftover}"));
+    say(format!("removed {leftover}"));
     Ok(())
 }
 

@@ -5,11 +5,10 @@
 
 use std::borrow::Cow;
 
-use os_display::Quotable;
-
 use super::binary_number::{self, NumberLayout};
 use super::text::{Note, is_text};
 use super::{broken, encoding, escapes, json, number};
+use crate::host::text::quote::Quotable;
 
 /// A warning on one edit.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -13,7 +13,9 @@ use rustix::fs::Mode;
 use super::mount::BOLTFS;
 
 /// The variables that every child has, besides `HOME` and `PATH`.
-const FIXED: [(&str, &str); 5] = [
+const FIXED: [(&str, &str); 6] = [
+    // Makes boltfs pass each command that it advises to its own argument parser.
+    ("BOLTFS_CHECK_ADVICE", "1"),
     ("GIT_CONFIG_NOSYSTEM", "1"),
     ("LANG", "C.UTF-8"),
     ("SHELL", "/bin/bash"),

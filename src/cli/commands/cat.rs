@@ -6,7 +6,6 @@ use std::io::{self, BufWriter, IsTerminal, Write};
 use std::ops::ControlFlow;
 
 use clap::Args;
-use os_display::Quotable;
 
 use super::args::{SnapshotArgs, SourceArgs};
 use crate::bolt::live::Below;
@@ -15,8 +14,9 @@ use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::backlog::{Backlog, QueuedStdout, queued_stdout};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::printed;
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::ops::direct::path::{PathEntry, decoded_root, find_each, root};
 use crate::ops::direct::value::{
@@ -186,7 +186,7 @@ impl Cat<'_> {
         if self.write_result.is_ok() {
             self.write_result = self.out.flush();
         }
-        say(message);
+        say(message.to_string());
     }
 
     fn print_value(&mut self, entry: &PathEntry) -> Result<()> {

@@ -11,7 +11,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use os_display::Quotable;
 
 use super::args::{KeyFileArgs, LockArgs, SnapshotArgs, WalArgs};
 use crate::bolt::OpenOptions;
@@ -23,6 +22,7 @@ use crate::etcd::open;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::deleted;
 use crate::host::terminal::stdout::print;
+use crate::host::text::quote::Quotable;
 use crate::k8s::encryption::EncryptionKeys;
 use discover::Discovered;
 use file::FileCheck;

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use os_display::Quotable;
 
 use super::args::{ForceArgs, LockArgs, SnapshotArgs, WalArgs};
 use crate::cli::exit::finish_copy;
@@ -14,8 +13,9 @@ use crate::fs::commit::destination::Destination;
 use crate::fs::commit::lost_commit::damaged_newer_meta;
 use crate::host::failure::Result;
 use crate::host::process::signals;
-use crate::host::terminal::logging::say;
 use crate::host::terminal::message::Message;
+use crate::host::terminal::printer::say;
+use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
 use crate::ops::compact;
 use crate::ops::job::{Job, Written};
@@ -99,7 +99,7 @@ impl CompactArgs {
         let text = summary(&job, size);
         // The progress line must be gone before the report.
         drop(job);
-        say(&Message { text, notes });
+        say(Message::outcome(text).with_all(notes));
         Ok(finish_copy(opened.doubts.of_copy(!in_place && opened.exactness().may_lack_writes())))
     }
 }

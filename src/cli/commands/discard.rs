@@ -13,7 +13,7 @@ use crate::fs::recovery::discard::discard;
 use crate::fs::recovery::journal_file::is_in_use;
 use crate::host::failure::Result;
 use crate::host::mount::mountinfo::{self, PathLocation};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 
 /// Discard the pending edits of a mount, or a database's journal
 ///
@@ -37,7 +37,7 @@ impl DiscardArgs {
         let Some(database) = database_without_daemon(&self.path) else {
             return mounted::send_request(&self.path, ControlRequest::Discard).map(reported);
         };
-        say(&discard(&database)?);
+        say(discard(&database)?);
         Ok(SUCCESS)
     }
 }

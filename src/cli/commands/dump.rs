@@ -4,7 +4,6 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::Args;
-use os_display::Quotable;
 
 use super::args::{LockArgs, SnapshotArgs, WalArgs};
 use crate::cli::exit::SUCCESS;
@@ -15,6 +14,7 @@ use crate::fs::recovery::warn_of_edits;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::backlog::{Backlog, queued_stdout};
 use crate::host::terminal::stdout::printed;
+use crate::host::text::quote::Quotable;
 use crate::ops::dump::{DumpError, damage_failure, dump, examine, select};
 
 /// Print buckets, keys and sequences as JSON Lines

@@ -4,13 +4,13 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::Args;
-use os_display::Quotable;
 
 use super::args::{SnapshotArgs, SourceArgs};
 use crate::cli::exit::finish_copy;
 use crate::host::failure::Result;
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 use crate::ops::export::write::export_to;
 
 /// Write all buckets and keys as plain files
@@ -51,7 +51,7 @@ impl ExportArgs {
         let exported = export_to(&source, &self.directory, &self.buckets)?;
         let shown = self.directory.maybe_quote();
         let extent = if self.buckets.is_empty() { "all" } else { "a part" };
-        say(&format!(
+        say(format!(
             "{shown} has {extent} of {}: {}, {}. Edit it with any tool, and commit with: \
              boltfs apply {shown}",
             source.database.maybe_quote(),

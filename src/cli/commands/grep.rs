@@ -16,7 +16,7 @@ use crate::cli::exit::{FAILURE, TROUBLE, failure_if};
 use crate::fs::program::Undecryptable;
 use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::printed;
 use crate::host::text::plural::count;
 use crate::host::text::visible::line;
@@ -105,7 +105,7 @@ impl GrepArgs {
         if self.paths.is_empty()
             && let Some(tree) = tree_name(&store)
         {
-            say(&format!(
+            say(format!(
                 "note: this search covered etcd's raw buckets, in which a deleted record brings an \
                  older value back. To search etcd's keys, add the path {tree}"
             ));

@@ -5,7 +5,6 @@ use std::io::{self, StdoutLock, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use os_display::Quotable;
 
 use super::args::KeyFileArgs;
 use crate::bolt::{Map, OpenOptions, Snapshot};
@@ -19,9 +18,10 @@ use crate::fs::recovery::operations::OperationPrinter;
 use crate::fs::recovery::{refusals, uncommitted};
 use crate::fs::vfs::ENCRYPTS;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::printed;
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible::visible;
 use crate::value::name::NameStyle;
 
@@ -103,11 +103,11 @@ impl JournalArgs {
         let keyring = keys.as_deref().map(|keys| keys as &dyn Keyring);
         let SavedCounts { whole, partial } = content::save(reader.again(), keyring, directory)?;
         let count_files = |files| plural::count(files, "file");
-        say(&format!("saved {} in {}", count_files(whole), directory.maybe_quote()));
+        say(format!("saved {} in {}", count_files(whole), directory.maybe_quote()));
         let values = reader.origin().values;
         if values != Values::Binary {
             let form = values.name();
-            say(&format!(
+            say(format!(
                 "binary values are saved as JSON: store them with boltfs put --values {form}"
             ));
         }

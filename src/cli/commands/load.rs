@@ -5,7 +5,6 @@ use std::io::{self, BufReader, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use os_display::Quotable;
 
 use super::args::{EditArgs, LockArgs, WalArgs};
 use crate::cli::exit::{SUCCESS, reported};
@@ -13,9 +12,10 @@ use crate::cli::programs::open_store;
 use crate::fs::commit::destination::Destination;
 use crate::host::failure::Result;
 use crate::host::process::signals;
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::terminal::prompt;
 use crate::host::text::plural::count;
+use crate::host::text::quote::Quotable;
 use crate::ops::load::spool::Spool;
 use crate::ops::load::{Load, Loaded, input};
 
@@ -82,7 +82,7 @@ impl LoadArgs {
                 } else {
                     "created"
                 };
-                say(&format!(
+                say(format!(
                     "{verb} {}: {}, {}",
                     load.database.maybe_quote(),
                     count(buckets, "bucket"),
@@ -97,7 +97,7 @@ impl LoadArgs {
     fn read(&self, near: &Path) -> Result<Spool> {
         let Some(file) = self.file.as_deref().filter(|file| *file != Path::new("-")) else {
             if io::stdin().is_terminal() {
-                say(&"type the lines, and end them with Ctrl-D");
+                say("type the lines, and end them with Ctrl-D");
             }
             let lines = BufReader::with_capacity(INPUT_BUFFER, io::stdin());
             let spool = input::read(lines, "standard input", near)?;

@@ -17,7 +17,7 @@ use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::backlog::{Backlog, QueuedStdout, queued_stdout};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::{printed, wants_colours};
 use crate::host::text::size::size;
 use crate::host::text::visible::line;

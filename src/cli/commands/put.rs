@@ -11,7 +11,7 @@ use rustix::fs::OFlags;
 use super::args::{EditArgs, SourceArgs};
 use crate::bolt::limits::MAX_VALUE;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::terminal::prompt;
 use crate::host::text::visible::line;
 use crate::ops::direct::edit::{MissingBucket, put};
@@ -67,7 +67,7 @@ fn read_value(file: Option<&Path>) -> Result<Vec<u8>> {
             }
             let input = io::stdin().lock();
             if input.is_terminal() {
-                say(&"type the value, and end it with Ctrl-D");
+                say("type the value, and end it with Ctrl-D");
             }
             // One extra byte reveals a value that is too long.
             let mut value = Vec::new();

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use os_display::Quotable;
 
 use super::args::{KeyFileArgs, LockArgs, SnapshotArgs, WalArgs};
 use crate::cli::exit::finish_copy;
@@ -11,8 +10,9 @@ use crate::etcd::redact::RedactRequest;
 use crate::etcd::redact::values::{Remaining, Sensitive};
 use crate::host::failure::Result;
 use crate::host::process::signals;
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 
 /// Create a copy without Secrets and passwords, to share with others
@@ -86,10 +86,10 @@ impl RedactArgs {
         let outcome = request.run()?;
         for (why, count) in &outcome.undecoded.values {
             let values = plural::subject(*count, "value");
-            say(&format!("{values} {why}: nothing but the name is left there"));
+            say(format!("{values} {why}: nothing but the name is left there"));
         }
-        outcome.undecoded.advice.iter().for_each(say);
-        say(&format!(
+        outcome.undecoded.advice.iter().for_each(|line| say(line.as_str()));
+        say(format!(
             "{} is a copy of {} where {} replaced. Key names are unchanged: review them before \
              you send it",
             outcome.output.maybe_quote(),
@@ -97,7 +97,7 @@ impl RedactArgs {
             plural::subject(outcome.replaced, "value"),
         ));
         if !self.all {
-            say(&describe_unredacted(&outcome.remaining));
+            say(describe_unredacted(&outcome.remaining));
         }
         Ok(finish_copy(outcome.doubt))
     }

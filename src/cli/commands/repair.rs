@@ -4,7 +4,6 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use os_display::Quotable;
 use serde_json::{Value, json};
 
 use super::args::{LockArgs, WalArgs};
@@ -15,10 +14,11 @@ use crate::etcd::repair::{
 use crate::fs::database::lost_writes::{self, COPY_DATA_DIRECTORY};
 use crate::host::failure::{Failure, Result};
 use crate::host::process::signals;
-use crate::host::terminal::logging::say;
 use crate::host::terminal::message::Message;
+use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::print;
 use crate::host::text::plural::{count, subject};
+use crate::host::text::quote::Quotable;
 
 /// Exit status: the database was repaired, and the result is not provably exact.
 const NOT_EXACT: u8 = 1;
@@ -117,7 +117,7 @@ impl RepairArgs {
         match &result {
             Ok(Repaired::File { file, .. }) => say(&describe_file_repair(file)),
             // Standard output is for the JSON alone.
-            Ok(Repaired::Done { report, .. }) if self.json => say(&report.summary.join("\n")),
+            Ok(Repaired::Done { report, .. }) if self.json => say(report.summary.join("\n")),
             Ok(Repaired::Done { report, .. }) => print(&(report.summary.join("\n") + "\n"))?,
             Ok(Repaired::Stopped { .. }) | Err(_) => {}
         }
@@ -191,7 +191,7 @@ pub fn describe_file_repair(repaired: &RepairedFile) -> Message {
     if let Some(doubt) = repaired.doubt {
         notes.push(format!("the result {}: {}", doubt.effect(), doubt.cause()));
     }
-    Message { text: format!("{action}: {result}"), notes }
+    Message::outcome(format!("{action}: {result}")).with_all(notes)
 }
 
 fn describe_unchanged(repaired: &RepairedFile) -> String {

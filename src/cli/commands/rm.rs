@@ -6,13 +6,13 @@ use std::io::{self, IsTerminal, Read};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use os_display::Quotable;
 
 use super::args::{EditArgs, SourceArgs};
 use super::put::is_closed;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::terminal::prompt;
+use crate::host::text::quote::Quotable;
 use crate::ops::direct::edit::{RemoveOptions, remove};
 use crate::value::path_list;
 
@@ -75,7 +75,7 @@ fn read_list(file: &Path) -> Result<Vec<u8>> {
         return Err(Failure::new("the standard input is closed", next));
     }
     if input.is_terminal() {
-        say(&"type the paths, and end them with Ctrl-D");
+        say("type the paths, and end them with Ctrl-D");
     }
     let mut list = Vec::new();
     input.read_to_end(&mut list).map_err(failure)?;

@@ -4,7 +4,6 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use os_display::Quotable;
 
 use super::args::{LockArgs, SnapshotArgs, WalArgs};
 use crate::bolt::check::show_path;
@@ -18,6 +17,7 @@ use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::stdout::print;
 use crate::host::text::plural::count;
+use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
 use crate::ops::salvage::{SalvageRequest, SalvagedFile};
 

@@ -3,15 +3,15 @@
 use std::ffi::OsString;
 
 use clap::Args;
-use os_display::Quotable;
 
 use super::args::{EditArgs, SnapshotArgs, SourceArgs, force_long_help};
 use crate::bolt::live::Below;
 use crate::cli::exit::SUCCESS;
 use crate::fs::commit::destination::Destination;
 use crate::host::failure::Result;
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::print;
+use crate::host::text::quote::Quotable;
 use crate::ops::direct::path::find_one;
 use crate::ops::direct::sequence;
 
@@ -68,7 +68,7 @@ impl SequenceArgs {
         // The report of the commit counts keys and buckets only.
         if status == SUCCESS && self.edit.destination() != Destination::DryRun {
             let bucket = self.bucket.maybe_quote();
-            say(&format!("the sequence of {bucket} is {number}"));
+            say(format!("the sequence of {bucket} is {number}"));
         }
         Ok(status)
     }

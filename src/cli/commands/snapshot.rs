@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use os_display::Quotable;
 
 use super::args::{WalArgs, parse_seconds};
 use crate::cli::exit::finish_copy;
@@ -13,7 +12,8 @@ use crate::etcd::open::{self, Idle};
 use crate::etcd::salvage::directory::save_opened;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::signals;
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
+use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
 use crate::ops::snapshot::Output;
 
@@ -62,7 +62,7 @@ impl SnapshotArgs {
         let is_inexact = match open::diagnose_if_idle(&path, &options)? {
             Idle::Recovered(opened) => {
                 save_opened(&opened, target)?;
-                say(&format!("{} has the recovered state", target.maybe_quote()));
+                say(format!("{} has the recovered state", target.maybe_quote()));
                 return Ok(finish_copy(
                     opened.doubts.of_copy(opened.exactness().may_lack_writes()),
                 ));
@@ -75,7 +75,7 @@ impl SnapshotArgs {
         let doubt = verified.doubts.of_copy(is_inexact);
         let damage = verified.damage.clone();
         let copy = output.publish(&path, verified)?;
-        say(&format!(
+        say(format!(
             "{} is transaction {} of {} ({}): {}",
             target.maybe_quote(),
             copy.txid,
@@ -84,7 +84,7 @@ impl SnapshotArgs {
             copy.method,
         ));
         for note in wal_note.as_deref().into_iter().chain(copy.note) {
-            say(&format!("note: {note}"));
+            say(format!("note: {note}"));
         }
         if let Some(damage) = damage {
             return Err(Failure::new(

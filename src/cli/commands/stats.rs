@@ -4,7 +4,6 @@ use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use os_display::Quotable;
 use serde_json::{Value, json};
 
 use super::args::{LockArgs, SnapshotArgs, WalArgs};
@@ -23,6 +22,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::terminal::stdout::print;
 use crate::host::text::plural::count;
+use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
 use crate::host::text::table::right_aligned;
 use crate::host::text::visible::line;

@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use os_display::Quotable;
 
 use super::args::SourceArgs;
 use crate::bolt::Snapshot;
@@ -17,9 +16,10 @@ use crate::fs::commit::report::undo_command;
 use crate::fs::overlay::ViewOptions;
 use crate::fs::recovery::warn_of_edits;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::logging::say;
 use crate::host::terminal::message::Message;
+use crate::host::terminal::printer::say;
 use crate::host::text::plural::count;
+use crate::host::text::quote::Quotable;
 use crate::ops::diff::databases::{print_differences, stored_view};
 use crate::ops::job::TransactionRequest;
 use crate::ops::undo::{Undone, state_before, undo};
@@ -101,7 +101,7 @@ impl UndoArgs {
         };
         print_differences(&store_of(previous)?, &store_of(opened.snapshot.clone())?, &view, false)?;
         let command = undo_command(database, txid, &view.wal);
-        say(&format!("these are the changes of transaction {txid}. To undo them: {command}"));
+        say(format!("these are the changes of transaction {txid}. To undo them: {command}"));
         Ok(())
     }
 
@@ -140,7 +140,7 @@ impl UndoArgs {
             None => format!("back to the content of transaction {}", commit.old_txid),
         };
         let text = format!("{done} transaction {txid} {place} {}: {result}", path.maybe_quote());
-        say(&Message { text, notes: commit.notes });
+        say(Message::outcome(text).with_all(commit.notes));
         if !is_verified {
             log::warn!("the result is not verified: it may have a stale page");
         }

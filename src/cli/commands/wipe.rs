@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use os_display::Quotable;
 
 use super::args::{ForceArgs, LockArgs, WalArgs};
 use crate::cli::exit::SUCCESS;
@@ -11,9 +10,10 @@ use crate::cli::programs::program_of;
 use crate::etcd::compact::remaining_values::{self, Scope};
 use crate::etcd::open;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::logging::say;
 use crate::host::terminal::message::Message;
+use crate::host::terminal::printer::say;
 use crate::host::text::plural::count;
+use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
 use crate::ops::job::{Job, TransactionRequest};
 use crate::ops::wipe::{WipeEffect, Wiped, wipe};
@@ -79,8 +79,8 @@ impl WipeArgs {
 fn print_report(wiped: &Wiped) {
     let path = wiped.database.maybe_quote();
     match wiped.effect {
-        WipeEffect::NothingToDo => say(&format!("nothing to wipe in {path}")),
-        WipeEffect::DryRun { bytes } => say(&format!(
+        WipeEffect::NothingToDo => say(format!("nothing to wipe in {path}")),
+        WipeEffect::DryRun { bytes } => say(format!(
             "dry run, nothing was written; {} of {path} hold deleted or replaced data",
             size(bytes)
         )),
@@ -91,12 +91,12 @@ fn print_report(wiped: &Wiped) {
                 size(bytes)
             );
             let notes = wiped.notes.clone();
-            say(&Message { text, notes });
+            say(Message::outcome(text).with_all(notes));
             return;
         }
     }
     for note in &wiped.notes {
-        say(&format!("note: {note}"));
+        say(format!("note: {note}"));
     }
 }
 

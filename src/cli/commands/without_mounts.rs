@@ -3,12 +3,11 @@
 
 use std::path::Path;
 
-use os_display::Quotable;
-
 use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::{CommitPolicy, ControlRequest};
 use crate::fs::overlay::Values;
 use crate::host::failure::{Failure, Result};
+use crate::host::text::quote::Quotable;
 use crate::ops::export::status;
 
 /// Refuses to unmount.

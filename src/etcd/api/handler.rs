@@ -8,7 +8,6 @@ use hyper::header::ACCEPT;
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
 use jiff::Timestamp;
-use os_display::Quotable;
 use percent_encoding::percent_decode_str;
 use serde_json::json;
 
@@ -16,6 +15,7 @@ use super::catalog::{self, ServedResource};
 use super::discovery;
 use super::objects::Objects;
 use super::request::{Query, ResourcePath, Status, table_version};
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible;
 use crate::k8s::api::selectors::{FieldSelector, LabelSelector};
 use crate::k8s::api::table::Columns;

@@ -14,9 +14,9 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use os_display::Quotable;
 use sha2::{Digest, Sha256};
 
+use crate::host::text::quote::Quotable;
 use crate::value::codec::hex;
 
 /// The user in the URL, and the name of the cluster and the context.

@@ -2,14 +2,13 @@
 
 use std::path::Path;
 
-use os_display::Quotable;
-
 use crate::bolt::Snapshot;
 use crate::etcd::datadir::notices::deleted_values_remain;
 use crate::etcd::directory::DataDir;
 use crate::etcd::mvcc::compact::plan;
 use crate::fs::program::wal::WalOptions;
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 
 /// The files that the notes cover.
 #[derive(Clone, Copy)]

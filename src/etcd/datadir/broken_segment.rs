@@ -6,13 +6,12 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
-
 use crate::bolt::Map;
 use crate::etcd::directory::DataDir;
 use crate::etcd::wal::entry::{EntryData, RaftEntry};
 use crate::etcd::wal::read::{Segment, Wal};
 use crate::etcd::wal::request::Request;
+use crate::host::text::quote::Quotable;
 
 const BROKEN: &str = "wal.broken";
 /// The extension that the truncated segment gets when the user puts the copy back.

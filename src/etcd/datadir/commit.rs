@@ -6,7 +6,6 @@ use std::hash::{BuildHasher, RandomState};
 use std::time::SystemTime;
 use std::{fs, io};
 
-use os_display::Quotable;
 use parking_lot::Mutex;
 
 use super::layer::state_of;
@@ -25,6 +24,7 @@ use crate::fs::overlay::{ChangeKind, Selection};
 use crate::fs::store::{CommitState, CommitTarget, Store};
 use crate::fs::vfs::{Committing, StagedSnapshot, Vfs};
 use crate::host::failure::{Failure, Result};
+use crate::host::text::quote::Quotable;
 
 impl DataDirTarget {
     /// Records the `latest` replacement. Only the backup from before the first commit of a mount is

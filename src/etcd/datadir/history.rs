@@ -5,7 +5,6 @@ use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use os_display::Quotable;
 use parking_lot::Mutex;
 
 use super::layer::{commit_to_layer, not_applied};
@@ -27,6 +26,7 @@ use crate::fs::database::OpenDatabase;
 use crate::fs::program::wal::WalOptions;
 use crate::fs::program::{self, OpenError};
 use crate::host::failure::{Failure, Result};
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible;
 
 /// The number of keys or ranges that a warning lists.

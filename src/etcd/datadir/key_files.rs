@@ -7,10 +7,9 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use os_display::Quotable;
-
 use crate::fs::database::archive::{ArchiveFormat, openshift};
 use crate::host::failure::{Failure, Result};
+use crate::host::text::quote::Quotable;
 use crate::k8s::encryption::EncryptionKeys;
 
 /// The environment variable with the colon-separated files, used if no option names any.

@@ -2,8 +2,6 @@
 
 use std::path::Path;
 
-use os_display::Quotable;
-
 use crate::bolt::{
     Changes, CommitError, CommitOptions, DbFile, Disk, Edits, Error, Meta, OpenOptions, Snapshot,
     commit,
@@ -11,6 +9,7 @@ use crate::bolt::{
 use crate::fs::copy;
 use crate::fs::database::OpenDatabase;
 use crate::host::failure::Failure;
+use crate::host::text::quote::Quotable;
 
 /// Commits the `edits` of `added` to a new copy-on-write layer over `base`, and returns the result.
 /// `file` is not written to.

@@ -27,7 +27,6 @@ use std::os::unix::fs::{
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use os_display::Quotable;
 use rustix::fs::{CWD, FallocateFlags, RenameFlags, fallocate, renameat_with};
 use rustix::io::Errno;
 
@@ -46,6 +45,7 @@ use crate::host::file::new_file::{self, PutError, Replace};
 use crate::host::file::side_file::backup_name;
 use crate::host::mount::mountinfo;
 use crate::host::terminal::progress::Progress;
+use crate::host::text::quote::Quotable;
 
 /// A `member` under construction.
 pub struct NewMember {

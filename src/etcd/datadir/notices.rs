@@ -3,8 +3,6 @@
 
 use std::path::Path;
 
-use os_display::Quotable;
-
 use super::member::{Kept, Layout, backups_of};
 use crate::bolt::Snapshot;
 use crate::etcd::directory::DataDir;
@@ -12,6 +10,7 @@ use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::meta::{AlarmKind, Cluster};
 use crate::host::failure::Failure;
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 
 /// Warns, before anything is replaced, that a multi-member cluster is about to be split.

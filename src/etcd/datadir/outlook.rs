@@ -7,7 +7,6 @@ use std::ops::Range;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
 use rustix::fs::{Mode, OFlags, StatVfsMountFlags, openat, statvfs};
 
 use crate::bolt::Snapshot;
@@ -24,6 +23,7 @@ use crate::etcd::wal::request::Request;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::file::xattr::{self, POSIX_ACL};
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 
 /// The space for the first commits of a started etcd, in bytes.
 const FIRST_COMMITS: u64 = 1 << 20;

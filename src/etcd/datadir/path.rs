@@ -2,8 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
-
 use crate::etcd::directory::{PathKind, classify, database_in};
 use crate::fs::database::archive::openshift;
 use crate::fs::database::directory::no_permission;
@@ -11,6 +9,7 @@ use crate::fs::database::{self, file_type};
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::deleted;
+use crate::host::text::quote::Quotable;
 
 /// Returns the canonical path of the database at `user_path`, or of the archive or backup folder
 /// that holds it.

@@ -3,8 +3,6 @@
 use std::io;
 use std::path::Path;
 
-use os_display::Quotable;
-
 use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Metas};
 use crate::etcd::directory::DataDir;
 use crate::fs::commit::write::{Target, write};
@@ -13,6 +11,7 @@ use crate::fs::program::wal::WalOptions;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::file::{deleted, new_file, openers};
 use crate::host::terminal::progress::Progress;
+use crate::host::text::quote::Quotable;
 
 /// Adds `--wal-dir` to the commands that `failure` advises for a copy of `database`. Without the
 /// option, a copy would lack the writes that are only in the WAL.

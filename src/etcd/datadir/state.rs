@@ -9,8 +9,6 @@ use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
 
-use os_display::Quotable;
-
 use super::layer::{commit_to_layer, not_applied};
 use super::wal_files::{GUARD, WalFiles};
 use crate::bolt::{DbFile, Snapshot};
@@ -27,6 +25,7 @@ use crate::fs::copy;
 use crate::fs::database::OpenDatabase;
 use crate::host::failure::{Failure, Result};
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 
 /// The number of revisions to skip where clients may have seen later ones than the database has:
 /// more than a cluster creates between two backups.

@@ -8,13 +8,13 @@ use std::sync::OnceLock;
 use std::time::SystemTime;
 
 use nix::fcntl::{FcntlArg, fcntl};
-use os_display::Quotable;
 
 use crate::bolt::Map;
 use crate::etcd::wal::entry::Metadata;
 use crate::etcd::wal::read::{Segment, Wal};
 use crate::host::failure::{Failure, Result};
 use crate::host::file::blocks::next_data;
+use crate::host::text::quote::Quotable;
 
 /// A symbolic link to a directory under the name of the last possible segment. etcd cannot read
 /// it, and so refuses to start. It guards a WAL while its database is replaced.

@@ -19,7 +19,7 @@ use crate::fs::copy::in_use::{self, VerifiedCopy, Writers};
 use crate::fs::copy::salvaged::{self, SalvageLosses, Salvaged};
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::Result;
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::terminal::progress::Progress;
 
 /// Opens a temporary database with all that can be salvaged of the one at `path`.
@@ -91,7 +91,7 @@ pub fn salvage(
         Ok(FromWal::Included(meta, note)) => {
             salvaged.meta = meta;
             if let Some(note) = note {
-                say(&format!("note: {note}"));
+                say(format!("note: {note}"));
             }
             return Ok(salvaged);
         }

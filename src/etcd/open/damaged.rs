@@ -25,8 +25,6 @@
 
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
-
 use super::data_dir::wal_files;
 use super::etcd::warn_if_untested;
 use super::opened::Opened;
@@ -48,9 +46,10 @@ use crate::fs::database::{self, OpenDatabase, OpenMode};
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::deleted::IF_HIDDEN;
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::terminal::progress::Progress;
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 
 /// The number of keys of each kind that a warning lists.
 const SHOWN_KEYS: usize = 5;
@@ -248,7 +247,7 @@ impl Diagnosed {
         if options.depth == Depth::Quick && files.is_large_and_plausible(&wal) {
             let check = options.wal.command("check", files.directory.root());
             let note = "only the end of this large database was verified";
-            say(&format!("note: {note}. To verify all: {check}"));
+            say(format!("note: {note}. To verify all: {check}"));
             return Ok(diagnosed);
         }
         let diagnosis = files.diagnose(&wal, &progress);

@@ -3,8 +3,6 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
-
 use super::options::{Access, WalMode};
 use crate::bolt::{DbFile, Disk, OpenOptions, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
@@ -24,6 +22,7 @@ use crate::fs::program::wal::WalOptions;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::deleted;
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 
 /// Reads the file at `path` without its lock and without its WAL, for a lower bound of its
 /// `consistent_index` or revision. Returns `None` if it is unreadable.

@@ -3,14 +3,13 @@
 use std::path::Path;
 use std::sync::Once;
 
-use os_display::Quotable;
-
 use crate::bolt::Snapshot;
 use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET, bucket};
 use crate::etcd::is_etcd;
 use crate::etcd::mvcc::index::{Index, IndexError};
 use crate::etcd::release::Version;
 use crate::host::failure::{Failure, Result};
+use crate::host::text::quote::Quotable;
 
 /// Refuses a database that is not etcd's.
 ///

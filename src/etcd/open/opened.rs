@@ -4,8 +4,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use os_display::Quotable;
-
 use super::data_dir::{
     WalRead, find_data_dir, note_on_included_writes, pending_snap_db, wal_files, warn_of_unapplied,
 };
@@ -30,6 +28,7 @@ use crate::fs::database::{self, OpenDatabase, OpenMode};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 
 /// An open, locked database.
 pub struct Opened {

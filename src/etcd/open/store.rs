@@ -2,8 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
-
 use super::data_dir::{is_foreign_member, peek};
 use super::{Access, Opened, Options, SnapshotRead, WalMode, open, whole_directory};
 use crate::bolt::{OpenOptions, Snapshot};
@@ -23,6 +21,7 @@ use crate::fs::program::wal::WalOptions;
 use crate::fs::store::{CommitTarget, Store};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
+use crate::host::text::quote::Quotable;
 use crate::ops::direct::{DatabaseSource, Purpose, State};
 use crate::ops::job::{LockedDatabase, TransactionRequest};
 

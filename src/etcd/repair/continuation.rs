@@ -2,8 +2,6 @@
 
 use std::path::PathBuf;
 
-use os_display::Quotable;
-
 use super::plan::{Overrides, Plan, Refusal};
 use super::planner::{PlannerOptions, recover};
 use super::rebuild::report::Unproved;
@@ -12,6 +10,7 @@ use crate::etcd::membership::compare::{Choice, MemberComparison};
 use crate::etcd::open::{self, Options};
 use crate::host::failure::Result;
 use crate::host::terminal::progress::Progress;
+use crate::host::text::quote::Quotable;
 
 /// The command that creates a new cluster with the state of the chosen member.
 pub struct RepairCommand {

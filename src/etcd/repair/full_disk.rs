@@ -5,14 +5,13 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
-
 use super::input::Input;
 use super::plan::not_repaired;
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
 use crate::etcd::datadir::wal_files::WalFiles;
 use crate::etcd::membership::new_cluster::SEGMENT;
 use crate::host::failure::Failure;
+use crate::host::text::quote::Quotable;
 
 const MIB: u64 = 1 << 20;
 /// The unit of `st_blocks`, in bytes.

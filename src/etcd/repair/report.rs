@@ -6,8 +6,6 @@ use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
-
 use super::plan::{Invocation, MAX_LINES, Plan};
 use crate::etcd::datadir::notices;
 use crate::etcd::directory::DataDir;
@@ -16,6 +14,7 @@ use crate::etcd::restore::Installed;
 use crate::fs::program::wal::WalOptions;
 use crate::host::file::new_file::{NewFile, PutError, Replace};
 use crate::host::file::side_file::backup_name;
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible::{line, visible};
 
 /// The report on a repair that was run, or would be without `--dry-run`.
@@ -101,7 +100,9 @@ impl Reporter<'_> {
 
     fn notes(&self) -> Vec<String> {
         let message = &self.installed.message;
-        [std::slice::from_ref(&message.text), &message.notes].concat()
+        std::iter::once(message.text.clone())
+            .chain(message.notes.iter().map(ToString::to_string))
+            .collect()
     }
 
     fn next_steps(&self) -> Vec<String> {

@@ -7,13 +7,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use os_display::Quotable;
-
 use crate::etcd::datadir::commit::unique_token;
 use crate::etcd::datadir::state::BUMP;
 use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::meta::{Cluster, Member};
 use crate::host::failure::{Failure, Result};
+use crate::host::text::quote::Quotable;
 
 /// The options that describe the new cluster.
 #[derive(Debug, Clone, Default)]
@@ -166,7 +165,7 @@ fn parse_members(pairs: &[String]) -> Result<Vec<(String, Vec<String>)>> {
     for member in pairs {
         let Some((name, url)) = member.split_once('=').filter(|(name, _)| !name.is_empty()) else {
             return Err(Failure::new(
-                format!("{} is not a member", member.quote()),
+                format!("{} is not a member", crate::host::text::quote::always_quoted(&member)),
                 "Give NAME=URL, as etcd has it in --initial-cluster.",
             ));
         };

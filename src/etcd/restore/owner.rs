@@ -6,12 +6,11 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
-
 use super::source::RestoreSource;
 use super::write::Installed;
 use crate::etcd::directory::DataDir;
 use crate::host::failure::{Failure, Result};
+use crate::host::text::quote::Quotable;
 
 /// A data directory that was created for a restore. It is removed on drop if it is still empty.
 pub(super) struct CreatedDirectory(Option<PathBuf>);
@@ -75,7 +74,7 @@ pub(super) fn advise_chown(target: &DataDir, source: &RestoreSource, installed: 
         note.push_str(&format!(" {}", wal.maybe_quote()));
     }
     match (owner_of(source), target.member().metadata()) {
-        (Ok(old), Ok(new)) if old.uid() == new.uid() => installed.message.notes.push(note),
+        (Ok(old), Ok(new)) if old.uid() == new.uid() => installed.message.notes.push(note.into()),
         _ => installed.warn(Some(note)),
     }
 }

@@ -4,8 +4,6 @@
 use std::fs::File;
 use std::path::Path;
 
-use os_display::Quotable;
-
 use super::request::{Bump, Restore};
 use crate::bolt::{Map, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
@@ -27,6 +25,7 @@ use crate::etcd::wal::{continuity, replay};
 use crate::fs::database::advice::for_path_error;
 use crate::host::failure::{Failure, Result};
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 
 /// The number of revisions by which the WAL or other members may be ahead of a database.
 const REVISION_MARGIN: i64 = BUMP / 2;

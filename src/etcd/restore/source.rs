@@ -2,8 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
-
 use super::replaced;
 use super::request::Restore;
 use super::write::{NewState, Purpose};
@@ -29,6 +27,7 @@ use crate::fs::program::wal::WalOptions;
 use crate::fs::recovery::warn_of_edits;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
+use crate::host::text::quote::Quotable;
 use crate::host::text::{plural, visible};
 
 /// The state to restore.

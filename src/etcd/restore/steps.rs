@@ -2,8 +2,6 @@
 
 use std::path::Path;
 
-use os_display::Quotable;
-
 use super::members::{Restored, refuse_earlier_ids};
 use super::owner::{CreatedDirectory, advise_chown};
 use super::replaced::{self, ReplacedDirectory};
@@ -31,6 +29,7 @@ use crate::fs::recovery::refuse_if_journal_exists;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Message;
 use crate::host::terminal::progress::Progress;
+use crate::host::text::quote::Quotable;
 
 impl Restore {
     /// Restores the files of the source as they are.
@@ -122,9 +121,11 @@ impl Restore {
         let notes = &mut installed.message.notes;
         if is_restore {
             let member_count = split_members.len();
-            notes.extend(notices::after_replacement(layout, &kept, member_count));
+            notes.extend(
+                notices::after_replacement(layout, &kept, member_count).into_iter().map(Into::into),
+            );
         }
-        notes.extend(self.note_on_later_writes(later_writes, &kept));
+        notes.extend(self.note_on_later_writes(later_writes, &kept).map(Into::into));
         let old_files = origin.filter(|_| !is_in_place).or(kept.member.as_deref());
         installed.warn(notices::members_ahead(members_ahead, old_files));
         repair_access(target, &mut installed);
@@ -133,7 +134,7 @@ impl Restore {
         }
         if is_restore {
             let step = next_step(&installed.layout, &kept);
-            installed.message.notes.push(step);
+            installed.message.notes.push(step.into());
         }
         installed.kept = kept;
         Ok(installed)
@@ -205,7 +206,7 @@ fn members_ahead(old: &Cluster, source: &RestoreSource) -> usize {
 fn repair_access(target: &DataDir, installed: &mut Installed) {
     match target.repair_access() {
         Ok(None) => {}
-        Ok(Some(note)) => installed.message.notes.push(note),
+        Ok(Some(note)) => installed.message.notes.push(note.into()),
         Err(failure) => installed.warn(Some(failure.to_string())),
     }
 }
@@ -370,7 +371,7 @@ impl Restore {
         let mut message = self.run_recovered(files, &recovered, Purpose::Restore)?.message;
         let source = plan.describe_source();
         let note = format!("{shown} is damaged; the state comes from {source}");
-        message.notes.insert(0, note);
+        message.notes.insert(0, note.into());
         let is_inexact = self.old_wal.is_some() && count_members_ahead(plan) > 0;
         Ok(RestoreOutcome { message, is_inexact })
     }

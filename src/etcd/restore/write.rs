@@ -141,7 +141,7 @@ impl Installed {
         // A member that has never started has no name.
         let others = split_members.iter().filter(|m| !m.name.is_empty() && m.name != own_name);
         Installed {
-            message: Message { text: String::new(), notes },
+            message: Message::default().with_all(notes),
             warnings: Vec::new(),
             layout,
             kept: Kept::default(),
@@ -153,7 +153,7 @@ impl Installed {
     pub(super) fn warn(&mut self, note: Option<String>) {
         if let Some(note) = note {
             self.warnings.push(format!("warning: {note}"));
-            self.message.notes.push(note);
+            self.message.notes.push(note.into());
         }
     }
 }

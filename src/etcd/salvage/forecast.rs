@@ -2,8 +2,6 @@
 
 use std::path::Path;
 
-use os_display::Quotable;
-
 use crate::bolt::Snapshot;
 use crate::bolt::check::Kind;
 use crate::bolt::lost_writes::Examination;
@@ -12,6 +10,7 @@ use crate::bolt::salvage::{Options, Start};
 use crate::etcd::repair::rebuild;
 use crate::etcd::{is_etcd, open};
 use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::text::quote::Quotable;
 
 /// The salvage that saves the most of a damaged database file.
 pub struct Forecast<'a> {

@@ -3,14 +3,13 @@
 
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
-
 use crate::fs::database::archive::has_archive_name;
 use crate::fs::database::directory::verify_writable;
 use crate::fs::journal;
 use crate::fs::recovery::journal_file::is_in_use;
 use crate::fs::recovery::journal_state;
 use crate::host::failure::{Failure, Result};
+use crate::host::text::quote::Quotable;
 
 /// The destination of a commit.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,11 +3,10 @@
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use os_display::Quotable;
-
 use crate::bolt::{CommitError, Error};
 use crate::fs::store::Store;
 use crate::host::failure::{Failure, FailureKind};
+use crate::host::text::quote::Quotable;
 
 impl Store {
     /// Explains why a commit failed.

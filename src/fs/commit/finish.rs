@@ -2,8 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
-
 use super::destination::Destination;
 use super::report::CommitReport;
 use super::request::CommitPolicy;
@@ -19,6 +17,7 @@ use crate::host::failure::{Failure, FailureKind};
 use crate::host::file::side_file;
 use crate::host::terminal::message::Message;
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 
 /// The action on the staged edits at the end of a mount.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,7 +73,7 @@ pub fn finish(store: &Store, action: FinalAction) -> CommitReport {
         && let Some(doubt) = store.doubts().of_copy(false)
     {
         report.is_doubtful_copy = true;
-        report.message.notes.push(doubt.describe_copy());
+        report.message.notes.push(doubt.describe_copy().into());
     }
     store.release();
     report
@@ -301,15 +300,15 @@ fn try_commit(store: &Store, policy: CommitPolicy) -> Result<CommitReport, Faile
             let mut notes = outcome.notes;
             undo = outcome.undo;
             notes.retain(|note| Some(note) != undo.as_ref());
-            CommitReport::done(Message { text, notes })
+            CommitReport::done(Message::outcome(text).with_all(notes))
         }
         Err(failure) => return Err(FailedCommit::new("NOT COMMITTED", &failure)),
     };
     let refused = store.vfs().take_refused_mappings();
-    report.message.notes.extend(refused);
+    report.message.notes.extend(refused.into_iter().map(Into::into));
     // A report of unsafe edits ends with the undo command.
     if let Some(undo) = undo {
-        report.message.notes.push(undo);
+        report.message.notes.push(undo.into());
     }
     Ok(report)
 }

@@ -5,12 +5,11 @@
 
 use std::path::Path;
 
-use os_display::Quotable;
-
 use crate::bolt::Snapshot;
 use crate::bolt::meta::{META_LEN, fnv1a};
 use crate::bolt::page::{HEADER, u64_at};
 use crate::host::failure::{Failure, Result};
+use crate::host::text::quote::Quotable;
 
 /// The offset of the transaction ID in a meta record.
 const TXID_OFFSET: usize = 48;

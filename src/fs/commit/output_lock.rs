@@ -12,10 +12,10 @@ use std::sync::OnceLock;
 use std::thread;
 use std::time::Duration;
 
-use os_display::Quotable;
 use sha2::{Digest, Sha256};
 
 use crate::host::failure::{Failure, Result};
+use crate::host::text::quote::Quotable;
 
 /// A claimed output path. Containers that share a directory but not a network namespace do not see
 /// each other's claims; there the lock on the journal keeps two mounts apart.

@@ -9,8 +9,6 @@
 
 use std::sync::atomic::Ordering;
 
-use os_display::Quotable;
-
 use super::destination::Destination;
 use super::report::{EditOrigin, NoteCollector};
 use super::request::CommitPolicy;
@@ -20,6 +18,7 @@ use crate::fs::store::Store;
 use crate::fs::vfs::StagedSnapshot;
 use crate::host::failure::Failure;
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 use crate::value::warning::Warning;
 
 impl Store {

@@ -3,8 +3,6 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use os_display::Quotable;
-
 use crate::bolt::writer::Stats;
 use crate::bolt::{Committed, Disk, OpenOptions, Snapshot};
 use crate::fs::copy::HASH_LEFT_OUT;
@@ -15,8 +13,9 @@ use crate::fs::program::{Program, StartupError};
 use crate::fs::store::{CommitState, Store};
 use crate::fs::vfs::StagedSnapshot;
 use crate::fs::vfs::options::MountInfo;
-use crate::host::terminal::message::{Message, WARNING};
+use crate::host::terminal::message::Message;
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 use crate::value::warning::{Class, Warning};
 use crate::value::{dump, name};
 
@@ -180,7 +179,7 @@ impl NoteCollector {
     /// given if the mount continues.
     pub fn finish(self, info: &MountInfo, mount_point: Option<&str>) -> CommitNotes {
         let mut notes: Vec<_> =
-            self.warnings().into_iter().map(|line| format!("{WARNING}{line}")).collect();
+            self.warnings().into_iter().map(|line| format!("warning: {line}")).collect();
         notes.extend(self.sequence_advice(|bucket, id| {
             sequence_fix_after_commit(info, mount_point, bucket, id)
         }));

@@ -27,8 +27,6 @@
 use std::path::Path;
 use std::{io, thread};
 
-use os_display::Quotable;
-
 use super::destination::{Destination, NewFileOption};
 use super::errors::OUTCOME_UNKNOWN;
 use super::errors::replaced_failure;
@@ -47,6 +45,7 @@ use crate::fs::store::{CommitState, FileStamp, Store};
 use crate::fs::vfs::Committing;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::process::panic_message;
+use crate::host::text::quote::Quotable;
 
 /// The result of a commit.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -4,13 +4,12 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use os_display::Quotable;
-
 use crate::bolt::DbFile;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::lock;
 use crate::host::process::freeze::Frozen;
 use crate::host::process::procfs;
+use crate::host::text::quote::Quotable;
 
 /// Delay between two checks for the holder of a lock.
 const RETRY_AFTER: Duration = Duration::from_millis(5);

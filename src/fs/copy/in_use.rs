@@ -7,8 +7,6 @@
 use std::path::Path;
 use std::time::Duration;
 
-use os_display::Quotable;
-
 use super::NewDatabase;
 use super::freeze::{Holders, Pause};
 use super::snapshot_hash::{self, SnapshotHash};
@@ -23,6 +21,7 @@ use crate::fs::database::{self, OpenMode};
 use crate::host::failure::{Failure, Result};
 use crate::host::file::blocks;
 use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::text::quote::Quotable;
 
 /// Default time limit of a walk that misses commits.
 pub const WAIT_LIMIT: Duration = Duration::from_secs(10);

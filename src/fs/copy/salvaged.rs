@@ -4,8 +4,6 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
-use os_display::Quotable;
-
 use super::{NewDatabase, StandIn};
 use crate::bolt::check::{self, Place};
 use crate::bolt::lost_writes::Examination;
@@ -21,6 +19,7 @@ use crate::fs::program::Program;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 
 /// A new database with the recoverable content of a damaged one.
 pub struct Salvaged {

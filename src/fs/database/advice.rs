@@ -3,7 +3,6 @@
 use std::path::Path;
 use std::{fs, io};
 
-use os_display::Quotable;
 use rustix::io::Errno;
 
 use super::file_type;
@@ -12,6 +11,7 @@ use crate::bolt::{Error, Map, Meta, Metas, OpenError, OpenOptions, Snapshot};
 use crate::fs::copy::snapshot_hash::{self, is_text};
 use crate::host::failure::Failure;
 use crate::host::text::plural::count;
+use crate::host::text::quote::Quotable;
 
 /// Advice for an incomplete copy of a database.
 pub const COPY_AGAIN: &str =

@@ -14,7 +14,6 @@ use std::path::Path;
 
 use flate2::bufread::{self, GzDecoder};
 use flate2::read::DeflateDecoder;
-use os_display::Quotable;
 use parking_lot::Mutex;
 use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ZipArchive};
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
@@ -25,6 +24,7 @@ use crate::bolt::{DbFile, Disk, Metas, OpenError};
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file::NewFile;
 use crate::host::process::signals;
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible;
 
 /// The most bytes that an archive may unpack to, in GiB: twice etcd's largest recommended quota.

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use os_display::Quotable;
 use rustix::fs::Access;
 
 use crate::host::failure::{Failure, FailureKind};
+use crate::host::text::quote::Quotable;
 
 /// Verifies that the user may create files in `directory`.
 ///

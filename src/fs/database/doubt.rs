@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use os_display::Quotable;
 use parking_lot::Mutex;
 
 use crate::bolt::check::{Kind, Report, Severity};
@@ -18,6 +17,7 @@ use crate::bolt::{Snapshot, lost_writes};
 use crate::fs::commit::lost_commit::damaged_newer_meta;
 use crate::fs::copy::snapshot_hash::{self, WRONG_HASH};
 use crate::host::terminal::progress::Progress;
+use crate::host::text::quote::Quotable;
 
 /// The size of the pages in use up to which a check takes no noticeable time, in bytes.
 pub const SMALL: u64 = 16 << 20;

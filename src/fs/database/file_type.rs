@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use os_display::Quotable;
+use crate::host::text::quote::Quotable;
 
 /// A file format that users mistake for a bbolt database, or that may contain one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,8 +3,6 @@
 
 use std::path::Path;
 
-use os_display::Quotable;
-
 use crate::bolt::check::{Report, Severity, show_path};
 use crate::bolt::lost_writes::{self, Cure, Evidence, Examination, Rollback};
 use crate::bolt::{Snapshot, salvage};
@@ -13,6 +11,7 @@ use crate::fs::program::Program;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::text::plural::count;
+use crate::host::text::quote::Quotable;
 
 /// The warning before an application starts on a database that lacks some of its records.
 pub const COPY_DATA_DIRECTORY: &str = "Before the application starts again, copy its whole data \

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
+use crate::host::text::quote::Quotable;
 
 /// The location of a data directory's WAL, and how much of the WAL is replayed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -8,13 +8,12 @@ use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::Path;
 
-use os_display::Quotable;
-
 use super::operations::OperationPrinter;
 use crate::fs::journal::{DirKey, Op, Reader};
 use crate::fs::overlay::naming;
 use crate::fs::program::{self, Keyring, step};
 use crate::host::failure::{Failure, Result};
+use crate::host::text::quote::Quotable;
 use crate::value::name::NameStyle;
 
 /// The directory for files of which the journal has only the changed bytes. No bucket is shown

@@ -7,8 +7,6 @@ use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use os_display::Quotable;
-
 use super::journal_file::{self, JournalFile, JournalOpenError};
 use super::journal_state::{self, JournalRelation, relation_of};
 use super::journal_xattr::{self, RecordedJournal};
@@ -20,6 +18,7 @@ use crate::fs::journal::{self, Reader};
 use crate::fs::vfs::JournalStorage;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::lock;
+use crate::host::text::quote::Quotable;
 use crate::value::name::NameStyle;
 
 const IN_USE: &str = "is being written by another mount, or by boltfs edit";

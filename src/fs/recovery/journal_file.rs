@@ -9,7 +9,6 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
 use rustix::fs::OFlags;
 use rustix::io::Errno;
 
@@ -20,6 +19,7 @@ use crate::fs::journal::database_of;
 use crate::fs::vfs::{JournalStorage, ReplacedJournal};
 use crate::host::file::new_file::{NewFile, PutError, Replace};
 use crate::host::file::{lock, side_file};
+use crate::host::text::quote::Quotable;
 
 /// The file that a mount writes its journal to.
 pub struct JournalFile {

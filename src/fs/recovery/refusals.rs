@@ -4,8 +4,6 @@ use std::fs::OpenOptions;
 use std::io::{self, BufRead, BufReader, IsTerminal, Write};
 use std::path::Path;
 
-use os_display::Quotable;
-
 use super::journal_state::JournalDamage;
 use super::operations::summary;
 use crate::fs::journal::{Origin, database_of};
@@ -14,6 +12,7 @@ use crate::fs::program::ObjectFormat;
 use crate::fs::store::Store;
 use crate::fs::vfs;
 use crate::host::failure::{Failure, Result};
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible::visible;
 use crate::value::name::NameStyle;
 

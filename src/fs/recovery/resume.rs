@@ -4,8 +4,6 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use os_display::Quotable;
-
 use super::journal_file::{JournalFile, keep_copy};
 use super::journal_state::JournalDamage;
 use super::{operations, refusals};
@@ -23,6 +21,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file::{NewFile, PutError};
 use crate::host::file::side_file;
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 
 /// The suffix under which a damaged journal is kept.

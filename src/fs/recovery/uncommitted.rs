@@ -2,8 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
-
 use super::journal_file::{find_other_journals, is_in_use};
 use super::journal_state::{JournalRelation, open_to_read, relation_of};
 use super::journal_xattr::{self, RecordedJournal};
@@ -12,6 +10,7 @@ use crate::bolt::{Map, OpenOptions, Snapshot};
 use crate::fs::database::OpenMode;
 use crate::fs::journal::{database_of, path_of};
 use crate::host::failure::{Failure, Result};
+use crate::host::text::quote::Quotable;
 
 /// A journal of a database.
 #[derive(Debug, PartialEq, Eq)]

@@ -15,11 +15,10 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use os_display::Quotable;
-
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::process::{procfs, timeout};
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 
 /// The end of the path of etcd's database.
 const DATABASE: &str = "snap/db";

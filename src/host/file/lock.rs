@@ -5,7 +5,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use os_display::Quotable;
 use rustix::fs::{Mode, OFlags, major, minor};
 
 use super::deleted;
@@ -13,6 +12,7 @@ use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::process::procfs::{self, Holder};
 use crate::host::process::timeout;
+use crate::host::text::quote::Quotable;
 
 /// Opens a file only to identify it; the file need not be readable.
 #[cfg(target_os = "linux")]

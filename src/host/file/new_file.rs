@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::{io, thread};
 
-use os_display::Quotable;
 use rustix::fs::{AtFlags, CWD, OFlags, RenameFlags};
 use rustix::io::Errno;
 
@@ -17,6 +16,7 @@ use super::{side_file, xattr};
 use crate::host::file::blocks::{copy_range, next_data, share_blocks};
 use crate::host::file::xattr::POSIX_ACL;
 use crate::host::process::procfs::path_of_descriptor;
+use crate::host::text::quote::Quotable;
 
 /// A file that is being written, and does not have its final name yet.
 pub struct NewFile {

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::fs;
 
-use os_display::Quotable;
 use rustix::fs::{Mode, OFlags};
 
 use crate::host::mount::mountinfo::{Device, Mount};
 use crate::host::process::procfs::{
     DescriptorInfo, LEARN, argument, descriptor_info, descriptors, mount_of, name, other_pids,
 };
+use crate::host::text::quote::Quotable;
 
 /// A process that keeps a mount from being unmounted.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
-use os_display::Quotable;
 use rustix::fs::{CWD, FileType, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
 
 use super::{mountinfo, stuck};
 use crate::host::failure::{Failure, Result};
 use crate::host::process::procfs::path_of_descriptor;
+use crate::host::text::quote::Quotable;
 
 /// Validates and opens the mount point `requested`.
 ///

@@ -11,7 +11,6 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use os_display::Quotable;
 use parking_lot::Mutex;
 use rustix::fs::{AtFlags, Mode, OFlags, StatxFlags};
 
@@ -19,6 +18,7 @@ use super::{busy, mountinfo, mountpoint, stuck, syscall};
 use crate::host::mount::mountinfo::{Device, Mount};
 use crate::host::mount::syscall::{Refused, UnmountMode};
 use crate::host::process::procfs;
+use crate::host::text::quote::Quotable;
 
 /// The mount that this process serves.
 pub struct OwnMount {

@@ -14,7 +14,6 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
-use os_display::Quotable;
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, UnmountFlags};
 use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags};
@@ -24,6 +23,7 @@ use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::mount::mountinfo::{Device, Mount};
 use crate::host::mount::mountpoint::{MountPoint, no_table};
 use crate::host::process::procfs;
+use crate::host::text::quote::Quotable;
 
 /// The users who may access the mount, besides the one who created it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -10,15 +10,14 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 
-use os_display::Quotable;
-
 pub use super::procfs::SERVING;
 use super::root_fs;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::mountpoint;
 use crate::host::mount::syscall::{self, UnmountMode};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
+use crate::host::text::quote::Quotable;
 
 const LIVE: &[u8] = b"live\n";
 
@@ -88,7 +87,7 @@ fn remove_stale_mount(point: Option<&Path>, old_table: &[Mount]) -> Result<(), S
 /// [`remove_stale_mount`].
 fn report_failed_start(status: ExitStatus, cleanup: Result<(), String>) -> Result<u8> {
     if let Err(advice) = &cleanup {
-        say(advice);
+        say(advice.as_str());
     }
     if let Some(code) = status.code() {
         // Without a live mount the exit status is never 0.

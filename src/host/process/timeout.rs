@@ -7,12 +7,11 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use os_display::Quotable;
-
 use super::procfs;
 use crate::host::mount::mountinfo::Mount;
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::terminal::progress::{Listener, Phase, ProgressLine};
+use crate::host::text::quote::Quotable;
 
 /// The time after which a wait is explained to the user.
 pub const NOTICE_DELAY: Duration = Duration::from_secs(2);
@@ -94,7 +93,7 @@ fn print_notices(receiver: &Receiver<Event>) {
             Err(RecvTimeoutError::Disconnected) => return,
             Err(RecvTimeoutError::Timeout) => {
                 if let Some(message) = pending_notice.take().and_then(|build| build()) {
-                    say(&message);
+                    say(message.as_str());
                 }
             }
         }

@@ -3,16 +3,15 @@
 //! must still be available.
 
 use std::fmt::Display;
-use std::io::{self, Write};
 use std::os::unix::net::UnixDatagram;
 use std::sync::OnceLock;
 
 use log::{Level, LevelFilter, Log, Metadata, Record};
 
-use super::{backlog, progress};
-use crate::host::failure::plain;
-use crate::host::terminal::message::Message;
-use crate::host::text::visible::{line, visible};
+use super::message::{self, Message};
+use super::printer::{self, Style, say};
+use crate::host::text::os_error::plain;
+use crate::host::text::visible::line;
 
 /// The socket of the syslog daemon, which need not be running.
 const SOCKET: &str = "/dev/log";
@@ -66,11 +65,10 @@ pub fn start(verbose: u8) {
         builder.filter_module("fuser::reply", LevelFilter::Off);
     }
     builder.parse_default_env();
-    builder
-        .format(|out, record| writeln!(out, "boltfs: {}", visible(&plain(&format_record(record)))));
-    let terminal = builder.build();
-    let max_level = terminal.filter();
-    if log::set_boxed_logger(Box::new(TerminalAndSyslog { terminal })).is_ok() {
+    printer::set_verbose(verbose > 0);
+    let filter = builder.build();
+    let max_level = filter.filter();
+    if log::set_boxed_logger(Box::new(TerminalAndSyslog { filter })).is_ok() {
         log::set_max_level(max_level);
     }
 }
@@ -87,22 +85,33 @@ pub fn start_syslog() {
     }));
 }
 
-/// Prints a message to standard error, with control characters escaped. A closed terminal is
-/// ignored.
-pub fn say(message: &impl Display) {
-    let message = message.to_string();
-    let line = format!("boltfs: {}\n", visible(&plain(&message)));
-    backlog::finish_before_message();
-    let _no_progress = progress::erase();
-    let _ = io::stderr().write_all(line.as_bytes());
+/// Prints a warning or an error that has notes, and logs it as `log::warn!` would.
+pub fn log(message: &Message) {
+    let level = match message.level {
+        message::Level::Error => Level::Error,
+        message::Level::Warning | message::Level::Outcome => Level::Warn,
+    };
+    if log::log_enabled!(level) {
+        say(message);
+        send_lines(level.into(), message);
+    }
 }
 
-/// Logs the outcome of a mount to syslog: one line, and one more for each note.
+/// Logs the outcome of a mount to syslog.
 pub fn record_end(failed: bool, message: &Message) {
-    let severity = if failed { Severity::Error } else { Severity::Notice };
-    send(severity, &message.text);
-    for note in message.labeled_notes() {
-        send(severity, &note);
+    send_lines(if failed { Severity::Error } else { Severity::Notice }, message);
+}
+
+/// Sends one line for the outcome, and one for each note.
+fn send_lines(severity: Severity, message: &Message) {
+    send(
+        severity,
+        &Style::PLAIN
+            .render(Some(""), &Message { notes: Vec::new(), ..message.clone() })
+            .trim_end(),
+    );
+    for note in message.ordered_notes() {
+        send(severity, &Style::PLAIN.render_notes([note]).trim_end());
     }
 }
 
@@ -117,40 +126,40 @@ fn send(severity: Severity, message: &impl Display) {
     }
 }
 
-/// Formats a log record like the other messages.
-fn format_record(record: &Record<'_>) -> String {
+/// Returns a log record as a message.
+fn message_of(record: &Record<'_>) -> Message {
+    let text = record.args().to_string();
     match record.level() {
-        Level::Error | Level::Info => record.args().to_string(),
-        Level::Warn => format!("warning: {}", record.args()),
-        level @ (Level::Debug | Level::Trace) => {
-            format!("{}: {}: {}", level.as_str().to_lowercase(), record.target(), record.args())
-        }
+        Level::Error => Message::error(text),
+        Level::Warn => Message::warning(text),
+        Level::Info => Message::outcome(text),
+        level @ (Level::Debug | Level::Trace) => Message::outcome(format!(
+            "{}: {}: {text}",
+            level.as_str().to_lowercase(),
+            record.target()
+        )),
     }
 }
 
 /// A logger that writes to standard error and to syslog.
 struct TerminalAndSyslog {
-    terminal: env_logger::Logger,
+    filter: env_logger::Logger,
 }
 
 impl Log for TerminalAndSyslog {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        self.terminal.enabled(metadata)
+        self.filter.enabled(metadata)
     }
 
     fn log(&self, record: &Record<'_>) {
-        if self.terminal.matches(record) {
-            backlog::finish_before_message();
-            let no_progress = progress::erase();
-            self.terminal.log(record);
-            drop(no_progress);
-            send(record.level().into(), &format_record(record));
+        if self.filter.matches(record) {
+            let message = message_of(record);
+            say(&message);
+            send_lines(record.level().into(), &message);
         }
     }
 
-    fn flush(&self) {
-        self.terminal.flush();
-    }
+    fn flush(&self) {}
 }
 
 /// A socket to the syslog daemon. Each message is one datagram of one line: a line feed in a path

@@ -1,51 +1,196 @@
-//! The report of a completed operation.
+//! A message as a value: an outcome with its level, and the notes and hints that follow it.
+//! [`printer`](super::printer) turns it into lines.
+//!
+//! Each text starts in lower case and has no full stop, as cargo's do.
 
 use std::fmt;
 
-/// The start of a note that is a warning. It is printed in place of `note: `.
-pub const WARNING: &str = "warning: ";
+use serde::{Deserialize, Serialize};
 
-/// A message with notes. Each note is printed on a line of its own.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Message {
-    /// The outcome, without the leading `boltfs: `.
+use crate::host::text::os_error::plain;
+
+/// The level of an outcome.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Level {
+    /// The command has done its work.
+    #[default]
+    Outcome,
+    /// The command continues, but the result may not be the expected one.
+    Warning,
+    /// The command has failed, in whole or in part.
+    Error,
+}
+
+/// The role of a note. Notes are printed in this order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum NoteKind {
+    /// An indented line that belongs to the outcome or note before it, such as an item of a list.
+    Detail,
+    /// One of several errors that the outcome sums up.
+    Error,
+    /// A loss or a risk.
+    Warning,
+    /// A fact that the user needs.
+    Note,
+    /// A fact that is printed only with `-v`. Never a loss of data.
+    Background,
+    /// One of several things to do in order. Steps are numbered.
+    Step,
+    /// A thing to do next.
+    Hint,
+}
+
+/// A line that follows the outcome.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Note {
+    /// The role.
+    pub kind: NoteKind,
+    /// The text, without a label.
     pub text: String,
-    /// Things that the user should check or know.
-    pub notes: Vec<String>,
+    /// A command for a shell, which ends the line.
+    pub command: Option<String>,
+}
+
+impl Note {
+    fn new(kind: NoteKind, text: impl Into<String>) -> Note {
+        Note { kind, text: text.into(), command: None }
+    }
+
+    /// Creates a [`NoteKind::Detail`].
+    pub fn detail(text: impl Into<String>) -> Note {
+        Note::new(NoteKind::Detail, text)
+    }
+
+    /// Creates a [`NoteKind::Error`].
+    pub fn error(text: impl Into<String>) -> Note {
+        Note::new(NoteKind::Error, text)
+    }
+
+    /// Creates a [`NoteKind::Warning`].
+    pub fn warning(text: impl Into<String>) -> Note {
+        Note::new(NoteKind::Warning, text)
+    }
+
+    /// Creates a [`NoteKind::Note`].
+    pub fn fact(text: impl Into<String>) -> Note {
+        Note::new(NoteKind::Note, text)
+    }
+
+    /// Creates a [`NoteKind::Background`].
+    pub fn background(text: impl Into<String>) -> Note {
+        Note::new(NoteKind::Background, text)
+    }
+
+    /// Creates a [`NoteKind::Step`].
+    pub fn step(text: impl Into<String>) -> Note {
+        Note::new(NoteKind::Step, text)
+    }
+
+    /// Creates a [`NoteKind::Hint`].
+    pub fn hint(text: impl Into<String>) -> Note {
+        Note::new(NoteKind::Hint, text)
+    }
+
+    /// Ends the note with `command`: a [`CommandLine`](crate::host::command_line::CommandLine), or
+    /// any other line for a shell.
+    #[must_use]
+    pub fn run(self, command: impl fmt::Display) -> Note {
+        Note { command: Some(command.to_string()), ..self }
+    }
+
+    /// Returns the label that the note is printed with, without its colon.
+    pub(super) fn label(&self) -> Option<&'static str> {
+        match self.kind {
+            NoteKind::Detail => None,
+            NoteKind::Error => Some("error"),
+            NoteKind::Warning => Some("warning"),
+            NoteKind::Note | NoteKind::Background => Some("note"),
+            NoteKind::Step | NoteKind::Hint => Some("hint"),
+        }
+    }
+}
+
+impl From<String> for Note {
+    fn from(text: String) -> Note {
+        Note::fact(text)
+    }
+}
+
+/// The form in JSON and in files: one line, with a label only for a warning.
+impl fmt::Display for Note {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.kind == NoteKind::Warning {
+            f.write_str("warning: ")?;
+        }
+        f.write_str(&plain(&self.text))?;
+        self.command.iter().try_for_each(|command| write!(f, ": {command}"))
+    }
+}
+
+/// An outcome with its notes.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Message {
+    /// The level of the outcome.
+    pub level: Level,
+    /// The outcome, without `boltfs: ` and without a label.
+    pub text: String,
+    /// The lines that follow.
+    pub notes: Vec<Note>,
 }
 
 impl Message {
-    /// Returns the notes, each with its label.
-    pub fn labeled_notes(&self) -> impl Iterator<Item = String> {
-        self.notes.iter().map(|note| {
-            let label = if note.starts_with(WARNING) { "" } else { "note: " };
-            format!("{label}{note}")
-        })
+    /// Creates the message of a command that has done its work.
+    pub fn outcome(text: impl Into<String>) -> Message {
+        Message { level: Level::Outcome, text: text.into(), notes: Vec::new() }
+    }
+
+    /// Creates a warning.
+    pub fn warning(text: impl Into<String>) -> Message {
+        Message { level: Level::Warning, ..Message::outcome(text) }
+    }
+
+    /// Creates an error that is not returned as a [`Failure`](crate::host::failure::Failure).
+    pub fn error(text: impl Into<String>) -> Message {
+        Message { level: Level::Error, ..Message::outcome(text) }
+    }
+
+    /// Appends a note.
+    #[must_use]
+    pub fn with(self, note: Note) -> Message {
+        self.with_all([note])
+    }
+
+    /// Appends notes.
+    #[must_use]
+    pub fn with_all(mut self, notes: impl IntoIterator<Item: Into<Note>>) -> Message {
+        self.notes.extend(notes.into_iter().map(Into::into));
+        self
+    }
+
+    /// Returns the notes by their kind. Each detail stays after the line that it belongs to.
+    pub fn ordered_notes(&self) -> impl Iterator<Item = &Note> {
+        let mut groups: Vec<_> = self.notes.chunk_by(|_, b| b.kind == NoteKind::Detail).collect();
+        groups.sort_by_key(|group| group.first().map(|note| note.kind));
+        groups.into_iter().flatten()
     }
 }
 
 impl From<String> for Message {
     fn from(text: String) -> Message {
-        Message { text, notes: Vec::new() }
+        Message::outcome(text)
     }
 }
 
-impl fmt::Display for Message {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)?;
-        self.labeled_notes().try_for_each(|note| write!(f, "\nboltfs: {note}"))
+impl From<&str> for Message {
+    fn from(text: &str) -> Message {
+        Message::outcome(text)
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_note_has_a_line() {
-        let message =
-            Message { text: "committed".to_owned(), notes: vec!["look at 4913".to_owned()] };
-        let text = "committed\nboltfs: note: look at 4913";
-        assert_eq!(message.to_string(), text);
+impl From<&Message> for Message {
+    fn from(message: &Message) -> Message {
+        message.clone()
     }
 }

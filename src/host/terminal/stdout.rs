@@ -1,7 +1,9 @@
 //! Standard output, which may be a terminal.
 
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 
+use super::message::Message;
+use super::printer::{Style, has_colours};
 use super::{backlog, progress};
 use crate::host::failure::{Failure, Result};
 use crate::host::text::visible::visible;
@@ -11,10 +13,23 @@ use crate::host::text::visible::visible;
 /// # Errors
 /// As [`printed`].
 pub fn print(text: &str) -> Result<()> {
+    write(&visible(text))
+}
+
+/// Prints a message that is the answer of a command, such as the verdict of `check`. The outcome has
+/// no prefix and no label.
+///
+/// # Errors
+/// As [`printed`].
+pub fn print_report(message: &Message) -> Result<()> {
+    write(&Style::of(&io::stdout()).render(None, message))
+}
+
+fn write(text: &str) -> Result<()> {
     finish()?;
     drop(progress::erase());
     let mut out = io::stdout().lock();
-    let written = out.write_all(visible(text).as_bytes());
+    let written = out.write_all(text.as_bytes());
     printed(written.and_then(|()| out.flush()))
 }
 
@@ -35,7 +50,7 @@ pub fn printed(written: io::Result<()>) -> Result<()> {
     match written {
         Err(e) if e.kind() != io::ErrorKind::BrokenPipe => Err(Failure::new(
             format!("cannot write to standard output: {e}"),
-            "The output is incomplete: write it to another place.",
+            "the output is incomplete: write it to another place",
         )),
         _ => Ok(()),
     }
@@ -43,8 +58,5 @@ pub fn printed(written: io::Result<()>) -> Result<()> {
 
 /// Returns true if standard output is a terminal with colours, and `NO_COLOR` is not set.
 pub fn wants_colours() -> bool {
-    let non_empty_var = |name| std::env::var_os(name).filter(|value| !value.is_empty());
-    std::io::stdout().is_terminal()
-        && non_empty_var("NO_COLOR").is_none()
-        && non_empty_var("TERM").is_some_and(|term| term != "dumb")
+    has_colours(&io::stdout())
 }

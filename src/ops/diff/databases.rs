@@ -4,8 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use os_display::Quotable;
-
 use crate::fs::overlay::diff::pending::{ChangeValue, ShownChange, ShownKind};
 use crate::fs::overlay::{Values, ViewOptions};
 use crate::fs::program::TREE;
@@ -13,6 +11,7 @@ use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::{self, Phase, Progress};
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::ops::diff::Printer;
 use crate::ops::direct::compare::{for_each_difference_with_progress, is_same_entry, sequence};

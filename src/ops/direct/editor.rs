@@ -15,7 +15,6 @@ use std::path::Path;
 use std::sync::mpsc::{self, Receiver, Sender};
 
 use nix::sys::signal::Signal;
-use os_display::Quotable;
 
 use super::commit::finish_with_progress;
 use super::edit::{MissingBucket, put};
@@ -30,8 +29,9 @@ use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::command::{Exit, Running};
 use crate::host::process::signals;
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::terminal::prompt;
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::value::text::is_text;
 use draft::Draft;
@@ -160,7 +160,7 @@ impl<'a> Editor<'a> {
             Saved::Unstored => self.was_killed || draft.is_changed() || draft.has_other_files(),
         };
         if is_needed {
-            say(&format!("the editor's files are kept in {}", draft.directory.maybe_quote()));
+            say(format!("the editor's files are kept in {}", draft.directory.maybe_quote()));
         } else {
             draft.remove();
         }
@@ -239,7 +239,11 @@ impl<'a> Editor<'a> {
 
     /// Returns the user's command with another editor. Unlike a `boltfs put`, it has all options.
     fn command_with(&self, editor: &str) -> String {
-        format!("EDITOR={} {}", editor.quote(), self.request.command_line)
+        format!(
+            "EDITOR={} {}",
+            crate::host::text::quote::always_quoted(&editor),
+            self.request.command_line
+        )
     }
 
     /// Decides as a mount does when its command exits. At a terminal, the user can also correct an

@@ -9,8 +9,6 @@ use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::ops::ControlFlow;
 
-use os_display::Quotable;
-
 use super::vfs_failure;
 use crate::fs::overlay::{Ino, NodeKind};
 use crate::fs::program::TREE;
@@ -19,6 +17,7 @@ use crate::fs::vfs::dir::DirEntry;
 use crate::fs::vfs::{self, Attr, Error, Vfs};
 use crate::host::failure::{Failure, Result};
 use crate::host::text::plural::count;
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::value::codec::hex;
 use crate::value::dump::path::printed_key;
@@ -430,8 +429,7 @@ pub fn for_each_child(
 pub fn not_found_failure(store: &Store, typed: &OsStr) -> Failure {
     let path = typed.to_string_lossy();
     let database = store.path().maybe_quote();
-    // Without quotes, final dots would be taken for the end of the sentence.
-    let shown = path.maybe_quote().force(path.ends_with('.'));
+    let shown = path.maybe_quote();
     let what = format!("{database} has no {shown}");
     let relative_path = path.trim_start_matches('/');
     let exists = |path: &str| matches!(find_exact(store, path.as_ref()), Ok(Some(_)));

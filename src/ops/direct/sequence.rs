@@ -2,13 +2,12 @@
 
 use std::ops::ControlFlow;
 
-use os_display::Quotable;
-
 use super::path::{PathEntry, for_each_child};
 use super::vfs_failure;
 use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
+use crate::host::text::quote::Quotable;
 use crate::value::ids;
 
 /// Returns the sequence of `bucket`.

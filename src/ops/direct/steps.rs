@@ -8,7 +8,6 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use os_display::Quotable;
 #[cfg(target_os = "linux")]
 use rustix::fs::{CWD, ResolveFlags, openat2};
 use rustix::fs::{Mode, OFlags};
@@ -23,6 +22,7 @@ use crate::fs::overlay::{Content, Ino};
 use crate::fs::store::Store;
 use crate::fs::vfs::{self, Error, RenameMode, SetAttr, SetXattr, Vfs};
 use crate::host::failure::{Failure, Result};
+use crate::host::text::quote::Quotable;
 use crate::ops::export::sequence_xattr::SEQUENCE;
 
 /// One edit. Paths are relative to the root of a mount.

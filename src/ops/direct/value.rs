@@ -6,7 +6,7 @@ use std::io::{self, IsTerminal};
 use super::path::PathEntry;
 use crate::fs::program::Undecryptable;
 use crate::fs::vfs::{self, Vfs};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::value::editable::{self, Values};
 use crate::value::text::is_text;
 
@@ -95,7 +95,7 @@ impl ValuesHint {
     /// Prints the hint, if a value has called for one.
     pub fn print(&self) {
         if let Some(text) = self.text.get() {
-            say(&format!("hint: {text}"));
+            say(format!("hint: {text}"));
         }
     }
 }

@@ -4,8 +4,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use os_display::Quotable;
-
 use super::exported::ExportedDir;
 use super::git;
 use super::intent::{CommitIntent, recover_interrupted_apply};
@@ -16,8 +14,9 @@ use crate::fs::database::OpenMode;
 use crate::fs::program::wal::WalOptions;
 use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 use crate::ops::direct::Opener;
 use crate::ops::direct::commit::{self, commit};
 

@@ -4,8 +4,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use os_display::Quotable;
-
 use super::origin::{BASE, ExportOrigin, MetadataDir};
 use super::scan::{ScanResult, stage};
 use super::stat_cache::StatCache;
@@ -15,7 +13,8 @@ use crate::fs::database::OpenMode;
 use crate::fs::store::Store;
 use crate::fs::vfs::Vfs;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
+use crate::host::text::quote::Quotable;
 use crate::ops::direct::steps::read_failure;
 use crate::ops::direct::{DatabaseSource, Opener, State};
 
@@ -46,13 +45,13 @@ impl ExportedDir {
             Duration::ZERO,
         )?;
         if exported.origin.is_behind {
-            say(&format!(
+            say(format!(
                 "note: the last applied changes are still shown as pending: there was no room \
                  in {}",
                 exported.metadata_dir.path().maybe_quote()
             ));
         } else if exported.base.vfs().snapshot().newer().is_some() {
-            say(&"note: the last boltfs apply was interrupted. Its changes are shown as pending, \
+            say("note: the last boltfs apply was interrupted. Its changes are shown as pending, \
                  even if they were committed");
         }
         Ok(exported)

@@ -9,12 +9,11 @@ use std::ops::ControlFlow;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
-
 use super::exported::ExportedDir;
 use crate::fs::overlay::{Ino, NodeKind};
 use crate::fs::vfs::Vfs;
 use crate::host::failure::Result;
+use crate::host::text::quote::Quotable;
 use crate::ops::direct::path::path_components;
 use crate::ops::direct::steps::EditStep;
 

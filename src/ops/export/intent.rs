@@ -14,8 +14,6 @@ use std::ops::ControlFlow;
 use std::os::unix::fs::FileExt;
 use std::time::Duration;
 
-use os_display::Quotable;
-
 use super::exported::ExportedDir;
 use super::origin::ExportOrigin;
 use super::stat_cache::{Buckets, write_buckets};
@@ -27,7 +25,8 @@ use crate::fs::database::OpenMode;
 use crate::fs::store::Store;
 use crate::fs::vfs;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
+use crate::host::text::quote::Quotable;
 use crate::ops::direct::compare::{for_each_difference, is_same_entry};
 use crate::ops::direct::path::lookup;
 use crate::ops::direct::vfs_failure;
@@ -123,7 +122,7 @@ impl<'a> CommitIntent<'a> {
         } else {
             "Export it again before you change more"
         };
-        say(&format!(
+        say(format!(
             "the changes are committed, but that could not be recorded in {}. {next}: {}",
             metadata_dir.path().maybe_quote(),
             why.what()

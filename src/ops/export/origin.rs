@@ -17,7 +17,6 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use os_display::Quotable;
 use rustix::fs::{AtFlags, Mode, OFlags, openat, renameat, unlinkat};
 use serde_json::{Value, json};
 
@@ -25,6 +24,7 @@ use crate::fs::database::last_write::LastWrite;
 use crate::fs::overlay::{Values, ViewOptions};
 use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
+use crate::host::text::quote::Quotable;
 use crate::ops::direct::{DatabaseSource, Opener};
 use crate::value::name::NameStyle;
 

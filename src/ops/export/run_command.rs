@@ -7,7 +7,6 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 
-use os_display::Quotable;
 use rustix::fs::{FlockOperation, Mode, OFlags, flock};
 use rustix::io::{FdFlags, fcntl_setfd};
 
@@ -19,7 +18,8 @@ use super::write::export_to;
 use crate::fs::commit::finish::list_pending;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::command::{Exit, Running};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::ops::direct::{DatabaseSource, Opener};
 
@@ -53,7 +53,7 @@ pub enum CommandOutcome {
 /// The export fails, or the command cannot be started.
 pub fn run_command(request: &CommandRequest, path: &Path) -> Result<CommandOutcome> {
     let export = TempExport::new(path, request.source.opener)?;
-    say(&format!(
+    say(format!(
         "nothing can be mounted here: the command works on plain files, as boltfs export \
          writes them, in {}",
         export.directory.maybe_quote()
@@ -90,10 +90,10 @@ pub fn run_command(request: &CommandRequest, path: &Path) -> Result<CommandOutco
     if hung_up || io::stdin().is_terminal() {
         // Keep the edits: a shell exits with the status of its last command, even after an hour of
         // good work.
-        say(&format!("the command ended with exit status {status}, and nothing was committed"));
+        say(format!("the command ended with exit status {status}, and nothing was committed"));
         export.keep();
     } else {
-        say(&format!(
+        say(format!(
             "discarded the command's edits because it ended with exit status {status}: {} is \
              unchanged",
             path.maybe_quote()
@@ -151,11 +151,11 @@ impl TempExport {
     fn report_dropped_edits(&self) -> bool {
         match describe_edits(&self.directory, self.opener) {
             Ok(edits) if edits.is_empty() => return false,
-            Ok(edits) => say(&format!(
+            Ok(edits) => say(format!(
                 "DROPPED the command's edits, because --read-only commits nothing: {}",
                 line(&edits)
             )),
-            Err(failure) => say(&format!(
+            Err(failure) => say(format!(
                 "DROPPED the command's edits, which a database cannot hold: {}",
                 line(failure.what())
             )),
@@ -167,7 +167,7 @@ impl TempExport {
     fn keep(self) {
         let private_dir = self.private_dir.maybe_quote();
         let directory = self.directory.maybe_quote();
-        say(&format!(
+        say(format!(
             "the command's edits are in {directory}: boltfs apply {directory} commits them, rm -r \
              {private_dir} drops them"
         ));
@@ -241,7 +241,7 @@ fn clean_up_stale(temp_dir: &Path, opener: Opener) {
             Some(directory) => {
                 let private_dir = private_dir.maybe_quote();
                 let directory = directory.maybe_quote();
-                say(&format!(
+                say(format!(
                     "note: a command that was killed has left its edits in {directory}: boltfs \
                      apply {directory} commits them, rm -r {private_dir} drops them"
                 ));

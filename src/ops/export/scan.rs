@@ -8,8 +8,6 @@ use std::ops::ControlFlow;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
-
 use super::origin::DIRECTORY;
 use super::sequence_xattr::read_sequence;
 use super::stat_cache::{Buckets, DirectoryId, StatCache};
@@ -17,7 +15,8 @@ use crate::fs::overlay::NodeKind;
 use crate::fs::store::Store;
 use crate::fs::vfs::Vfs;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
+use crate::host::text::quote::Quotable;
 use crate::ops::direct::compare::sequence;
 use crate::ops::direct::path::{PathEntry, find_exact, root};
 use crate::ops::direct::steps::{EditStep, open_without_symlinks, read_failure, store_file};
@@ -347,7 +346,7 @@ impl<'a> Scanner<'a> {
             if !on_disk.is_directory && !is_known(name) && bucket.is_some() {
                 let file = directory.join(OsStr::from_bytes(name));
                 let file = file.maybe_quote();
-                say(&format!("note: {file} is ignored, as it is in no bucket"));
+                say(format!("note: {file} is ignored, as it is in no bucket"));
             }
             false
         });

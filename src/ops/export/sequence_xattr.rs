@@ -5,11 +5,11 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
-use os_display::Quotable;
 use rustix::fs::{XattrFlags, fsetxattr, lgetxattr};
 use rustix::io::Errno;
 
 use crate::host::failure::{Failure, Result};
+use crate::host::text::quote::Quotable;
 
 /// Name of the attribute.
 pub const SEQUENCE: &str = "user.bbolt.sequence";

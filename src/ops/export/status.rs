@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use os_display::Quotable;
 use serde_json::json;
 
 use super::exported::ExportedDir;
@@ -12,6 +11,7 @@ use crate::fs::overlay::{Selection, Values};
 use crate::host::failure::Result;
 use crate::host::mount::mountinfo;
 use crate::host::terminal::stdout::print;
+use crate::host::text::quote::Quotable;
 use crate::ops::diff::{Printer, list};
 use crate::ops::direct::{Opener, vfs_failure};
 

@@ -8,7 +8,6 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
-use os_display::Quotable;
 use rustix::fs::{Mode, OFlags, openat};
 
 use super::origin::{BASE, DIRECTORY, ExportOrigin, MetadataDir};
@@ -25,6 +24,7 @@ use crate::host::file::new_file::create_locked_directory;
 use crate::host::file::side_file;
 use crate::host::process::signals::Interrupt;
 use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::ops::direct::compare::sequence;
 use crate::ops::direct::path::{PathEntry, find, for_each_child, root, stored_keys};

@@ -3,7 +3,6 @@
 use std::io::Write;
 use std::path::Path;
 
-use os_display::Quotable;
 use serde_json::{Value, json};
 
 use crate::bolt::DbFile;
@@ -12,6 +11,7 @@ use crate::fs::commit::errors::space_advice;
 use crate::fs::copy::salvaged::SalvageLosses;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file::{NewFile, PutError, Replace};
+use crate::host::text::quote::Quotable;
 use crate::value::name::{self, Parent};
 
 /// Writes `report` on the salvaged database `target` to the new file `place`. The report names

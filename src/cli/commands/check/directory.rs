@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
 use serde_json::{Value, json};
 
 use crate::bolt::Snapshot;
@@ -24,6 +23,7 @@ use crate::host::failure::Result;
 use crate::host::terminal::progress::Progress;
 use crate::host::terminal::stdout::print;
 use crate::host::text::plural::count;
+use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
 use crate::host::text::visible::line;
 

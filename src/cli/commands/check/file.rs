@@ -4,8 +4,6 @@ use std::cmp::Reverse;
 use std::path::Path;
 use std::sync::Arc;
 
-use os_display::Quotable;
-
 use crate::bolt::Snapshot;
 use crate::bolt::check::{Finding, Kind, Place, Severity};
 use crate::bolt::lost_writes::{Cure, Examination, Rollback};
@@ -22,6 +20,7 @@ use crate::fs::recovery::warn_of_edits;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
 use crate::host::text::plural::count;
+use crate::host::text::quote::Quotable;
 use crate::k8s::encryption::EncryptionKeys;
 
 /// The result of checking one database file.

@@ -6,7 +6,6 @@ use std::cell::OnceCell;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
 use serde_json::{Value, json};
 
 use self::report::{MemberDirectory, MemberVerdict, MembersReport};
@@ -27,6 +26,7 @@ use crate::fs::database::OpenMode;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::print;
 use crate::host::text::plural::count;
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible;
 
 /// Checks and compares the data directories `paths`, and prints the member to continue with.

@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use os_display::Quotable;
 use serde_json::{Value, json};
 
 use super::discover::Discovered;
@@ -14,6 +13,7 @@ use crate::etcd::open::Options;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::print;
 use crate::host::text::plural::{count, subject};
+use crate::host::text::quote::Quotable;
 use crate::k8s::encryption::EncryptionKeys;
 
 /// The state of one path, from good to bad.

@@ -5,8 +5,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::{fmt, thread};
 
-use os_display::Quotable;
-
 use crate::bolt::Snapshot;
 use crate::bolt::check::Severity;
 use crate::etcd::check::{Finding, Severity as Consequence, check};
@@ -15,6 +13,7 @@ use crate::etcd::is_etcd;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::RecordKey;
 use crate::fs::program::wal::WalOptions;
+use crate::host::text::quote::Quotable;
 use crate::host::text::{plural, visible};
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::value::name;

@@ -4,7 +4,6 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use os_display::Quotable;
 
 use super::database_args::TargetArgs;
 use crate::cli::commands::args::{ForceArgs, destination};
@@ -12,9 +11,10 @@ use crate::cli::exit::finish_copy;
 use crate::etcd::compact::{CompactionEffect, EtcdCompacted, EtcdCompaction};
 use crate::host::failure::Result;
 use crate::host::process::signals;
-use crate::host::terminal::logging::say;
 use crate::host::terminal::message::Message;
+use crate::host::terminal::printer::say;
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
 
 /// Free space after a NOSPACE alarm: compact, defragment, disarm
@@ -64,7 +64,7 @@ impl CompactArgs {
             force: self.overwrite.force,
         };
         let compacted = compaction.run()?;
-        say(&Message { text: summary(&compacted), notes: compacted.notes });
+        say(Message::outcome(summary(&compacted)).with_all(compacted.notes));
         Ok(finish_copy(compacted.doubt))
     }
 }

@@ -7,7 +7,6 @@ use std::path::PathBuf;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
-use os_display::Quotable;
 use serde_json::Value;
 
 use crate::cli::commands::args::KeyFileArgs;
@@ -15,8 +14,9 @@ use crate::cli::exit::{FAILURE, SUCCESS};
 use crate::etcd::datadir::key_files::read_keys;
 use crate::fs::database::advice::for_path_error;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::printed;
+use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
 use crate::host::text::visible;
 use crate::k8s::display::{ObjectForm, ShownValue};

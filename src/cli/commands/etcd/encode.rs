@@ -5,7 +5,6 @@ use std::io::{self, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use os_display::Quotable;
 
 use crate::cli::commands::args::KeyFileArgs;
 use crate::cli::exit::SUCCESS;
@@ -13,6 +12,7 @@ use crate::etcd::datadir::key_files::read_keys;
 use crate::fs::database::advice::for_path_error;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::printed;
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::k8s::display::{self, Saved};
 use crate::k8s::placement::{self, Identity, KeyParts, Location};

@@ -25,7 +25,7 @@ use crate::etcd::mvcc::record::KeyValue;
 use crate::etcd::open::etcd::build_index;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::backlog::{Backlog, queued_stdout};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::printed;
 use crate::host::text::plural;
 use crate::host::text::visible::{self, line};
@@ -73,7 +73,7 @@ impl GetArgs {
         let has_unknown_values =
             rebuilt_range.is_some_and(|range| warn_of_unknown(&self, &range, index.revision()));
         if index.damaged() > 0 {
-            say(&damage_warning(&self.file, index.damaged()));
+            say(damage_warning(&self.file, index.damaged()));
         }
         report_unmatched(&self, &selection, &snapshot, &index);
 
@@ -132,7 +132,7 @@ impl GetArgs {
         };
         let objects = Manifests::find(snapshot, index, scope);
         if objects.is_empty() {
-            say(&"there are no Kubernetes objects");
+            say("there are no Kubernetes objects");
         }
         let is_listing = output.is_listing();
         if is_listing {
@@ -165,7 +165,7 @@ fn report_unmatched(get: &GetArgs, selection: &KeySelection, snapshot: &Snapshot
     let is_empty = get.keys.is_empty() && selection.positions.is_empty();
     let history = LazyCell::new(|| SearchedHistory::open(&get.file, snapshot));
     if is_empty {
-        say(&match namespace {
+        say(match namespace {
             Some(namespace) => {
                 explain_empty_namespace(&history, index, &selection.roots, namespace)
             }
@@ -174,18 +174,18 @@ fn report_unmatched(get: &GetArgs, selection: &KeySelection, snapshot: &Snapshot
     }
     for key in &selection.missing {
         let searched_namespace = if selection.has_kinds { namespace } else { None };
-        say(&explain_missing_key(snapshot, &history, index, key, get.prefix, searched_namespace));
+        say(explain_missing_key(snapshot, &history, index, key, get.prefix, searched_namespace));
         let kind = key.split(|&byte| byte == b'/').next().unwrap_or_default();
         let is_meant_as_kind = (namespace.is_some() || get.all_namespaces) && !kind.is_empty();
         if is_meant_as_kind && ResourceSelector::read(snapshot, index, kind, None).is_none() {
-            say(&format!(
+            say(format!(
                 "{} is not a kind in this cluster either. To list all keys: -o keys",
                 visible::key(kind)
             ));
         }
     }
     for key in &selection.elsewhere {
-        say(&format!(
+        say(format!(
             "{} has no object of namespace {}. Leave out -n to print it",
             visible::key(key),
             line(namespace.unwrap_or_default())
@@ -308,7 +308,7 @@ fn print_table(pairs: &[KeyValue<'_>], roots: &Roots, is_one_namespace: bool) ->
     printed(out.write_all(text.as_bytes()).and_then(|()| out.flush()))?;
     let omitted_keys = pairs.iter().filter(|kv| roots.split(kv.key).is_none()).count() as u64;
     if omitted_keys > 0 {
-        say(&format!(
+        say(format!(
             "{} left out of the table: not Kubernetes objects. To list all keys: -o keys",
             plural::subject(omitted_keys, "key")
         ));

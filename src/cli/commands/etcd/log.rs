@@ -8,7 +8,6 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use jiff::{SignedDuration, Timestamp};
-use os_display::Quotable;
 use serde_json::json;
 
 use super::database_args::{DatabaseArgs, open_as_recorded, with_history};
@@ -28,8 +27,9 @@ use crate::etcd::wal::history::RequestedWrite;
 use crate::etcd::wal::request::KeyRange;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::backlog::{Backlog, queued_stdout};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible::{self, line, visible};
 use crate::k8s::apply_form;
 use crate::k8s::display::{ObjectForm, write};
@@ -283,7 +283,7 @@ impl<W: Write> Listing<'_, W> {
                     old.maybe_quote()
                 ));
             }
-            say(&message);
+            say(message);
         }
         if self.undated_count > 0 {
             log::warn!(

@@ -4,14 +4,13 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use os_display::Quotable;
-
 use super::database_args::{DatabaseArgs, open_with_history};
 use crate::bolt::Snapshot;
 use crate::etcd::cluster::selector::ResourceSelector;
 use crate::etcd::datadir::history::{HistoryRange, old_member};
 use crate::etcd::mvcc::history::{self, Deleted};
 use crate::etcd::mvcc::index::Index;
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible::{self, line};
 use crate::k8s::object_key::Roots;
 

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use os_display::Quotable;
 
 use super::database_args::TargetArgs;
 use super::encode::read_manifest;
@@ -12,6 +11,7 @@ use crate::etcd::cluster::put::{KeyOptions, Manifest, put_objects};
 use crate::etcd::datadir::key_files::read_keys_for;
 use crate::host::failure::Result;
 use crate::host::terminal::prompt;
+use crate::host::text::quote::Quotable;
 
 /// Store Kubernetes objects from manifest files
 ///

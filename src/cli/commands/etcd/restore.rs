@@ -9,7 +9,7 @@ use crate::cli::exit::failure_if;
 use crate::etcd::restore::{Bump, MemberOptions, Restore};
 use crate::host::failure::Result;
 use crate::host::process::signals;
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 
 /// Make a data directory that etcd starts from
 ///

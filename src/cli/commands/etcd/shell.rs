@@ -5,7 +5,6 @@ use std::ffi::OsString;
 use std::io;
 
 use clap::Args;
-use os_display::Quotable;
 use tokio::sync::oneshot;
 
 use super::database_args::{DatabaseArgs, open_with_wal, state_at_revision};
@@ -21,7 +20,8 @@ use crate::etcd::open::etcd::build_index;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::command::{Exit, Running};
 use crate::host::process::signals::{self, Interrupt};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
+use crate::host::text::quote::Quotable;
 
 /// Run kubectl, Helm or k9s on the database
 ///
@@ -125,7 +125,7 @@ impl ShellArgs {
     fn announce(&self, launch: &Launch, revision: i64) {
         let database = self.file.target.database.maybe_quote();
         if launch.is_interactive && launch.guard == Guard::StartupFiles {
-            say(&format!(
+            say(format!(
                 "at the (boltfs) prompt, kubectl, helm and k9s read revision {revision} of \
                  {database}. sudo, nested shells, scripts, and a client that is run by its path or \
                  through a variable can still reach the live cluster, and so can an alias or \

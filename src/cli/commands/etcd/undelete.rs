@@ -5,7 +5,6 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::Args;
-use os_display::Quotable;
 
 use super::database_args::{DatabaseArgs, open_as_recorded};
 use crate::cli::commands::args::{EditArgs, KeyFileArgs};
@@ -17,9 +16,10 @@ use crate::etcd::undelete::{
 use crate::fs::commit::destination::Destination;
 use crate::fs::overlay::ViewOptions;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::print;
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible::{self, line};
 use crate::k8s::object_key::ObjectKey;
 use crate::ops::direct::DatabaseSource;
@@ -148,14 +148,14 @@ impl UndeleteArgs {
             report_target(target, &undelete);
         }
         report_remaining(plan, &history.command);
-        say(&summary(plan));
+        say(summary(plan));
         for (finding, keys) in &plan.findings {
             let text = describe_finding(finding, &history.older_sources);
             let keys = format_keys(finding, keys);
             if finding.is_loss() || *finding == KeyFinding::StorageMayBeDeleted {
                 log::warn!("{text}{keys}");
             } else {
-                say(&format!("note: {text}{keys}"));
+                say(format!("note: {text}{keys}"));
             }
         }
 
@@ -167,14 +167,14 @@ impl UndeleteArgs {
             .iter()
             .filter_map(|(key, location)| undelete.command_to_show(history, key, location));
         for command in commands.take(MAX_SHOWN_COMMANDS) {
-            say(&format!("to see an old value: {command}"));
+            say(format!("to see an old value: {command}"));
         }
         // After --output, the command would edit another file than the one with the result.
         if plan.findings.contains_key(&KeyFinding::Differs)
             && !matches!(self.edit.destination(), Destination::Output { .. })
         {
             let command = undelete.command_to_overwrite(history);
-            say(&format!("to replace the live values: {command}"));
+            say(format!("to replace the live values: {command}"));
         }
         Ok(failure_if(!plan.is_complete()))
     }
@@ -199,7 +199,7 @@ impl UndeleteArgs {
             .map(|incident| format_incident(incident, &history.command, undelete.namespace));
         print(&entries.collect::<Vec<_>>().join("\n"))?;
         if listing.omitted > 0 {
-            say(&format!(
+            say(format!(
                 "{} not listed: add -n NAMESPACE, or name what was deleted",
                 plural::subject(listing.omitted, "older incident")
             ));
@@ -210,9 +210,9 @@ impl UndeleteArgs {
                 }
                 None => String::new(),
             };
-            say(&format!("the history has no deletion to undo{scope}"));
+            say(format!("the history has no deletion to undo{scope}"));
             let log = self.file.command("etcd log");
-            say(&format!("to undo an update, add --revision N --overwrite. To find N: {log}"));
+            say(format!("to undo an update, add --revision N --overwrite. To find N: {log}"));
         }
         if !listing.incomplete_ranges.is_empty() {
             log::warn!(
@@ -222,7 +222,7 @@ impl UndeleteArgs {
             );
         }
         if listing.omitted == 0 && listing.oldest > FIRST_WRITE_REVISION {
-            say(&format!(
+            say(format!(
                 "the history begins at revision {}. To undo an older deletion, name what was \
                  deleted. {}",
                 listing.oldest, history.older_sources
@@ -284,9 +284,9 @@ fn report_target(target: &TargetOutcome, undelete: &Undelete<'_>) {
         Subject::Key(key) => visible::key(key),
     };
     let revision = target.revision;
-    say(&format!("{name}: using the values of revision {revision}"));
+    say(format!("{name}: using the values of revision {revision}"));
     if target.deleted_earlier > 0 {
-        say(&format!(
+        say(format!(
             "note: {} of it had been deleted separately, and will not come back: an earlier \
              --revision includes more. List the deletions: {}",
             plural::count(target.deleted_earlier, "key"),
@@ -294,7 +294,7 @@ fn report_target(target: &TargetOutcome, undelete: &Undelete<'_>) {
         ));
     }
     if let Some(previous) = target.previous {
-        say(&format!(
+        say(format!(
             "note: {name} was deleted more than once: --revision {previous} is before the previous \
              deletion"
         ));
@@ -312,7 +312,7 @@ fn report_remaining(plan: &UndeletePlan, command: &str) {
         }
         _ => format!("List the deletions: {command}"),
     };
-    say(&format!(
+    say(format!(
         "note: {} at about the same time or later deleted {}, which will not come back. {next}",
         plural::count(remaining.len() as u64, "incident"),
         plural::count(remaining.values().sum(), "more key")

@@ -6,7 +6,7 @@ use memchr::{memchr, memchr2, memrchr};
 
 use super::flags::{Context, MatchArgs, OutputArgs, Report};
 use crate::host::terminal::backlog::{Backlog, QueuedStdout, queued_stdout};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::wants_colours;
 use crate::host::text::visible::visible;
 use crate::value::pattern::Pattern;
@@ -147,7 +147,7 @@ impl<'a> Printer<'a> {
         }
         if key.has_omitted_line {
             self.out.flush()?;
-            say(&format!("{path}: binary file matches"));
+            say(format!("{path}: binary file matches"));
         }
         Ok(())
     }

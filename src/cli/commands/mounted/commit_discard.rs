@@ -4,13 +4,12 @@
 use std::io;
 use std::path::Path;
 
-use os_display::Quotable;
-
 use super::{confirm, connect};
 use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::ControlRequest;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::timeout::{self, SlowNotice};
+use crate::host::text::quote::Quotable;
 use crate::mount::control::protocol::MountPhase;
 
 /// Sends `request` to the daemon of the mount that contains `path`, and returns its report.

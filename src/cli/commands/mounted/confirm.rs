@@ -1,12 +1,11 @@
 //! Asks the user at a terminal before a mount commits unsafe edits.
 
-use os_display::Quotable;
-
 use crate::fs::commit::request::CommitPolicy;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::Mount;
 use crate::host::process::timeout::{SlowNotice, unanswered};
 use crate::host::terminal::prompt;
+use crate::host::text::quote::Quotable;
 use crate::mount::control::client::Client;
 
 /// Asks whether to commit, if `mount` has unsafe edits and a user can answer.

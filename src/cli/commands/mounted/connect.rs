@@ -4,8 +4,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use os_display::Quotable;
-
 use crate::fs::journal;
 use crate::fs::recovery::journal_file::abandoned_output;
 use crate::host::failure::{Failure, Result};
@@ -14,6 +12,7 @@ use crate::host::mount::mountpoint::no_table;
 use crate::host::mount::own_mount;
 use crate::host::process::procfs;
 use crate::host::process::timeout::{SlowNotice, unanswered};
+use crate::host::text::quote::Quotable;
 use crate::mount::control::client::Client;
 use crate::mount::control::identity::Unreachable;
 use crate::ops::export::status;

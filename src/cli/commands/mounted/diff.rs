@@ -4,12 +4,11 @@
 use std::io;
 use std::path::Path;
 
-use os_display::Quotable;
-
 use super::connect;
 use crate::fs::overlay::diff::pending;
 use crate::fs::overlay::{Values, ViewOptions};
 use crate::host::failure::{Failure, Result};
+use crate::host::text::quote::Quotable;
 use crate::ops::diff::Printer;
 
 /// Prints the pending changes of the mount at `path`; with `stat`, only their sizes. `values`

@@ -5,7 +5,6 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::time::Duration;
 
-use os_display::Quotable;
 use serde_json::{Value, json};
 
 use super::connect::{self, ForeignMount, NoAnswer};
@@ -17,6 +16,7 @@ use crate::host::mount::mountpoint::no_table;
 use crate::host::process::timeout::NOTICE_DELAY;
 use crate::host::terminal::stdout::{self, printed};
 use crate::host::text::plural::count;
+use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
 use crate::host::text::visible::line;
 use crate::mount::control::client::Client;

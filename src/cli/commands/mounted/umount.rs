@@ -7,8 +7,6 @@ use std::path::Path;
 use std::time::Duration;
 use std::{io, thread};
 
-use os_display::Quotable;
-
 use super::confirm;
 use super::connect::{self, DeadMount, NoAnswer};
 use crate::fs::commit::report::CommitReport;
@@ -20,6 +18,7 @@ use crate::host::mount::mountpoint::unmount_command;
 use crate::host::mount::syscall::{self, Refused, UnmountMode};
 use crate::host::mount::{busy, own_mount, stuck};
 use crate::host::process::timeout::{self, SlowNotice, unanswered};
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible::visible;
 use crate::mount::control::client::{Client, Unmount};
 use crate::mount::control::protocol::{MountPhase, UnmountAnswer, UnmountRefusal};

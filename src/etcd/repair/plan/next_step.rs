@@ -2,8 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
-
 use super::{NAME, NotReplayed, Plan, Refusal, StateSource};
 use crate::etcd::datadir::notices;
 use crate::etcd::directory::DataDir;
@@ -12,6 +10,7 @@ use crate::etcd::repair::rebuild::report::{RevisionRange, Unproved, WholeState};
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::Failure;
 use crate::host::text::plural::count;
+use crate::host::text::quote::Quotable;
 
 const SEVERAL_MEMBERS: &str = "If the other members have quorum, replace this one: `etcdctl member \
     remove`, then `etcdctl member add`. Otherwise compare them (boltfs check DIR1 DIR2 …), or \

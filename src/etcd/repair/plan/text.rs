@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
 
-use os_display::Quotable;
-
 use super::{Exactness, NotReplayed, Plan, StateSource};
 use crate::etcd::repair::audit::{Lack, Loss, Witness};
 use crate::etcd::repair::rebuild::report::{KeyDoubt, RevisionRange, Unproved};
 use crate::host::text::plural::{self, count, subject};
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible;
 
 /// Formats a key as one word for bash, so that no two keys look the same, and none forges a line.

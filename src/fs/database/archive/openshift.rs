@@ -4,11 +4,10 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use os_display::Quotable;
-
 use super::{Archive, ArchiveFormat, Problem};
 use crate::fs::database::archive;
 use crate::host::failure::{Failure, Result};
+use crate::host::text::quote::Quotable;
 
 /// The end of the path of kube-apiserver's key file in the archive.
 const KEY_FILE: &str = "/encryption-config/encryption-config";

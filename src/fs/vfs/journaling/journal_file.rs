@@ -5,12 +5,11 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use os_display::Quotable;
-
 use crate::bolt::Disk;
 use crate::fs::journal::{Journal, Mover, NewName, Op, Origin};
 use crate::fs::overlay::Ino;
 use crate::host::sync::Mutex;
+use crate::host::text::quote::Quotable;
 
 /// Storage for a mount's journal file, which exists only while edits are staged.
 pub trait JournalStorage: Send {

@@ -12,7 +12,6 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use os_display::Quotable;
 use rustix::io::Errno;
 
 use super::journal_file::{ActiveJournal, JournalFile};
@@ -21,6 +20,7 @@ use crate::fs::journal::{self, Journal, Need, Op, Origin};
 use crate::fs::overlay::{Base, Entry, LastCommit, NodeKind, Staged, stored_file};
 use crate::fs::program::tree::Appended;
 use crate::fs::vfs::{Error, Invalidations, JournalStorage, Result, Resumed, Vfs};
+use crate::host::text::quote::Quotable;
 
 /// The state in which a later mount would find the journal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,9 +4,8 @@ use std::ffi::OsStr;
 use std::path::PathBuf;
 use std::{fs, io};
 
-use os_display::Quotable;
-
 use crate::host::failure::{Failure, Result};
+use crate::host::text::quote::Quotable;
 
 /// A directory in memory, for the plaintext of an encrypted object.
 const MEMORY_DIR: &str = "/dev/shm";

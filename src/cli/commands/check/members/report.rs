@@ -2,14 +2,13 @@
 
 use std::path::Path;
 
-use os_display::Quotable;
-
 use crate::etcd::membership::compare::{Choice, MemberComparison, MemberState};
 use crate::etcd::membership::quorum::Reach;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::repair::continuation::RepairCommand;
 use crate::host::failure::Failure;
 use crate::host::text::plural::{count, subject};
+use crate::host::text::quote::Quotable;
 
 /// The result of checking one directory by itself.
 #[derive(Debug, Clone, PartialEq, Eq)]

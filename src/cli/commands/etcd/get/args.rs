@@ -7,7 +7,6 @@ use std::path::Path;
 
 use clap::builder::{EnumValueParser, PossibleValue, TypedValueParser};
 use clap::{Arg, Args, Command, ValueEnum};
-use os_display::Quotable;
 
 use crate::bolt::Snapshot;
 use crate::cli::commands::args::KeyFileArgs;
@@ -16,6 +15,7 @@ use crate::etcd::cluster::layout::all_roots;
 use crate::etcd::cluster::selector::{ResourceSelector, is_key, join_kind_and_names};
 use crate::etcd::mvcc::index::Index;
 use crate::host::failure::Failure;
+use crate::host::text::quote::Quotable;
 use crate::k8s::display::ObjectForm;
 use crate::k8s::object_key::Roots;
 use crate::k8s::resources::{ROOTS, full_name};

@@ -3,16 +3,15 @@
 use std::collections::BTreeSet;
 use std::io::Write;
 
-use os_display::Quotable;
-
 use crate::bolt::Snapshot;
 use crate::etcd::cluster::manifests::{Manifests, OmissionReason};
 use crate::etcd::mvcc::index::Index;
 use crate::host::failure::Result;
 use crate::host::terminal::backlog::{Backlog, queued_stdout};
-use crate::host::terminal::logging::say;
+use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::printed;
 use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible::{self, line};
 use crate::k8s::display::{ObjectForm, write};
 use crate::k8s::object_key::Roots;
@@ -62,22 +61,22 @@ pub(super) fn report_omissions(manifests: &Manifests) -> bool {
         };
         are_all_printable = false;
         for key in keys.iter().take(MAX_LISTED) {
-            say(&format!("left out: {}: {reason}", visible::key(key)));
+            say(format!("left out: {}: {reason}", visible::key(key)));
         }
         if keys.len() > MAX_LISTED {
             let more = keys.len() - MAX_LISTED;
             let kind = line(kind);
-            say(&format!("left out: {more} more of {kind}: {reason}"));
+            say(format!("left out: {more} more of {kind}: {reason}"));
         }
     }
     if !recreated_kinds.is_empty() {
-        say(&format!(
+        say(format!(
             "left out, because the cluster recreates them: {}. To print them too, add --all",
             recreated_kinds.join(", ")
         ));
     }
     if !finished_keys.is_empty() {
-        say(&format!(
+        say(format!(
             "left out, because they have finished and would run again: {}. To print them too, add \
              --all",
             format_keys(&finished_keys)
@@ -93,18 +92,18 @@ pub(super) fn advise(manifests: &Manifests) {
         log::warn!("these have finished, and will run again if they are applied: {keys}");
     }
     if !manifests.too_large.is_empty() {
-        say(&format!(
+        say(format!(
             "use kubectl apply --server-side; client-side apply rejects objects of this size: {}",
             format_keys(&manifests.too_large)
         ));
     }
     if manifests.needs_second_pass {
-        say(&"kubectl accepts custom resources only after their definitions: apply this twice");
+        say("kubectl accepts custom resources only after their definitions: apply this twice");
     }
     let volumes: Vec<_> =
         manifests.foreign_volumes().map(|name| line(name).maybe_quote().to_string()).collect();
     if !volumes.is_empty() {
-        say(&format!(
+        say(format!(
             "a claim that is created again stays Pending while its volume is Released. To bind \
              the volumes again:\n  kubectl patch pv {} -p '{REBIND}'\nIf the cluster lacks a \
              volume whose storage still exists, print it with: --apply pv/NAME",

@@ -1,0 +1,95 @@
+//! Records the parsed command line for [`host::invocation`](crate::host::invocation).
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use clap::ArgMatches;
+use clap::parser::ValueSource;
+
+use crate::etcd::directory::DataDir;
+use crate::host::invocation::{self, Invocation, NamedDatabase, OpeningOption, Reader, Word};
+
+/// The options that decide how a database is opened and shown: the ID of each, and its flag.
+const OPENING_OPTIONS: [(&str, &str); 11] = [
+    ("wal_dir", "--wal-dir"),
+    ("include_uncommitted", "--include-uncommitted"),
+    ("keep_later", "--keep-later"),
+    ("ignore_wal", "--ignore-wal"),
+    ("snapshot", "--snapshot"),
+    ("key_files", "--encryption-config"),
+    ("raw", "--raw"),
+    ("values", "--values"),
+    ("names", "--names"),
+    ("name_style", "--names"),
+    ("name_option", "-o"),
+];
+
+/// Records `args`, which were parsed to `matches`. `is_valid` is the argument parser.
+pub fn record(args: &[OsString], matches: &ArgMatches, is_valid: fn(&[OsString]) -> bool) {
+    let (mut name, mut matches) = ("", matches);
+    while let Some(subcommand) = matches.subcommand() {
+        (name, matches) = subcommand;
+    }
+    let directory = std::env::current_dir().ok();
+    let options = opening_options(matches, directory.as_deref());
+    let named = |id: &str, takes: fn(&OpeningOption) -> bool| -> Vec<_> {
+        let options: Vec<_> = options.iter().filter(|option| takes(option)).cloned().collect();
+        paths(matches, id).map(|typed| name_database(typed, options.clone())).collect()
+    };
+    let databases = match name {
+        // `--wal-dir` is that of the target, and the other options are for the source.
+        "restore" => [
+            named("directory", |option| option.flag == "--wal-dir"),
+            named("source", |option| option.flag != "--wal-dir"),
+        ]
+        .concat(),
+        // A single operand may be a mount that does not answer.
+        "diff" if matches.contains_id("new") => {
+            [named("old", |_| true), named("new", |_| true)].concat()
+        }
+        _ => [named("database", |_| true), named("others", |_| true)].concat(),
+    };
+    let paths = matches.ids().flat_map(|id| paths(matches, id.as_str())).cloned().collect();
+    invocation::record(Invocation { args: args.to_vec(), directory, paths, databases, is_valid });
+    if is_given(matches, "json") {
+        invocation::set_reader(Reader::Elsewhere);
+    }
+}
+
+fn is_given(matches: &ArgMatches, id: &str) -> bool {
+    matches.ids().any(|known| known == id)
+        && matches.value_source(id) == Some(ValueSource::CommandLine)
+}
+
+/// Returns the values of the argument `id`, if the command has it and they are paths.
+fn paths<'a>(matches: &'a ArgMatches, id: &str) -> impl Iterator<Item = &'a PathBuf> + use<'a> {
+    matches.try_get_many::<PathBuf>(id).ok().flatten().into_iter().flatten()
+}
+
+fn opening_options(matches: &ArgMatches, directory: Option<&Path>) -> Vec<OpeningOption> {
+    let mut options = Vec::new();
+    for (id, flag) in OPENING_OPTIONS.into_iter().filter(|(id, _)| is_given(matches, id)) {
+        let values: Vec<_> = if matches.try_get_one::<bool>(id).is_ok() {
+            vec![None]
+        } else if paths(matches, id).next().is_some() {
+            let absolute = |path: &PathBuf| directory.unwrap_or(Path::new("")).join(path);
+            paths(matches, id).map(|path| Some(Word::Path(absolute(path)))).collect()
+        } else {
+            let values = matches.get_raw(id).into_iter().flatten();
+            values.map(|value| Some(Word::Text(value.to_owned()))).collect()
+        };
+        options.extend(values.into_iter().map(|value| OpeningOption { flag, value }));
+    }
+    options
+}
+
+fn name_database(typed: &Path, options: Vec<OpeningOption>) -> NamedDatabase {
+    let absolute = std::path::absolute(typed).unwrap_or_else(|_| typed.to_owned());
+    let resolved = typed.canonicalize().unwrap_or_else(|_| absolute.clone());
+    let data_dir = DataDir::find(&resolved).or_else(|| DataDir::of_database(&absolute));
+    let data_dir = data_dir.or_else(|| DataDir::of_database(&resolved));
+    let parts =
+        data_dir.iter().flat_map(|dir| [dir.root().into(), dir.member().into(), dir.database()]);
+    let other_paths = parts.chain([absolute]).collect();
+    NamedDatabase { typed: typed.to_owned(), resolved, other_paths, options }
+}

@@ -1,0 +1,278 @@
+//! A `boltfs` command that a message advises.
+//!
+//! Every such command is built here. A database that the user has named is printed as it was
+//! typed, with each of its opening options that the advised command takes.
+
+use std::ffi::{OsStr, OsString};
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use super::invocation::{self, Invocation, NamedDatabase, Reader, Word};
+use super::text::quote::Quotable;
+
+/// The tests set this variable, so that advice which the argument parser refuses is a panic.
+const CHECK_VARIABLE: &str = "BOLTFS_CHECK_ADVICE";
+
+/// A `boltfs` command. `Display` gives the line for a shell.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[must_use]
+pub struct CommandLine {
+    /// The subcommand, such as `etcd get`; empty for a mount.
+    name: &'static str,
+    args: Vec<Argument>,
+    /// The opening options that the command must not get.
+    left_out: Vec<&'static str>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Argument {
+    Database(PathBuf),
+    Operand(Word),
+    Option {
+        flag: &'static str,
+        value: Option<Word>,
+    },
+    /// An argument of the user's own command line.
+    Repeated(OsString),
+}
+
+impl CommandLine {
+    /// Starts the subcommand `name`, such as `umount` or `etcd restore`.
+    pub fn new(name: &'static str) -> Self {
+        CommandLine { name, args: Vec::new(), left_out: Vec::new() }
+    }
+
+    /// Starts the subcommand `name` with `database` as its first operand.
+    pub fn on(name: &'static str, database: impl AsRef<Path>) -> Self {
+        CommandLine::new(name).database(database)
+    }
+
+    /// Starts a mount, which has no subcommand.
+    pub fn mount() -> Self {
+        CommandLine::new("")
+    }
+
+    /// Starts with the user's own command line, to which options can be added.
+    pub fn again() -> Self {
+        let args = invocation::current().iter().flat_map(|typed| &typed.args).cloned().collect();
+        CommandLine::of_args(args)
+    }
+
+    /// Starts with complete arguments, such as a corrected form of the user's.
+    pub fn of_args(args: Vec<OsString>) -> Self {
+        CommandLine { args: args.into_iter().map(Argument::Repeated).collect(), ..Self::new("") }
+    }
+
+    /// Adds a database, which brings its opening options if the user has named it.
+    pub fn database(self, path: impl AsRef<Path>) -> Self {
+        self.with(Argument::Database(path.as_ref().to_owned()))
+    }
+
+    /// Adds an operand that is a path in the file system, but not a database to open.
+    pub fn path(self, path: impl AsRef<Path>) -> Self {
+        self.with(Argument::Operand(Word::Path(path.as_ref().to_owned())))
+    }
+
+    /// Adds any other operand, such as the path of a key.
+    pub fn arg(self, text: impl AsRef<OsStr>) -> Self {
+        self.with(Argument::Operand(Word::Text(text.as_ref().to_owned())))
+    }
+
+    /// Adds an operand such as `OUT`, which the user replaces.
+    pub fn placeholder(self, name: &'static str) -> Self {
+        self.with(Argument::Operand(Word::Placeholder(name)))
+    }
+
+    /// Adds an option without a value.
+    pub fn flag(self, flag: &'static str) -> Self {
+        self.with(Argument::Option { flag, value: None })
+    }
+
+    /// Adds an option without a value if `is_needed`.
+    pub fn flag_if(self, is_needed: bool, flag: &'static str) -> Self {
+        if is_needed { self.flag(flag) } else { self }
+    }
+
+    /// Adds an option with a value.
+    pub fn option(self, flag: &'static str, value: impl fmt::Display) -> Self {
+        self.with(Argument::Option { flag, value: Some(Word::Text(value.to_string().into())) })
+    }
+
+    /// Adds an option whose value is a path.
+    pub fn path_option(self, flag: &'static str, path: impl AsRef<Path>) -> Self {
+        self.with(Argument::Option { flag, value: Some(Word::Path(path.as_ref().to_owned())) })
+    }
+
+    /// Adds an option whose value the user replaces.
+    pub fn placeholder_option(self, flag: &'static str, name: &'static str) -> Self {
+        self.with(Argument::Option { flag, value: Some(Word::Placeholder(name)) })
+    }
+
+    /// Leaves out an opening option that the user has given.
+    pub fn without(mut self, flag: &'static str) -> Self {
+        self.left_out.push(flag);
+        self
+    }
+
+    /// Returns true if the argument parser accepts the command.
+    pub fn is_valid(&self) -> bool {
+        invocation::current().is_none_or(|typed| self.is_valid_for(typed))
+    }
+
+    /// Adds `argument`, before the `--` of a repeated command line.
+    fn with(mut self, argument: Argument) -> Self {
+        let end =
+            self.args.iter().position(|arg| matches!(arg, Argument::Repeated(w) if w == "--"));
+        self.args.insert(end.unwrap_or(self.args.len()), argument);
+        self
+    }
+
+    fn is_valid_for(&self, invocation: &Invocation) -> bool {
+        let args = self.words().into_iter().map(|word| match word {
+            Word::Text(text) => text,
+            Word::Path(path) => path.into(),
+            // Valid as a path, a name and a number.
+            Word::Placeholder(_) => "1".into(),
+        });
+        (invocation.is_valid)(&args.collect::<Vec<_>>())
+    }
+
+    fn has_flag(&self, wanted: &str) -> bool {
+        self.args.iter().any(|arg| matches!(arg, Argument::Option { flag, .. } if *flag == wanted))
+    }
+
+    /// Returns the command with the typed name and the opening options of its databases. The
+    /// argument parser decides which options fit, so that no list has to be kept up to date.
+    fn completed(&self, invocation: &Invocation) -> CommandLine {
+        let mut command = self.clone();
+        let mut named = Vec::new();
+        for arg in &mut command.args {
+            if let Argument::Database(path) = arg
+                && let Some(database) = invocation.database_at(path)
+            {
+                *path = name_for_reader(database, path);
+                named.push(database);
+            }
+        }
+        // Without `./`, a mount of the directory `etcd` would be the subcommand of that name.
+        if self.name.is_empty()
+            && let Some(Argument::Database(path)) = command.args.first_mut()
+            && invocation::as_typed(path) == Path::new("etcd")
+        {
+            *path = "./etcd".into();
+        }
+        // The options of one database may be wrong for another.
+        let [database] = named[..] else { return command };
+        for option in &database.options {
+            if self.has_flag(option.flag) || self.left_out.contains(&option.flag) {
+                continue;
+            }
+            let value = option.value.clone();
+            let longer = command.clone().with(Argument::Option { flag: option.flag, value });
+            if longer.is_valid_for(invocation) {
+                command = longer;
+            }
+        }
+        command
+    }
+
+    /// Returns the words after `boltfs`. If an operand looks like an option, all follow a `--`.
+    fn words(&self) -> Vec<Word> {
+        let looks_like_option = |arg: &Argument| matches!(arg, Argument::Operand(Word::Text(text)) if matches!(text.as_encoded_bytes(), [b'-', _, ..]));
+        let needs_separator = self.args.iter().any(looks_like_option);
+        let mut words: Vec<_> =
+            self.name.split_whitespace().map(|w| Word::Text(w.into())).collect();
+        let mut separated = vec![Word::Text("--".into())];
+        for arg in &self.args {
+            let operands = if needs_separator { &mut separated } else { &mut words };
+            match arg {
+                Argument::Database(path) => operands.push(Word::Path(path.clone())),
+                Argument::Operand(word) => operands.push(word.clone()),
+                Argument::Repeated(text) => words.push(Word::Text(text.clone())),
+                Argument::Option { flag, value } => {
+                    words.push(Word::Text(flag.into()));
+                    words.extend(value.clone());
+                }
+            }
+        }
+        if needs_separator {
+            words.extend(separated);
+        }
+        words
+    }
+}
+
+/// Returns the name of `database`, which a message has called `path`.
+fn name_for_reader(database: &NamedDatabase, path: &Path) -> PathBuf {
+    match invocation::reader() {
+        Reader::Elsewhere => path.to_owned(),
+        // The user has named a file, and the command needs the directory around it.
+        Reader::Here if path != database.resolved && database.resolved.starts_with(path) => {
+            path.to_owned()
+        }
+        Reader::Here => database.resolved.clone(),
+    }
+}
+
+impl fmt::Display for CommandLine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let command = invocation::current().map_or_else(|| self.clone(), |it| self.completed(it));
+        if cfg!(debug_assertions) && std::env::var_os(CHECK_VARIABLE).is_some() {
+            assert!(command.is_valid(), "the argument parser refuses this advice: {command:?}");
+        }
+        f.write_str("boltfs")?;
+        command.words().iter().try_for_each(|word| match word {
+            Word::Text(text) => write!(f, " {}", text.maybe_quote()),
+            Word::Path(path) => write!(f, " {}", path.maybe_quote()),
+            Word::Placeholder(name) => write!(f, " {name}"),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::invocation::OpeningOption;
+
+    /// Returns `command` after the user has named /d with two options, of which `rm` takes one.
+    fn completed(command: &CommandLine) -> String {
+        let options = vec![
+            OpeningOption { flag: "--wal-dir", value: Some(Word::Path("/my wal".into())) },
+            OpeningOption { flag: "--snapshot", value: None },
+        ];
+        let invocation = Invocation {
+            args: Vec::new(),
+            directory: None,
+            paths: Vec::new(),
+            databases: vec![NamedDatabase {
+                typed: "/d".into(),
+                resolved: "/d".into(),
+                other_paths: vec!["/d/file".into()],
+                options,
+            }],
+            is_valid: |args| args[0] != "rm" || !args.contains(&"--snapshot".into()),
+        };
+        command.completed(&invocation).to_string()
+    }
+
+    #[test]
+    fn a_named_database_brings_the_options_that_fit() {
+        let ls = CommandLine::on("ls", "/d/file");
+        assert_eq!(completed(&ls), "boltfs ls /d --wal-dir '/my wal' --snapshot");
+        assert_eq!(completed(&ls.clone().without("--wal-dir")), "boltfs ls /d --snapshot");
+        assert_eq!(
+            completed(&ls.path_option("--wal-dir", "/w")),
+            "boltfs ls /d --wal-dir /w --snapshot"
+        );
+        assert_eq!(completed(&CommandLine::on("rm", "/d")), "boltfs rm /d --wal-dir '/my wal'");
+        assert_eq!(completed(&CommandLine::on("ls", "/other")), "boltfs ls /other");
+    }
+
+    #[test]
+    fn a_double_dash_follows_the_options() {
+        let rm = CommandLine::on("rm", "/other").arg("-x").flag("-r");
+        assert_eq!(rm.to_string(), "boltfs rm -r -- /other -x");
+        let mount = CommandLine::of_args(["db", "--", "true"].map(OsString::from).to_vec());
+        assert_eq!(mount.flag("-r").to_string(), "boltfs db -r -- true");
+    }
+}

@@ -1,0 +1,54 @@
+//! Words and paths in messages, in quotes where a shell needs them.
+
+use std::ffi::OsStr;
+use std::fmt;
+use std::path::Path;
+
+use crate::host::invocation::as_typed;
+
+/// Text that a message can show as one word of a shell.
+pub trait Quotable {
+    /// Returns the word, in quotes if a shell needs them. A [`Path`] appears as the user typed it.
+    fn maybe_quote(&self) -> Quoted<'_>;
+}
+
+/// The result of [`Quotable::maybe_quote`].
+#[derive(Debug, Clone, Copy)]
+pub enum Quoted<'a> {
+    /// Any word but a path.
+    Text(&'a OsStr),
+    /// A path in the file system.
+    Path(&'a Path),
+}
+
+impl Quotable for str {
+    fn maybe_quote(&self) -> Quoted<'_> {
+        Quoted::Text(self.as_ref())
+    }
+}
+
+impl Quotable for OsStr {
+    fn maybe_quote(&self) -> Quoted<'_> {
+        Quoted::Text(self)
+    }
+}
+
+impl Quotable for Path {
+    fn maybe_quote(&self) -> Quoted<'_> {
+        Quoted::Path(self)
+    }
+}
+
+impl fmt::Display for Quoted<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Quoted::Text(text) => os_display::Quotable::maybe_quote(text).fmt(f),
+            Quoted::Path(path) => os_display::Quotable::maybe_quote(&*as_typed(path)).fmt(f),
+        }
+    }
+}
+
+/// Returns `text` in quotes, whether a shell needs them or not.
+pub fn always_quoted(text: &(impl AsRef<OsStr> + ?Sized)) -> impl fmt::Display {
+    os_display::Quotable::quote(text.as_ref())
+}
