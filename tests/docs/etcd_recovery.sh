@@ -170,6 +170,9 @@ initial_cluster() {
     for n in $(seq "$1"); do echo "cp$n=$(peer_url "$n")"; done | paste -sd,
 }
 
+# usage: etcdctl_of N ARGUMENT...
+etcdctl_of() { ETCDCTL_ENDPOINTS=$(client_url "$1") etcdctl "${@:2}"; }
+
 eventually() {
     local deadline=$((SECONDS + 120))
     until "$@"; do
@@ -194,9 +197,19 @@ launch_member() {
 
 # usage: start_member N [FLAG...]
 start_member() {
+    local deadline=$((SECONDS + 120))
     launch_member "$@"
-    ETCDCTL_ENDPOINTS=$(client_url "$1") eventually etcdctl endpoint health
+    until etcdctl_of "$1" endpoint health; do
+        if ! kill -0 "${member_pids[$1]}" || ((SECONDS > deadline)); then
+            tail -n 40 "$scratch/cp$1.log"
+            return 1
+        fi
+        sleep 0.5
+    done
 }
+
+# Waits until the log $1 shows the cluster version, without which no member can join.
+await_cluster_version() { eventually grep -q 'enabled capabilities for version' "$scratch/$1"; }
 
 join_member() {
     start_member "$1" --initial-cluster "$(initial_cluster "$1")" --initial-cluster-state existing
@@ -220,7 +233,7 @@ three_members_serve() {
     eventually etcdctl endpoint health --cluster
     test "$(etcdctl member list | grep -c ', started,')" = 3
     for n in 1 2 3; do
-        ETCDCTL_ENDPOINTS=$(client_url "$n") eventually etcdctl get "$1" --keys-only | grep -Fx "$1"
+        eventually etcdctl_of "$n" get "$1" --keys-only | grep -Fx "$1"
     done
 }
 
@@ -241,7 +254,9 @@ stopped_cluster_with_wal_dirs() {
 repaired_cluster_with_wal_dirs() {
     stopped_cluster_with_wal_dirs
     not boltfs repair machine1/DIR --wal-dir machine1/WAL --force-new-cluster --include-uncommitted
+    : >"$scratch/cp1.log"
     start_member 1
+    await_cluster_version cp1.log
 }
 
 cluster_with_new_addresses() {

@@ -16,7 +16,7 @@ use crate::common::{Etcd, TempDir};
 #[track_caller]
 pub fn add_second_member(first: &Etcd, dir: &TempDir) -> Etcd {
     let peer = free_url();
-    first.ask(&["member", "add", "two", "--peer-urls", &peer]);
+    first.add_member("two", &peer, &[]);
     let cluster = format!("--initial-cluster={}={},two={peer}", first.name(), first.peer());
     let mut flags = vec!["--initial-cluster-state=existing", &cluster];
     flags.extend(DEFAULT_ELECTION);

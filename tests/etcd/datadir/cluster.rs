@@ -57,8 +57,7 @@ impl Cluster {
     /// Lets `m1` and `m2` join, one after the other.
     pub fn grow(&self, first: Etcd) -> [Etcd; 3] {
         let [second, third] = [1, 2].map(|n| {
-            let url = format!("--peer-urls={}", self.peers[n]);
-            first.ask(&["member", "add", &format!("m{n}"), &url]);
+            first.add_member(&format!("m{n}"), &self.peers[n], &[]);
             self.start(n)
         });
         [first, second, third]

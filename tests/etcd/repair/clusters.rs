@@ -67,8 +67,7 @@ fn killed_members_and_members_with_a_leader_snapshot_are_healthy() {
 fn a_learner_does_not_count_for_quorum() {
     let cluster = Cluster::new(&[]);
     let first = cluster.start(0);
-    let url = format!("--peer-urls={}", cluster.peers[1]);
-    first.ask(&["member", "add", "m1", "--learner", &url]);
+    first.add_member("m1", &cluster.peers[1], &["--learner"]);
     fill(&Gateway::new(&first), 0..10);
     first.stop();
     assert_healthy(&cluster.case, "m0");

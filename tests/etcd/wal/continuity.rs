@@ -135,7 +135,7 @@ fn replay_ends_at_the_last_committed_write_of_a_grown_cluster() {
     put_keys(&first, numbered_keys("a", 1));
     let backup = save_backup(&dir, &first, "backup.db", &[]);
     let peer = free_url();
-    first.ask(&["member", "add", "two", "--peer-urls", &peer]);
+    first.add_member("two", &peer, &[]);
     let cluster = format!("--initial-cluster=one={},two={peer}", first.peer());
     let options = [["--initial-cluster-state=existing", &cluster], patient].concat();
     let second = Etcd::start_existing_with(&dir.join("two"), "two", &peer, &options);
