@@ -22,6 +22,8 @@ transcripts! {
     #[test]
     without_a_mount: "Without a mount",
     #[test]
+    count_select_and_compare: "Count, select and compare",
+    #[test]
     a_running_application: "A running application",
     #[test]
     dumps_and_fixtures: "Dumps and fixtures",
