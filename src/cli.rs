@@ -35,7 +35,7 @@ use crate::host::failure::{Failure, FailureKind};
 use crate::host::process::command::{self, EXECUTE};
 use crate::host::terminal::logging::{self};
 use crate::host::terminal::message::{Message, Note};
-use crate::host::terminal::printer::say;
+use crate::host::terminal::printer::{say, say_note};
 use crate::host::terminal::stdout::print;
 use crate::host::text::quote::Quotable;
 use args::{Cli, TopCommand};
@@ -70,7 +70,7 @@ pub fn run_as_typed(args: &[OsString]) -> u8 {
     match suggestions::interpret(args, &definition()) {
         Meaning::Run(args) => run_with(&args, Process::Caller),
         Meaning::Mistake(message) => {
-            say(Message::error(message));
+            say(message);
             USAGE
         }
         Meaning::Help(help) => print(help).inspect_err(|e| say(e)).map_or(TROUBLE, |()| SUCCESS),
@@ -95,12 +95,20 @@ fn is_valid(args: &[OsString]) -> bool {
 fn run_with(args: &[OsString], process: Process) -> u8 {
     let (cli, matches) = match parse(args) {
         Ok(parsed) => parsed,
-        Err(e) => return usage(e),
+        Err(e) => {
+            let hint = e.use_stderr().then(|| suggestions::misplaced_database(args)).flatten();
+            let status = usage(e);
+            hint.iter().for_each(say_note);
+            return status;
+        }
     };
     invocation::record(args, &matches, is_valid);
     logging::start(cli.verbose);
     dispatch(cli, args, process).unwrap_or_else(|Failed { failure, status }| {
-        say(with_snapshot_hint(failure));
+        say(match suggestions::misplaced_database(args) {
+            Some(hint) => Failure::new(failure.what(), hint),
+            None => with_snapshot_hint(failure),
+        });
         status
     })
 }

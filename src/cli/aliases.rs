@@ -8,6 +8,9 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use super::programs::program_of;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
+use crate::bolt::meta::MAGIC;
 use crate::etcd::open;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::path::find_one;
@@ -85,7 +88,7 @@ pub struct Guess {
     pub words: &'static str,
     /// The operands that must follow the word. `is_valid_operand` defines their names.
     pub operands: &'static str,
-    /// The purpose, which follows "To".
+    /// The purpose, which follows "to".
     pub purpose: &'static str,
     /// The shell command. `{NAME}` stands for an operand.
     pub line: &'static str,
@@ -168,6 +171,8 @@ pub const GUESSES: &[Guess] = &[
     guess("completion completions", "SHELL", "print the completions",
         "boltfs generate completions {SHELL}", "generate"),
     guess("man", "", "print the man page", "boltfs generate man", "generate"),
+    guess("count", "DB", "count the keys", "boltfs stats {DB}", "stats"),
+    guess("count", "DB BUCKET", "count the keys", "boltfs stats {DB} {BUCKET}", "stats"),
 ];
 
 /// Words for which the right command line depends on more than the operands, each with the command
@@ -180,13 +185,12 @@ pub const ONLY_HELP: &[(&str, &str)] = &[
     ("shell", ""),
 ];
 
-/// Returns a sentence with the suggestion for `word` and the other arguments; `None` if the word is
-/// not in the tables.
-pub fn suggestion(word: &str, arguments: &[OsString]) -> Option<String> {
+/// Returns the hint for `word` and the other arguments; `None` if the word is not in the tables.
+pub fn suggestion(word: &str, arguments: &[OsString]) -> Option<Note> {
     let has_word = |guess: &&Guess| guess.words.split(' ').any(|known| known == word);
     for guess in GUESSES.iter().filter(has_word) {
         if let Some(line) = fill_template(guess, arguments) {
-            return Some(format!("To {}: {line}", guess.purpose));
+            return Some(Note::hint(format!("to {}", guess.purpose)).run(line));
         }
     }
     if let Some(guess) = GUESSES.iter().find(has_word) {
@@ -196,10 +200,10 @@ pub fn suggestion(word: &str, arguments: &[OsString]) -> Option<String> {
     Some(see_help(command))
 }
 
-/// Returns a sentence that suggests the help of `command`, or the main help if that is empty.
-pub fn see_help(command: &str) -> String {
-    let space = if command.is_empty() { "" } else { " " };
-    format!("See: boltfs {command}{space}--help")
+/// Returns the hint to read the help of `command`, or the main help if that is empty.
+pub fn see_help(command: &str) -> Note {
+    let words = command.split_whitespace().map(OsString::from).collect();
+    Note::hint("see").run(CommandLine::of_args(words).flag("--help"))
 }
 
 /// Returns the line of `guess` with `arguments` in it, if these are the operands that it needs.
@@ -282,12 +286,32 @@ pub fn is_database(path: &Path) -> bool {
     path.is_file() || path.join("member/snap/db").is_file()
 }
 
+/// Like [`is_database`], but a file must begin with a meta page.
+pub fn is_certainly_database(path: &Path) -> bool {
+    const PAGE_HEADER_LEN: usize = 16;
+    let has_magic = |start: Vec<u8>| {
+        start.get(PAGE_HEADER_LEN..).is_some_and(|meta| meta.starts_with(&MAGIC.to_le_bytes()))
+    };
+    is_database(path) && (path.is_dir() || read_start(path).is_some_and(has_magic))
+}
+
+/// Returns true if the file begins with text, which not even a damaged database does.
+pub fn is_text_file(path: &Path) -> bool {
+    read_start(path).is_some_and(|start| !start.is_empty() && !start.contains(&0))
+}
+
 /// Returns true if the file begins like the input of `boltfs load`.
 fn starts_with_object(path: &Path) -> bool {
+    read_start(path).is_some_and(|start| verify_start(&start).is_ok())
+}
+
+/// Returns the first bytes of a regular file.
+fn read_start(path: &Path) -> Option<Vec<u8>> {
     const PROBE_LEN: u64 = 64;
+    let file = path.is_file().then(|| File::open(path))?.ok()?;
     let mut start = Vec::new();
-    let read = File::open(path).and_then(|file| file.take(PROBE_LEN).read_to_end(&mut start));
-    read.is_ok() && verify_start(&start).is_ok()
+    file.take(PROBE_LEN).read_to_end(&mut start).ok()?;
+    Some(start)
 }
 
 /// Quotes the operand `name` for a shell.

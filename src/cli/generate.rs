@@ -83,13 +83,13 @@ impl GenerateArgs {
         if let Some(directory) = &self.dir {
             write_pages(command, directory).map_err(|e| {
                 let what = format!("cannot write to {}: {e}", directory.maybe_quote());
-                Failure::new(what, "Give a directory that you can write to.")
+                Failure::new(what, "give a directory that you can write to")
             })?;
             return Ok(SUCCESS);
         }
         let text = generate(self.kind, self.shell, command).map_err(|e| {
             let what = format!("cannot find the path of this program: {e}");
-            Failure::new(what, "Mount /proc, and try again.")
+            Failure::new(what, "mount /proc, and try again")
         })?;
         let mut out = io::stdout().lock();
         printed(out.write_all(&text).and_then(|()| out.flush()))?;

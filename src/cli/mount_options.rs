@@ -128,11 +128,9 @@ fn effective_words<'a>(boltfs: &'a Command, typed: &ArgMatches) -> Result<Vec<Gi
                 return invalid(format!("remount is not supported: {next}"));
             }
             Item::Unknown => {
-                return invalid(format!(
-                    "unknown mount option '{}'; there are {}, and those of mount(8)",
-                    String::from_utf8_lossy(&item),
-                    list(boltfs)
-                ));
+                let item = String::from_utf8_lossy(&item);
+                let known = format!("there are {}, and those of mount(8)", list(boltfs));
+                return invalid(format!("unknown mount option '{item}'\n{}", indented(&known)));
             }
         }
     }
@@ -158,6 +156,19 @@ fn effective_words<'a>(boltfs: &'a Command, typed: &ArgMatches) -> Result<Vec<Gi
         }
     }
     Ok(new_words)
+}
+
+/// Breaks a `list` after its commas into indented lines, since clap does not wrap an error.
+fn indented(list: &str) -> String {
+    const WIDTH: usize = 78;
+    let mut lines: Vec<String> = Vec::new();
+    for item in list.split_inclusive(", ") {
+        match lines.last_mut() {
+            Some(line) if line.len() + item.len() <= WIDTH => line.push_str(item),
+            _ => lines.push(format!("  {item}")),
+        }
+    }
+    lines.iter().map(|line| line.trim_end()).collect::<Vec<_>>().join("\n")
 }
 
 /// Returns the value of the flag `id`, if the flag is on the command line.
@@ -244,7 +255,7 @@ fn with_tips(mut e: clap::Error, words: &[Given<'_>]) -> clap::Error {
         .collect();
     if flags.contains("--salvage") {
         let tip =
-            "give one of them. To edit salvaged data, run `boltfs salvage DB OUT` and edit OUT";
+            "give one of them; to edit salvaged data, run `boltfs salvage DB OUT` and edit OUT";
         tips.push(tip.into());
     }
     if !tips.is_empty() {

@@ -6,8 +6,11 @@ use std::path::Path;
 
 use clap::{Arg, Command};
 
-use super::aliases::{self, is_database, see_help};
+use super::aliases::{self, is_certainly_database, is_database, is_text_file, see_help};
 use super::help::definition;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::{Message, Note};
+use crate::fs::program::TREE;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::path::requires_bucket;
 
@@ -17,9 +20,13 @@ pub enum Meaning {
     /// Run with these arguments. They may be in another order than they were typed.
     Run(Vec<OsString>),
     /// Print this message, and run nothing.
-    Mistake(String),
+    Mistake(Message),
     /// Print this help, and run nothing.
     Help(&'static str),
+}
+
+fn mistake(what: impl Into<String>, hints: impl IntoIterator<Item = Note>) -> Meaning {
+    Meaning::Mistake(Message::error(what).with_all(hints))
 }
 
 /// Interprets `args`. `boltfs` is the definition of the command line.
@@ -46,13 +53,15 @@ pub fn interpret(args: &[OsString], boltfs: &Command) -> Meaning {
             }
             return move_options_after_command(before, command, rest, boltfs);
         }
+        let rest = if word == "grep" { &spell_out_only_matching(command, rest) } else { rest };
         // With a database, `-h` means what it does in ls(1) and grep(1).
         if (word == "ls" || word == "grep") && asks_for_help(command, rest) {
             return Meaning::Run(vec![word.clone(), "--help".into()]);
         }
         return detect_joined_path(command, rest)
             .or_else(|| describe_as_get(command, rest))
-            .unwrap_or(Meaning::Run(args.to_owned()));
+            .or_else(|| detect_etcd_guess(command, rest, boltfs))
+            .unwrap_or_else(|| Meaning::Run([std::slice::from_ref(word), rest].concat()));
     }
 
     if args.last().is_some_and(|last| last == "--") {
@@ -87,21 +96,27 @@ fn detect_missing_operand(args: &[OsString], operands: &[usize]) -> Option<Meani
     }
     let shown = operand.maybe_quote();
     if is_database(path) {
-        return Some(Meaning::Mistake(format!(
-            "the mount point is missing: mkdir -p mnt && boltfs {} mnt. Or open a shell in it: \
-             boltfs {shown} --shell; or list it: boltfs ls {shown}",
-            shell_join(args)
-        )));
+        let mount = format!("mkdir -p mnt && {}", CommandLine::of_args(args.to_owned()).path("mnt"));
+        let shell = CommandLine::mount().path(path).flag("--shell");
+        return Some(mistake(
+            "the mount point is missing",
+            [
+                Note::hint("to mount it").run(mount),
+                Note::hint("to open a shell in it").run(shell),
+                Note::hint("to list it").run(CommandLine::on("ls", path)),
+            ],
+        ));
     }
     if !path.is_dir() {
         return None;
     }
-    Some(Meaning::Mistake(if path.join(".boltfs").exists() {
-        format!("{shown} already holds a database; see its state: boltfs status {shown}")
+    Some(if path.join(".boltfs").exists() {
+        let status = Note::hint("see its state").run(CommandLine::new("status").path(path));
+        mistake(format!("{shown} already holds a database"), [status])
     } else {
-        let help = see_help("");
-        format!("{shown} is a directory, and the database before it is missing. {help}")
-    }))
+        let what = format!("{shown} is a directory, and the database before it is missing");
+        mistake(what, [see_help("")])
+    })
 }
 
 /// Returns true if `args` have `-h` and no operand.
@@ -129,22 +144,130 @@ fn detect_joined_path(command: &Command, rest: &[OsString]) -> Option<Meaning> {
         }
     }
     corrected.insert(first, database.into());
-    Some(Meaning::Mistake(format!(
-        "{} is a file; put a space before the path inside it. {}",
-        database.maybe_quote(),
-        suggest_line_or_help(command, &corrected)
-    )))
+    let what = format!("{} is a file; put a space before the path inside it", database.maybe_quote());
+    Some(mistake(what, [suggest_line_or_help("try", command, &corrected)]))
 }
 
-/// Returns a sentence that suggests `command` with `args`, or its help if they do not fit it.
-fn suggest_line_or_help(command: &Command, args: &[OsString]) -> String {
+/// Returns the hint `text` with `command` and `args`, or one with its help if they do not fit it.
+fn suggest_line_or_help(text: &str, command: &Command, args: &[OsString]) -> Note {
     let name = command.get_name();
     let line: Vec<_> = [name.into()].into_iter().chain(args.to_owned()).collect();
-    let program = [OsString::from("boltfs")];
-    match definition().try_get_matches_from(program.iter().chain(&line)) {
-        Err(e) if e.use_stderr() => see_help(name),
-        _ => format!("Try: boltfs {}", shell_join(&line)),
+    if !is_accepted(&line) {
+        return see_help(name);
     }
+    Note::hint(text).run(CommandLine::of_args(line))
+}
+
+/// Returns true if `args` run a subcommand or print its help.
+fn is_accepted(args: &[OsString]) -> bool {
+    let boltfs = definition();
+    let Meaning::Run(args) = interpret(args, &boltfs) else {
+        return false;
+    };
+    let line = [OsString::from("boltfs")].into_iter().chain(args);
+    boltfs.try_get_matches_from(line).err().is_none_or(|e| !e.use_stderr())
+}
+
+/// Returns the corrected command line as a hint, if the first operand of a subcommand cannot be
+/// the database and a later one is. Only for `args` that have failed: the guess changes no result.
+pub fn misplaced_database(args: &[OsString]) -> Option<Note> {
+    let boltfs = definition();
+    let mut command = &boltfs;
+    let mut start = 0;
+    while command.has_subcommands() {
+        start += operand_indices(&args[start..], command).first()?;
+        command = command.find_subcommand(&args[start])?;
+        start += 1;
+    }
+    if command.get_positionals().next()?.get_value_names()? != ["DB"] {
+        return None;
+    }
+    let operands = operand_indices(&args[start..], command);
+    let mut operands = operands.into_iter().map(|index| start + index);
+    let first = operands.next()?;
+    // `load` creates its database.
+    let is_missing = !exists(&args[first]) && command.get_name() != "load";
+    if !is_missing && !is_text_file(Path::new(&args[first])) {
+        return None;
+    }
+    let database = operands.find(|&index| is_certainly_database(Path::new(&args[index])))?;
+    let mut corrected = args.to_owned();
+    corrected[first..=database].rotate_right(1);
+    is_accepted(&corrected)
+        .then(|| Note::hint("the database comes first").run(CommandLine::of_args(corrected)))
+}
+
+/// Words that users type after `etcd` for a command on keys, with that command and its purpose.
+const ETCD_KEY_GUESSES: [(&str, &str, &str); 4] = [
+    ("del delete remove rm", "rm", "to delete a key"),
+    ("ls list", "ls", "to list the keys"),
+    ("cat", "cat", "to read a key"),
+    ("mv move rename", "mv", "to rename a key"),
+];
+
+/// Detects `boltfs etcd WORD`, where a command without `etcd` does what the word asks for.
+fn detect_etcd_guess(etcd: &Command, rest: &[OsString], boltfs: &Command) -> Option<Meaning> {
+    let (word, args) = rest.split_first()?;
+    if etcd.get_name() != "etcd" || etcd.find_subcommand(word).is_some() {
+        return None;
+    }
+    let word = word.to_str()?;
+    let on_keys = ETCD_KEY_GUESSES.iter().find(|(words, ..)| words.split(' ').any(|w| w == word));
+    let (name, purpose) = on_keys.map_or((word, "try"), |&(_, name, purpose)| (name, purpose));
+    let command = boltfs.find_subcommand(name).filter(|command| !command.has_subcommands())?;
+    let operands: Vec<_> = operand_indices(args, command).into_iter().map(|at| &args[at]).collect();
+    // Without its leading slash, a key would be taken for a raw bucket.
+    let is_key = |operand: &&OsString| operand.as_encoded_bytes().starts_with(b"/");
+    let hint = match operands.split_first() {
+        Some((database, _)) if !is_database(Path::new(database)) => see_help(name),
+        Some((_, [])) if name == "ls" => {
+            suggest_line_or_help(purpose, command, &[args, &[TREE.into()]].concat())
+        }
+        Some((_, keys)) if on_keys.is_none() || keys.iter().all(is_key) => {
+            suggest_line_or_help(purpose, command, args)
+        }
+        _ => see_help(name),
+    };
+    Some(mistake(format!("`boltfs etcd` has no command {word}"), [hint]))
+}
+
+/// Replaces GNU grep's `-o` in the `args` of `grep` by `--only-matching`. The released spelling
+/// `-o names=STYLE` stays.
+fn spell_out_only_matching(grep: &Command, args: &[OsString]) -> Vec<OsString> {
+    let mut spelled = Vec::new();
+    let mut args = args.iter().peekable();
+    while let Some(arg) = args.next_if(|arg| *arg != "--") {
+        let Some(option) = arg.to_str().filter(|arg| arg.starts_with('-') && arg.len() > 1) else {
+            spelled.push(arg.clone());
+            continue;
+        };
+        let mut option = option.to_owned();
+        while let Some(at) = only_matching_at(&option, args.peek().copied(), grep) {
+            option.remove(at);
+            spelled.push("--only-matching".into());
+        }
+        if option != "-" {
+            let has_value = takes_next_argument(&option, grep);
+            spelled.push(option.into());
+            spelled.extend(args.next_if(|_| has_value).cloned());
+        }
+    }
+    spelled.extend(args.cloned());
+    spelled
+}
+
+/// Returns the position of an `o` in a group of short options, unless `names=` follows the letter
+/// there or in the `next` argument.
+fn only_matching_at(option: &str, next: Option<&OsString>, grep: &Command) -> Option<usize> {
+    if option.starts_with("--") {
+        return None;
+    }
+    let at = option.find(|letter| short_option(letter, grep).is_some_and(takes_value))?;
+    let value = match option[at..].strip_prefix('o')? {
+        "" => next.and_then(|next| next.to_str()).unwrap_or_default(),
+        attached => attached.trim_start_matches('='),
+    };
+    (!value.starts_with("names=")).then_some(at)
 }
 
 /// Rewrites `boltfs etcd describe DB …` to `boltfs etcd get DB describe …`, which prints the
@@ -222,14 +345,13 @@ fn move_options_after_command(
         None if name != "grep" => Meaning::Run([&[name.into()], before, rest].concat()),
         None => {
             let moved: Vec<_> = before.iter().flat_map(spell_out_verbose).collect();
-            Meaning::Run([&[name.into()], &moved[..], rest].concat())
+            interpret(&[&[name.into()], &moved[..], rest].concat(), boltfs)
         }
         // Do not suggest the line without the option: it could do what the option should prevent.
-        Some(option) => Meaning::Mistake(format!(
-            "`boltfs {name}` has no option {}, which is for a mount. {}",
-            option.maybe_quote(),
-            see_help(name)
-        )),
+        Some(option) => mistake(
+            format!("`boltfs {name}` has no option {}, which is for a mount", option.maybe_quote()),
+            [see_help(name)],
+        ),
     }
 }
 
@@ -258,7 +380,7 @@ fn is_known_option(arg: &OsStr, command: &Command, boltfs: &Command) -> bool {
 }
 
 fn missing_command_mistake() -> Meaning {
-    Meaning::Mistake("no command after --: is a variable empty?".to_owned())
+    mistake("no command after --", [Note::hint("is a variable empty?")])
 }
 
 /// Handles a first operand that is neither a file nor a command.
@@ -284,14 +406,19 @@ fn interpret_unknown_word(
     if let Some(args) = aliases::expand(word, &other_args, &operand_indices(&other_args, boltfs)) {
         return Some(interpret(&args, boltfs));
     }
-    let advice = match aliases::suggestion(word, &other_args) {
-        Some(suggestion) => suggestion,
-        None => {
-            let command = closest_command(word, boltfs)?;
-            suggest_line_or_help(command, &other_args)
-        }
+    let correct_typo = || {
+        closest_command(word, boltfs).map(|command| suggest_line_or_help("try", command, &other_args))
     };
-    Some(Meaning::Mistake(format!("{word} is neither a file nor a command. {advice}")))
+    // A database is no mount point, so the word was meant as a command.
+    let precedes_database = || {
+        let first = operand_indices(&other_args, boltfs).first().copied();
+        first.is_some_and(|at| is_certainly_database(Path::new(&other_args[at])))
+    };
+    let hint = aliases::suggestion(word, &other_args).or_else(correct_typo).or_else(|| {
+        let help = CommandLine::mount().flag("--help");
+        precedes_database().then(|| Note::hint("list the commands").run(help))
+    })?;
+    Some(mistake(format!("{word} is neither a file nor a command"), [hint]))
 }
 
 /// Detects a mount point before the database, or a command after it.
@@ -311,20 +438,18 @@ fn detect_swapped_operands(
     {
         let mut other_args = args.to_owned();
         other_args.remove(second_index);
-        let advice = suggest_line_or_help(command, &other_args);
-        return Some(Meaning::Mistake(format!("the command comes first. {advice}")));
+        let hint = suggest_line_or_help("try", command, &other_args);
+        return Some(mistake("the command comes first", [hint]));
     }
     if !Path::new(first).is_dir() || !Path::new(second).is_file() {
         return None;
     }
     let mut corrected = args.to_owned();
     corrected.swap(first_index, second_index);
-    Some(Meaning::Mistake(format!(
-        "{} is a directory, and {} is a file; the database comes first: boltfs {}",
-        first.maybe_quote(),
-        second.maybe_quote(),
-        shell_join(&corrected)
-    )))
+    Some(mistake(
+        format!("{} is a directory, and {} is a file", first.maybe_quote(), second.maybe_quote()),
+        [Note::hint("the database comes first").run(CommandLine::of_args(corrected))],
+    ))
 }
 
 fn exists(path: &OsStr) -> bool {

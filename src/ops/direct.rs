@@ -19,6 +19,8 @@ pub mod walk;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
 use crate::bolt::live::Selection;
 use crate::fs::commit::destination::Destination;
 use crate::fs::overlay::ViewOptions;
@@ -26,7 +28,6 @@ use crate::fs::recovery::refusals::Decision;
 use crate::fs::store::Store;
 use crate::fs::{damage, recovery, vfs};
 use crate::host::failure::{Failure, Result};
-use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::value::name::MAX_NAME;
 
@@ -57,6 +58,8 @@ pub struct OpenedStore {
     pub store: Store,
     /// The state is that of a damaged data directory, and may lack writes.
     pub is_inexact: bool,
+    /// The WAL has entries that only `--include-uncommitted` replays.
+    pub has_skipped_entries: bool,
 }
 
 /// The purpose for which a database is opened.
@@ -117,9 +120,13 @@ impl DatabaseSource {
 
     /// Like [`Self::open_to_edit`], at another `state`.
     pub fn open_state_to_edit(&self, destination: &Destination, state: State<'_>) -> Result<Store> {
-        let store = (self.opener)(self, Purpose::Edit(destination), state)?.store;
-        recovery::refuse_if_journal_exists(store.path())?;
-        Ok(store)
+        Ok(self.open_editable(destination, state)?.store)
+    }
+
+    fn open_editable(&self, destination: &Destination, state: State<'_>) -> Result<OpenedStore> {
+        let opened = (self.opener)(self, Purpose::Edit(destination), state)?;
+        recovery::refuse_if_journal_exists(opened.store.path())?;
+        Ok(opened)
     }
 
     /// Opens the state of the meta page `meta`, or the current one, as a mount does: edits go to a
@@ -144,19 +151,21 @@ impl DatabaseSource {
 
 /// Converts a VFS error at `path` into a failure with advice.
 pub fn vfs_failure(store: &Store, path: &str, e: &vfs::Error) -> Failure {
-    let database = store.path().maybe_quote();
+    let on_database = |name| CommandLine::on(name, store.path());
     let next = match e {
         vfs::Error::NotPermitted => {
-            "The top level can hold only buckets: give the key as BUCKET/KEY.".to_owned()
+            Note::hint("the top level can hold only buckets: give the key as BUCKET/KEY")
         }
         vfs::Error::Damaged(_) | vfs::Error::Incomplete | vfs::Error::Lost => {
-            format!("See what is damaged: boltfs check {database}")
+            Note::hint("see what is damaged").run(on_database("check"))
         }
         vfs::Error::TooManyDirectories => {
-            format!("Give fewer paths at a time, or read everything: boltfs dump {database}")
+            Note::hint("give fewer paths at a time, or read everything").run(on_database("dump"))
         }
-        vfs::Error::NameTooLong => format!("A new name can have at most {MAX_NAME} bytes."),
-        _ => format!("List the database: boltfs ls {database}"),
+        vfs::Error::NameTooLong => {
+            Note::hint(format!("a new name can have at most {MAX_NAME} bytes"))
+        }
+        _ => Note::hint("list the database").run(on_database("ls")),
     };
     Failure::new(format!("{}: {e}", line(path)), next)
 }

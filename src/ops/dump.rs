@@ -6,6 +6,9 @@ use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::Path;
 
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::{Message, Note};
+use crate::host::terminal::logging;
 use crate::bolt::{self, Bucket, Element, Snapshot};
 use crate::fs::database::lost_writes;
 use crate::fs::store::Store;
@@ -46,10 +49,8 @@ pub fn examine(path: &Path, database: &LockedDatabase) -> Result<()> {
     }
     // The application itself may have caused a hint, so it is only a warning, as in `boltfs check`.
     if let Some(hint) = examination.hints.first() {
-        let shown = path.maybe_quote();
-        let place = &hint.place;
-        let text = &hint.text;
-        log::warn!("{place}: {text}. Details: boltfs check {shown}");
+        let details = Note::hint("for details").run(CommandLine::on("check", path));
+        logging::log(&Message::warning(format!("{}: {}", hint.place, hint.text)).with(details));
     }
     Ok(())
 }
@@ -57,10 +58,10 @@ pub fn examine(path: &Path, database: &LockedDatabase) -> Result<()> {
 /// Returns the failure for a database whose content cannot be read in full.
 pub fn damage_failure(path: &Path, why: &str) -> Failure {
     let shown = path.maybe_quote();
-    Failure::new(
-        format!("{shown} is damaged, so a dump would be incomplete: {why}"),
-        format!("Salvage it, and dump the result: boltfs salvage {shown} saved.db"),
-    )
+    let salvage = CommandLine::on("salvage", path).path("saved.db");
+    Failure::of(format!("{shown} is damaged, so a dump would be incomplete"))
+        .with(Note::detail(why))
+        .with(Note::hint("salvage it, and dump the result").run(salvage))
 }
 
 /// The buckets and keys to dump, each as its keys from the root down. The order of the set is that
@@ -76,13 +77,13 @@ pub fn select(store: &Store, paths: &[OsString]) -> Result<Selected> {
     for path in paths {
         for entry in find(store, path)? {
             selected.insert(stored_keys(&store.vfs(), &entry).ok_or_else(|| {
-                let database = store.path().maybe_quote();
+                let ls = CommandLine::new("ls").flag("-R").flag("--json").database(store.path());
                 let shown = entry.path.maybe_quote();
                 Failure::new(
                     format!(
                         "a dump has only stored buckets and keys, and {shown} is a view of them"
                     ),
-                    format!("Print it as JSON Lines: boltfs ls -R --json {database} {shown}"),
+                    Note::hint("print it as JSON Lines").run(ls.arg(&entry.path)),
                 )
             })?);
         }

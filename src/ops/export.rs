@@ -4,6 +4,7 @@
 //! The *base copy*, `DIRECTORY/.boltfs/base`, is a database with the exported content. It is the
 //! reference for finding changes, and the common ancestor in a three-way merge.
 
+pub mod advice;
 pub mod apply;
 mod exported;
 mod git;

@@ -14,7 +14,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::direct::commit::edit_and_commit;
-use super::direct::{DatabaseSource, Opener, vfs_failure};
+use super::direct::{DatabaseSource, OpenedStore, Opener, vfs_failure};
+use super::export::advice::apply_command;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::{Message, Note};
+use crate::host::terminal::logging;
+use crate::host::text::plural::count;
 use crate::bolt::check::Report;
 use crate::bolt::limits::MAX_KEY;
 use crate::bolt::writer::{Shape, write_whole};
@@ -27,11 +32,9 @@ use crate::fs::commit::write::{Target, write};
 use crate::fs::overlay::{Ino, ViewOptions};
 use crate::fs::program::wal::WalOptions;
 use crate::fs::recovery::refuse_if_journal_exists;
-use crate::fs::store::Store;
 use crate::fs::vfs::{self, BulkContent, Vfs};
 use crate::fs::{copy, program};
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::printer::say;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::text::quote::Quotable;
 use crate::value::dump::write::sequence_advice;
@@ -86,9 +89,14 @@ impl Load {
             snapshot: None,
             opener: self.opener,
         };
-        let report = edit_and_commit(&source, &self.destination, self.policy, |store| {
-            stage(store, spool, self.policy.force)
+        let mut notes = Vec::new();
+        let mut report = edit_and_commit(&source, &self.destination, self.policy, |opened| {
+            notes = stage(opened, spool, self.policy.force)?;
+            Ok(())
         })?;
+        if !report.failed {
+            report.message.notes.extend(notes);
+        }
         Ok(Loaded::Filled(report))
     }
 
@@ -97,16 +105,16 @@ impl Load {
             let shown = self.database.maybe_quote();
             return Err(Failure::new(
                 format!("{shown} does not exist, so there is nothing to copy"),
-                "Check the path; or, to create the database, leave out --output and --backup.",
+                "check the path; or, to create the database, leave out --output and --backup",
             ));
         }
         if let Some(low) = &spool.summary.low_sequence {
-            let failure = low_sequence_failure(low);
+            let (what, next) = describe_low_sequence(low);
             if self.policy.strict {
-                say("--strict: nothing was written");
-                return Err(failure);
+                let refusal = Note::fact("--strict: nothing was written");
+                return Err(Failure::new(what, next).with(refusal));
             }
-            log::warn!("{failure}");
+            logging::log(&Message::warning(what).with(next));
         }
         if self.destination != Destination::DryRun {
             create(&self.database, spool)?;
@@ -115,17 +123,16 @@ impl Load {
     }
 }
 
-fn low_sequence_failure(low: &LowSequence) -> Failure {
+/// Returns the statement about a sequence that is too low, and the hint to raise it.
+fn describe_low_sequence(low: &LowSequence) -> (String, Note) {
     let sequence = low.sequence.map(|number| format!("the sequence {number}"));
-    Failure::new(
-        format!(
-            "{} has IDs up to {} but {}, so the application would assign them again",
-            low.path.maybe_quote(),
-            low.highest_id,
-            sequence.as_deref().unwrap_or("no sequence")
-        ),
-        format!("To raise it, {}", sequence_advice(&low.path, low.highest_id)),
-    )
+    let what = format!(
+        "{} has IDs up to {} but {}, so the application would assign them again",
+        low.path.maybe_quote(),
+        low.highest_id,
+        sequence.as_deref().unwrap_or("no sequence")
+    );
+    (what, Note::hint(sequence_advice(&low.path, low.highest_id)))
 }
 
 // Bulk-loads a new database. The file gets its name only when it is complete and verified.
@@ -181,6 +188,19 @@ struct Level<'a> {
     records: SpoolRecords<'a>,
 }
 
+impl Level<'_> {
+    /// Returns true if the bucket has a key that its records lack. Reads at most one key more than
+    /// there are records.
+    fn has_other_keys(&self) -> bool {
+        let mut records = self.records.clone().map_while(std::result::Result::ok);
+        self.base.is_some_and(|base| {
+            let mut stored = base.iter().map_while(std::result::Result::ok);
+            // Both are in key order.
+            stored.any(|element| !records.any(|record| record.key == element.key))
+        })
+    }
+}
+
 /// The reason why a record cannot be staged.
 enum Refusal {
     /// The line contradicts the database. The text follows the path in the message.
@@ -196,12 +216,14 @@ impl<E: Into<vfs::Error>> From<E> for Refusal {
     }
 }
 
-/// Stages `spool` in `store`, whose view must be raw. Keys that the input lacks are kept.
+/// Stages `spool` in the `opened` store, whose view must be raw. Keys that the input lacks are
+/// kept. Returns the notes for the report of the commit.
 ///
 /// # Errors
 /// A line has a key where the database has a bucket, or the reverse; or the database is damaged
 /// there. Without `force`, also if a line would write an MVCC record of etcd.
-pub fn stage(store: &Store, spool: Spool, force: bool) -> Result<()> {
+pub fn stage(opened: &OpenedStore, spool: Spool, force: bool) -> Result<Vec<Note>> {
+    let store = &opened.store;
     let vfs = store.vfs();
     store.set_edited_by_load();
     // The commit does not validate streamed keys. So every key is staged if boltfs knows the
@@ -216,6 +238,7 @@ pub fn stage(store: &Store, spool: Spool, force: bool) -> Result<()> {
         base: Some(vfs.snapshot().root()),
         records: spool.root(),
     }];
+    let mut keeps_other_keys = stack.iter().any(Level::has_other_keys);
     while let Some(level) = stack.last_mut() {
         let Some(record) = level.records.next() else {
             stack.pop();
@@ -228,22 +251,27 @@ pub fn stage(store: &Store, spool: Spool, force: bool) -> Result<()> {
             [] => break,
         };
         match staged {
-            Ok(Some(child_level)) => stack.push(child_level),
+            Ok(Some(child_level)) => {
+                keeps_other_keys = keeps_other_keys || child_level.has_other_keys();
+                stack.push(child_level);
+            }
             Ok(None) => {}
-            Err(refusal) => return Err(staging_failure(store, &spool, &stack, record, refusal)),
+            Err(refusal) => return Err(staging_failure(opened, &spool, &stack, record, refusal)),
         }
     }
     if stager.kept_sequences > 0 {
-        log::warn!(
-            "sequences that are higher in the database than in the input are kept ({}), so that no \
-             ID is assigned twice. To lower one, see: boltfs sequence --help",
-            stager.kept_sequences
-        );
+        let warning = Message::warning(format!(
+            "kept {} higher in the database than in the input, so no ID is assigned twice",
+            count(stager.kept_sequences, "sequence")
+        ));
+        let help = CommandLine::new("sequence").flag("--help");
+        logging::log(&warning.with(Note::hint("to lower one, see").run(help)));
     }
     if streams_new_buckets {
         vfs.set_bulk_content(Box::new(spool));
     }
-    Ok(())
+    let kept = Note::fact("load never deletes; keys that are not in the input were kept");
+    Ok(Vec::from_iter(keeps_other_keys.then_some(kept)))
 }
 
 /// Refuses `record` unless `records`, etcd's bucket `key`, has it already. A record is named by its
@@ -261,25 +289,31 @@ fn refuse_change<'a>(
     }
 }
 
-fn mvcc_failure(store: &Store, line: u64, input: &str) -> Failure {
-    let shown = store.path().maybe_quote();
-    let wal = store.vfs().options().view.wal.typed();
-    Failure::new(
-        format!(
-            "line {line} of {input} is an MVCC record. Records are named by revision, so it could \
-             replace an unrelated key of the etcd database {shown}"
-        ),
-        format!(
-            "Nothing was written; --force stores the records as they are. To add the keys of \
-             OTHER.db, the source of the dump, in place of those with the same name, copy them \
-             as .etcd/ shows them: boltfs export --etcd OTHER.db theirs && boltfs export --etcd {wal}{shown} ours && rm -r theirs/.boltfs && \
-             cp -r theirs/. ours && boltfs apply ours"
-        ),
-    )
+fn mvcc_failure(opened: &OpenedStore, line: u64, input: &str) -> Failure {
+    let store = &opened.store;
+    let mut wal = store.vfs().options().view.wal.clone();
+    // The apply replaces the WAL, and the clients of skipped entries may have had an answer.
+    wal.include_uncommitted |= opened.has_skipped_entries;
+    let export = || CommandLine::new("export").flag("--etcd");
+    let theirs = export().placeholder("OTHER.db").path("theirs");
+    let ours = export()
+        .database(store.path())
+        .path("ours")
+        .flag_if(wal.include_uncommitted, "--include-uncommitted");
+    let apply = apply_command(Path::new("ours"), &wal);
+    let copy =
+        format!("{theirs} && {ours} && rm -r theirs/.boltfs && cp -r theirs/. ours && {apply}");
+    Failure::of(format!("line {line} of {input} is an MVCC record; nothing was written"))
+        .with(Note::fact(format!(
+            "records are named by revision, so it could replace an unrelated key of {}",
+            store.path().maybe_quote()
+        )))
+        .with(Note::hint("to store the records as they are, add --force"))
+        .with(Note::hint("to add or replace the keys of OTHER.db, the source of the dump").run(copy))
 }
 
 fn staging_failure(
-    store: &Store,
+    opened: &OpenedStore,
     spool: &Spool,
     stack: &[Level<'_>],
     record: SpoolRecord<'_>,
@@ -291,12 +325,12 @@ fn staging_failure(
     match refusal {
         Refusal::Conflict(why) => {
             let why = format!("{} {why}", path.maybe_quote());
-            bad_line(&spool.name, record.line, &why)
+            bad_line(&spool.name, record.line, &why, None)
         }
-        Refusal::MvccRecord => mvcc_failure(store, record.line, &spool.name),
+        Refusal::MvccRecord => mvcc_failure(opened, record.line, &spool.name),
         Refusal::Failed(e) => {
             let place = format!("line {} of {}: {path}", record.line, spool.name);
-            vfs_failure(store, &place, &e)
+            vfs_failure(&opened.store, &place, &e)
         }
     }
 }

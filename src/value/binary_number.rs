@@ -1,5 +1,6 @@
 //! Fixed-width binary numbers, as Go's `encoding/binary` writes them into keys and values.
 
+use crate::host::command_line::CommandLine;
 use super::text::is_text;
 
 /// The byte order of a binary number.
@@ -79,17 +80,22 @@ impl NumberLayout {
         Some(NumberLayout { width: value.len(), order, is_float })
     }
 
-    /// Returns the `boltfs value` command that prints `number` in this layout.
-    pub fn command(self, number: &str) -> String {
+    /// Returns the `boltfs value` command that prints `number` in this layout. Without a valid
+    /// `number`, the command has a placeholder.
+    pub fn command(self, number: &str) -> CommandLine {
         let kind = if self.is_float { "--float" } else { "--int" };
-        let mut command = format!("boltfs value {kind} {number}");
+        let is_valid =
+            if self.is_float { number.parse::<f64>().is_ok() } else { number.parse::<i128>().is_ok() };
+        let mut command = CommandLine::new("value");
+        command = if is_valid {
+            command.option(kind, number)
+        } else {
+            command.placeholder_option(kind, "NUMBER")
+        };
         if self.width != 8 {
-            command.push_str(&format!(" --bytes {}", self.width));
+            command = command.option("--bytes", self.width);
         }
-        if self.order == ByteOrder::LittleEndian {
-            command.push_str(" --little-endian");
-        }
-        command
+        command.flag_if(self.order == ByteOrder::LittleEndian, "--little-endian")
     }
 }
 
@@ -143,7 +149,7 @@ mod tests {
     use super::*;
 
     fn advice(old: &[u8], new: &[u8]) -> Option<String> {
-        broken_layout(old, new).map(|layout| layout.command("N").replace("boltfs value ", ""))
+        broken_layout(old, new).map(|layout| layout.command("9").to_string().replace("boltfs value ", "").replace('9', "N"))
     }
 
     #[test]

@@ -41,9 +41,8 @@ use pattern::Pattern;
 pub use pattern::Values;
 
 /// The refusal of JSON that stands for a binary value, but has no pattern.
-const NO_PATTERN: &str = "this JSON looks like a binary value, but no stored value shows how to \
-     encode it: copy such a value to this key, commit, and then edit it. To copy from another \
-     database, or to store JSON as text, omit --values";
+const NO_PATTERN: &str =
+    "no stored value shows how to encode this JSON: commit a copy of one here, or omit --values";
 
 /// Renders a binary `value` as indented JSON. Returns `None` for any other value, and past 4 MiB
 /// or 250,000 fields.

@@ -211,7 +211,7 @@ fn translate(typed: &str) -> Result<String> {
         };
         if [':', '=', '.'].into_iter().any(ends_in_name) {
             let what = format!("{}: named classes are not supported in paths", line(typed));
-            return Err(Failure::new(what, "Use a range such as [0-9]."));
+            return Err(Failure::new(what, "use a range such as [0-9]"));
         }
         pattern.extend([opening, &members[..=end]]);
         rest = &members[end + 1..];

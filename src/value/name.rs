@@ -126,10 +126,7 @@ impl fmt::Display for NameError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             NameError::TooLong => "the name is longer than 255 bytes",
-            NameError::NotCanonical => {
-                "not the name of any key: a key is written as it is, but '/' as %2F, '%' as %25, \
-                 and a key that is mostly not text as 0x and lower-case hex (see boltfs name)"
-            }
+            NameError::NotCanonical => "not the name of any key",
         })
     }
 }

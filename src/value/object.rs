@@ -244,8 +244,7 @@ impl fmt::Display for Reason {
             Reason::JsonSyntax(what) => write!(f, "this is not JSON: {what}"),
             Reason::NotText => f.write_str("this is not text in UTF-8 or UTF-16"),
             Reason::SecondDocument => f.write_str(
-                "a second document starts here, but a key holds one object: use \
-                 `boltfs etcd put`",
+                "a second document starts here, but a key holds one: use `boltfs etcd put`",
             ),
             Reason::Form(what) => f.write_str(what),
             Reason::Gob(what) => f.write_str(what),
@@ -255,8 +254,7 @@ impl fmt::Display for Reason {
             }
             Reason::CurlyQuotes(text) => write!(
                 f,
-                "the quotes around {text} are typographic quotes from a word processor: \
-                 write \" or '"
+                "the quotes around {text} are typographic quotes: write \" or '"
             ),
             Reason::NoKind => f.write_str("an object must name its kind and apiVersion"),
             Reason::OtherKind { was, is } => {

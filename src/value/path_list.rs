@@ -32,11 +32,11 @@ pub fn parse(list: &[u8], separator: u8) -> Result<Vec<String>> {
 
 fn invalid_entry(number: usize, entry: &[u8]) -> Failure {
     let (fault, next) = if entry.contains(&0) {
-        ("has a zero byte", "If zero bytes separate the paths, add -0.")
+        ("has a zero byte", "if zero bytes separate the paths, add -0")
     } else if entry.contains(&b'\n') {
-        ("has several lines", "If each line is a path, leave out -0.")
+        ("has several lines", "if each line is a path, leave out -0")
     } else {
-        ("is not printable UTF-8", "Give paths as boltfs ls prints them.")
+        ("is not printable UTF-8", "give paths as `boltfs ls` prints them")
     };
     Failure::new(format!("entry {number} of the list {fault}"), next)
 }

@@ -101,7 +101,7 @@ fn parse_name_style(style: &str) -> Result<NameStyle, &'static str> {
 }
 
 /// Parses `names=STYLE`.
-pub fn parse_name_option(option: &str) -> Result<NameStyle, &'static str> {
+fn parse_name_option(option: &str) -> Result<NameStyle, &'static str> {
     option
         .strip_prefix("names=")
         .map(str::as_bytes)
@@ -113,6 +113,11 @@ pub fn parse_name_option(option: &str) -> Result<NameStyle, &'static str> {
 #[derive(Debug, Args)]
 pub struct KeyFileArgs {
     /// Keys for encrypted objects: kube-apiserver's EncryptionConfiguration file
+    ///
+    /// On a control plane node, --encryption-provider-config in
+    /// /etc/kubernetes/manifests/kube-apiserver.yaml names the file. k3s and RKE2 keep it in
+    /// /var/lib/rancher/*/server/cred/encryption-config.json. On Talos, give the machine
+    /// configuration of a control plane node, or the secrets.yaml of talosctl.
     #[arg(long = "encryption-config", value_name = "FILE", hide_short_help = true)]
     pub key_files: Vec<PathBuf>,
 }
@@ -366,6 +371,8 @@ impl EditArgs {
     /// # Errors
     /// The database cannot be opened, or `stage` fails.
     pub fn run(&self, source: &SourceArgs, stage: impl FnOnce(&Store) -> Result<()>) -> Result<u8> {
-        edit_and_commit(&source.source(), &self.destination(), self.policy(), stage).map(reported)
+        let (source, destination) = (source.source(), self.destination());
+        edit_and_commit(&source, &destination, self.policy(), |opened| stage(&opened.store))
+            .map(reported)
     }
 }

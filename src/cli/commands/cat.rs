@@ -1,13 +1,14 @@
 //! `boltfs cat`: prints values without a mount.
 
 use std::ffi::{OsStr, OsString};
-use std::fmt::Display;
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::ops::ControlFlow;
 
 use clap::Args;
 
 use super::args::{SnapshotArgs, SourceArgs};
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::{Level, Message, Note};
 use crate::bolt::live::Below;
 use crate::cli::exit::{FAILURE, SUCCESS};
 use crate::fs::store::Store;
@@ -20,7 +21,8 @@ use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::ops::direct::path::{PathEntry, decoded_root, find_each, root};
 use crate::ops::direct::value::{
-    BATCH_BYTES, BATCH_KEYS, PIECE_LEN, ValuesHint, for_each_piece, read_value, undecryptable,
+    BATCH_BYTES, BATCH_KEYS, EncryptedValues, PIECE_LEN, ValuesHint, for_each_piece, read_value,
+    undecryptable,
 };
 use crate::ops::direct::vfs_failure;
 use crate::value::decoded::key_line;
@@ -58,6 +60,11 @@ pub struct ReadArgs {
 }
 
 impl ReadArgs {
+    /// Returns true if values are read as they are stored.
+    pub fn is_raw(&self) -> bool {
+        self.source.view.raw
+    }
+
     /// Opens the database, to read `paths` and the part `below` them. Also returns the root of the
     /// tree with the selected form of values.
     ///
@@ -82,6 +89,7 @@ impl CatArgs {
             vfs: &store.vfs(),
             decoded: self.read.decoded,
             hint: ValuesHint::new(&store.vfs(), !self.read.decoded),
+            encrypted: EncryptedValues::default(),
             is_terminal: io::stdout().is_terminal(),
             out: queued_stdout(Backlog::Values),
             write_result: Ok(()),
@@ -93,6 +101,15 @@ impl CatArgs {
             cat.print_matches(root.clone(), path);
         }
         printed(cat.write_result.and_then(|()| cat.out.flush()))?;
+        // A pipe gets the ciphertext, as from a mount; a terminal gets nothing.
+        let (level, treated) = if cat.is_terminal {
+            (Level::Error, "not printed")
+        } else {
+            (Level::Warning, "printed as stored")
+        };
+        if let Some(message) = cat.encrypted.warning_by_name(treated) {
+            say(Message { level, ..message });
+        }
         cat.hint.print();
         Ok(if cat.has_failed { FAILURE } else { SUCCESS })
     }
@@ -104,6 +121,7 @@ struct Cat<'a> {
     vfs: &'a Vfs,
     decoded: bool,
     hint: ValuesHint,
+    encrypted: EncryptedValues,
     is_terminal: bool,
     out: BufWriter<QueuedStdout>,
     /// The first write error. Nothing more is printed after it.
@@ -182,52 +200,42 @@ impl Cat<'_> {
     }
 
     /// Prints a message after the values that precede it.
-    fn say(&mut self, message: &impl Display) {
+    fn say(&mut self, message: impl Into<Message>) {
         if self.write_result.is_ok() {
             self.write_result = self.out.flush();
         }
-        say(message.to_string());
+        say(message);
     }
 
     fn print_value(&mut self, entry: &PathEntry) -> Result<()> {
         let store = self.store;
-        let database = store.path().maybe_quote();
         let to_failure = |e| vfs_failure(store, &entry.display_path(), &e);
         if entry.is_bucket() {
             let path = entry.display_path();
-            let path = path.maybe_quote();
             return Err(Failure::new(
-                format!("{path} is a bucket"),
-                format!("List it: boltfs ls {database} {path}"),
+                format!("{} is a bucket", path.maybe_quote()),
+                Note::hint("list it").run(CommandLine::on("ls", store.path()).arg(&path)),
             ));
         }
         if self.decoded
             && let Some(note) = note_on_key(self.vfs, entry)
         {
-            self.say(&note);
+            self.say(note);
         }
         let path = entry.path.maybe_quote();
         let vfs = self.vfs;
-        if let Ok(Some(why)) =
-            vfs.read(entry.attr.ino, 0, PIECE_LEN, |piece| undecryptable(vfs, piece))
-        {
-            let next = why.advice.clone().unwrap_or_default();
-            let failure = Failure::new(format!("{path} is {why}"), next);
-            if self.is_terminal {
-                return Err(failure);
-            }
-            self.say(&failure);
+        let meet = |piece: &[u8]| self.encrypted.meet(vfs, &entry.path, piece);
+        if matches!(vfs.read(entry.attr.ino, 0, PIECE_LEN, meet), Ok(true)) && self.is_terminal {
+            self.has_failed = true;
+            return Ok(());
         }
         if self.is_terminal && !is_all_text(self.vfs, entry).map_err(to_failure)? {
             let meet = |content: &[u8]| self.hint.meet(content);
             vfs.read(entry.attr.ino, 0, usize::MAX, meet).map_err(to_failure)?;
-            return Err(Failure::new(
-                format!("{path} is binary"),
-                format!(
-                    "Decode it: boltfs cat --decoded {database} {path}; or print its bytes: \
-                     boltfs cat {database} {path} | xxd"
-                ),
-            ));
+            let cat = CommandLine::on("cat", store.path()).arg(&entry.path);
+            return Err(Failure::of(format!("{path} is binary"))
+                .with(Note::hint("to decode it").run(cat.clone().flag("--decoded")))
+                .with(Note::hint("to print its bytes").run(format!("{cat} | xxd"))));
         }
         if self.write_result.is_ok() {
             self.write_result = self.write_value(entry).map_err(to_failure)?;

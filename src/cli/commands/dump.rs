@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::args::{LockArgs, SnapshotArgs, WalArgs};
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
 use crate::cli::exit::SUCCESS;
 use crate::cli::programs::program_of;
 use crate::etcd::open::{self, Access, WalMode};
@@ -14,7 +16,6 @@ use crate::fs::recovery::warn_of_edits;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::backlog::{Backlog, queued_stdout};
 use crate::host::terminal::stdout::printed;
-use crate::host::text::quote::Quotable;
 use crate::ops::dump::{DumpError, damage_failure, dump, examine, select};
 
 /// Print buckets, keys and sequences as JSON Lines
@@ -77,9 +78,8 @@ impl DumpArgs {
     fn doubt_failure(&self, doubt: Doubt) -> Failure {
         let why = doubt.cause();
         let effect = doubt.effect();
-        Failure::new(
-            format!("the dump was written, but {effect}: {why}"),
-            format!("Details: boltfs check {}", self.database.maybe_quote()),
-        )
+        Failure::of(format!("the dump was written, but {effect}"))
+            .with(Note::detail(why))
+            .with(Note::hint("for details").run(CommandLine::on("check", &self.database)))
     }
 }

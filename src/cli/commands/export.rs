@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::args::{SnapshotArgs, SourceArgs};
+use crate::host::terminal::message::{Message, Note};
+use crate::ops::export::advice::apply_command;
 use crate::cli::exit::finish_copy;
 use crate::host::failure::Result;
 use crate::host::terminal::printer::say;
@@ -51,13 +53,15 @@ impl ExportArgs {
         let exported = export_to(&source, &self.directory, &self.buckets)?;
         let shown = self.directory.maybe_quote();
         let extent = if self.buckets.is_empty() { "all" } else { "a part" };
-        say(format!(
-            "{shown} has {extent} of {}: {}, {}. Edit it with any tool, and commit with: \
-             boltfs apply {shown}",
+        let outcome = Message::outcome(format!(
+            "{shown} has {extent} of {}: {}, {}",
             source.database.maybe_quote(),
             plural::count(exported.buckets, "bucket"),
             plural::count(exported.keys, "key"),
         ));
+        let apply = apply_command(&self.directory, &source.view.wal);
+        say(outcome.with(Note::hint("edit it with any tool, and commit with").run(apply)));
+        exported.warning.iter().for_each(say);
         Ok(finish_copy(exported.doubt))
     }
 }

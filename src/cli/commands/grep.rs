@@ -4,27 +4,24 @@ mod flags;
 mod printer;
 
 use std::ffi::{OsStr, OsString};
-use std::io;
+use std::io::{self, IsTerminal};
 use std::ops::ControlFlow;
 
 use clap::{ArgAction, Args};
 
-use super::args::parse_name_option;
 use super::cat::ReadArgs;
+use crate::host::terminal::message::Note;
 use crate::bolt::live::Below;
 use crate::cli::exit::{FAILURE, TROUBLE, failure_if};
-use crate::fs::program::Undecryptable;
 use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::printer::say;
+use crate::host::terminal::printer::{say, say_note};
 use crate::host::terminal::stdout::printed;
-use crate::host::text::plural::count;
 use crate::host::text::visible::line;
 use crate::ops::direct::path::{PathEntry, find_each, tree_name};
-use crate::ops::direct::value::{ValuesHint, undecryptable};
+use crate::ops::direct::value::{EncryptedValues, ValuesHint};
 use crate::ops::direct::vfs_failure;
 use crate::ops::direct::walk::for_each_value;
-use crate::value::name::NameStyle;
 use crate::value::pattern::Pattern;
 use flags::{MatchArgs, OutputArgs, Report};
 use printer::Printer;
@@ -37,7 +34,6 @@ use printer::Printer;
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs grep db 10.0.0.12")]
 #[command(disable_help_flag = true, args_override_self = true)]
-#[command(mut_arg("name_option", |option| option.value_parser(parse_names)))]
 pub struct GrepArgs {
     #[command(flatten)]
     read: ReadArgs,
@@ -77,8 +73,9 @@ impl GrepArgs {
     pub fn run(mut self) -> Result<u8> {
         let typed = self.take_pattern()?;
         let pattern = Pattern::new(&typed, self.matching.options(&self.output)).map_err(|why| {
-            let what = format!("invalid pattern '{}': {why}", line(&typed));
-            Failure::new(what, "To search for exactly this text, add -F.")
+            Failure::of(format!("invalid pattern '{}'", line(&typed)))
+                .with(Note::detail(why))
+                .with(Note::hint("to search for exactly this text, add -F"))
         })?;
         let (store, root) = self.read.open(&self.paths, Below::Everything)?;
         if self.matching.select_nothing(&typed)
@@ -95,31 +92,48 @@ impl GrepArgs {
             printer: Printer::new(&pattern, &self.matching, &self.output),
             write_result: Ok(()),
             has_failed: false,
-            encrypted_values: 0,
-            why_encrypted: None,
+            encrypted: EncryptedValues::default(),
         };
         let _ = search.search_paths(&store, &root);
         let is_answered = search.is_answered();
         printed(search.write_result.and_then(|()| search.printer.flush()))?;
-        hint.print();
+        // Not an error: a mount shows the same ciphertext to grep(1).
+        if let Some(warning) = search.encrypted.warning("not searched") {
+            say(warning);
+        }
         if self.paths.is_empty()
             && let Some(tree) = tree_name(&store)
         {
-            say(format!(
-                "note: this search covered etcd's raw buckets, in which a deleted record brings an \
-                 older value back. To search etcd's keys, add the path {tree}"
+            say_note(&Note::fact(
+                "this search covered etcd's raw buckets, in which a deleted record brings an older \
+                 value back",
             ));
+            say_note(&Note::hint(format!("to search etcd's keys, add the path {tree}")));
         }
-        // Not an error: a mount shows the same ciphertext to grep(1).
-        if let Some(why) = search.why_encrypted {
-            let values = count(search.encrypted_values, "value");
-            let what = format!("only the ciphertext of {values} was searched; the first is {why}");
-            say(&Failure::new(what, why.advice.unwrap_or_default()));
+        match self.hint_on_form(&typed, &search.printer) {
+            Some(note) => say_note(&note),
+            None => hint.print(),
         }
         if search.has_failed && !is_answered {
             return Ok(TROUBLE);
         }
         Ok(failure_if(!search.printer.has_selected))
+    }
+
+    /// Returns the hint to search values in another form, if the result of `printer` calls for it.
+    fn hint_on_form(&self, pattern: &str, printer: &Printer<'_>) -> Option<Note> {
+        let is_watched = io::stdout().is_terminal() && self.output.report() != Report::Nothing;
+        let has_missed = is_watched && !printer.has_selected;
+        let is_default_form = !self.read.decoded && !self.read.is_raw();
+        if !is_default_form {
+            None
+        } else if printer.has_binary_match {
+            Some(Note::hint("to see the fields, add --decoded"))
+        } else if has_missed && is_compact_json(pattern) {
+            Some(Note::hint("JSON is searched indented; for the stored text, add --raw"))
+        } else {
+            None
+        }
     }
 
     /// Returns the patterns, one on each line. With `-e`, the first operand becomes a path.
@@ -132,7 +146,7 @@ impl GrepArgs {
         operand.unwrap_or_default().into_string().map_err(|_| {
             Failure::new(
                 "the pattern is not UTF-8",
-                "To search binary values as text, add --decoded.",
+                "to search binary values as text, add --decoded",
             )
         })
     }
@@ -148,10 +162,7 @@ struct Search<'a> {
     write_result: io::Result<()>,
     /// A path does not exist, or a bucket or value cannot be read.
     has_failed: bool,
-    /// The number of values that are still ciphertext.
-    encrypted_values: u64,
-    /// The reason for the first of these values.
-    why_encrypted: Option<Undecryptable>,
+    encrypted: EncryptedValues,
 }
 
 impl Search<'_> {
@@ -190,10 +201,7 @@ impl Search<'_> {
         for_each_value(&vfs, entry, is_wanted, &mut |path, value| match value {
             Ok(value) => {
                 hint.meet(value);
-                if let Some(why) = undecryptable(&vfs, value) {
-                    self.encrypted_values += 1;
-                    self.why_encrypted.get_or_insert(why);
-                }
+                self.encrypted.meet(&vfs, path, value);
                 self.write_result = self.printer.search(path, value);
                 self.flow()
             }
@@ -232,8 +240,24 @@ fn is_one_key(store: &Store, root: &PathEntry, path: &OsStr) -> bool {
     found.is_ok() && matches!(&matches[..], [entry] if !entry.is_bucket())
 }
 
-/// Parses the value of `-o`, which users of GNU grep take for `--only-matching`.
-fn parse_names(option: &str) -> Result<NameStyle, &'static str> {
-    parse_name_option(option)
-        .map_err(|_| "-o takes names=text or names=hex; for the matches alone, use --only-matching")
+/// Returns true if `pattern` has two tokens of JSON that indentation would separate.
+fn is_compact_json(pattern: &str) -> bool {
+    let starts_value = |c: char| c.is_ascii_digit() || "\"{-tfn".contains(c);
+    ["{\"", ",\"", "\"}"].iter().any(|tokens| pattern.contains(tokens))
+        || pattern.split("\":").skip(1).any(|rest| rest.starts_with(starts_value))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_tokens_without_space_are_compact_json() {
+        for pattern in [r#""status":"paid""#, r#"age":30"#, r#"{"id"#, r#"1,"b""#] {
+            assert!(is_compact_json(pattern), "{pattern}");
+        }
+        for pattern in [r#""status": "paid""#, r#""status":.*paid"#, r#""status":"#, "a:1"] {
+            assert!(!is_compact_json(pattern), "{pattern}");
+        }
+    }
 }

@@ -7,6 +7,8 @@ use std::os::unix::ffi::OsStringExt;
 use clap::Args;
 
 use super::args::NameStyleArgs;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
 use crate::cli::exit::SUCCESS;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::printed;
@@ -40,12 +42,12 @@ impl Form {
             Form::Hex => {
                 let digits = text.strip_prefix("0x").unwrap_or(&text);
                 hex::decode(digits.to_ascii_lowercase())
-                    .ok_or_else(|| invalid("a key in hex", "Give pairs of digits, such as 0a1b."))
+                    .ok_or_else(|| invalid("a key in hex", "give pairs of digits, such as 0a1b"))
             }
             Form::Number => {
                 let number: u64 = text
                     .parse()
-                    .map_err(|_| invalid("a number", "Give an integer, such as 14."))?;
+                    .map_err(|_| invalid("a number", "give an integer, such as 14"))?;
                 Ok(number.to_be_bytes().to_vec())
             }
         }
@@ -63,7 +65,7 @@ impl Form {
                         "{name}: the key has {}, and a number has 8",
                         count(key.len() as u64, "byte")
                     ),
-                    "Leave --int out.",
+                    "leave --int out",
                 )),
             },
         }
@@ -102,7 +104,7 @@ fn read_inputs(words: &[OsString]) -> Result<Vec<Vec<u8>>> {
     let mut input = Vec::new();
     io::stdin().lock().read_to_end(&mut input).map_err(|e| {
         let what = format!("cannot read standard input: {e}");
-        Failure::new(what, "Pass the input as arguments.")
+        Failure::new(what, "pass the input as arguments")
     })?;
     let input = input.strip_suffix(b"\n").unwrap_or(&input);
     Ok(input.split(|&byte| byte == b'\n').map(<[u8]>::to_vec).collect())
@@ -149,7 +151,7 @@ impl NameArgs {
         for typed in read_inputs(&self.keys)? {
             let key = self.form.form().parse(&typed)?;
             if key.is_empty() {
-                return Err(Failure::new("a key has at least one byte", "Give a key."));
+                return Err(Failure::new("a key has at least one byte", "give a key"));
             }
             names.push(self.style.style().encode(&key, Parent::Other));
         }
@@ -194,7 +196,7 @@ impl KeyArgs {
             Ok(text) if is_text(&shown) => Ok(visible::visible(text).as_bytes().to_vec()),
             _ => Err(Failure::new(
                 format!("the key of {name} is binary, and standard output is a terminal"),
-                "Add --int, --hex or --decoded, or redirect the output.",
+                "add --int, --hex or --decoded, or redirect the output",
             )),
         }
     }
@@ -213,12 +215,16 @@ impl KeyArgs {
                 Ok(Decoded::Hashed { .. }) if self.decoded => Ok(name),
                 Ok(Decoded::Hashed { .. }) => Err(Failure::new(
                     format!("{shown} is the abbreviated name of a long key"),
-                    "In a mount: getfattr -n user.bbolt.key FILE",
+                    Note::hint("in a mount").run("getfattr -n user.bbolt.key FILE"),
                 )),
-                Err(e) => Err(Failure::new(
-                    format!("{shown}: {e}"),
-                    "See the name of a key: boltfs name KEY",
-                )),
+                Err(e) => Err(Failure::of(format!("{shown}: {e}"))
+                    .with(Note::fact(
+                        "a name has %2F for '/' and %25 for '%'; a binary key is 0x and lower-case hex",
+                    ))
+                    .with(
+                        Note::hint("see the name of a key")
+                            .run(CommandLine::new("name").placeholder("KEY")),
+                    )),
             }
         });
         print_lines(&keys.collect::<Result<Vec<_>>>()?)?;

@@ -9,11 +9,11 @@ use clap::Args;
 use rustix::fs::OFlags;
 
 use super::args::{EditArgs, SourceArgs};
+use crate::host::text::quote::Quotable;
 use crate::bolt::limits::MAX_VALUE;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::printer::say;
 use crate::host::terminal::prompt;
-use crate::host::text::visible::line;
 use crate::ops::direct::edit::{MissingBucket, put};
 use crate::ops::direct::steps::read_all;
 
@@ -62,7 +62,7 @@ fn read_value(file: Option<&Path>) -> Result<Vec<u8>> {
         Some(file) => File::open(file).and_then(read_all),
         None => {
             if is_closed(&io::stdin()) {
-                let next = "Pass the value on standard input or in a file (/dev/null if empty).";
+                let next = "pass the value on standard input or in a file (/dev/null if empty)";
                 return Err(Failure::new("the standard input is closed", next));
             }
             let input = io::stdin().lock();
@@ -76,12 +76,11 @@ fn read_value(file: Option<&Path>) -> Result<Vec<u8>> {
             read.map(|_| value)
         }
     };
-    let shown = file.map_or("standard input".into(), Path::to_string_lossy);
     read.map_err(|e| {
-        let what = format!("cannot read {}: {e}", line(&shown));
+        let shown = file.map_or("standard input".to_owned(), |file| file.maybe_quote().to_string());
         Failure::new(
-            what,
-            "Give a file, or the value on standard input: printf VALUE | boltfs put …",
+            format!("cannot read {shown}: {e}"),
+            "give a file, or the value on standard input: printf VALUE | boltfs put …",
         )
     })
 }

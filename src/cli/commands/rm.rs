@@ -65,7 +65,7 @@ impl RmArgs {
 }
 
 fn read_list(file: &Path) -> Result<Vec<u8>> {
-    let next = "Give --files-from a file, or - and a pipe.";
+    let next = "give --files-from a file, or - and a pipe";
     let failure = |e| Failure::new(format!("cannot read {}: {e}", file.maybe_quote()), next);
     if file != Path::new("-") {
         return fs::read(file).map_err(failure);

@@ -7,6 +7,8 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::args::{LockArgs, SnapshotArgs, WalArgs};
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::{Message, Note};
 use crate::bolt::Snapshot;
 use crate::bolt::stats::{Large, Row, Stats, Totals, stats};
 use crate::cli::programs::program_of;
@@ -16,11 +18,10 @@ use crate::etcd::is_etcd;
 use crate::etcd::mvcc::record::{Record, Revision};
 use crate::etcd::open::{self, Access, Opened, WalMode};
 use crate::fs::copy::snapshot_hash;
-use crate::fs::program::wal::WalOptions;
 use crate::fs::recovery::warn_of_edits;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::{Phase, Progress};
-use crate::host::terminal::stdout::print;
+use crate::host::terminal::stdout::{print, print_report};
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
@@ -72,7 +73,6 @@ impl StatsArgs {
     /// # Errors
     /// The database cannot be read, or has no such bucket.
     pub fn run(self) -> Result<u8> {
-        open::require_database(&self.database, &self.wal.options())?;
         let path = find_file(&self.database)?;
         let mut options = self.snapshot.applied_to(self.wal.open_options(&self.lock));
         options.state.allow_truncated = true;
@@ -89,7 +89,7 @@ impl StatsArgs {
                 let shown = path.maybe_quote();
                 Failure::new(
                     format!("{shown} is damaged on the way to that bucket"),
-                    format!("See what is damaged: {}", options.wal.command("check", &path)),
+                    Note::hint("see what is damaged").run(CommandLine::on("check", &path)),
                 )
             })?;
         }
@@ -98,17 +98,24 @@ impl StatsArgs {
         let stats = stats(bucket, &mut |read| advance(read, snapshot.meta().hwm));
         if snapshot.map().has_lost_any() && snapshot.map().cut().is_some() {
             let what = format!("{} was truncated by another program", path.maybe_quote());
-            return Err(Failure::new(what, "Stop that program, and try again."));
+            return Err(Failure::new(what, "stop that program, and try again"));
         }
         let report = StatsReport {
             path: &path,
-            wal: &options.wal,
             snapshot: &snapshot,
             bucket_keys,
             stats: &stats,
         };
-        let text = if self.json { format!("{:#}\n", report.json()) } else { report.text() };
-        print(&text)?;
+        if self.json {
+            print(&format!("{:#}\n", report.json()))?;
+        } else {
+            print(&report.text())?;
+            let file = report.is_whole_file().then(|| report.describe_file());
+            for summary in file.into_iter().chain(report.describe_damage()) {
+                print("\n")?;
+                print_report(&summary)?;
+            }
+        }
         Ok(match stats.damaged {
             0 => COMPLETE,
             _ => INCOMPLETE,
@@ -131,14 +138,13 @@ fn find_bucket(opened: &Opened, typed: &OsStr) -> Result<Vec<Vec<u8>>> {
     let database = store.path().maybe_quote();
     Err(Failure::new(
         format!("{database} {what}"),
-        format!("See its buckets: boltfs stats {database}"),
+        Note::hint("see its buckets").run(CommandLine::on("stats", store.path())),
     ))
 }
 
 /// The statistics of a bucket or a whole database, ready to be formatted.
 struct StatsReport<'a> {
     path: &'a Path,
-    wal: &'a WalOptions,
     snapshot: &'a Snapshot,
     /// The keys from the root to the selected bucket.
     bucket_keys: Vec<Vec<u8>>,
@@ -250,10 +256,6 @@ impl StatsReport<'_> {
             };
             text.push_str(&format!("{:>10}  {name}\n", size(*len as u64)));
         }
-        if self.is_whole_file() {
-            text.push_str(&format!("\n{}\n", self.describe_file()));
-        }
-        text.push_str(&self.describe_damage());
         text
     }
 
@@ -272,7 +274,7 @@ impl StatsReport<'_> {
     }
 
     /// Summarizes the pages of the whole file, and the space that compaction would save.
-    fn describe_file(&self) -> String {
+    fn describe_file(&self) -> Message {
         let path = self.path.maybe_quote();
         let len = self.snapshot.file_len();
         let UnusedPages { free, freelist } = self.unused_pages();
@@ -281,39 +283,34 @@ impl StatsReport<'_> {
             0 => "",
             _ => "at most ",
         };
-        let mut text = format!(
+        let pages = Message::outcome(format!(
             "{path}: {} in {} pages of {page_size} bytes: {at_most}{free} free ({}), {freelist} \
-             for the freelist.",
+             for the freelist",
             size(len),
             self.snapshot.meta().hwm,
             size(free.saturating_mul(page_size as u64)),
-        );
-        match self.compacted_len() {
-            Some(after) if after < len => text.push_str(&format!(
-                " A compaction saves {}: {} OUT",
-                size(len - after),
-                self.wal.command("compact", self.path)
-            )),
-            Some(_) => text.push_str(" A compaction saves nothing."),
-            None => {}
-        }
-        text
+        ));
+        pages.with_all(self.compacted_len().map(|after| {
+            if after >= len {
+                return Note::fact("a compaction saves nothing");
+            }
+            Note::hint(format!("a compaction saves {}", size(len - after)))
+                .run(CommandLine::on("compact", self.path).placeholder("OUT"))
+        }))
     }
 
-    fn describe_damage(&self) -> String {
+    fn describe_damage(&self) -> Option<Message> {
         let stats = self.stats;
         if stats.damaged == 0 {
-            return String::new();
+            return None;
         }
-        let mut text = format!(
-            "\nIncomplete: {} cannot be read; the data there is not counted.\n",
+        let incomplete = Message::warning(format!(
+            "incomplete: {} cannot be read; the data there is not counted",
             count(stats.damaged, "place")
-        );
-        for e in &stats.damage {
-            text.push_str(&format!("  {e}\n"));
-        }
-        text.push_str(&format!("See what to do: {}\n", self.wal.command("check", self.path)));
-        text
+        ));
+        let details = stats.damage.iter().map(|e| Note::detail(e.to_string()));
+        let next = Note::hint("see what to do").run(CommandLine::on("check", self.path));
+        Some(incomplete.with_all(details).with(next))
     }
 
     fn json(&self) -> Value {

@@ -51,7 +51,7 @@ impl ValueArgs {
         if out.is_terminal() {
             return Err(Failure::new(
                 "the value is binary, and standard output is a terminal",
-                "Add: > MOUNTPOINT/BUCKET/KEY, or: | boltfs put DB BUCKET/KEY",
+                "add `> MOUNTPOINT/BUCKET/KEY`, or `| boltfs put DB BUCKET/KEY`",
             ));
         }
         let written = out.write_all(&order.write(bits, self.bytes.into()));
@@ -68,7 +68,7 @@ impl ValueArgs {
             let length = count(self.bytes.into(), "byte");
             return Err(Failure::new(
                 format!("{number} does not fit into {length}"),
-                format!("Give a number from {min_signed} to {max_unsigned}."),
+                format!("give a number from {min_signed} to {max_unsigned}"),
             ));
         }
         Ok(number as u64)

@@ -1,4 +1,6 @@
 use super::*;
+use crate::cli::aliases::{GUESSES, ONLY_HELP};
+use crate::cli::is_valid;
 
 fn words(line: &str) -> Vec<OsString> {
     line.split_whitespace().map(OsString::from).collect()
@@ -8,11 +10,118 @@ fn meaning_of(line: &str) -> Meaning {
     interpret(&words(line), &definition())
 }
 
+/// Passes the `boltfs` command in `line` to the argument parser. No word of it may need quotes,
+/// except after a `--`.
+#[track_caller]
+fn assert_accepted(line: &str) {
+    let (_, args) = line.split_once("boltfs ").unwrap();
+    let args: Vec<_> = words(args).into_iter().take_while(|word| word != "|").collect();
+    assert!(is_valid(&args), "{line}");
+}
+
+/// Returns the message for a mistaken `line`, whose advice the argument parser must accept.
 #[track_caller]
 fn message_for(line: &str) -> String {
-    match meaning_of(line) {
-        Meaning::Mistake(text) => text,
-        other => panic!("{line} means {other:?}"),
+    let Meaning::Mistake(message) = meaning_of(line) else {
+        panic!("{line} means {:?}", meaning_of(line));
+    };
+    message.notes.iter().filter_map(|note| note.command.as_deref()).for_each(assert_accepted);
+    message.to_string()
+}
+
+/// Returns `line` with a real database in place of the word DB.
+fn with_database(line: &str) -> String {
+    line.replace("DB", "examples/app.db")
+}
+
+#[test]
+fn the_parser_accepts_every_guess() {
+    for guess in GUESSES {
+        let mut line = guess.line.replace("{SHELL}", "bash").replace("{DB}", "examples/app.db");
+        for name in guess.operands.split_whitespace() {
+            line = line.replace(&format!("{{{name}}}"), "operand");
+        }
+        assert_accepted(&line);
+    }
+    let commands = GUESSES.iter().map(|guess| guess.command);
+    for command in commands.chain(ONLY_HELP.iter().map(|(_, command)| *command)) {
+        assert_accepted(&see_help(command).command.unwrap());
+    }
+}
+
+#[test]
+fn an_unknown_command_gets_the_line_that_was_meant() {
+    for (line, expected) in [
+        ("count DB users", "to count the keys: boltfs stats DB users"),
+        ("frobnicate DB users", "list the commands: boltfs --help"),
+        ("etcd del DB /k", "to delete a key: boltfs rm DB /k"),
+        ("etcd rm DB /k /l", "to delete a key: boltfs rm DB /k /l"),
+        ("etcd delete DB k", "see: boltfs rm --help"),
+        ("etcd del --prefix DB /k", "see: boltfs rm --help"),
+        ("etcd del /k", "see: boltfs rm --help"),
+        ("etcd ls DB", "to list the keys: boltfs ls DB .etcd"),
+        ("etcd check DB", "try: boltfs check DB"),
+        ("etcd snapshot save DB", "see: boltfs snapshot --help"),
+        ("DB ls users", "try: boltfs ls DB users"),
+        ("DB", "to list it: boltfs ls DB"),
+    ] {
+        let message = message_for(&with_database(line));
+        assert!(message.ends_with(&with_database(expected)), "{line}: {message}");
+    }
+    for line in ["etcd get DB /k", "etcd --help", "etcd frobnicate DB"].map(with_database) {
+        assert_eq!(meaning_of(&line), Meaning::Run(words(&line)));
+    }
+}
+
+#[test]
+fn a_misplaced_database_is_moved_to_the_front() {
+    let corrected = |line| misplaced_database(&words(&with_database(line)))?.command;
+    for (line, expected) in [
+        ("grep -i alice DB", "grep -i DB alice"),
+        ("cat users/alice DB", "cat DB users/alice"),
+        ("mv a/b --wait 1 a/c DB", "mv DB a/b --wait 1 a/c"),
+        ("undo 5 DB", "undo DB 5"),
+        ("load Cargo.toml DB", "load DB Cargo.toml"),
+        ("etcd get /k DB", "etcd get DB /k"),
+        ("etcd put Cargo.toml DB", "etcd put DB Cargo.toml"),
+    ] {
+        let command = corrected(line).expect(line);
+        assert_eq!(command, format!("boltfs {}", with_database(expected)));
+        assert_accepted(&command);
+    }
+    for line in [
+        "cat DB DB",
+        "cat none Cargo.toml",
+        "load new DB",
+        "wipe none DB",
+        "diff none DB",
+        "none DB",
+        "etcd",
+    ] {
+        assert_eq!(corrected(line), None, "{line}");
+    }
+}
+
+#[test]
+fn grep_takes_o_for_only_matching() {
+    for (line, expected) in [
+        ("grep -o db x", "grep --only-matching db x"),
+        ("grep db x -o", "grep db x --only-matching"),
+        ("grep -ioE db x", "grep --only-matching -iE db x"),
+        ("grep -oe -o db", "grep --only-matching -e -o db"),
+        ("-v grep -o db x", "grep --verbose --only-matching db x"),
+    ] {
+        assert_eq!(meaning_of(line), Meaning::Run(words(expected)), "{line}");
+    }
+    for line in [
+        "grep -o names=hex db x",
+        "grep -ionames=hex db x",
+        "grep -o=names=hex db x",
+        "grep -efoo db",
+        "grep --regexp -o db",
+        "grep db -- -o",
+    ] {
+        assert_eq!(meaning_of(line), Meaning::Run(words(line)), "{line}");
     }
 }
 
@@ -84,7 +193,7 @@ fn options_may_stand_before_a_command() {
     }
     assert_eq!(
         message_for("-r check db"),
-        "`boltfs check` has no option -r, which is for a mount. See: boltfs check --help"
+        "`boltfs check` has no option -r, which is for a mount\nhint: see: boltfs check --help"
     );
 }
 
@@ -92,7 +201,7 @@ fn options_may_stand_before_a_command() {
 fn a_key_path_joined_to_the_database_gets_a_suggestion() {
     assert_eq!(
         message_for("cat --raw Cargo.toml/members/7"),
-        "Cargo.toml is a file; put a space before the path inside it. Try: boltfs cat --raw \
+        "Cargo.toml is a file; put a space before the path inside it\nhint: try: boltfs cat --raw \
          Cargo.toml members/7"
     );
     for line in ["cat Cargo.toml members/7", "check Cargo.toml/x", "ls none/x"] {
@@ -112,7 +221,7 @@ fn help_and_version_are_commands() {
 fn a_mount_point_before_its_database_gets_a_suggestion() {
     assert_eq!(
         message_for("-r src Cargo.toml"),
-        "src is a directory, and Cargo.toml is a file; the database comes first: boltfs -r \
+        "src is a directory, and Cargo.toml is a file\nhint: the database comes first: boltfs -r \
          Cargo.toml src"
     );
 }

@@ -4,6 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use crate::host::terminal::printer::say;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
 use crate::fs::overlay::diff::pending::{ChangeValue, ShownChange, ShownKind};
 use crate::fs::overlay::{Values, ViewOptions};
 use crate::fs::program::TREE;
@@ -11,12 +14,11 @@ use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::{self, Phase, Progress};
-use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::ops::diff::Printer;
 use crate::ops::direct::compare::{for_each_difference_with_progress, is_same_entry, sequence};
 use crate::ops::direct::path::{PathEntry, for_each_child, lookup, root};
-use crate::ops::direct::value::read_value;
+use crate::ops::direct::value::{EncryptedValues, PIECE_LEN, read_value};
 
 /// Prints the differences between two stores that were opened with [`stored_view`]; with `stat`
 /// only a summary. If both have a key tree, its keys and objects are compared in place of its
@@ -32,11 +34,10 @@ pub fn print_differences(
 ) -> Result<u8> {
     let mut printer = Printer::new(view.form_in_buckets(), stat);
     let to_failure = |e: vfs::Error| {
-        let old = old_store.path().maybe_quote();
-        let new = new_store.path().maybe_quote();
+        let [old, new] = [old_store, new_store].map(|store| CommandLine::on("check", store.path()));
         Failure::new(
             format!("the databases cannot be compared: {e}"),
-            format!("See which one is damaged: boltfs check {old}; boltfs check {new}"),
+            Note::hint("see which one is damaged").run(format!("{old}; {new}")),
         )
     };
     let old = old_store.vfs();
@@ -49,6 +50,7 @@ pub fn print_differences(
 
     // The MVCC records are not listed again as a bucket if they were compared as keys.
     let mut skipped_bucket = None;
+    let mut encrypted = EncryptedValues::default();
     if let Some(program) = new.program() {
         let names = program.names();
         let old_keys = lookup(&old_objects, TREE.as_ref());
@@ -57,7 +59,7 @@ pub fn print_differences(
         let new_keys = new_keys.map_err(to_failure)?;
         if old_keys.is_some() && new_keys.is_some() {
             let trees = [&old_objects, &new_objects];
-            print_keys(trees, [old_keys, new_keys], &mut on_compared, &mut printer)
+            encrypted = print_keys(trees, [old_keys, new_keys], &mut on_compared, &mut printer)
                 .map_err(to_failure)?;
             skipped_bucket = Some(names.records.as_bytes());
         }
@@ -78,7 +80,9 @@ pub fn print_differences(
     // Clear the progress line before the rest of the output is flushed. The guard only holds back
     // updates of the line, and none follows.
     drop(progress::erase());
-    printer.finish()
+    let status = printer.finish()?;
+    encrypted.warning("compared as stored").into_iter().for_each(say);
+    Ok(status)
 }
 
 /// Returns the entries by name and kind: a key and a bucket of the same name are not a pair.
@@ -121,12 +125,14 @@ fn object_view(store: &Store, view: &ViewOptions) -> Vfs {
 }
 
 /// Prints the etcd keys that differ. Their directories are not buckets, and are not reported.
+/// Returns the keys among them that could not be decrypted.
 fn print_keys(
     trees: [&Vfs; 2],
     pair: [Option<PathEntry>; 2],
     on_compared: &mut dyn FnMut(u64),
     printer: &mut Printer,
-) -> vfs::Result<()> {
+) -> vfs::Result<EncryptedValues> {
+    let mut encrypted = EncryptedValues::default();
     let mut stack = vec![pair];
     while let Some(pair) = stack.pop()
         && !printer.has_failed()
@@ -138,10 +144,20 @@ fn print_keys(
                 Ok(ControlFlow::Continue(()))
             }
             (None, Some(b)) if b.is_bucket() => Ok(ControlFlow::Continue(())),
-            _ => print_difference(trees, [a, b], printer),
+            _ => {
+                for (vfs, entry) in trees.into_iter().zip([a, b]) {
+                    let Some(entry) = entry else { continue };
+                    let meet = |piece: &[u8]| encrypted.meet(vfs, &entry.path, piece);
+                    // A key counts once.
+                    if matches!(vfs.read(entry.attr.ino, 0, PIECE_LEN, meet), Ok(true)) {
+                        break;
+                    }
+                }
+                print_difference(trees, [a, b], printer)
+            }
         })?;
     }
-    Ok(())
+    Ok(encrypted)
 }
 
 /// Prints the differences of a top-level entry and its contents.

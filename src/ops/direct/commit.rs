@@ -1,6 +1,7 @@
 //! Stages and commits edits without a mount, with progress on the terminal.
 
-use super::{DatabaseSource, vfs_failure};
+use super::{DatabaseSource, OpenedStore, State, vfs_failure};
+use crate::host::terminal::message::{Message, Note};
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::finish::{self, FinalAction};
 use crate::fs::commit::report::CommitReport;
@@ -10,7 +11,7 @@ use crate::fs::overlay::Selection;
 use crate::fs::store::Store;
 use crate::host::failure::Result;
 use crate::host::process::timeout::{self, SlowNotice};
-use crate::host::terminal::prompt;
+use crate::host::terminal::{logging, prompt};
 use crate::host::terminal::stdout::print;
 use crate::host::text::visible::line;
 
@@ -22,16 +23,17 @@ pub fn edit_and_commit(
     source: &DatabaseSource,
     destination: &Destination,
     policy: CommitPolicy,
-    stage: impl FnOnce(&Store) -> Result<()>,
+    stage: impl FnOnce(&OpenedStore) -> Result<()>,
 ) -> Result<CommitReport> {
     let source = DatabaseSource { force: policy.force, ..source.clone() };
-    let store = source.open_to_edit(destination)?;
-    damage::check_before_mount(&store);
+    let opened = source.open_editable(destination, State::Current)?;
+    let store = &opened.store;
+    damage::check_before_mount(store);
     let slow_notice = SlowNotice::new();
     let listener = slow_notice.listener(store.path());
-    store.progress.during(listener, || stage(&store))?;
+    store.progress.during(listener, || stage(&opened))?;
     drop(slow_notice);
-    commit(&store, policy)
+    commit(store, policy)
 }
 
 /// Commits the staged edits. At a terminal, asks first if one is unsafe.
@@ -51,7 +53,7 @@ pub fn refused(store: &Store, policy: CommitPolicy) -> Option<CommitReport> {
     match refusal {
         // Without changes there is no commit to refuse.
         Some(refusal) if store.staged_count() != Some(0) => {
-            Some(CommitReport::failed(format!("NOT COMMITTED: {refusal} Nothing was changed.")))
+            Some(CommitReport::not_committed(&refusal))
         }
         _ => declined(store, policy),
     }
@@ -64,7 +66,7 @@ fn declined(store: &Store, policy: CommitPolicy) -> Option<CommitReport> {
         && store
             .unsafe_edits_to_confirm()
             .is_some_and(|edits| !prompt::confirm_unsafe_edits(&edits));
-    is_declined.then(|| CommitReport::failed("NOT COMMITTED. Nothing was changed.".to_owned()))
+    is_declined.then(|| CommitReport::failed(Message::error("NOT COMMITTED: nothing was changed")))
 }
 
 /// Commits the staged edits without asking.
@@ -73,7 +75,8 @@ pub fn write(store: &Store, policy: CommitPolicy) -> CommitReport {
     if policy.force
         && let Err(refusal) = store.refuse_overwriting_lost_commit()
     {
-        log::warn!("--force overrides this refusal: {}", refusal.what());
+        let warning = Message::warning("--force overrides this refusal:");
+        logging::log(&warning.with(Note::detail(refusal.what())));
     }
     finish_with_progress(store, FinalAction::Once(policy))
 }

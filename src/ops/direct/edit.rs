@@ -11,6 +11,7 @@ use super::path::{
 };
 use super::steps::{copy_all, make_bucket, remove_all, store_value};
 use super::vfs_failure;
+use crate::host::terminal::message::Note;
 use crate::fs::store::Store;
 use crate::fs::vfs::{Error, RenameMode};
 use crate::host::failure::{Failure, Result};
@@ -53,7 +54,7 @@ pub fn put(store: &Store, path: &OsStr, value: Vec<u8>, if_missing: MissingBucke
     };
     if requires_bucket(&path) {
         let what = format!("{} can only name a bucket", line(&shown));
-        return Err(Failure::new(what, "Give the key as BUCKET/KEY, without a final slash."));
+        return Err(Failure::new(what, "give the key as BUCKET/KEY, without a final slash"));
     }
     let with_name_advice = |failure: Failure| match encoded_name_advice(store, &path) {
         Some(next) => Failure::new(failure.what(), next),
@@ -102,9 +103,9 @@ fn walk_to_bucket(store: &Store, names: &[&[u8]], if_missing: MissingBucket) -> 
                 let what = format!("there is no bucket {}", line(&shown));
                 let next = match if_missing {
                     MissingBucket::Create | MissingBucket::SuggestParents => {
-                        "Create it with the option --parents.".to_owned()
+                        Note::hint("create it with the option --parents")
                     }
-                    MissingBucket::Refuse => list_advice(store),
+                    MissingBucket::Refuse => list_advice(store, &bucket),
                 };
                 return Err(Failure::new(what, next));
             }
@@ -124,7 +125,7 @@ fn verify_operand(store: &Store, typed: &OsStr, matches: Vec<PathEntry>) -> Resu
         // The root has messages of its own.
         Some(entry) if ends_in_dot(typed) && !entry.name.is_empty() => Err(Failure::new(
             format!("{} ends in a dot", line(&typed.to_string_lossy())),
-            "Give BUCKET for the bucket itself, or 'BUCKET/*' for its contents.",
+            "give BUCKET for the bucket itself, or 'BUCKET/*' for its contents",
         )),
         Some(_) => Ok(matches),
     }
@@ -162,7 +163,7 @@ fn find_destination(
     sources: &[PathEntry],
 ) -> Result<(PathEntry, Option<Vec<u8>>)> {
     if to.is_empty() {
-        return Err(Failure::new("the destination is empty", "Give / for the top level."));
+        return Err(Failure::new("the destination is empty", "give / for the top level"));
     }
     let names = path_components(to);
     let if_missing =
@@ -195,14 +196,14 @@ fn refuse_conflicts(sources: &[PathEntry]) -> Result<()> {
         let ancestors = path.match_indices('/').map(|(end, _)| &path[..end]);
         if ancestors.chain([path]).any(|moved| paths.contains(moved)) {
             let what = format!("{} would be moved twice", line(&source.display_path()));
-            return Err(Failure::new(what, "Give sources that do not overlap."));
+            return Err(Failure::new(what, "give sources that do not overlap"));
         }
         paths.insert(path);
         // `a` and `a%` are two names of one etcd key.
         let name = path.rsplit('/').next().unwrap_or(path).trim_end_matches('%');
         if let Some(earlier) = names.insert((name, source.is_bucket()), path) {
             let what = format!("{} would overwrite the moved {}", line(path), line(earlier));
-            return Err(Failure::new(what, "Rename one of them first."));
+            return Err(Failure::new(what, "rename one of them first"));
         }
     }
     Ok(())
@@ -222,7 +223,7 @@ fn move_entry(
     if is_root || (entry.is_bucket() && bucket.display_path().starts_with(&entry.display_path())) {
         let shown = entry.display_path();
         let what = format!("{} cannot be moved into itself", line(&shown));
-        return Err(Failure::new(what, "Give another destination."));
+        return Err(Failure::new(what, "give another destination"));
     }
     let dir = bucket.attr.ino;
     match vfs.rename(entry.dir, &entry.name, dir, name, RenameMode::Replace) {
@@ -273,12 +274,12 @@ pub fn remove(
         if entry.name.is_empty() {
             return Err(Failure::new(
                 "the root cannot be deleted",
-                "Name the buckets: '*' matches all of them.",
+                "name the buckets: '*' matches all of them",
             ));
         }
         if entry.is_bucket() && !options.recursive {
             let what = format!("{shown} is a bucket");
-            let next = "To delete it with its contents, add --recursive.";
+            let next = "to delete it with its contents, add --recursive";
             return Err(Failure::new(what, next));
         }
         match remove_all(store, entry) {

@@ -10,6 +10,8 @@ use std::ffi::{OsStr, OsString};
 use std::ops::ControlFlow;
 
 use super::vfs_failure;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
 use crate::fs::overlay::{Ino, NodeKind};
 use crate::fs::program::TREE;
 use crate::fs::store::Store;
@@ -370,7 +372,7 @@ pub fn find_one(store: &Store, typed: &OsStr) -> Result<PathEntry> {
         return Ok(entry);
     }
     let shown = typed.to_string_lossy();
-    Err(Failure::new(format!("{} matches {} entries", line(&shown), matches.len()), "Name one."))
+    Err(Failure::new(format!("{} matches {} entries", line(&shown), matches.len()), "name one"))
 }
 
 /// Calls `each` with the entries of `parent` that `name` matches, until it breaks. `each` also gets
@@ -434,26 +436,42 @@ pub fn not_found_failure(store: &Store, typed: &OsStr) -> Failure {
     let relative_path = path.trim_start_matches('/');
     let exists = |path: &str| matches!(find_exact(store, path.as_ref()), Ok(Some(_)));
     if exists(resolve_etcd_key(store, typed).to_string_lossy().trim_end_matches('/')) {
-        return Failure::new(what, "That is a key, and a final slash means a bucket.");
+        return Failure::new(what, "leave out the final slash, which means a bucket");
     }
     if exists(relative_path) {
-        return Failure::new(what, "A leading slash means etcd's key, not its raw bucket.");
+        let next = "a leading slash means etcd's key; for the raw bucket, leave the slash out";
+        return Failure::new(what, next);
     }
     if let Some(tree) = tree_name(store)
         && !relative_path.starts_with(tree)
         && let in_tree = format!("{tree}/{relative_path}")
         && find_matches(store, in_tree.as_ref()).is_ok_and(|matches| !matches.is_empty())
     {
-        return Failure::new(what, format!("It is one of etcd's keys: {}", in_tree.maybe_quote()));
+        return Failure::new(what, format!("it is one of etcd's keys: {}", in_tree.maybe_quote()));
     }
     let next = match encoded_name_advice(store, typed) {
         Some(next) => next,
         None if path_components(typed).contains(&&b".."[..]) => {
-            "Paths in a database cannot contain \"..\": give the path from the root.".to_owned()
+            Note::hint("paths in a database cannot contain \"..\": give the path from the root")
         }
-        None => list_advice(store),
+        None => match nearest_bucket(store, typed) {
+            Ok(bucket) => list_advice(store, &bucket),
+            Err(failure) => return failure,
+        },
     };
     Failure::new(what, next)
+}
+
+/// Returns the last bucket on the way to `typed` that exists.
+fn nearest_bucket(store: &Store, typed: &OsStr) -> Result<PathEntry> {
+    let mut bucket = root(store)?;
+    for name in path_components(&resolve_etcd_key(store, typed)) {
+        match lookup_child(&store.vfs(), &bucket, name) {
+            Ok(child) if child.is_bucket() => bucket = child,
+            _ => break,
+        }
+    }
+    Ok(bucket)
 }
 
 /// Returns the failure for a `path` that cannot be created, with its encoded name if that helps.
@@ -461,26 +479,30 @@ pub fn creation_failure(store: &Store, path: &str, e: &Error) -> Failure {
     match (e, escape_invalid_names(path, store.vfs().options().view.names)) {
         (Error::Invalid, Some(escaped)) => Failure::new(
             format!("{} is not the encoded name of a key", path.maybe_quote()),
-            format!(
-                "For a key with that text, type {}. For other keys see: boltfs name --help",
-                escaped.maybe_quote()
-            ),
-        ),
+            format!("for a key with that text, type {}", escaped.maybe_quote()),
+        )
+        .with(Note::hint("for other keys, see").run(CommandLine::new("name").flag("--help"))),
         _ => vfs_failure(store, path, e),
     }
 }
 
 /// Returns advice with the encoded name, if `typed` is another spelling of an existing key.
-pub fn encoded_name_advice(store: &Store, typed: &OsStr) -> Option<String> {
+pub fn encoded_name_advice(store: &Store, typed: &OsStr) -> Option<Note> {
     let typed = typed.as_encoded_bytes();
     let typed = typed.strip_prefix(b".boltfs/decoded/").unwrap_or(typed);
     let path = find_existing(&store.vfs(), typed)?;
-    (path.as_bytes() != typed).then(|| format!("Use its encoded name: {}", path.maybe_quote()))
+    let hint = || Note::hint(format!("use its encoded name: {}", path.maybe_quote()));
+    (path.as_bytes() != typed).then(hint)
 }
 
-/// Returns the advice for a path that does not exist.
-pub fn list_advice(store: &Store) -> String {
-    format!("List the database: boltfs ls {}", store.path().maybe_quote())
+/// Returns the advice for a name that `bucket` lacks.
+pub fn list_advice(store: &Store, bucket: &PathEntry) -> Note {
+    let ls = CommandLine::on("ls", store.path());
+    if bucket.path.is_empty() {
+        return Note::hint("list the database").run(ls);
+    }
+    let text = if bucket.attr.ino.is_in_key_tree() { "list the keys" } else { "list the bucket" };
+    Note::hint(text).run(ls.arg(&bucket.path))
 }
 
 // Finds the encoded name of a key that a user typed as the application sees it: with its slashes,

@@ -20,7 +20,7 @@ pub fn get(store: &Store, bucket: &PathEntry) -> Result<u64> {
     sequence.map_err(|e| vfs_failure(store, &path, &e))?.ok_or_else(|| {
         Failure::new(
             format!("{} has no sequence", path.maybe_quote()),
-            "Name a bucket other than the root.",
+            "name a bucket other than the root",
         )
     })
 }
@@ -66,6 +66,6 @@ fn refuse_reuse(store: &Store, bucket: &PathEntry, old_sequence: u64, number: u6
              again",
             bucket.display_path().maybe_quote()
         ),
-        format!("Give {highest_id}, or add --force."),
+        format!("give {highest_id}, or add --force"),
     ))
 }

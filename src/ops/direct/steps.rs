@@ -17,6 +17,7 @@ use rustix::io::Errno;
 use super::path::{PathEntry, find_exact, for_each_child, path_components};
 use super::value::read_value;
 use super::vfs_failure;
+use crate::host::terminal::message::Note;
 use crate::bolt::limits::MAX_VALUE;
 use crate::fs::overlay::{Content, Ino};
 use crate::fs::store::Store;
@@ -244,5 +245,6 @@ pub fn read_all(file: File) -> io::Result<Vec<u8>> {
 
 /// Returns the failure for an unreadable path in an exported directory.
 pub fn read_failure(path: &Path, e: &io::Error) -> Failure {
-    Failure::new(format!("cannot read {}: {e}", path.maybe_quote()), "Nothing was changed.")
+    Failure::of(format!("cannot read {}: {e}", path.maybe_quote()))
+        .with(Note::fact("nothing was changed"))
 }

@@ -4,9 +4,12 @@ use std::cell::OnceCell;
 use std::io::{self, IsTerminal};
 
 use super::path::PathEntry;
+use crate::host::terminal::message::{Message, Note};
+use crate::host::text::plural::count;
+use crate::host::text::quote::Quotable;
 use crate::fs::program::Undecryptable;
 use crate::fs::vfs::{self, Vfs};
-use crate::host::terminal::printer::say;
+use crate::host::terminal::printer::say_note;
 use crate::value::editable::{self, Values};
 use crate::value::text::is_text;
 
@@ -58,12 +61,58 @@ pub fn undecryptable(vfs: &Vfs, shown: &[u8]) -> Option<Undecryptable> {
     view.keyring.as_ref()?.undecryptable(shown)
 }
 
+/// The values that a command has met as ciphertext. They get one message, after the output.
+#[derive(Default)]
+pub struct EncryptedValues {
+    count: u64,
+    /// The path of the first value, and the reason why it cannot be decrypted.
+    first: Option<(String, Undecryptable)>,
+    has_key_file: bool,
+}
+
+impl EncryptedValues {
+    /// Counts the value `shown` at `path` if it is ciphertext. Returns true if it is.
+    pub fn meet(&mut self, vfs: &Vfs, path: &str, shown: &[u8]) -> bool {
+        let Some(why) = undecryptable(vfs, shown) else {
+            return false;
+        };
+        self.count += 1;
+        self.has_key_file = !vfs.options().view.key_files.is_empty();
+        self.first.get_or_insert_with(|| (path.to_owned(), why));
+        true
+    }
+
+    /// Returns the warning that the values were `treated` so, such as "not searched"; `None` if
+    /// there are none.
+    pub fn warning(&self, treated: &str) -> Option<Message> {
+        let (path, why) = self.first.as_ref()?;
+        let values = count(self.count, "encrypted value");
+        let verb = if self.count == 1 { "was" } else { "were" };
+        let example = format!("{} is {why}", path.maybe_quote());
+        // If only the key file is missing, the hint says all.
+        let is_explained = why.advice.is_some() && !self.has_key_file;
+        let example = if is_explained { Note::background(example) } else { Note::detail(example) };
+        let warning = Message::warning(format!("{values} {verb} {treated}")).with(example);
+        Some(warning.with_all(why.advice.clone()))
+    }
+
+    /// Like [`Self::warning`], but a single value is named instead of counted.
+    pub fn warning_by_name(&self, treated: &str) -> Option<Message> {
+        let (path, why) = self.first.as_ref()?;
+        if self.count > 1 {
+            return self.warning(treated);
+        }
+        let warning = Message::warning(format!("{} is {why}", path.maybe_quote()));
+        Some(warning.with_all(why.advice.clone()))
+    }
+}
+
 /// The one hint that a command gives at a terminal about the binary values that it meets: that
 /// `--values all` would show them, or why that option does not.
 pub struct ValuesHint {
     /// The form of binary values; `None` if no hint is wanted.
     values: Option<Values>,
-    text: OnceCell<String>,
+    note: OnceCell<Note>,
 }
 
 impl ValuesHint {
@@ -73,29 +122,29 @@ impl ValuesHint {
         let view = &vfs.options().view;
         let is_wanted =
             is_wanted && !view.raw && io::stdout().is_terminal() && io::stderr().is_terminal();
-        ValuesHint { values: is_wanted.then_some(view.values), text: OnceCell::new() }
+        ValuesHint { values: is_wanted.then_some(view.values), note: OnceCell::new() }
     }
 
     /// Examines the `content` of a key, as the command shows it.
     pub fn meet(&self, content: &[u8]) {
-        if self.values.is_none() || self.text.get().is_some() || is_text(content) {
+        if self.values.is_none() || self.note.get().is_some() || is_text(content) {
             return;
         }
-        let text = if self.values == Some(Values::All) {
-            editable::why_not_shown(content).map(|why| format!("a value is {why}"))
+        let note = if self.values == Some(Values::All) {
+            editable::why_not_shown(content).map(|why| Note::fact(format!("a value is {why}")))
         } else {
             let advice = "add --values all to see binary values as JSON, which can be edited";
-            editable::shown(content, Values::All).map(|_| advice.to_owned())
+            editable::shown(content, Values::All).map(|_| Note::hint(advice))
         };
-        if let Some(text) = text {
-            self.text.get_or_init(|| text);
+        if let Some(note) = note {
+            self.note.get_or_init(|| note);
         }
     }
 
     /// Prints the hint, if a value has called for one.
     pub fn print(&self) {
-        if let Some(text) = self.text.get() {
-            say(format!("hint: {text}"));
+        if let Some(note) = self.note.get() {
+            say_note(note);
         }
     }
 }

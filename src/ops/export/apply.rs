@@ -4,10 +4,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::advice::{apply_command, export_command};
 use super::exported::ExportedDir;
 use super::git;
 use super::intent::{CommitIntent, recover_interrupted_apply};
 use super::merge::{Merge, conflict_failure};
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::request::CommitPolicy;
 use crate::fs::database::OpenMode;
@@ -39,6 +42,17 @@ pub struct ApplyRequest {
     pub opener: Opener,
 }
 
+impl ApplyRequest {
+    /// Returns the command that applies `directory` to the same database.
+    fn command(&self, directory: &Path) -> CommandLine {
+        let command = apply_command(directory, &self.wal);
+        match &self.database {
+            Some(database) => command.path_option("--database", database),
+            None => command,
+        }
+    }
+}
+
 /// Commits the changes in an exported `directory` in one transaction, and prints the report.
 /// Returns the exit status.
 ///
@@ -61,7 +75,7 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
     let comparison = if is_unchanged_whole_export {
         Comparison::default()
     } else {
-        compare_with_database(&exported, &store, request.merge)?
+        compare_with_database(&exported, &store, request)?
     };
     // An apply that was killed after its commit has left nothing to do.
     if !comparison.is_already_applied {
@@ -102,10 +116,8 @@ fn find_database(exported: &ExportedDir, request: &ApplyRequest) -> Result<PathB
                 "{directory} was exported from {}, which no longer exists",
                 recorded_path.maybe_quote()
             ),
-            format!(
-                "Nothing was changed. If it was renamed, give its path: boltfs apply --database \
-                 DB {directory}"
-            ),
+            Note::hint("if it was renamed, give its path")
+                .run(request.command(&exported.directory).placeholder_option("--database", "DB")),
         ));
     }
     Ok(recorded_path.to_owned())
@@ -123,16 +135,15 @@ struct Comparison {
 /// Compares the database with the directory.
 ///
 /// # Errors
-/// The database was changed and `may_merge` is false, the changes conflict, or the outcome of the
+/// The database was changed and `request` allows no merge, the changes conflict, or the outcome of the
 /// last apply is unknown.
 fn compare_with_database(
     exported: &ExportedDir,
     store: &Store,
-    may_merge: bool,
+    request: &ApplyRequest,
 ) -> Result<Comparison> {
     let merge = Merge::new(exported, store)?;
     let their_changes = merge.changed_in_database()?;
-    let directory = exported.directory.maybe_quote();
     let doubtful = merge.doubtful_paths()?;
     if !doubtful.is_empty() {
         return Err(unknown_outcome(exported, store, &doubtful));
@@ -145,15 +156,15 @@ fn compare_with_database(
         return Ok(result);
     }
     let conflicts = merge.conflicts()?;
-    if !their_changes.is_empty() && !may_merge {
+    if !their_changes.is_empty() && !request.merge {
         let database = store.path().maybe_quote();
-        return Err(Failure::new(
-            format!("{database} was changed since the export: {}", plural::names(&their_changes)),
-            format!(
-                "Nothing was committed. To merge your changes with these: boltfs apply --merge \
-                 {directory}. Or export it again: boltfs export {database} NEW"
-            ),
-        ));
+        let changes = plural::names(&their_changes);
+        let merge = request.command(&exported.directory).flag("--merge");
+        let export = export_command(store.path(), &store.vfs().options().view);
+        return Err(Failure::of(format!("{database} was changed since the export: {changes}"))
+            .with(Note::fact("nothing was committed"))
+            .with(Note::hint("to merge your changes with these").run(merge))
+            .with(Note::hint("or export it again").run(export)));
     }
     if conflicts.is_empty() {
         Ok(result)
@@ -168,28 +179,24 @@ fn unknown_outcome(exported: &ExportedDir, store: &Store, doubtful: &[String]) -
     let directory = exported.directory.maybe_quote();
     let database = store.path().maybe_quote();
     let origin = &exported.origin;
-    let paths = plural::names(doubtful);
-    let unrecorded = format!("there was no room in {directory} to record its last boltfs apply");
-    let what = if !origin.is_behind {
+    let what = if origin.is_behind {
+        format!("there was no room in {directory} to record its last boltfs apply")
+    } else {
+        format!("the last boltfs apply of {directory} was interrupted")
+    };
+    // A bucket that was never exported looks the same as one that the apply has created.
+    let doubt = if origin.is_behind && !origin.buckets.is_empty() {
         format!(
-            "the last boltfs apply of {directory} was interrupted, and another program has changed \
-             {database} since: it is unknown which of them has changed {paths}"
-        )
-    } else if origin.buckets.is_empty() {
-        format!(
-            "{unrecorded}. That apply or another program has changed {database}: it is unknown \
-             which of them has changed {paths}"
+            "it holds only a part of {database}, so boltfs cannot tell which of its edits are \
+             already committed"
         )
     } else {
-        // A bucket that was never exported looks the same as one that the apply has created.
-        format!(
-            "{unrecorded}. It holds only a part of {database}, so boltfs cannot tell which of its \
-             edits are already committed"
-        )
+        let paths = plural::names(doubtful);
+        format!("it is unknown whether that apply or another program has changed {paths}")
     };
-    let next = format!(
-        "Nothing was changed. Export again, and repeat your edits there: boltfs export {database} \
-         NEW; diff -r {directory} NEW"
-    );
-    Failure::new(what, next)
+    let export = export_command(store.path(), &store.vfs().options().view);
+    Failure::of(format!("{what}; nothing was changed"))
+        .with(Note::fact(doubt))
+        .with(Note::step("export again").run(export))
+        .with(Note::step("repeat your edits there").run(format!("diff -r {directory} NEW")))
 }

@@ -7,13 +7,15 @@ use std::time::Duration;
 use super::origin::{BASE, ExportOrigin, MetadataDir};
 use super::scan::{ScanResult, stage};
 use super::stat_cache::StatCache;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
 use crate::bolt::Snapshot;
 use crate::fs::commit::destination::Destination;
 use crate::fs::database::OpenMode;
 use crate::fs::store::Store;
 use crate::fs::vfs::Vfs;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::printer::say;
+use crate::host::terminal::printer::say_note;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::steps::read_failure;
 use crate::ops::direct::{DatabaseSource, Opener, State};
@@ -45,14 +47,14 @@ impl ExportedDir {
             Duration::ZERO,
         )?;
         if exported.origin.is_behind {
-            say(format!(
-                "note: the last applied changes are still shown as pending: there was no room \
-                 in {}",
+            say_note(&Note::fact(format!(
+                "the last applied changes are still shown as pending: there was no room in {}",
                 exported.metadata_dir.path().maybe_quote()
-            ));
+            )));
         } else if exported.base.vfs().snapshot().newer().is_some() {
-            say("note: the last boltfs apply was interrupted. Its changes are shown as pending, \
-                 even if they were committed");
+            say_note(&Note::fact(
+                "the last apply was interrupted; its changes are shown as pending, even if committed",
+            ));
         }
         Ok(exported)
     }
@@ -99,7 +101,7 @@ impl ExportedDir {
         if !metadata_dir.is_same_file(BASE, base.file()) {
             return Err(Failure::new(
                 format!("{} is a symbolic link, or was replaced", source.database.maybe_quote()),
-                "Nothing was changed. Another user may have created this directory: export again.",
+                "nothing was changed; another user may have created this directory: export again",
             ));
         }
         Ok(ExportedDir {
@@ -142,7 +144,7 @@ impl ExportedDir {
             vfs.open_keys().map_err(|e| {
                 let what =
                     format!("{}: etcd's keys cannot be read: {e}", self.directory.maybe_quote());
-                Failure::new(what, "Export it again.")
+                Failure::new(what, "export it again")
             })?;
         }
         Ok(vfs)
@@ -162,14 +164,15 @@ fn not_exported(directory: &Path, e: &io::Error) -> Failure {
     match e.kind() {
         io::ErrorKind::PermissionDenied => Failure::new(
             format!("{shown} cannot be read: {e}"),
-            "Work as the user who has exported it.",
+            "work as the user who has exported it",
         ),
         io::ErrorKind::NotFound if directory.symlink_metadata().is_err() => {
-            Failure::new(format!("{shown} does not exist"), "Check the path.")
+            Failure::new(format!("{shown} does not exist"), "check the path")
         }
         _ => Failure::new(
             format!("{shown} was not created by boltfs export"),
-            "Create one with: boltfs export DB DIRECTORY",
+            Note::hint("create one")
+                .run(CommandLine::new("export").placeholder("DB").placeholder("DIRECTORY")),
         ),
     }
 }

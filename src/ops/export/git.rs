@@ -44,8 +44,8 @@ pub fn lost_bucket_warnings(exported: &ExportedDir, steps: &[EditStep]) -> Resul
         }
         for bucket in innermost_empty_buckets(&exported_view, path).unwrap_or_default() {
             warnings.push(format!(
-                "{}/: this empty bucket is missing, and Git drops empty directories; to keep the \
-                 bucket: mkdir -p {}",
+                "{}/: this empty bucket is missing (Git drops empty directories); to keep it: \
+                 mkdir -p {}",
                 bucket.display(),
                 exported.directory.join(&bucket).maybe_quote()
             ));

@@ -18,6 +18,7 @@ use super::exported::ExportedDir;
 use super::origin::ExportOrigin;
 use super::stat_cache::{Buckets, write_buckets};
 use super::write::renew_base;
+use crate::host::terminal::message::{Message, Note};
 use crate::bolt::{Meta, OpenOptions, Snapshot};
 use crate::fs::commit::finish::is_outcome_unknown;
 use crate::fs::commit::request::CommitPolicy;
@@ -118,15 +119,15 @@ impl<'a> CommitIntent<'a> {
         let is_renewal_recorded =
             can_renew && origin.marked_behind().with_state_of(store).write(metadata_dir).is_ok();
         let next = if is_renewal_recorded {
-            "Make room on its disk before the next boltfs apply"
+            "make room on its disk before the next boltfs apply"
         } else {
-            "Export it again before you change more"
+            "export it again before you change more"
         };
-        say(format!(
-            "the changes are committed, but that could not be recorded in {}. {next}: {}",
-            metadata_dir.path().maybe_quote(),
-            why.what()
+        let warning = Message::warning(format!(
+            "the changes are committed, but that could not be recorded in {}",
+            metadata_dir.path().maybe_quote()
         ));
+        say(warning.with(Note::detail(why.what())).with(Note::hint(next)));
     }
 }
 
@@ -195,10 +196,9 @@ pub fn recover_interrupted_apply(
 fn rebuild_base(exported: &ExportedDir, store: &Store) -> Result<()> {
     let shown = exported.metadata_dir.path().maybe_quote();
     renew_base(store, &exported.metadata_dir).map_err(|failure| {
-        Failure::new(
-            format!("{shown} lacks the last commit, and cannot be updated: {}", failure.what()),
-            "Nothing was changed. Make room on its disk, and apply again.",
-        )
+        Failure::of(format!("{shown} lacks the last commit, and cannot be updated"))
+            .with(Note::detail(failure.what()))
+            .with(Note::hint("nothing was changed; make room on its disk, and apply again"))
     })
 }
 

@@ -4,7 +4,10 @@ use std::collections::HashSet;
 use std::ops::ControlFlow;
 use std::path::Path;
 
+use super::advice::{export_command, with_view};
 use super::exported::ExportedDir;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
 use crate::fs::overlay::three_way::{self, MergeFact, MergeOutcome, UserEdit};
 use crate::fs::overlay::{ChangeKind, Selection, naming};
 use crate::fs::store::Store;
@@ -245,50 +248,46 @@ impl<'a> Merge<'a> {
 
 /// Returns the failure for `conflicts`, with advice on the first one.
 pub fn conflict_failure(store: &Store, directory: &Path, conflicts: &[PathConflict]) -> Failure {
-    let database = store.path().maybe_quote();
-    let conflict = conflicts.first();
-    let moved_to = conflict.and_then(|conflict| conflict.moved_to.as_ref());
-    let path = conflict.map_or("", |conflict| &conflict.path);
     let paths: Vec<_> = conflicts.iter().map(|conflict| conflict.path.clone()).collect();
-    let keys_only = store.vfs().options().view.keys_only;
-    let shown = match tree_name(store) {
-        Some(tree) if keys_only => format!("{tree}/{path}"),
-        _ => path.to_owned(),
-    };
-    let shown = shown.maybe_quote();
-    let is_in_database = lookup(&store.vfs(), path.as_ref()).is_ok_and(|found| found.is_some());
-    let show_command = if !path.ends_with('/') {
-        format!("boltfs cat {database} {shown}")
-    } else if keys_only {
-        format!("boltfs export --etcd {database} NEW")
-    } else {
-        format!("boltfs export {database} NEW {shown}")
-    };
+    let what = format!(
+        "{} and {} have conflicting changes: {}",
+        store.path().maybe_quote(),
+        directory.maybe_quote(),
+        line(&plural::names(&paths))
+    );
+    let steps = conflicts.first().map(|conflict| steps_to_resolve(store, directory, conflict));
+    Failure::of(what).with(Note::fact("nothing was changed")).with_all(steps.into_iter().flatten())
+}
+
+fn steps_to_resolve(store: &Store, directory: &Path, conflict: &PathConflict) -> [Note; 2] {
+    let vfs = store.vfs();
+    let view = &vfs.options().view;
+    let path = &conflict.path;
     let ours = directory.join(path);
     let ours = ours.maybe_quote();
-    let next = match moved_to {
-        // A moved bucket can never match the database, so the move must be undone.
-        Some(to) => format!(
-            "Move {} back to {ours}, apply, and continue in a new export: boltfs export \
-             {database} NEW",
-            directory.join(to).maybe_quote()
-        ),
-        None if is_in_database => {
-            format!(
-                "Make {ours} match the database (see {show_command}), apply, and then edit it again"
-            )
-        }
-        None => format!(
-            "Move {ours} out of the directory, as it was deleted in the database, apply, and put \
-             back what you need after that"
-        ),
+    let export = export_command(store.path(), view);
+    // A moved bucket can never match the database, so the move must be undone.
+    if let Some(to) = &conflict.moved_to {
+        return [
+            Note::step(format!("move {} back to {ours}", directory.join(to).maybe_quote())),
+            Note::step("apply, and continue in a new export").run(export),
+        ];
+    }
+    if !lookup(&vfs, path.as_ref()).is_ok_and(|found| found.is_some()) {
+        return [
+            Note::step(format!("move {ours} out of the directory, as it was deleted in the database")),
+            Note::step("apply, and then put back what you need"),
+        ];
+    }
+    let cat = || with_view(CommandLine::on("cat", store.path()), view);
+    let show = match (path.ends_with('/'), tree_name(store).filter(|_| view.keys_only)) {
+        (false, Some(tree)) => cat().arg(format!("{tree}/{path}")),
+        (false, None) => cat().arg(path),
+        (true, Some(_)) => export,
+        (true, None) => export.arg(path),
     };
-    Failure::new(
-        format!(
-            "{database} and {} have conflicting changes: {}",
-            directory.maybe_quote(),
-            line(&plural::names(&paths))
-        ),
-        format!("Nothing was changed. {next}."),
-    )
+    [
+        Note::step(format!("make {ours} match the database, as shown by")).run(show),
+        Note::step("apply, and then edit it again"),
+    ]
 }

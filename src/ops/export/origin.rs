@@ -20,6 +20,7 @@ use std::time::Duration;
 use rustix::fs::{AtFlags, Mode, OFlags, openat, renameat, unlinkat};
 use serde_json::{Value, json};
 
+use crate::host::terminal::message::Note;
 use crate::fs::database::last_write::LastWrite;
 use crate::fs::overlay::{Values, ViewOptions};
 use crate::fs::store::Store;
@@ -173,7 +174,7 @@ impl ExportOrigin {
             let file = metadata_dir.path().join(ORIGIN);
             Failure::new(
                 format!("cannot write {}: {e}", file.maybe_quote()),
-                "Make room on its disk, and try again.",
+                "make room on its disk, and try again",
             )
         })
     }
@@ -441,11 +442,11 @@ impl MetadataDir {
                 "{} was exported by user {other_uid}, who decides which database it changes",
                 self.path.maybe_quote()
             ),
-            format!(
-                "Apply it as that user, or read {} and take it over: chown -R {own_uid} {}",
-                self.path.join(ORIGIN).maybe_quote(),
-                self.path.maybe_quote()
-            ),
+            "apply it as that user",
+        )
+        .with(
+            Note::hint(format!("or read {}, and take it over", self.path.join(ORIGIN).maybe_quote()))
+                .run(format!("chown -R {own_uid} {}", self.path.maybe_quote())),
         ))
     }
 }

@@ -10,11 +10,15 @@ use std::sync::mpsc;
 use rustix::fs::{FlockOperation, Mode, OFlags, flock};
 use rustix::io::{FdFlags, fcntl_setfd};
 
+use super::advice::apply_command;
 use super::apply::{ApplyRequest, run_apply};
 use super::exported::ExportedDir;
 use super::scan::has_unknown_files;
 use super::status::is_exported;
-use super::write::export_to;
+use super::write::{Exported, export_to};
+use crate::host::terminal::message::{Message, Note};
+use crate::fs::program::wal::WalOptions;
+use crate::host::terminal::logging;
 use crate::fs::commit::finish::list_pending;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::command::{Exit, Running};
@@ -54,13 +58,14 @@ pub enum CommandOutcome {
 pub fn run_command(request: &CommandRequest, path: &Path) -> Result<CommandOutcome> {
     let export = TempExport::new(path, request.source.opener)?;
     say(format!(
-        "nothing can be mounted here: the command works on plain files, as boltfs export \
-         writes them, in {}",
+        "nothing can be mounted here: the command works on plain files in {}",
         export.directory.maybe_quote()
     ));
-    let interrupt = export_to(&request.source, &export.directory, &[])?.interrupt;
-    let to_failure =
-        |e| Failure::new(format!("cannot run the command: {e}"), "Nothing was changed.");
+    let Exported { interrupt, warning, .. } = export_to(&request.source, &export.directory, &[])?;
+    warning.iter().for_each(logging::log);
+    let to_failure = |e| {
+        Failure::new(format!("cannot run the command: {e}"), Note::fact("nothing was changed"))
+    };
     if request.source.view.read_only {
         set_modes(&export.directory, 0o500).map_err(to_failure)?;
     }
@@ -90,14 +95,15 @@ pub fn run_command(request: &CommandRequest, path: &Path) -> Result<CommandOutco
     if hung_up || io::stdin().is_terminal() {
         // Keep the edits: a shell exits with the status of its last command, even after an hour of
         // good work.
-        say(format!("the command ended with exit status {status}, and nothing was committed"));
-        export.keep();
+        let what = format!("the command ended with exit status {status}, and nothing was committed");
+        say(Message::error(what));
+        export.keep(&request.apply.wal);
     } else {
-        say(format!(
+        say(Message::error(format!(
             "discarded the command's edits because it ended with exit status {status}: {} is \
              unchanged",
             path.maybe_quote()
-        ));
+        )));
     }
     Ok(CommandOutcome::Exited(status))
 }
@@ -112,7 +118,7 @@ fn apply_or_keep(export: TempExport, request: &CommandRequest) -> CommandOutcome
     // In etcd's key tree the top level can hold any file, so none was ignored.
     let covers_all_files = request.source.view.keys_only || !has_unknown_files(&export.directory);
     if has_failed || !covers_all_files {
-        export.keep();
+        export.keep(&request.apply.wal);
     }
     if has_failed { CommandOutcome::NotCommitted } else { CommandOutcome::Exited(0) }
 }
@@ -136,7 +142,7 @@ impl TempExport {
         clean_up_stale(&temp_dir, opener);
         let (private_dir, lock) = create_private_directory(&temp_dir).map_err(|e| {
             let what = format!("cannot create a temporary directory: {}", e.desc());
-            Failure::new(what, "Choose another location: TMPDIR=DIRECTORY boltfs …")
+            Failure::new(what, "choose another location with TMPDIR=DIRECTORY")
         })?;
         Ok(TempExport {
             opener,
@@ -149,28 +155,20 @@ impl TempExport {
     /// Reports edits that the command made despite `--read-only`, as root can. Returns true if
     /// there are any.
     fn report_dropped_edits(&self) -> bool {
-        match describe_edits(&self.directory, self.opener) {
+        let (why, detail) = match describe_edits(&self.directory, self.opener) {
             Ok(edits) if edits.is_empty() => return false,
-            Ok(edits) => say(format!(
-                "DROPPED the command's edits, because --read-only commits nothing: {}",
-                line(&edits)
-            )),
-            Err(failure) => say(format!(
-                "DROPPED the command's edits, which a database cannot hold: {}",
-                line(failure.what())
-            )),
-        }
+            Ok(edits) => ("because --read-only commits nothing", edits),
+            Err(failure) => ("which a database cannot hold", failure.what().to_owned()),
+        };
+        let dropped = Message::error(format!("DROPPED the command's edits, {why}"));
+        say(dropped.with(Note::detail(line(&detail))));
         true
     }
 
-    /// Keeps the directory, and prints its path.
-    fn keep(self) {
-        let private_dir = self.private_dir.maybe_quote();
-        let directory = self.directory.maybe_quote();
-        say(format!(
-            "the command's edits are in {directory}: boltfs apply {directory} commits them, rm -r \
-             {private_dir} drops them"
-        ));
+    /// Keeps the directory, and prints its path. `wal` is for the database.
+    fn keep(self, wal: &WalOptions) {
+        let kept = format!("the command's edits are in {}", self.directory.maybe_quote());
+        say(Message::outcome(kept).with_all(commit_or_drop(&self.directory, &self.private_dir, wal)));
         std::mem::forget(self);
     }
 }
@@ -179,6 +177,14 @@ impl Drop for TempExport {
     fn drop(&mut self) {
         remove_directory(&self.private_dir);
     }
+}
+
+/// Returns the hints for the edits in `directory`, which is in `private_dir`.
+fn commit_or_drop(directory: &Path, private_dir: &Path, wal: &WalOptions) -> [Note; 2] {
+    [
+        Note::hint("to commit them").run(apply_command(directory, wal)),
+        Note::hint("to drop them").run(format!("rm -r {}", private_dir.maybe_quote())),
+    ]
 }
 
 /// Returns the edited paths of an exported directory for a message; empty if there are none.
@@ -239,12 +245,13 @@ fn clean_up_stale(temp_dir: &Path, opener: Opener) {
         };
         match exported.filter(has_edits) {
             Some(directory) => {
-                let private_dir = private_dir.maybe_quote();
-                let directory = directory.maybe_quote();
-                say(format!(
-                    "note: a command that was killed has left its edits in {directory}: boltfs \
-                     apply {directory} commits them, rm -r {private_dir} drops them"
+                let warning = Message::warning(format!(
+                    "a command that was killed has left its edits in {}",
+                    directory.maybe_quote()
                 ));
+                // The options of that command are unknown.
+                let wal = WalOptions::default();
+                say(warning.with_all(commit_or_drop(&directory, &private_dir, &wal)));
             }
             None => remove_directory(&private_dir),
         }
@@ -257,7 +264,9 @@ fn remove_directory(private_dir: &Path) {
         fs::remove_dir_all(private_dir)
     });
     if let Err(e) = removed {
-        log::warn!("{}: {e}: remove it yourself", private_dir.maybe_quote());
+        let shown = private_dir.maybe_quote();
+        let next = Note::hint("remove it yourself").run(format!("rm -r {shown}"));
+        logging::log(&Message::warning(format!("cannot remove {shown}: {e}")).with(next));
     }
 }
 

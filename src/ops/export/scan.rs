@@ -11,11 +11,12 @@ use std::path::{Path, PathBuf};
 use super::origin::DIRECTORY;
 use super::sequence_xattr::read_sequence;
 use super::stat_cache::{Buckets, DirectoryId, StatCache};
+use crate::host::terminal::message::Note;
 use crate::fs::overlay::NodeKind;
 use crate::fs::store::Store;
 use crate::fs::vfs::Vfs;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::printer::say;
+use crate::host::terminal::printer::say_note;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::compare::sequence;
 use crate::ops::direct::path::{PathEntry, find_exact, root};
@@ -55,7 +56,7 @@ pub fn stage(store: &Store, directory: &Path, stamps: &StatCache) -> Result<Scan
     }
     Err(Failure::new(
         format!("{} was changed while it was read", directory.maybe_quote()),
-        "Nothing was changed. Try again.",
+        "nothing was changed; try again",
     ))
 }
 
@@ -346,7 +347,7 @@ impl<'a> Scanner<'a> {
             if !on_disk.is_directory && !is_known(name) && bucket.is_some() {
                 let file = directory.join(OsStr::from_bytes(name));
                 let file = file.maybe_quote();
-                say(format!("note: {file} is ignored, as it is in no bucket"));
+                say_note(&Note::fact(format!("{file} is ignored, as it is in no bucket")));
             }
             false
         });
@@ -417,7 +418,7 @@ fn read_directory(directory: &Path, is_top_level: bool, stamps: &StatCache) -> R
             let path: PathBuf = entry.path();
             return Err(Failure::new(
                 format!("{} is neither a file nor a directory", path.maybe_quote()),
-                "A database cannot hold it: remove it.",
+                "a database cannot hold it: remove it",
             ));
         }
         let on_disk = DirEntry {

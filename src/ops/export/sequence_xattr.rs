@@ -8,6 +8,7 @@ use std::path::Path;
 use rustix::fs::{XattrFlags, fsetxattr, lgetxattr};
 use rustix::io::Errno;
 
+use crate::host::terminal::message::Note;
 use crate::host::failure::{Failure, Result};
 use crate::host::text::quote::Quotable;
 
@@ -40,7 +41,7 @@ pub fn read_sequence(directory: &Path) -> Result<Option<u64>> {
         Err(Errno::NODATA | Errno::OPNOTSUPP | Errno::PERM | Errno::ACCESS) => return Ok(None),
         Err(e) => {
             let what = format!("cannot read {}: {e}", directory.maybe_quote());
-            return Err(Failure::new(what, "Nothing was changed."));
+            return Err(Failure::new(what, Note::fact("nothing was changed")));
         }
     };
     let digits = str::from_utf8(digits).ok().map(str::trim_ascii);
@@ -50,7 +51,7 @@ pub fn read_sequence(directory: &Path) -> Result<Option<u64>> {
             let directory = directory.maybe_quote();
             Err(Failure::new(
                 format!("the attribute {SEQUENCE} of {directory} is not a number"),
-                format!("Nothing was changed. Set it: setfattr -n {SEQUENCE} -v 1 {directory}"),
+                Note::hint("set it").run(format!("setfattr -n {SEQUENCE} -v 1 {directory}")),
             ))
         }
     }

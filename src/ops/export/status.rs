@@ -6,6 +6,9 @@ use serde_json::json;
 
 use super::exported::ExportedDir;
 use super::origin::{ExportOrigin, MetadataDir};
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
+use crate::host::terminal::printer::Style;
 use crate::fs::overlay::diff::pending::{self, ShownChange};
 use crate::fs::overlay::{Selection, Values};
 use crate::host::failure::Result;
@@ -27,10 +30,14 @@ pub fn is_exported(directory: &Path) -> bool {
 
 /// Returns advice for a user who took an exported `directory` for a mount; `None` if the directory
 /// is not an export.
-pub fn export_advice(directory: &Path) -> Option<String> {
+pub fn export_advice(directory: &Path) -> Option<Vec<Note>> {
     let shown = directory.maybe_quote();
     is_exported(directory).then(|| {
-        format!("It was exported. Commit it: boltfs apply {shown}; drop it: rm -r {shown}")
+        vec![
+            Note::fact(format!("{shown} was exported")),
+            Note::hint("to commit it").run(CommandLine::new("apply").path(directory)),
+            Note::hint("to drop it").run(format!("rm -r {shown}")),
+        ]
     })
 }
 
@@ -70,9 +77,12 @@ pub fn run_status(directory: &Path, opener: Opener, as_json: bool) -> Result<u8>
     if changes.is_empty() {
         out.push_str("Nothing was changed in it.\n");
     } else {
-        let more = format!("boltfs diff {shown}");
-        out.push_str(&list::format_pending(&changes, changes.len() as u64, &more));
-        out.push_str(&format!("Look closer: boltfs diff {shown}; commit: boltfs apply {shown}\n"));
+        let diff = CommandLine::new("diff").path(directory).to_string();
+        out.push_str(&list::format_pending(&changes, changes.len() as u64, &diff));
+        out.push_str(&Style::PLAIN.render_notes(&[
+            Note::hint("to look closer").run(diff),
+            Note::hint("to commit").run(CommandLine::new("apply").path(directory)),
+        ]));
     }
     print(&out)?;
     Ok(0)

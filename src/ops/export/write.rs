@@ -13,9 +13,11 @@ use rustix::fs::{Mode, OFlags, openat};
 use super::origin::{BASE, DIRECTORY, ExportOrigin, MetadataDir};
 use super::sequence_xattr::write_sequence;
 use super::stat_cache::StatCache;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::{Message, Note};
 use crate::bolt::compact::compact_some;
 use crate::bolt::{DbFile, Error};
-use crate::fs::commit::write::ProgressDisk;
+use crate::fs::commit::disks::ProgressDisk;
 use crate::fs::database::doubt::Doubt;
 use crate::fs::store::Store;
 use crate::fs::vfs::Vfs;
@@ -28,7 +30,7 @@ use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::ops::direct::compare::sequence;
 use crate::ops::direct::path::{PathEntry, find, for_each_child, root, stored_keys};
-use crate::ops::direct::value::for_each_piece;
+use crate::ops::direct::value::{EncryptedValues, for_each_piece};
 use crate::ops::direct::{DatabaseSource, OpenedStore, vfs_failure};
 
 /// Suffix of the directory's name until the export is complete.
@@ -48,10 +50,10 @@ pub fn export_to(
     if directory.symlink_metadata().is_ok() {
         return Err(Failure::new(
             format!("{} exists already, and is never replaced", directory.maybe_quote()),
-            "Move it away, or give another name.",
+            "move it away, or give another name",
         ));
     }
-    let OpenedStore { store, is_inexact } = source.open_to_copy()?;
+    let OpenedStore { store, is_inexact, .. } = source.open_to_copy()?;
     let doubt = store.doubts().of_copy(is_inexact);
     let wanted = resolve_buckets(&store, buckets)?;
     let partial = side_file::path(directory, PARTIAL);
@@ -72,17 +74,20 @@ pub fn export_to(
         Ok(counts)
     });
     match result {
-        Ok(Counts { buckets, keys }) => Ok(Exported { buckets, keys, doubt, interrupt }),
+        Ok(Counts { buckets, keys, encrypted }) => {
+            let warning = encrypted.warning("exported as stored");
+            Ok(Exported { buckets, keys, warning, doubt, interrupt })
+        }
         Err(failure) => {
-            let advice = match fs::remove_dir_all(&partial) {
-                Ok(()) => "Nothing is left",
-                Err(_) => "Remove what is left",
+            let shown = partial.maybe_quote();
+            let next = match fs::remove_dir_all(&partial) {
+                Ok(()) => Note::fact(format!("nothing is left of {shown}")),
+                Err(_) => Note::hint("remove what is left").run(format!("rm -r {shown}")),
             };
             Err(match interrupt.check() {
-                Err(e) => Failure::new(
-                    format!("{} was not created: {e}", directory.maybe_quote()),
-                    format!("{advice} of {}.", partial.maybe_quote()),
-                ),
+                Err(e) => {
+                    Failure::new(format!("{} was not created: {e}", directory.maybe_quote()), next)
+                }
                 Ok(()) => failure,
             })
         }
@@ -95,6 +100,8 @@ pub struct Exported {
     pub buckets: u64,
     /// The number of keys.
     pub keys: u64,
+    /// The warning about values that could not be decrypted.
+    pub warning: Option<Message>,
     /// The reason why the files cannot be trusted.
     pub doubt: Option<Doubt>,
     /// The listener for signals, which stays active until it is dropped.
@@ -108,10 +115,11 @@ struct ExportOptions<'a> {
 }
 
 /// The numbers of buckets and keys that were written.
-#[derive(Clone, Copy, Default)]
+#[derive(Default)]
 struct Counts {
     buckets: u64,
     keys: u64,
+    encrypted: EncryptedValues,
 }
 
 /// A bucket that the user has selected.
@@ -131,7 +139,7 @@ fn resolve_buckets(store: &Store, buckets: &[OsString]) -> Result<Vec<WantedBuck
             let Some(keys) = stored_keys(&vfs, &entry).filter(|_| is_bucket) else {
                 return Err(Failure::new(
                     format!("{} is not a bucket", line(&entry.display_path())),
-                    "Name buckets; without any, everything is exported.",
+                    "name buckets; without any, everything is exported",
                 ));
             };
             wanted.push(WantedBucket { path: entry.path, keys });
@@ -209,10 +217,10 @@ fn write_base(
         Err(Error::Io { source, .. }) => Err(write_failure(&path, &source)),
         Err(e) => {
             let database = store.path().maybe_quote();
-            Err(Failure::new(
-                format!("{database} is damaged, so an export would be incomplete: {e}"),
-                format!("Salvage it, and export the result: boltfs salvage {database} NEW"),
-            ))
+            let salvage = CommandLine::on("salvage", store.path()).placeholder("NEW");
+            Err(Failure::of(format!("{database} is damaged, so an export would be incomplete"))
+                .with(Note::detail(e.to_string()))
+                .with(Note::hint("salvage it, and export the result").run(salvage)))
         }
     }
 }
@@ -240,14 +248,13 @@ pub fn renew_base(store: &Store, metadata_dir: &MetadataDir) -> Result<()> {
 fn write_failure(path: &Path, e: &io::Error) -> Failure {
     let next = match e.kind() {
         io::ErrorKind::AlreadyExists => {
-            "Two names collide on that file system, which may be case-insensitive: export to \
-             another file system."
+            "two names collide on that file system, which may be case-insensitive: export to another"
         }
         io::ErrorKind::InvalidInput | io::ErrorKind::InvalidFilename => {
-            "That file system does not allow this name: export to another file system."
+            "that file system does not allow this name: export to another file system"
         }
-        io::ErrorKind::ResourceBusy => "Wait for that export, or give another name.",
-        _ => "Give a writable directory on a disk with enough space.",
+        io::ErrorKind::ResourceBusy => "wait for that export, or give another name",
+        _ => "give a writable directory on a disk with enough space",
     };
     Failure::new(format!("cannot write {}: {e}", path.maybe_quote()), next)
 }
@@ -326,7 +333,14 @@ impl Export<'_> {
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
         let file = openat(directory, name, flags, Mode::from_raw_mode(mode.into()));
         let mut file = File::from(file.map_err(|e| to_failure(e.into()))?);
-        let metadata = for_each_piece(self.vfs, entry, &mut |piece| file.write_all(piece))
+        let mut is_first_piece = true;
+        let mut write_piece = |piece: &[u8]| {
+            if std::mem::take(&mut is_first_piece) {
+                self.counts.encrypted.meet(self.vfs, &entry.path, piece);
+            }
+            file.write_all(piece)
+        };
+        let metadata = for_each_piece(self.vfs, entry, &mut write_piece)
             .map_err(|e| vfs_failure(self.store, &entry.display_path(), &e))?
             .and_then(|()| file.metadata())
             .map_err(to_failure)?;

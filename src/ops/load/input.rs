@@ -5,6 +5,8 @@ use std::io::{self, BufRead, Read};
 use std::path::Path;
 
 use super::spool::{Numbered, Spool, SpoolKind, SpoolWriter, bad_line, spool_failure};
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
 use crate::bolt::limits::MAX_VALUE;
 use crate::host::failure::{Failure, Result};
 use crate::value::dump::parse::{DumpContent, DumpEntry, Line, LineError, parse, verify_start};
@@ -158,9 +160,13 @@ impl<R: BufRead> Lines<'_, R> {
         // A line feed in UTF-16LE is `0a 00`. After a blank first line, the second line therefore
         // starts with a zero byte, and only looks like UTF-16BE.
         if *why == LineError::Utf16("UTF-16BE") && self.is_empty && self.line_number == 2 {
-            return bad_line(self.name, self.line_number, &LineError::Utf16("UTF-16LE"));
+            return self.bad_line(self.line_number, &LineError::Utf16("UTF-16LE"));
         }
-        bad_line(self.name, self.line_number, why)
+        self.bad_line(self.line_number, why)
+    }
+
+    fn bad_line(&self, line: u64, why: &LineError) -> Failure {
+        bad_line(self.name, line, why, why.hint())
     }
 
     fn truncated(&self, line: u64) -> Failure {
@@ -169,16 +175,16 @@ impl<R: BufRead> Lines<'_, R> {
                 "{} is truncated at line {line}: the last line of the dump is missing",
                 self.name
             ),
-            "Nothing was written. Dump again; or, to load a part on purpose, remove the line with \
-             \"format\".",
+            "nothing was written; dump again",
         )
+        .with(Note::hint("to load a part on purpose, remove the line with \"format\""))
     }
 
     /// Refuses a key at the top level, except in a dump. bbolt can store such a key, but in a
     /// handwritten line the bucket was probably forgotten.
     fn verify_top_level(&self) -> Result<()> {
         match self.top_level_key_line {
-            Some(line) if !self.is_dump => Err(bad_line(self.name, line, &LineError::KeyInRoot)),
+            Some(line) if !self.is_dump => Err(self.bad_line(line, &LineError::KeyInRoot)),
             _ => Ok(()),
         }
     }
@@ -186,9 +192,10 @@ impl<R: BufRead> Lines<'_, R> {
     /// Refuses an input that a failed command or a full disk has left incomplete.
     fn verify_complete(&self) -> Result<()> {
         if self.is_empty {
+            let help = CommandLine::new("load").flag("--help");
             return Err(Failure::new(
-                format!("{} is empty", self.name),
-                "Nothing was written. See the format of the lines: boltfs load --help",
+                format!("{} is empty; nothing was written", self.name),
+                Note::hint("see the format of the lines").run(help),
             ));
         }
         if self.unfinished_dumps > 0 {
@@ -201,8 +208,9 @@ impl<R: BufRead> Lines<'_, R> {
 
 /// Returns the failure for an input that cannot be opened or read.
 pub fn read_failure(name: &str, e: &io::Error) -> Failure {
+    let load = CommandLine::new("load").placeholder("DB").placeholder("FILE");
     Failure::new(
         format!("cannot read {name}: {e}"),
-        "Nothing was written. Give the database first, then the file: boltfs load DB FILE",
+        Note::hint("nothing was written; give the database first, then the file").run(load),
     )
 }

@@ -11,6 +11,7 @@ use std::fmt::Display;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+use crate::host::terminal::message::Note;
 use crate::bolt::page::u64_at;
 use crate::bolt::{BucketEdit, Edit, Edits, Error, Map, Source};
 use crate::fs::copy;
@@ -122,12 +123,12 @@ impl Spool {
     }
 }
 
-/// Returns the failure for line number `line` of the input `name`.
-pub(super) fn bad_line(name: &str, line: u64, why: &dyn std::fmt::Display) -> Failure {
-    Failure::new(
-        format!("line {line} of {name}: {why}"),
-        "Nothing was written. Correct that line, and load again.",
-    )
+/// Returns the failure for line number `line` of the input `name`, with a general hint if there is
+/// no better `hint`.
+pub(super) fn bad_line(name: &str, line: u64, why: &dyn Display, hint: Option<Note>) -> Failure {
+    Failure::of(format!("line {line} of {name}: {why}"))
+        .with(Note::fact("nothing was written"))
+        .with(hint.unwrap_or_else(|| Note::hint("correct that line, and load again")))
 }
 
 /// A key or a bucket.
@@ -161,6 +162,7 @@ impl<'a> SpoolRecord<'a> {
 }
 
 /// An iterator over the records of one bucket. An item is an error if the disk of the spool fails.
+#[derive(Clone)]
 pub(super) struct SpoolRecords<'a> {
     map: &'a Map,
     rest: &'a [u8],
@@ -310,7 +312,7 @@ impl SpoolWriter {
         } else {
             format!("{path} is a bucket here, but a key on line {last_line}")
         };
-        Err(bad_line(&self.name, line, &why))
+        Err(bad_line(&self.name, line, &why, None))
     }
 
     /// Returns the first `depth` keys of the last path, for a message.
@@ -409,6 +411,6 @@ impl SpoolWriter {
 pub(super) fn spool_failure(e: &dyn Display) -> Failure {
     Failure::new(
         format!("cannot keep a temporary copy of the input: {e}"),
-        "Nothing was written. Free as much space as the input has, next to the database.",
+        "nothing was written; free as much space as the input has, next to the database",
     )
 }

@@ -11,6 +11,7 @@ use serde::de::IgnoredAny;
 
 use super::path::{self, PathError};
 use super::write::FORMAT;
+use crate::host::terminal::message::Note;
 use crate::bolt::limits::{MAX_KEY, MAX_VALUE};
 use crate::value::json::{self, JsonStyle, MAX_DEPTH, Separators};
 
@@ -52,25 +53,25 @@ pub enum DumpContent {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs)] // Each variant is explained by its message.
 pub enum LineError {
-    #[error("the text is UTF-16 (convert it: iconv -f {0} -t UTF-8)")]
+    #[error("the text is UTF-16")]
     Utf16(&'static str),
-    #[error("the file is compressed (unpack it with gunzip)")]
+    #[error("the file is compressed")]
     Gzip,
-    #[error("byte {0} is not UTF-8 (save the file as UTF-8, and give binary values as \"base64\")")]
+    #[error("byte {0} is not UTF-8")]
     NotUtf8(usize),
-    #[error("a JSON array, not an object (jq -c '.[]' prints each element on a line)")]
+    #[error("a JSON array, not an object")]
     Array,
-    #[error("not a JSON object, such as {{\"path\":\"BUCKET/KEY\",\"text\":\"VALUE\"}}")]
+    #[error("not a JSON object")]
     NotAnObject,
-    #[error("the object does not end on this line: it is truncated, or indented (use jq -c)")]
+    #[error("the object does not end on this line")]
     Unfinished,
     #[error("invalid JSON at byte {0}")]
     Syntax(usize),
-    #[error("text follows the object at byte {0} (each object needs a line, ended by LF or CRLF)")]
+    #[error("text follows the object at byte {0}")]
     Trailing(usize),
-    #[error("unknown member {0} (there are path, json, text, base64, value, bucket, sequence)")]
+    #[error("unknown member {0}")]
     UnknownMember(String),
-    #[error("\"shown\" cannot be loaded (list without --values all, or use boltfs dump)")]
+    #[error("\"shown\" cannot be loaded")]
     Shown,
     #[error("\"{0}\" is given twice")]
     Repeated(&'static str),
@@ -80,20 +81,47 @@ pub enum LineError {
     Combination(&'static str, &'static str),
     #[error("\"path\" is missing or empty")]
     NoPath,
-    #[error("there is no value (add \"json\", \"text\" or \"base64\", or \"bucket\":true)")]
+    #[error("there is no value")]
     NoValue,
     #[error("the dump has format {0}, which needs a newer boltfs")]
     Format(u64),
     #[error(transparent)]
     Path(#[from] PathError),
-    #[error("the top level can hold only buckets (the path of a key is BUCKET/KEY)")]
+    #[error("the top level can hold only buckets")]
     KeyInRoot,
     #[error("the key is longer than {MAX_KEY} bytes")]
     KeyTooLong,
     #[error("the value is longer than {MAX_VALUE} bytes")]
     ValueTooLong,
-    #[error("the value is nested more than {MAX_DEPTH} times (give it as \"text\")")]
+    #[error("the value is nested more than {MAX_DEPTH} times")]
     TooDeep,
+}
+
+impl LineError {
+    /// Returns the way to correct the input, unless the error makes it obvious.
+    pub fn hint(&self) -> Option<Note> {
+        let text = match self {
+            LineError::Utf16(from) => {
+                return Some(Note::hint("convert it").run(format!("iconv -f {from} -t UTF-8")));
+            }
+            LineError::Gzip => "unpack it with gunzip",
+            LineError::NotUtf8(_) => r#"save the file as UTF-8, and give binary values as "base64""#,
+            LineError::Array => "jq -c '.[]' prints each element on a line",
+            LineError::NotAnObject => r#"give a line such as {"path":"BUCKET/KEY","text":"VALUE"}"#,
+            LineError::Unfinished => "it is truncated, or indented (use jq -c)",
+            LineError::Trailing(_) => "each object needs a line, ended by LF or CRLF",
+            LineError::UnknownMember(_) => {
+                "there are path, json, text, base64, value, bucket, sequence"
+            }
+            LineError::Shown => "list without --values all, or use `boltfs dump`",
+            LineError::NoValue => r#"add "json", "text" or "base64", or "bucket":true"#,
+            LineError::Path(e) => e.hint(),
+            LineError::KeyInRoot => "the path of a key is BUCKET/KEY",
+            LineError::TooDeep => r#"give it as "text""#,
+            _ => return None,
+        };
+        Some(Note::hint(text))
+    }
 }
 
 type Result<T> = std::result::Result<T, LineError>;

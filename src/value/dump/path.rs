@@ -8,20 +8,33 @@ use crate::value::name::{self, Decoded, NameStyle, Parent};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PathError {
     /// Two slashes in a row, or one at the start.
-    #[error("the path has an empty name (a slash in a key is written %2F)")]
+    #[error("the path has an empty name")]
     EmptyName,
     /// `.` or `..`.
-    #[error("the path has the name . or .. (such a key is written %2E or %2E%2E)")]
+    #[error("the path has the name . or ..")]
     Dots,
     /// A percent sign without two hex digits.
-    #[error("the path has a % without two hex digits (a percent sign is written %25)")]
+    #[error("the path has a % without two hex digits")]
     Escape,
     /// `0x` without pairs of hex digits.
-    #[error("the path has 0x without pairs of hex digits (text that starts so is written %30x)")]
+    #[error("the path has 0x without pairs of hex digits")]
     Hex,
     /// The name that a mount gives to a long key.
-    #[error("the path has a shortened name (boltfs dump prints the whole key)")]
+    #[error("the path has a shortened name")]
     Shortened,
+}
+
+impl PathError {
+    /// Returns the way to write the path.
+    pub fn hint(self) -> &'static str {
+        match self {
+            PathError::EmptyName => "a slash in a key is written %2F",
+            PathError::Dots => "such a key is written %2E or %2E%2E",
+            PathError::Escape => "a percent sign is written %25",
+            PathError::Hex => "text that starts so is written %30x",
+            PathError::Shortened => "`boltfs dump` prints the whole key",
+        }
+    }
 }
 
 /// Appends the name of `key` in `parent` to `path`.

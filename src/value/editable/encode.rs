@@ -111,8 +111,7 @@ impl<'a> Edited<'a> {
     fn new_text(self) -> Result<&'a str> {
         if JsonType::of(self.node) != JsonType::Text {
             return Err(self.refuse(Reason::Form(
-                "this new string could be text, or stand for bytes, a time or an integer, and no \
-                 stored field shows which",
+                "this new string could be text, or stand for bytes, a time or an integer",
             )));
         }
         self.parse_text("a string", Some)
@@ -203,8 +202,7 @@ fn encode_content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
             let bytes = encode_content(rest, at)?;
             if bytes.len() != rest.raw.len() && may_hold_length(prefix, rest.raw.len()) {
                 return Err(at.refuse(Reason::Form(
-                    "the bytes before this data equal its length, and may be a length prefix: \
-                     keep the length, or edit the bytes without --values",
+                    "this data may have a length prefix: keep the length, or edit without --values",
                 )));
             }
             out = [prefix, &bytes].concat();

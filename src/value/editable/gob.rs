@@ -338,8 +338,7 @@ impl<'g> Encoder<'g> {
         let is_known = |name| self.implementations.contains(&(site, name));
         if !is_known(None) && !is_known(Some(name)) {
             name_at.note_doubt(Some(
-                "no value of this type is stored here, so it may not implement the interface \
-                 (--force encodes it)",
+                "this type is new here, and may not implement the interface (--force encodes it)",
             ));
         }
         // Only here does gob store a width: in the name.

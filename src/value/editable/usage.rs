@@ -11,17 +11,13 @@ use super::part::{Encoding, Part, View, parse_binary};
 use crate::value::codec::protobuf::{Fields, Payload};
 use crate::value::object::Node;
 
-const NEW_NUMBER: &str = "the stored value lacks this field, so its type is unknown: integer, \
-    zigzag, fixed or floating-point (--force stores an int64, which is right for int, uint and \
-    enum only)";
-const OTHER_TYPE: &str = "this field has another type elsewhere in the stored value (--force \
-    stores the type of the JSON)";
-const NEGATIVE: &str = "a negative number is right for int32 and int64, but this field may be \
-    unsigned or zigzag (--force stores an int64)";
-const INNER_LENGTH: &str = "the stored bytes may be a nested message, whose tags and lengths this \
-    string does not keep (--force stores it as text, which is right for a string field only)";
-const HEX_OR_TEXT: &str = "the stored field is shown as text, and this string could be text or \
-    bytes in hex (--force stores it as text)";
+const NEW_NUMBER: &str =
+    "a new field's type is unknown (--force stores an int64: int, uint, enum only)";
+const OTHER_TYPE: &str = "this field has another type elsewhere (--force stores the JSON's type)";
+const NEGATIVE: &str = "this field may be unsigned or zigzag (--force stores an int64)";
+const INNER_LENGTH: &str =
+    "the stored bytes may be a nested message (--force stores it as a string)";
+const HEX_OR_TEXT: &str = "this string could be text or bytes in hex (--force stores it as text)";
 
 /// The deepest nesting in a text whose lengths are compared.
 const MAX_DEPTH: usize = 16;

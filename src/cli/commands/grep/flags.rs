@@ -106,7 +106,7 @@ pub struct OutputArgs {
     #[arg(short, long, alias = "silent", help_heading = OUTPUT)]
     quiet: bool,
 
-    /// Print only the matches, each on its own line (not -o)
+    /// Print only the matches, each on its own line (also -o)
     #[arg(long, help_heading = OUTPUT)]
     pub only_matching: bool,
 

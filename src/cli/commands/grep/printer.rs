@@ -94,6 +94,8 @@ pub struct Printer<'a> {
     pub is_single_key: bool,
     /// A line of any value was selected.
     pub has_selected: bool,
+    /// A selected line was left out, because it is not text.
+    pub has_binary_match: bool,
 }
 
 impl<'a> Printer<'a> {
@@ -110,6 +112,7 @@ impl<'a> Printer<'a> {
             has_colours: wants_colours(),
             is_single_key: false,
             has_selected: false,
+            has_binary_match: false,
         }
     }
 
@@ -146,6 +149,7 @@ impl<'a> Printer<'a> {
             Report::Lines => self.print_lines(&mut key, selected, is_first)?,
         }
         if key.has_omitted_line {
+            self.has_binary_match = true;
             self.out.flush()?;
             say(format!("{path}: binary file matches"));
         }
