@@ -3,6 +3,7 @@
 
 pub mod broken_segment;
 pub mod commit;
+pub mod deleted;
 pub mod diagnosis;
 mod generations;
 pub mod history;

@@ -10,7 +10,7 @@
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use crate::host::text::quote::Quotable;
+use crate::host::command_line::CommandLine;
 
 /// The name of the data directory in `/var/lib/etcd`, with the etcd package of Debian and Ubuntu.
 pub const DEBIAN_NAME: &str = "default";
@@ -142,15 +142,28 @@ impl DataDir {
         self.member.parent().unwrap_or(&self.member)
     }
 
-    /// Returns the arguments that name this directory in a printed command: its path, and
-    /// `--wal-dir` if the WAL is not at `member/wal`.
-    pub fn arguments(&self) -> String {
-        let root = self.root().maybe_quote();
+    /// Returns the subcommand `name` on this directory and its WAL.
+    pub fn command(&self, name: &'static str) -> CommandLine {
+        self.add_to(CommandLine::new(name))
+    }
+
+    /// Adds this directory to `command`, with `--wal-dir` if the WAL is not at `member/wal`.
+    pub fn add_to(&self, command: CommandLine) -> CommandLine {
+        self.add_wal_to(command.database(self.root()))
+    }
+
+    /// Returns the command that replaces `member` by that of a new cluster with the same keys.
+    pub fn restore_in_place_command(&self) -> CommandLine {
+        let command = CommandLine::on("etcd restore", self.root()).path(self.root());
+        self.add_wal_to(command).without("--snapshot")
+    }
+
+    fn add_wal_to(&self, command: CommandLine) -> CommandLine {
+        let command = command.without("--ignore-wal");
         if self.wal == self.member.join("wal") {
-            root.to_string()
-        } else {
-            format!("{root} --wal-dir {}", self.wal.maybe_quote())
+            return command;
         }
+        command.path_option("--wal-dir", &self.wal)
     }
 
     /// Returns the directory with the database and the raft snapshots.

@@ -32,7 +32,7 @@ pub use copies::salvaged;
 pub use copies::{salvage, snapshot};
 pub use damaged::{
     Diagnosed, Idle, diagnose_if_idle, directory_files, files_beside_wal, find, refusal,
-    require_database, warn_of_damage, whole_directory,
+    warn_of_damage, whole_directory,
 };
 pub use data_dir::{find_member, peek};
 pub use database::open;

@@ -8,6 +8,7 @@ use super::repair::rebuild::inspect::Defect;
 use super::wal::frame::FrameError;
 use super::wal::read::{IndexRange, Wal, WalDamage};
 use crate::bolt::{Error, OpenError};
+use crate::host::terminal::message::Note;
 use crate::host::text::{plural, visible};
 
 const NO_SNAPSHOT_DB: &[&str] = &["failed to find database snapshot file"];
@@ -73,35 +74,42 @@ impl Symptom {
         }
     }
 
-    /// Describes the symptom in a sentence about the data directory `shown`.
+    /// Describes the symptom in a clause about the data directory `shown`.
     pub fn describe(self, shown: &dyn std::fmt::Display) -> String {
-        let quoted = |texts: &[&str]| {
-            texts.iter().map(|text| format!("\"{text}\"")).collect::<Vec<_>>().join(" or ")
-        };
         match self {
-            Symptom::Exits(texts) => {
-                format!("etcd will not start from {shown}: {}.", quoted(texts))
+            Symptom::Exits(_) => format!("etcd will not start from {shown}"),
+            Symptom::MayExit(_) => {
+                format!("etcd fails to start from {shown}, or serves wrong keys")
             }
-            Symptom::MayExit(texts) => format!(
-                "etcd fails to start from {shown}, or serves wrong keys. Its usual messages are \
-                 {}.",
-                quoted(texts)
-            ),
-            Symptom::WrongKeys => format!(
-                "etcd will start from {shown} with wrong or missing keys, and print no error."
-            ),
-            Symptom::NoWrites => format!(
-                "etcd may start from {shown}, but will lose writes or not take new ones: \
-                 \"etcdserver: request timed out\"."
-            ),
-            Symptom::NoQuorum => format!(
-                "etcd will have no quorum when it starts from {shown}: \"etcdserver: request \
-                 timed out\", \"context deadline exceeded\"."
-            ),
+            Symptom::WrongKeys => {
+                format!(
+                    "etcd will start from {shown} with wrong or missing keys, and print no error"
+                )
+            }
+            Symptom::NoWrites => {
+                format!("etcd may start from {shown}, but will lose writes or not take new ones")
+            }
+            Symptom::NoQuorum => format!("etcd will have no quorum when it starts from {shown}"),
             Symptom::Rebuilds => {
-                format!("{shown} has no database. etcd would create one from the WAL.")
+                format!("{shown} has no database; etcd would create one from the WAL")
             }
         }
+    }
+
+    /// Quotes the messages that etcd or its clients print.
+    pub fn notes(self) -> Vec<Note> {
+        const TIMED_OUT: &str = "etcdserver: request timed out";
+        let texts: &[&str] = match self {
+            Symptom::Exits(texts) | Symptom::MayExit(texts) => texts,
+            Symptom::NoWrites => &[TIMED_OUT],
+            Symptom::NoQuorum => &[TIMED_OUT, "context deadline exceeded"],
+            Symptom::WrongKeys | Symptom::Rebuilds => &[],
+        };
+        let quote = |(index, text)| {
+            let lead = if index == 0 { "etcd's message is" } else { "or" };
+            Note::detail(format!("{lead} \"{text}\""))
+        };
+        texts.iter().enumerate().map(quote).collect()
     }
 }
 
@@ -110,7 +118,7 @@ impl Symptom {
 pub struct Fault {
     /// The behavior of etcd.
     pub symptom: Symptom,
-    /// The cause, as a sentence.
+    /// The cause, as a clause.
     pub cause: String,
 }
 
@@ -135,7 +143,7 @@ impl Fault {
             0 => Symptom::WrongKeys,
             _ => snapshot.symptom_without_database(),
         };
-        Fault::new(symptom, format!("The database, member/snap/db, is {state}."))
+        Fault::new(symptom, format!("the database, member/snap/db, is {state}"))
     }
 
     /// Describes a database that cannot be opened.
@@ -149,7 +157,7 @@ impl Fault {
             ],
             _ => &["invalid database", "checksum error", "file size too small"],
         };
-        Fault::new(Symptom::Exits(texts), format!("The database cannot be opened: {error}."))
+        Fault::new(Symptom::Exits(texts), format!("the database cannot be opened: {error}"))
     }
 
     /// Describes a database that is not etcd's state.
@@ -161,13 +169,13 @@ impl Fault {
                     "freepages: failed to get all reachable pages",
                     "Page expected to be",
                 ]),
-                "The root bucket of the database is damaged, or lacks the bucket `key` or `meta`. \
-                 A failed start leaves such a file in place of a missing database.",
+                "the root bucket is damaged or lacks `key` or `meta`, as after a start without a \
+                 database",
             ),
             Defect::Pages(pages) => Fault::new(
                 Symptom::MayExit(BAD_PAGE),
                 format!(
-                    "Bucket `key` has {}; the first is page {}.",
+                    "bucket `key` has {}; the first is page {}",
                     plural::count(pages.len() as u64, "damaged or stale page"),
                     pages.first().unwrap_or(&0)
                 ),
@@ -182,24 +190,24 @@ impl Fault {
                     _ => BAD_PAGE,
                 }),
                 format!(
-                    "Bucket `{}` is damaged, or has a stale page of another bucket.",
+                    "bucket `{}` is damaged, or has a stale page of another bucket",
                     visible::key(name)
                 ),
             ),
             Defect::Recreated => Fault::new(
                 Symptom::WrongKeys,
-                "The database has only the writes of the WAL. etcd has created it anew, without \
-                 the keys of the snapshot that the cluster was restored from.",
+                "the database has only the writes of the WAL, without the keys of the restored \
+                 snapshot",
             ),
             Defect::Value(key) => Fault::new(
                 Symptom::WrongKeys,
-                format!("A page of the value of {} was replaced by zeros.", visible::key(key)),
+                format!("a page of the value of {} was replaced by zeros", visible::key(key)),
             ),
             Defect::Write(index) => Fault::new(
                 Symptom::WrongKeys,
                 format!(
-                    "The database lacks writes that its consistent_index counts as applied: it \
-                     does not match WAL entry {index}."
+                    "the database lacks writes that its consistent_index counts as applied (WAL \
+                     entry {index})"
                 ),
             ),
         }
@@ -209,7 +217,7 @@ impl Fault {
     /// from.
     pub fn behind_snapshot(applied: u64, snapshot: StartingSnapshot, wal: &Wal<'_>) -> Fault {
         let cause = format!(
-            "The database ends at raft index {applied}, but the newest snapshot is at {}.",
+            "the database ends at raft index {applied}, but the newest snapshot is at {}",
             snapshot.index
         );
         // etcd does not see a snapshot record that lies behind damage.
@@ -232,7 +240,7 @@ impl Fault {
             .join(", ");
         let voter_count = started.len() + unstarted.len();
         let cause = format!(
-            "The quorum is {} of {voter_count} voting members, and {} never started: {ids}.",
+            "the quorum is {} of {voter_count} voting members, and {} never started: {ids}",
             voter_count / 2 + 1,
             unstarted.len()
         );
@@ -250,7 +258,7 @@ pub fn wal_faults(
     applied_index: u64,
 ) -> Vec<Fault> {
     let Some(first_file) = wal.files().next() else {
-        let cause = "The WAL is missing. If etcd runs with --wal-dir, give boltfs the same option.";
+        let cause = "the WAL is missing (if etcd runs with --wal-dir, give boltfs the same option)";
         return vec![Fault::new(Symptom::NoWrites, cause)];
     };
     let damage = wal.damage.iter().filter(|damage| !damage.is_torn || damage.at == 0);
@@ -270,28 +278,27 @@ pub fn wal_faults(
         SnapshotSource::WalRecord | SnapshotSource::Unknown => "snapshot record",
     };
     if let Some(first_index) = first_index.filter(|&first_index| first_index > start.index) {
-        let cause = format!(
-            "The WAL begins at raft index {first_index}, and no {source} reaches that far."
-        );
+        let cause =
+            format!("the WAL begins at raft index {first_index}, and no {source} reaches that far");
         faults.push(Fault::new(Symptom::Exits(&["wal: file not found"]), cause));
     } else if let Some(IndexRange { first, .. }) = wal.range()
         && first > start.index.saturating_add(1)
     {
         let cause =
-            format!("The WAL continues at raft index {first}, and no {source} reaches that far.");
+            format!("the WAL continues at raft index {first}, and no {source} reaches that far");
         faults.push(Fault::new(Symptom::MayExit(&["slice bounds out of range"]), cause));
     }
 
     if last_index < applied_index {
         let cause = format!(
-            "The WAL ends at raft index {last_index}, but the database is at {applied_index}: the \
-             WAL was truncated or replaced."
+            "the WAL was truncated or replaced: it ends at raft index {last_index}, the database \
+             at {applied_index}"
         );
         faults.push(Fault::new(Symptom::NoWrites, cause));
     } else if last_index < snap_index {
         let cause = format!(
-            "The WAL ends at raft index {last_index}, but a .snap file is at {snap_index}: the \
-             WAL was truncated or replaced."
+            "the WAL was truncated or replaced: it ends at raft index {last_index}, a .snap file \
+             is at {snap_index}"
         );
         faults.push(Fault::new(Symptom::WrongKeys, cause));
     }
@@ -314,5 +321,5 @@ fn damaged_wal(wal: &Wal<'_>, damage: &WalDamage) -> Fault {
         }
         _ => Symptom::MayExit(&["wal: max entry size limit exceeded", "unexpected EOF", "proto: "]),
     };
-    Fault::new(symptom, format!("WAL segment {damage}."))
+    Fault::new(symptom, format!("WAL segment {damage}"))
 }

@@ -19,6 +19,7 @@ use std::path::{Path, PathBuf};
 use super::commit::destination::NewFileOption;
 use super::commit::errors::{kind_of, may_be_written, space_advice};
 use super::database::OpenDatabase;
+use super::database::advice::other_temp_dir;
 use super::database::doubt::Doubts;
 use crate::bolt::limits::MIN_FILE;
 use crate::bolt::page::HEADER;
@@ -26,6 +27,7 @@ use crate::bolt::{CommitError, DbFile, Disk, Error, Layered, Meta, Snapshot};
 use crate::host::failure::{self, Failure};
 use crate::host::file::new_file::{self, NewFile, PutError, Replace};
 use crate::host::file::xattr;
+use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
@@ -83,10 +85,15 @@ impl Model<'_> {
     }
 }
 
-/// The note on a new file whose source had a wrong hash.
-pub const HASH_LEFT_OUT: &str = "the SHA-256 at the end of the etcd snapshot does not match its \
-    content, and is left out: the result no longer shows that, and etcdutl restores it only with \
-    --skip-hash-check";
+/// Returns the notes on a new file whose source had a wrong hash.
+pub fn hash_left_out() -> [Note; 2] {
+    [
+        Note::warning(
+            "the snapshot's SHA-256 is wrong, and is left out: the result no longer shows that",
+        ),
+        Note::fact("etcdutl restores the result only with --skip-hash-check"),
+    ]
+}
 
 /// Creates a locked, empty file that [`write`](super::commit::write::write) will name `path`.
 ///
@@ -97,7 +104,8 @@ pub fn start_empty(path: &Path) -> Result<NewDatabase, CommitError> {
 }
 
 fn cannot_create(path: &Path) -> impl Fn(io::Error) -> CommitError + use<> {
-    cannot(&format!("create a new file for {}", path.maybe_quote()))
+    let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+    cannot(&format!("write a new file in {}", directory.unwrap_or(Path::new(".")).maybe_quote()))
 }
 
 fn locked(unnamed: NewFile, path: &Path) -> Result<NewDatabase, CommitError> {
@@ -226,11 +234,10 @@ impl NewDatabase {
         if let Replace::This(old) = replace
             && let Err(e) = invalidate_replaced(old, meta.page_size)
         {
-            let why = io::Error::other(format!(
-                "it cannot be invalidated ({e}). Stop any process that was waiting for its lock: \
-                 that process would use the old content"
-            ));
-            return Err(cannot("retire the replaced file")(why).after_commit(meta.txid));
+            log::warn!(
+                "stop any process that was waiting for the lock: it would use the old content"
+            );
+            return Err(cannot("invalidate the replaced file")(e).after_commit(meta.txid));
         }
         Ok(file)
     }
@@ -261,14 +268,14 @@ fn invalidate_replaced(old: &File, page_size: u32) -> io::Result<()> {
 }
 
 /// Returns a note if the database `old` at `path`, which a new file replaces, has other hard links.
-pub fn note_other_names(old: &File, path: &Path) -> Option<String> {
+pub fn note_other_names(old: &File, path: &Path) -> Option<Note> {
     let others = new_file::count_other_links(old);
     (others > 0).then(|| {
-        format!(
+        Note::fact(format!(
             "{} is a new file now; its old content remains under {} (hard links)",
             path.maybe_quote(),
             plural::count(others, "other name")
-        )
+        ))
     })
 }
 
@@ -323,11 +330,18 @@ pub fn failed(place: &Path, e: &CommitError) -> Failure {
     };
     let what = format!("{shown} cannot be created: {why}");
     if place == temporary() {
-        let advice = advice.map_or(String::new(), |advice| format!("{advice} "));
-        let next = format!("{advice}To use another directory: TMPDIR=DIRECTORY boltfs …");
-        return Failure::new(what, next);
+        return Failure::of(what).with_all(advice).with(other_temp_dir());
     }
-    Failure::new(what, advice.unwrap_or("Give a file on another disk.")).with_kind(kind_of(why))
+    Failure::new(
+        what,
+        advice.unwrap_or_else(|| {
+            Note::hint(
+                "give a file on another \
+        disk",
+            )
+        }),
+    )
+    .with_kind(kind_of(why))
 }
 
 /// Truncates the copy of an etcd snapshot to its pages in use, and appends their hash. If the old
@@ -355,10 +369,10 @@ fn renew_trailer(
 ///
 /// # Errors
 /// As [`unchanged`].
-pub fn back_up(source: &DbFile, path: &Path, progress: &Progress) -> failure::Result<String> {
+pub fn back_up(source: &DbFile, path: &Path, progress: &Progress) -> failure::Result<Note> {
     unchanged(source, path, NewFileOption::Backup, progress)?;
     let shown = path.maybe_quote();
-    Ok(format!("the database as it was before is kept in {shown}"))
+    Ok(Note::fact(format!("the database as it was before is kept in {shown}")))
 }
 
 /// Creates the file that `option` names: an unedited copy of the database in `source`.
@@ -380,8 +394,8 @@ pub fn unchanged(
         let (PutError::NotNamed(e) | PutError::NotDurable(e)) = e;
         let what = format!("the {option} {} cannot be created: {e}", path.maybe_quote());
         let next = match e.kind() {
-            io::ErrorKind::AlreadyExists => "It is never replaced: move it away.",
-            _ => space_advice(&e).unwrap_or("The database is unchanged."),
+            io::ErrorKind::AlreadyExists => Note::hint("it is never replaced: move it away"),
+            _ => space_advice(&e).unwrap_or_else(|| Note::fact("the database is unchanged")),
         };
         Failure::new(what, next)
     })

@@ -9,7 +9,7 @@
 //! An earlier check of a larger database would evict other programs' files from the page cache.
 //! Damage is also reported when a request runs into it ([`Vfs::note`]).
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -19,14 +19,19 @@ use super::commit::destination::Destination;
 use super::commit::lost_commit::{refuse_overwriting, refuse_overwriting_mounted};
 use super::copy::salvaged::SalvageLosses;
 use super::copy::snapshot_hash;
-use super::database::advice::{COPY_AGAIN, read_only_mount_command};
+use super::database::advice::{
+    copy_again, read_only_mount_command, salvage_command, warn_of_refusal,
+};
 use super::database::{doubt, lost_writes};
 use super::store::Store;
 use super::vfs::Vfs;
 use crate::bolt::check::{self, Finding, Kind, Report, Severity, check};
 use crate::bolt::repair::Plan;
 use crate::bolt::{Disk, OpenOptions, Snapshot};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
 
 /// Largest database that is checked in the background, in bytes.
@@ -71,26 +76,31 @@ pub fn check_before_mount(store: &Store) {
             .get(other_slot)
             .and_then(|other| other.bytes_in_use())
             .is_some_and(|in_use| in_use <= base.file_len());
-        let other = if is_other_complete {
-            format!(" {}", describe_other_state(store.path(), other_slot))
-        } else {
-            String::new()
-        };
-        let shown = store.path().maybe_quote();
-        log::warn!(
-            "{shown} is truncated: {} bytes are in use, but it has only {}. The missing part reads \
-             as an input/output error; everything else can be read and copied out. If whole \
-             buckets are missing, this finds more: boltfs salvage {shown} OUT. {COPY_AGAIN}{other} \
-             Full list: boltfs check {shown}",
+        let path = store.path();
+        let what = format!(
+            "{} is truncated: {} bytes are in use, but it has only {}",
+            path.maybe_quote(),
             base.meta().bytes_in_use().unwrap_or(u64::MAX),
             base.file_len(),
         );
+        let warning = Message::warning(what)
+            .with(Note::fact(
+                "the missing part reads as an input/output error; the rest can be read",
+            ))
+            .with(copy_again())
+            .with_all(is_other_complete.then(|| other_state_hint(path, other_slot)))
+            .with(
+                Note::hint("if whole buckets are missing, this finds more")
+                    .run(salvage_command(path)),
+            )
+            .with(Note::hint("for the full list").run(CommandLine::on("check", path)));
+        logging::log(&warning);
     }
     // A command without a mount is refused at once. A mount is refused only after the edits.
     if !vfs.options().about.mountpoint.is_empty()
         && let Err(refusal) = store.refuse_overwriting_lost_commit()
     {
-        log::warn!("a commit will be refused: {refusal}");
+        warn_of_refusal("a commit will be refused", &refusal);
     }
     if doubt::is_small(base) {
         store.check();
@@ -105,25 +115,25 @@ pub fn report_losses(store: &Store, lost: &SalvageLosses) {
     let lines = missing.chain(older).chain(strays).map(|line| (None, line));
     store.vfs().note_check(lines, 0);
     if !lost.is_complete() {
-        log::warn!(
-            "{} is damaged, and this mount shows the salvaged data: {}. Full list: {}",
-            store.path().maybe_quote(),
-            lost.verdict(),
-            damage_file(&store.vfs()).maybe_quote()
-        );
+        let shown = store.path().maybe_quote();
+        let what = format!("{shown} is damaged, and this mount shows the salvaged data");
+        let warning = Message::warning(what).with(Note::detail(lost.verdict()));
+        logging::log(&warning.with(full_list(&store.vfs(), store.path())));
     }
 }
 
-/// Returns the path of `.boltfs/damage`, which lists all damage.
-fn damage_file(vfs: &Vfs) -> PathBuf {
-    Path::new(&vfs.options().about.mountpoint).join(".boltfs/damage")
+/// Returns the way to the list of all damage: `.boltfs/damage` in a mount, otherwise a check.
+fn full_list(vfs: &Vfs, path: &Path) -> Note {
+    let point = &vfs.options().about.mountpoint;
+    if point.is_empty() {
+        return Note::hint("for the full list").run(CommandLine::on("check", path));
+    }
+    Note::fact(format!("full list: {}", Path::new(point).join(".boltfs/damage").maybe_quote()))
 }
 
-fn describe_other_state(path: &Path, slot: u8) -> String {
-    format!(
-        "Its other state, that of meta page {slot}, has no such error: {}.",
-        read_only_mount_command(path, Some(slot))
-    )
+fn other_state_hint(path: &Path, slot: u8) -> Note {
+    Note::hint(format!("its other state, that of meta page {slot}, has no such error"))
+        .run(read_only_mount_command(path, Some(slot)))
 }
 
 /// Warns of the errors that a check of the mounted state has found. Only the first call for a mount
@@ -158,38 +168,28 @@ fn log_damage(vfs: &Vfs, path: &Path, report: &Report, first: &Finding) {
         1 => String::new(),
         n => format!(" (and {} more)", n - 1),
     };
-    let other = match &report.other {
-        Some(other) if other.is_sound() => format!("{} ", describe_other_state(path, other.slot)),
-        _ => String::new(),
-    };
+    let other = report.other.as_ref().filter(|other| other.is_sound());
     let rest = match vfs.snapshot().root().root_page() {
-        Err(_) => "No bucket can be read without the root page",
-        Ok(_) if vfs.options().view.read_only => "The undamaged part can be read",
-        Ok(_) => "The undamaged part can be read and edited",
+        Err(_) => "no bucket can be read without the root page",
+        Ok(_) if vfs.options().view.read_only => "the undamaged part can be read",
+        Ok(_) => "the undamaged part can be read and edited",
     };
-    let listed = if vfs.options().about.mountpoint.is_empty() {
-        format!("boltfs check {}", path.maybe_quote())
-    } else {
-        damage_file(vfs).maybe_quote().to_string()
-    };
-    let shown = path.maybe_quote();
     let base = vfs.snapshot();
     let can_repair = Plan::of(base, report).is_some_and(|plan| !plan.is_empty());
     let next = if can_repair && base.newer().is_none() {
-        format!("To repair the file: boltfs repair {shown}")
+        Note::hint("to repair the file").run(CommandLine::on("repair", path))
     } else {
-        format!(
-            "To save the remaining data: boltfs salvage {shown} OUT, or mount it with -o salvage \
-             and copy the data out with cp -a or tar"
-        )
+        Note::hint("to save the remaining data").run(salvage_command(path))
     };
-    log::warn!(
-        "{shown} is damaged: {}: {}{more}. {rest}. If this is a copy that was made while a program \
-         wrote to the database, it is torn: copy it again while nothing does. {other}{next}. Full \
-         list: {listed}",
-        first.place,
-        first.text,
-    );
+    let warning = Message::warning(format!("{} is damaged; {rest}", path.maybe_quote()))
+        .with(Note::detail(format!("{}: {}{more}", first.place, first.text)))
+        .with(Note::background("a copy is torn if a program wrote to the database meanwhile"))
+        .with(Note::background("a mount with -o salvage shows the remaining data, too"))
+        .with(copy_again())
+        .with_all(other.map(|other| other_state_hint(path, other.slot)))
+        .with(next)
+        .with(full_list(vfs, path));
+    logging::log(&warning);
 }
 
 /// A background check, which stops when this guard is dropped.

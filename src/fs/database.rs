@@ -18,9 +18,12 @@ use rustix::io::Errno;
 use super::commit::lost_commit::damaged_newer_meta;
 use crate::bolt::{DbFile, Disk, Map, Metas, OpenOptions, Snapshot, empty_database};
 use crate::host::failure::{Failure, Result};
-use crate::host::file::deleted;
-use crate::host::file::lock::{self, Lockable};
+
+use crate::host::command_line::CommandLine;
+use crate::host::file::lock::{self, LockError, Lockable};
 use crate::host::file::new_file::{NewFile, PutError, Replace};
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
 use advice::{for_path_error, unusable};
 use archive::{ArchiveFormat, openshift};
@@ -76,11 +79,8 @@ pub struct OpenDatabase {
 pub fn locate(user_path: &Path, if_missing: &str) -> Result<PathBuf> {
     let shown = user_path.maybe_quote();
     let path = user_path.canonicalize();
-    if path.is_err() {
-        deleted::refuse(user_path)?;
-        if is_deleted(user_path) {
-            return Ok(user_path.to_owned());
-        }
+    if is_deleted(user_path) {
+        return Ok(user_path.to_owned());
     }
     let path = path.map_err(|e| match e.kind() {
         io::ErrorKind::NotFound if user_path.exists() => no_canonical_path(user_path),
@@ -93,10 +93,7 @@ pub fn locate(user_path: &Path, if_missing: &str) -> Result<PathBuf> {
         .map_err(|e| Failure::new(format!("{shown}: {e}"), for_path_error(&e)))?
         .file_type();
     if !kind.is_file() && !kind.is_dir() {
-        return Err(Failure::new(
-            format!("{shown} is not a regular file"),
-            "Give a database file.",
-        ));
+        return Err(Failure::new(format!("{shown} is not a regular file"), "give a database file"));
     }
     Ok(path)
 }
@@ -113,7 +110,7 @@ fn no_canonical_path(user_path: &Path) -> Failure {
     if user_path.is_relative() && std::env::current_dir().is_err() {
         return Failure::new(
             format!("{shown} cannot be found from here: the current directory was deleted"),
-            "Change to another directory (cd) and try again.",
+            "change to another directory (cd) and try again",
         );
     }
     if user_path.is_file() {
@@ -121,7 +118,7 @@ fn no_canonical_path(user_path: &Path) -> Failure {
     }
     Failure::new(
         format!("{shown} is a pipe, and a database must be a file"),
-        "Save its output to a file first.",
+        "save its output to a file first",
     )
 }
 
@@ -129,7 +126,8 @@ fn deleted_failure(path: &Path) -> Failure {
     let shown = path.maybe_quote();
     Failure::new(
         format!("{shown} was deleted, and a process still has it open"),
-        format!("Save it before that process ends: boltfs snapshot {shown} saved.db"),
+        Note::hint("save it before that process ends")
+            .run(CommandLine::on("snapshot", path).arg("saved.db")),
     )
 }
 
@@ -143,7 +141,7 @@ pub fn open(
     mode: OpenMode,
     options: OpenOptions,
     patience: Duration,
-) -> Result<OpenDatabase> {
+) -> Result<OpenDatabase, LockError> {
     let file = lock(path, mode, patience)?;
     let snapshot = read(&file, options)?;
     Ok(OpenDatabase { file, snapshot })
@@ -153,9 +151,9 @@ pub fn open(
 ///
 /// # Errors
 /// The file cannot be opened or locked, or was deleted.
-pub fn lock(path: &Path, mode: OpenMode, patience: Duration) -> Result<DbFile> {
+pub fn lock(path: &Path, mode: OpenMode, patience: Duration) -> Result<DbFile, LockError> {
     if is_deleted(path) {
-        return Err(deleted_failure(path));
+        return Err(deleted_failure(path).into());
     }
     let started = Instant::now();
     loop {
@@ -175,7 +173,7 @@ pub fn lock(path: &Path, mode: OpenMode, patience: Duration) -> Result<DbFile> {
 pub fn map(file: &DbFile) -> Result<Map> {
     file.map().map_err(|e| {
         let what = format!("cannot map {}: {e}", file.path().maybe_quote());
-        Failure::new(what, "Copy it to a local disk and try there.")
+        Failure::new(what, "copy it to a local disk and try there")
     })
 }
 
@@ -245,9 +243,10 @@ fn cannot_open(path: &Path, mode: OpenMode, e: &io::Error) -> Failure {
     match Errno::from_io_error(e) {
         Some(Errno::ACCESS | Errno::PERM | Errno::ROFS) if is_only_readable => Failure::new(
             format!("{shown} cannot be written: {e}"),
-            "To browse it, mount it with -r. To edit it, run boltfs as a user with write access, \
-             or commit to a copy: --output FILE",
-        ),
+            "to edit it, run boltfs as a user with write access, or commit to a copy with \
+             --output FILE",
+        )
+        .with(Note::hint("to browse it").run(advice::read_only_mount_command(path, None))),
         Some(Errno::ACCESS | Errno::PERM) => no_permission(path, "opened"),
         _ => Failure::new(format!("cannot open {shown}: {e}"), for_path_error(e)),
     }
@@ -258,23 +257,22 @@ pub fn warn_of_newer(path: &Path, snapshot: &Snapshot, read_only: bool) {
     let Some(newer) = snapshot.newer() else {
         return;
     };
-    let commit = if read_only {
-        String::new()
-    } else {
-        format!(
-            " A commit starts from this state and discards transaction {0}: its changes are lost, \
-             unless you keep a copy (--backup FILE)",
-            newer.txid
-        )
-    };
-    log::warn!(
-        "this is the older state of {}: transaction {}, of meta page {}. Transaction {} is \
-         newer.{commit}",
+    let mut warning = Message::warning(format!(
+        "this is the older state of {}: transaction {}, of meta page {}",
         path.maybe_quote(),
         snapshot.meta().txid,
         snapshot.slot(),
-        newer.txid,
-    );
+    ));
+    let txid = newer.txid;
+    if read_only {
+        warning = warning.with(Note::fact(format!("transaction {txid} is newer")));
+    } else {
+        let loss =
+            format!("a commit discards transaction {txid}, which is newer: its changes are lost");
+        warning =
+            warning.with(Note::warning(loss)).with(Note::hint("to keep a copy, add --backup FILE"));
+    }
+    logging::log(&warning);
 }
 
 /// A database that this process has created. The file was locked before it had a name.
@@ -288,7 +286,7 @@ impl CreatedDatabase {
     pub fn open(&self, path: &Path, options: OpenOptions) -> Result<OpenDatabase> {
         let file = self.0.file().try_clone().map_err(|e| {
             let what = format!("cannot open {}: {e}", path.maybe_quote());
-            Failure::new(what, "Try again.")
+            Failure::new(what, "try again")
         })?;
         let file = DbFile::from_file(file, path);
         let snapshot = read(&file, options)?;
@@ -312,9 +310,9 @@ pub fn create(path: &Path) -> Result<CreatedDatabase> {
     let cannot_create = |e: io::Error| match e.kind() {
         io::ErrorKind::AlreadyExists => Failure::new(
             format!("{shown} exists already"),
-            "Mount it without --create, or give another name.",
+            "mount it without --create, or give another name",
         ),
-        _ => Failure::new(format!("cannot create {shown}: {e}"), "Check its directory."),
+        _ => Failure::new(format!("cannot create {shown}: {e}"), "check its directory"),
     };
     if path.symlink_metadata().is_ok() {
         return Err(cannot_create(io::ErrorKind::AlreadyExists.into()));
@@ -361,7 +359,7 @@ mod tests {
         assert_eq!(
             create(&path).err().unwrap().to_string(),
             format!(
-                "{} exists already. Mount it without --create, or give another name.",
+                "{} exists already\nhint: mount it without --create, or give another name",
                 path.maybe_quote()
             )
         );
@@ -384,19 +382,16 @@ mod tests {
         let file = directory.join("file");
         let open_error = |content: &[u8]| {
             fs::write(&file, content).unwrap();
-            open(&file, OpenMode::Write, OpenOptions::default(), Duration::ZERO)
-                .err()
-                .unwrap()
-                .to_string()
+            let opened = open(&file, OpenMode::Write, OpenOptions::default(), Duration::ZERO);
+            Failure::from(opened.err().unwrap()).to_string()
         };
-        assert!(
-            open_error(b"").contains("the file is empty (0 bytes). There is nothing in it. Take")
-        );
-        assert!(open_error(&[b'a'; 9000]).contains("not a bbolt database. bbolt databases have"));
-        assert!(open_error(b"text").contains("not a bbolt database. bbolt databases have"));
-        assert!(open_error(&[0; 16384]).contains("never finished. There is nothing in it."));
+        assert!(open_error(b"").contains("the file is empty (0 bytes)\nhint: take another copy"));
+        for text in [&[b'a'; 9000][..], b"text"] {
+            assert!(open_error(text).contains("not a bbolt database\nnote: bbolt databases have"));
+        }
+        assert!(open_error(&[0; 16384]).contains("never finished\nhint: take another copy"));
         let whole = empty_database(4096);
         let torn = open_error(&whole[..whole.len() - 1]);
-        assert!(torn.contains("(a torn copy). Copy it again while nothing writes to it"), "{torn}");
+        assert!(torn.contains("take another: boltfs snapshot ORIGINAL COPY"), "{torn}");
     }
 }

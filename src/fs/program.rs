@@ -24,6 +24,8 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::bolt::{Element, Snapshot};
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::value::name::NameStyle;
 use tree::Tree;
 pub use tree::{HistorySource, OpenError};
@@ -227,8 +229,15 @@ impl Eq for dyn Keyring {}
 pub struct Undecryptable {
     /// A phrase that can follow "is": `encrypted with …`.
     pub why: String,
-    /// Advice for the user in whole sentences, if there is any.
-    pub advice: Option<String>,
+    /// The next step, if there is one.
+    pub advice: Option<Note>,
+}
+
+impl Undecryptable {
+    /// Warns that the user sees ciphertext. `subject` precedes the reason, and ends in its verb.
+    pub fn warn(&self, subject: &str) {
+        logging::log(&Message::warning(format!("{subject} {self}")).with_all(self.advice.clone()));
+    }
 }
 
 impl Display for Undecryptable {

@@ -1,7 +1,6 @@
 //! Files: permissions, extended attributes, locks and atomic creation.
 
 pub mod blocks;
-pub mod deleted;
 pub mod lock;
 pub mod new_file;
 pub mod openers;

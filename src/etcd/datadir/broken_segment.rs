@@ -11,6 +11,8 @@ use crate::etcd::directory::DataDir;
 use crate::etcd::wal::entry::{EntryData, RaftEntry};
 use crate::etcd::wal::read::{Segment, Wal};
 use crate::etcd::wal::request::Request;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 const BROKEN: &str = "wal.broken";
@@ -32,32 +34,35 @@ impl Discarded {
     /// States the fault, without a full stop.
     pub fn describe(&self) -> String {
         format!(
-            "etcd has truncated the WAL at damage, and discarded committed entries up to raft \
-             index {}. They are in {}",
+            "etcd has discarded committed entries up to raft index {}; they are in {}",
             self.commit_index,
             self.segment.with_extension(BROKEN).maybe_quote()
         )
     }
 
     /// Returns the next step. Its paths are valid only until `member` is replaced.
-    pub fn advice(&self) -> String {
+    pub fn advice(&self) -> Vec<Note> {
         let segment = &self.segment;
         let copy = segment.with_extension(BROKEN);
         let shown = copy.maybe_quote();
         if self.is_overwritten {
-            format!(
-                "etcd has taken other writes since, so the discarded ones cannot be replayed. To \
-                 accept their loss, move the .broken file out of the WAL directory. To read their \
-                 keys: mkdir -p OLD/member/wal && cp {shown} OLD/member/wal/{} && boltfs etcd get \
-                 OLD --keep-later",
-                segment.file_name().unwrap_or_default().maybe_quote()
-            )
+            let name = segment.file_name().unwrap_or_default().maybe_quote();
+            let get = CommandLine::new("etcd get").placeholder("OLD").flag("--keep-later");
+            vec![
+                Note::warning(
+                    "etcd has taken other writes since, so the discarded ones cannot be replayed",
+                ),
+                Note::hint("to accept their loss, move the .broken file out of the WAL directory"),
+                Note::hint("to read their keys").run(format!(
+                    "mkdir -p OLD/member/wal && cp {shown} OLD/member/wal/{name} && {get}"
+                )),
+            ]
         } else {
-            format!(
-                "Put the entries back, and check again: mv {0} {1} && mv {shown} {0}",
+            vec![Note::hint("put the entries back, and check again").run(format!(
+                "mv {0} {1} && mv {shown} {0}",
                 segment.maybe_quote(),
                 segment.with_extension(TRUNCATED).maybe_quote()
-            )
+            ))]
         }
     }
 }

@@ -24,6 +24,7 @@ use crate::fs::overlay::{ChangeKind, Selection};
 use crate::fs::store::{CommitState, CommitTarget, Store};
 use crate::fs::vfs::{Committing, StagedSnapshot, Vfs};
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 impl DataDirTarget {
@@ -89,8 +90,8 @@ impl CommitTarget for DataDirTarget {
         if let Some(replacement) = replacement {
             self.record_replacement(replacement);
         }
-        let alarm = state_of(&database).ok().and_then(|state| notices::alarms(&state));
-        *self.alarm.lock() = alarm;
+        *self.alarm.lock() =
+            state_of(&database).map_or(Vec::new(), |state| notices::alarms(&state));
 
         let file =
             database.file().try_clone().map_err(|e| Error::io("open the new database", e))?;
@@ -98,14 +99,13 @@ impl CommitTarget for DataDirTarget {
         Ok((committed, DbFile::from_file(file, &path)))
     }
 
-    fn notes(&self) -> Vec<String> {
+    fn notes(&self) -> Vec<Note> {
         self.notes_on_last_commit()
     }
 
-    fn undo(&self) -> Option<String> {
+    fn undo(&self) -> Option<Note> {
         let kept = self.committed.lock().clone()?.kept;
-        // For a cluster of one member, the undo command is the last of these notes.
-        notices::after_replacement(&self.layout, &kept, 1).pop()
+        notices::undo(&self.layout, &kept)
     }
 }
 
@@ -141,8 +141,8 @@ pub struct DataDirTarget {
     pub(in crate::etcd) committed: Mutex<Option<Replacement>>,
     /// The copy of the database for the first commit, if one was begun.
     pub(in crate::etcd) early_copy: Mutex<Option<EarlyCopy>>,
-    /// The note on an alarm that the last commit has left active.
-    pub(in crate::etcd) alarm: Mutex<Option<String>>,
+    /// The notes on an alarm that the last commit has left active.
+    pub(in crate::etcd) alarm: Mutex<Vec<Note>>,
 }
 
 /// The result of replacing `member`, once or several times.
@@ -175,29 +175,24 @@ impl DataDirTarget {
     ) -> Result<DataDirTarget> {
         let member = facts.directory.member();
         let Some(new_cluster) = ForceNewCluster::new(base, facts.id, unique_token()) else {
-            return Err(Failure::new(
-                format!(
-                    "the WAL of {} is that of member {:x}, whose name is not in the database",
-                    member.maybe_quote(),
-                    facts.id
-                ),
-                format!(
-                    "To look only, add -r. To edit, give the member a name first: boltfs etcd \
-                     restore {} {} --include-uncommitted --name NAME --peer-url URL",
-                    facts.directory.root().maybe_quote(),
-                    facts.directory.arguments()
-                ),
-            ));
+            let what = format!(
+                "the WAL of {} is that of member {:x}, whose name is not in the database",
+                member.maybe_quote(),
+                facts.id
+            );
+            let restore = facts.directory.restore_in_place_command().flag("--include-uncommitted");
+            let restore = restore
+                .placeholder_option("--name", "NAME")
+                .placeholder_option("--peer-url", "URL");
+            return Err(Failure::new(what, "to look only, add -r")
+                .with(Note::hint("to edit, give the member a name first").run(restore)));
         };
         let layout = Layout::of(&facts.directory)?;
         let old_members = Cluster::read(base).members;
         let old_member_count = old_members.len();
-        notices::warn_of_split(member, old_member_count);
+
         let members_ahead = Peers::of(&old_members, facts.id).possibly_ahead().count();
-        // A commit moves this member's files, so only its report can name their place.
-        if let Some(warning) = notices::members_ahead(members_ahead, None) {
-            log::warn!("{warning}");
-        }
+        notices::warn_of_split(member, old_member_count, members_ahead);
         Ok(DataDirTarget {
             facts,
             layout,
@@ -206,7 +201,7 @@ impl DataDirTarget {
             members_ahead,
             committed: Mutex::new(None),
             early_copy: Mutex::new(early_copy),
-            alarm: Mutex::new(None),
+            alarm: Mutex::default(),
         })
     }
 
@@ -239,46 +234,52 @@ impl DataDirTarget {
         if dropped_edits.is_empty() {
             return None;
         }
-        Some(Failure::with_lines(
-            format!(
-                "a commit makes {} the only member of a new cluster, so it would not store:\n  {}",
-                self.new_cluster.own_name(),
-                dropped_edits.join("\n  ")
+        let name = self.new_cluster.own_name();
+        let what = format!(
+            "a commit makes {name} the only member of a new cluster, so it would not store:"
+        );
+        Some(Failure::of(what).with_all(dropped_edits.into_iter().map(Note::detail)).with_all([
+            Note::hint(
+                "take these edits back, and change members with `etcdctl member` once etcd runs",
             ),
-            [
-                "Take these edits back, and change members with `etcdctl member` once etcd runs. \
-             To continue with another member, edit that member's data directory.",
-                "To commit \
-             the other edits only, add --force.",
-            ],
-        ))
+            Note::hint("to continue with another member, edit that member's data directory"),
+            Note::hint("to commit the other edits only, add --force"),
+        ]))
     }
 
     /// Returns the notes on the last commit.
-    pub(in crate::etcd) fn notes_on_last_commit(&self) -> Vec<String> {
+    pub(in crate::etcd) fn notes_on_last_commit(&self) -> Vec<Note> {
         let Some(Replacement { kept, cluster }) = self.committed.lock().clone() else {
             return Vec::new();
         };
-        let identity = notices::identity(&cluster);
-        let mut notes = vec![format!("etcd starts with its usual flags, as {identity}")];
+        let mut notes = notices::identity(&cluster);
         if self.needs_bump() {
-            notes.push(
-                "clients may have seen later revisions than this member had: the revision is \
-                 raised and older ones are marked as compacted, so that they list again"
-                    .to_owned(),
-            );
+            notes.extend([
+                Note::fact(
+                    "the revision is raised and older ones are marked as compacted, so \
+                    that clients list again",
+                ),
+                Note::background("clients may have seen later revisions than this member had"),
+            ]);
         }
         if self.facts.v2_keys > 0 {
-            notes.push("the keys of the v2 store are gone".to_owned());
+            notes.push(Note::warning("the keys of the v2 store are gone"));
         }
-        if let Some(note) = notices::skipped_entries(self.facts.skipped) {
-            notes.push(note);
-        }
-        if let Some(note) = self.alarm.lock().clone() {
-            notes.push(note);
-        }
+        notes.extend(notices::skipped_entries(self.facts.skipped));
+        notes.extend(self.alarm.lock().clone());
         notes.extend(notices::members_ahead(self.members_ahead, kept.member.as_deref()));
-        notes.extend(notices::after_replacement(&self.layout, &kept, self.old_member_count));
+        if self.old_member_count > 1 {
+            notes.extend([
+                Note::warning(
+                    "the other members of the old cluster are rejected (\"cluster ID mismatch\")",
+                ),
+                Note::hint(
+                    "stop each, move its data directory and any --wal-dir away, and let it join",
+                )
+                .run("etcdctl member add"),
+            ]);
+        }
+        notes.extend(notices::after_replacement(&self.layout, &kept));
         notes
     }
 }

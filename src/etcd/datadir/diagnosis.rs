@@ -160,7 +160,7 @@ impl DirectoryFiles {
         if let Some(discarded) = &diagnosis.discarded {
             diagnosis
                 .faults
-                .push(Fault { symptom: Symptom::WrongKeys, cause: discarded.describe() + "." });
+                .push(Fault { symptom: Symptom::WrongKeys, cause: discarded.describe() });
         }
         diagnosis.has_damaged_data = self.wal.is_some() && !diagnosis.faults.is_empty();
 

@@ -26,6 +26,8 @@ use crate::fs::database::OpenDatabase;
 use crate::fs::program::wal::WalOptions;
 use crate::fs::program::{self, OpenError};
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible;
 
@@ -47,21 +49,20 @@ impl HistoryRange {
     /// Returns the error for a revision that cannot be shown; `None` if `revision` is certain.
     pub fn refusal(&self, revision: i64) -> Option<Failure> {
         let (first, last) = self.uncertainty.around(revision)?.into_inner();
-        let neighbours = if first > self.first {
+        let what =
+            format!("compacted revisions {first} to {last} cannot be rebuilt exactly from the WAL");
+        let failure = Failure::new(what, format!("use revision {}", self.neighbours(revision)?));
+        Some(failure.with(Note::hint("`boltfs etcd log -p` shows the values that clients sent")))
+    }
+
+    /// Names the certain revisions next to `revision`; `None` if that is certain itself.
+    fn neighbours(&self, revision: i64) -> Option<String> {
+        let (first, last) = self.uncertainty.around(revision)?.into_inner();
+        Some(if first > self.first {
             format!("{} or {}", first - 1, last + 1)
         } else {
             format!("{} or a later one", last + 1)
-        };
-        Some(Failure::new(
-            format!(
-                "revision {revision} is compacted, and revisions {first} to {last} cannot be \
-                 rebuilt exactly from the WAL"
-            ),
-            format!(
-                "Use revision {neighbours}, or see the values that clients sent: boltfs etcd log \
-                 -p DB KEY"
-            ),
-        ))
+        })
     }
 
     /// Returns a warning that lists the requested keys whose value at `revision` is unknown; `None`
@@ -70,7 +71,7 @@ impl HistoryRange {
         &self,
         revision: i64,
         is_requested: impl Fn(&[u8]) -> bool,
-    ) -> Option<String> {
+    ) -> Option<Message> {
         let keys = self
             .uncertainty
             .unknown_keys(revision)
@@ -85,34 +86,28 @@ impl HistoryRange {
                 },
             );
         let mut unknown = ranges.chain(keys);
-        let listed: Vec<_> = unknown.by_ref().take(MAX_LISTED).collect();
-        let rest = match unknown.count() {
-            0 => String::new(),
-            more => format!("\n    and {more} more"),
-        };
+        let mut listed: Vec<_> = unknown.by_ref().take(MAX_LISTED).map(Note::detail).collect();
         if listed.is_empty() {
             return None;
         }
-        Some(format!(
-            "the values of these keys at revision {revision} are unknown, because they are \
-             older than the WAL or ambiguous:\n    {}{rest}",
-            listed.join("\n    ")
-        ))
+        if let more @ 1.. = unknown.count() {
+            listed.push(Note::detail(format!("and {more} more")));
+        }
+        let what = format!("the values of these keys at revision {revision} are unknown:");
+        let why = Note::background("the values are older than the WAL, or ambiguous");
+        Some(Message::warning(what).with_all(listed).with(why))
     }
 
     /// Returns a warning if `revision` may lack keys whose names are unknown.
     pub fn unnamed_keys_warning(&self, revision: i64) -> Option<String> {
         let has_ranges = self.uncertainty.incomplete_ranges(revision).count() > 0;
         let cause = match (has_ranges, self.uncertainty.may_lack_leased_keys(revision)) {
-            (true, true) => "a range deletion or the end of a lease",
+            (true, true) => "a range deletion or a lease",
             (true, false) => "a range deletion",
             (false, true) => "the end of a lease",
             (false, false) => return None,
         };
-        Some(format!(
-            "revision {revision} lacks any key that is older than the WAL and was removed later \
-             by {cause}"
-        ))
+        Some(format!("revision {revision} lacks keys older than the WAL that {cause} removed"))
     }
 
     /// Returns the oldest revision that can be shown.
@@ -264,9 +259,8 @@ impl program::HistorySource for WalHistory {
         if compact_revision.is_none_or(|compact_revision| revision >= compact_revision) {
             return Ok(None);
         }
-        let to_open_error =
-            |failure: Failure| OpenError::Refused { why: failure.to_string(), damage: None };
-        let Some((state, range)) = self.read().map_err(to_open_error)? else {
+        let refused = |why: String| OpenError::Refused { why, damage: None };
+        let Some((state, range)) = self.read().map_err(|e| refused(e.what().to_owned()))? else {
             return Ok(None);
         };
         if revision < range.first {
@@ -275,14 +269,14 @@ impl program::HistorySource for WalHistory {
                 compacted: range.oldest(),
             }));
         }
-        if let Some(failure) = range.refusal(revision) {
-            return Err(to_open_error(failure));
+        if let Some(neighbours) = range.neighbours(revision) {
+            return Err(refused(format!(
+                "revision {revision} cannot be rebuilt exactly from the WAL; use {neighbours}"
+            )));
         }
-        let warnings =
-            [range.unknown_keys_warning(revision, |_| true), range.unnamed_keys_warning(revision)];
-        for warning in warnings.into_iter().flatten() {
-            log::warn!("{warning}");
-        }
+        let unknown = range.unknown_keys_warning(revision, |_| true);
+        let unnamed = range.unnamed_keys_warning(revision).map(Message::warning);
+        unknown.iter().chain(&unnamed).for_each(logging::log);
         Ok(Some(state))
     }
 

@@ -74,8 +74,7 @@ fn read_key_file(path: &Path) -> Result<EncryptionKeys> {
     let read_failure = |e: io::Error| {
         Failure::new(
             format!("cannot read the key file {}: {e}", path.maybe_quote()),
-            "Give the cluster's key file, and run boltfs as root if necessary: \
-             --encryption-config FILE",
+            "give --encryption-config the cluster's key file, and run boltfs as root if necessary",
         )
     };
     let file = File::open(path).map_err(read_failure)?;
@@ -95,7 +94,6 @@ fn read_key_file(path: &Path) -> Result<EncryptionKeys> {
 fn no_keys_failure(path: &Path, why: &dyn Display) -> Failure {
     Failure::new(
         format!("{} contains no keys: {why}", path.maybe_quote()),
-        "Give the file that --encryption-provider-config of kube-apiserver names, or the \
-         machine configuration of Talos.",
+        "give the file that kube-apiserver's --encryption-provider-config names",
     )
 }

@@ -9,6 +9,7 @@ use crate::bolt::{
 use crate::fs::copy;
 use crate::fs::database::OpenDatabase;
 use crate::host::failure::Failure;
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 /// Commits the `edits` of `added` to a new copy-on-write layer over `base`, and returns the result.
@@ -55,9 +56,10 @@ pub fn state_of(file: &DbFile) -> Result<Snapshot, CommitError> {
 /// Returns the failure for a WAL that cannot be replayed into the database at `path`.
 pub fn not_applied(path: &Path, e: &dyn std::fmt::Display) -> Failure {
     let shown = path.maybe_quote();
-    Failure::new(
-        format!("etcd's WAL has writes that {shown} lacks, and they cannot be applied: {e}"),
-        "If etcd still starts, start it and stop it again: it applies them itself. To go on \
-         without them: --ignore-wal",
-    )
+    Failure::of(format!("etcd's WAL has writes that {shown} lacks, and they cannot be applied"))
+        .with(Note::detail(e.to_string()))
+        .with(Note::hint(
+            "if etcd still starts, start it and stop it again: it applies them itself",
+        ))
+        .with(Note::hint("to go on without them, add --ignore-wal"))
 }

@@ -44,6 +44,8 @@ use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file::{self, PutError, Replace};
 use crate::host::file::side_file::backup_name;
 use crate::host::mount::mountinfo;
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::Progress;
 use crate::host::text::quote::Quotable;
 
@@ -420,8 +422,8 @@ fn cannot_make(place: &Path, e: io::Error) -> CommitError {
 
 // The locations of the parts of a new `member`. Each stays on the disk of the part it replaces.
 
-const WORK_ON_COPY_ADVICE: &str = "To look only, add -r. To edit, work on a copy of the data \
-    directory (cp -aL), or add --output FILE.";
+const WORK_ON_COPY_ADVICE: &str =
+    "to look only, add -r; to edit, work on a copy (cp -aL), or add --output FILE";
 
 /// The directories that a commit or a restore replaces.
 #[derive(Debug, Clone)]
@@ -449,7 +451,7 @@ impl Layout {
         if member.starts_with(&wal) {
             return Err(Failure::new(
                 format!("the WAL directory {} contains member", wal.maybe_quote()),
-                "Give a directory that holds the *.wal files alone, as etcd's --wal-dir.",
+                "give a directory that holds the *.wal files alone, as etcd's --wal-dir",
             ));
         }
         for link in [&member, &directory.snap(), &directory.database()] {
@@ -500,11 +502,9 @@ impl DataDir {
         }
         Err(Failure::new(
             format!("{} is not an etcd data directory, but contains one", root.maybe_quote()),
-            format!(
-                "To create a second one there, add --force. Otherwise give: {}",
-                inner.maybe_quote()
-            ),
-        ))
+            format!("give the data directory in it: {}", inner.maybe_quote()),
+        )
+        .with(Note::hint("to create a second one there, add --force")))
     }
 }
 
@@ -528,20 +528,17 @@ fn verify_not_shared(
     let shown = member.maybe_quote();
     let wal = wal.maybe_quote();
     let what = format!(
-        "{shown} looks like a copy, and the WAL in {wal}, which a commit replaces, may still be \
-         that of the original"
+        "{shown} looks like a copy, and the WAL in {wal} may still be that of the original"
     );
+    let risk = Note::warning("a commit replaces that WAL");
     if directory.wal() != member.join("wal") {
-        log::warn!("{what}. If so, copy the WAL too, and give that copy as --wal-dir");
+        let next = Note::hint("if so, copy the WAL too, and give that copy as --wal-dir");
+        logging::log(&Message::warning(what).with(risk).with(next));
         return Ok(());
     }
-    Err(Failure::new(
-        what,
-        format!(
-            "Copy the data directory with its WAL: cp -aL. If no other directory uses that WAL, \
-             add --wal-dir {wal}"
-        ),
-    ))
+    Err(Failure::new(what, "copy the data directory with its WAL (cp -aL)")
+        .with(risk)
+        .with(Note::hint(format!("if no other directory uses that WAL, add --wal-dir {wal}"))))
 }
 
 /// Returns the WAL directory without symbolic links. Its last component need not exist.
@@ -549,7 +546,7 @@ fn resolve_wal_dir(wal: &Path, member: &Path) -> Result<PathBuf> {
     let to_failure = |error: std::io::Error| {
         Failure::new(
             format!("the WAL directory {}: {error}", wal.maybe_quote()),
-            "Mount its disk or create it, and try again.",
+            "mount its disk or create it, and try again",
         )
     };
     match wal.canonicalize() {
@@ -584,7 +581,7 @@ fn verify_replaceable(path: &Path) -> Result<()> {
                 path.maybe_quote(),
                 parent.maybe_quote(),
             ),
-            "To look only, add -r. To edit, work as a user who may, or add --output FILE.",
+            "to look only, add -r; to edit, work as a user who may, or add --output FILE",
         )
     })
 }

@@ -8,34 +8,46 @@ use crate::bolt::Snapshot;
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::meta::{AlarmKind, Cluster};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 
-/// Warns, before anything is replaced, that a multi-member cluster is about to be split.
-pub fn warn_of_split(source: &Path, members: usize) {
-    if members > 1 {
-        log::warn!(
-            "{} is from a cluster of {members} members. A commit or a restore creates a new \
-             one-member cluster, without the other members. If they still have quorum, do not do \
-             that: replace this member with `etcdctl member remove` and `etcdctl member add` \
-             instead",
-            source.maybe_quote()
-        );
+/// Warns, before anything is replaced, that a commit would split a multi-member cluster.
+/// `ahead` of the other members may have later writes.
+pub(super) fn warn_of_split(source: &Path, members: usize, ahead: usize) {
+    if members <= 1 {
+        return;
     }
+    let shown = source.maybe_quote();
+    let what = format!(
+        "{shown} is from a cluster of {members} members; a commit makes a new cluster of one"
+    );
+    let next =
+        "if the others have quorum, use `etcdctl member remove` and `etcdctl member add` instead";
+    // A commit moves this member's files, so only its report can name their place.
+    logging::log(
+        &Message::warning(what).with(Note::hint(next)).with_all(members_ahead(ahead, None)),
+    );
 }
 
 /// Says that `count` other members may be ahead of the one that a new cluster is made from, and
 /// how to find out. `own` is a directory that has the old files of that member.
-pub fn members_ahead(count: usize, own: Option<&Path>) -> Option<String> {
-    let own = own.unwrap_or(Path::new("DIR1")).maybe_quote();
-    (count > 0).then(|| {
-        format!(
-            "{} may have later writes. Compare first: boltfs check {own} DIR2 …",
-            plural::count(count as u64, "other member")
-        )
-    })
+pub fn members_ahead(count: usize, own: Option<&Path>) -> Vec<Note> {
+    if count == 0 {
+        return Vec::new();
+    }
+    // The options of one member are wrong for the others, so `own` is a plain path.
+    let check =
+        CommandLine::new("check").path(own.unwrap_or(Path::new("DIR1"))).placeholder("DIR2");
+    let members = plural::count(count as u64, "other member");
+    vec![
+        Note::warning(format!("{members} may have later writes")),
+        Note::hint("before etcd starts, compare the data directories of all members").run(check),
+    ]
 }
 
 /// Describes the keys of the v2 API in `member`.
@@ -47,107 +59,106 @@ pub fn v2_keys(member: &Path, count: u64) -> String {
     )
 }
 
-/// The advice on the keys of the v2 API.
-pub const SAVE_V2_KEYS: &str = "Save them while etcd runs (curl \
-    'http://HOST:2379/v2/keys/?recursive=true'), and put them back afterwards.";
+/// Returns the hint on the keys of the v2 API.
+pub fn save_v2_keys() -> Note {
+    Note::hint("save them while etcd runs, and put them back afterwards")
+        .run("curl 'http://HOST:2379/v2/keys/?recursive=true'")
+}
 
 /// Refuses to build a new `member`, whose v2 store is empty, in place of one with v2 keys.
 pub fn refuse_to_drop_v2_keys(member: &Path, count: u64) -> Failure {
-    Failure::new(
-        format!("{}, which a new member would lose", v2_keys(member, count)),
-        format!(
-            "{SAVE_V2_KEYS} To go on without them, add --force to boltfs umount, put, mv, rm, \
-             apply or etcd restore."
-        ),
-    )
+    let what = format!("{}, which a new member would lose", v2_keys(member, count));
+    Failure::new(what, save_v2_keys())
+        .with(Note::hint("to go on without them, add --force (for a mount, to `boltfs umount`)"))
 }
 
 /// Names the member and the cluster that a new `member` belongs to.
-pub fn identity(cluster: &NewCluster) -> String {
+pub(super) fn identity(cluster: &NewCluster) -> Vec<Note> {
     let Some(member) = cluster.own() else {
-        return String::new();
+        return Vec::new();
     };
-    let kind = match cluster.members().len() {
-        1 => "the only member of a new cluster".to_owned(),
-        count => format!("one of the {count} members of a new cluster"),
-    };
-    let text = format!(
-        "{} ({}), {kind}: member ID {:x}, cluster ID {:x}",
-        member.name,
-        member.peer_urls.join(","),
-        member.id,
-        cluster.id()
-    );
-    line(&text).into_owned()
+    let name = line(&member.name);
+    let urls = member.peer_urls.join(",");
+    let ids = format!("member ID {:x}, cluster ID {:x}", member.id, cluster.id());
+    vec![
+        Note::fact(format!(
+            "etcd starts with its usual flags, as {name}, the only member of a new cluster"
+        )),
+        Note::background(format!("{name} ({}): {ids}", line(&urls))),
+    ]
 }
 
 /// Returns advice on clearing the alarms that the new cluster has inherited from `state`, if any.
-pub fn alarms(state: &Snapshot) -> Option<String> {
-    let alarm = Cluster::read(state).alarms.first()?.kind;
-    let advice = match alarm {
-        AlarmKind::NoSpace => "`boltfs etcd compact` frees space and clears it, or else run",
-        _ => "When its cause is fixed, run",
+pub fn alarms(state: &Snapshot) -> Vec<Note> {
+    let Some(alarm) = Cluster::read(state).alarms.first().map(|alarm| alarm.kind) else {
+        return Vec::new();
     };
-    Some(format!(
-        "the alarm {alarm} is still active, so etcd refuses writes. {advice} `etcdctl alarm disarm`"
-    ))
+    let next = match alarm {
+        AlarmKind::NoSpace => "`boltfs etcd compact` frees space and clears it, or else run",
+        _ => "when its cause is fixed, run",
+    };
+    vec![
+        Note::warning(format!("the alarm {alarm} is still active, so etcd refuses writes")),
+        Note::hint(next).run("etcdctl alarm disarm"),
+    ]
 }
 
-/// Returns a note that `count` WAL entries are not in the new cluster, if there are any.
-pub fn skipped_entries(count: u64) -> Option<String> {
-    (count > 0).then(|| {
-        format!(
-            "the new cluster lacks the last {} of the WAL, whose clients may have had an answer. \
-             To include them, start again from the previous state with --include-uncommitted",
-            plural::count(count, "request")
-        )
-    })
+/// Warns that `count` WAL entries are not in the new cluster, if there are any.
+pub fn skipped_entries(count: u64) -> Vec<Note> {
+    if count == 0 {
+        return Vec::new();
+    }
+    let requests = plural::count(count, "request");
+    vec![
+        Note::warning(format!(
+            "the new cluster lacks the last {requests} of the WAL; clients may have had an answer"
+        )),
+        Note::hint(
+            "to include them, start again from the previous state with --include-uncommitted",
+        ),
+    ]
 }
 
-/// Returns the notes on a replaced `member`. The old cluster had `member_count` members.
-pub fn after_replacement(layout: &Layout, kept: &Kept, member_count: usize) -> Vec<String> {
+/// Returns the notes on the new WAL and the `kept` directories of a replaced `member`.
+pub fn after_replacement(layout: &Layout, kept: &Kept) -> Vec<Note> {
     let mut notes = Vec::new();
     if let Some(wal) = &layout.separate_wal {
         let start = match layout.wal_link {
             Some(_) => "member/wal links to it",
             None => "start etcd with that --wal-dir",
         };
-        notes.push(format!("the new WAL is in {}: {start}", wal.maybe_quote()));
+        notes.push(Note::fact(format!("the new WAL is in {}: {start}", wal.maybe_quote())));
     }
     notes.extend(kept_state(layout, kept));
-    if member_count > 1 {
-        notes.push(
-            "the other members of the old cluster are rejected (\"cluster ID mismatch\"): stop \
-             each, move its data directory and any --wal-dir away, and let it join (etcdctl \
-             member add)"
-                .to_owned(),
-        );
-    }
     notes
 }
 
 /// Returns the notes on the `kept` directories, and on how to put them back.
-pub fn kept_state(layout: &Layout, kept: &Kept) -> Vec<String> {
-    let Some(command) = way_back(layout, kept) else {
+pub fn kept_state(layout: &Layout, kept: &Kept) -> Vec<Note> {
+    let Some(undo) = undo(layout, kept) else {
         return Vec::new();
     };
     let paths: Vec<_> =
         kept.member.iter().chain(&kept.wal).map(|path| path.maybe_quote().to_string()).collect();
+    let paths = paths.join(" and ");
     vec![
-        format!(
-            "the previous state is kept in {}. It has the older revisions (boltfs etcd log). \
-             Remove it when etcd runs well and you no longer need them",
-            paths.join(" and ")
-        ),
-        format!("to go back, stop etcd and run: {command}"),
+        Note::fact(format!("the previous state is kept in {paths}, with the older revisions")),
+        Note::background("remove it when etcd runs well and `boltfs etcd log` no longer needs it"),
+        undo,
     ]
 }
 
-/// Returns the command that puts the `kept` directories back, if there are any.
+/// Returns the hint on how to put the `kept` directories back, if there are any.
+pub fn undo(layout: &Layout, kept: &Kept) -> Option<Note> {
+    Some(Note::hint("to go back, stop etcd and run").run(way_back(layout, kept)?))
+}
+
+/// Returns the command that puts the `kept` directories back, if there are any. Its paths are
+/// absolute: the command is run much later, and the name that the user typed may be a link.
 pub fn way_back(layout: &Layout, kept: &Kept) -> Option<String> {
     let put_back = |backup: &Path, place: &Path| {
-        let backup = backup.maybe_quote();
-        let place = place.maybe_quote();
+        let backup = backup.as_os_str().maybe_quote();
+        let place = place.as_os_str().maybe_quote();
         format!("mv -T {place} {backup}.undone && mv -T {backup} {place}")
     };
     let mut steps = Vec::new();
@@ -160,32 +171,35 @@ pub fn way_back(layout: &Layout, kept: &Kept) -> Option<String> {
     if let (Some(wal), Some(_)) = (&layout.separate_wal, &kept.member) {
         // The backup links to the old WAL under its backup name.
         let link = layout.member.join("wal");
-        steps.push(format!("ln -sfn {} {}", wal.maybe_quote(), link.maybe_quote()));
+        let (wal, link) = (wal.as_os_str().maybe_quote(), link.as_os_str().maybe_quote());
+        steps.push(format!("ln -sfn {wal} {link}"));
     }
     (!steps.is_empty()).then(|| steps.join(" && "))
 }
 
 /// Names the files of `directory`, other than its database, that still hold deleted values.
-pub fn deleted_values_remain(directory: &DataDir) -> String {
+pub fn deleted_values_remain(directory: &DataDir) -> Vec<Note> {
     let wal = directory.wal();
     let wal = wal.canonicalize().unwrap_or_else(|_| wal.to_owned());
     let received_databases = directory.received_databases();
     let mut other_paths = backups_of(directory.member());
     other_paths.extend(backups_of(&wal));
     other_paths.extend(received_databases.into_iter().map(|(_, path)| path));
-    let others: String =
-        other_paths.iter().map(|path| format!(", and in {}", path.maybe_quote())).collect();
-    let root = directory.root().maybe_quote();
-    let option = if directory.wal().starts_with(directory.member()) {
-        String::new()
-    } else {
-        format!(" --wal-dir {}", wal.maybe_quote())
-    };
-    format!(
-        "deleted and overwritten values are still in etcd's WAL, {}{others}. etcd purges old WAL \
-         segments as it writes new ones. To remove the values now, start a new one-member cluster \
-         with a new WAL, and then delete the *.old-… directories: boltfs etcd restore {root} \
-         {root} --include-uncommitted{option} && boltfs etcd compact {root}{option}",
-        wal.maybe_quote()
-    )
+    let what =
+        format!("deleted and overwritten values are still in etcd's WAL, {}", wal.maybe_quote());
+    let restore = directory.restore_in_place_command().flag("--include-uncommitted");
+    let compact = directory.command("etcd compact").without("--include-uncommitted");
+    let mut notes = vec![Note::warning(what)];
+    notes.extend(
+        other_paths.iter().map(|path| Note::detail(format!("and in {}", path.maybe_quote()))),
+    );
+    notes.extend([
+        Note::background("etcd purges old WAL segments as it writes new ones"),
+        Note::hint(
+            "to remove them now, start a new one-member cluster, and then delete the \
+            *.old-… directories",
+        )
+        .run(format!("{restore} && {compact}")),
+    ]);
+    notes
 }

@@ -22,6 +22,7 @@ use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::request::Request;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::file::xattr::{self, POSIX_ACL};
+use crate::host::terminal::message::Note;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 
@@ -270,22 +271,20 @@ impl Inaccessible {
             .map(|(path, _)| path.maybe_quote().to_string())
             .collect::<Vec<_>>()
             .join(" ");
-        let what = format!(
-            "etcd's user (UID {uid}) cannot open {}, and boltfs cannot change that for {}: {error}",
-            plural::count(unrepaired.len() as u64, "file"),
-            first.maybe_quote()
-        );
-        let next = format!(
-            "If these are etcd's files, run as root: chown {uid}:{gid} {arguments} && \
-             chmod u+rwX {arguments}"
-        );
-        Err(Failure::new(what, next).with_kind(FailureKind::PermissionDenied))
+        let files = plural::count(unrepaired.len() as u64, "file");
+        let what =
+            format!("etcd's user (UID {uid}) cannot open {files}, and boltfs cannot change that");
+        let command = format!("chown {uid}:{gid} {arguments} && chmod u+rwX {arguments}");
+        Err(Failure::of(what)
+            .with(Note::detail(format!("{}: {error}", first.maybe_quote())))
+            .with(Note::hint("if these are etcd's files, run as root").run(command))
+            .with_kind(FailureKind::PermissionDenied))
     }
 
     /// Returns the note on the repair of these paths, which starts with `action`.
     fn note(&self, action: &str) -> String {
         format!(
-            "{action} the owner and mode of {} that etcd's user (UID {}) could not open",
+            "{action} the owner and mode of {} that etcd (UID {}) could not open",
             plural::count(self.paths.len() as u64, "file"),
             self.user.uid
         )

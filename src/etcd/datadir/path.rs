@@ -2,13 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
+use super::deleted;
 use crate::etcd::directory::{PathKind, classify, database_in};
 use crate::fs::database::archive::openshift;
 use crate::fs::database::directory::no_permission;
 use crate::fs::database::{self, file_type};
-use crate::fs::program::wal::WalOptions;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
-use crate::host::file::deleted;
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 /// Returns the canonical path of the database at `user_path`, or of the archive or backup folder
@@ -17,7 +18,7 @@ use crate::host::text::quote::Quotable;
 /// # Errors
 /// There is no such regular file.
 pub fn find_file(user_path: &Path) -> Result<PathBuf> {
-    find_with_advice(user_path, "Check the path.")
+    find_with_advice(user_path, "check the path")
 }
 
 /// Like [`find_file`], for a mount that could create the database.
@@ -25,10 +26,13 @@ pub fn find_file(user_path: &Path) -> Result<PathBuf> {
 /// # Errors
 /// As [`find_file`]. The error for a missing file suggests `--create`.
 pub fn find_file_to_edit(user_path: &Path) -> Result<PathBuf> {
-    find_with_advice(user_path, "Check the path; --create creates an empty database.")
+    find_with_advice(user_path, "check the path; --create creates an empty database")
 }
 
 fn find_with_advice(user_path: &Path, if_missing: &str) -> Result<PathBuf> {
+    if user_path.canonicalize().is_err() {
+        deleted::refuse(user_path)?;
+    }
     let path = database::locate(user_path, if_missing)?;
     if path.is_dir() {
         if let Some(database) = database_in(&path) {
@@ -37,7 +41,7 @@ fn find_with_advice(user_path: &Path, if_missing: &str) -> Result<PathBuf> {
         if openshift::backup_in(user_path)?.is_some() {
             return Ok(path);
         }
-        return Err(directory_refusal(user_path, "Give a database file."));
+        return Err(directory_refusal(user_path, "give a database file"));
     }
 
     // `snap` or `db` may be a link to another disk, where the WAL would not be found.
@@ -65,10 +69,10 @@ pub fn directory_refusal(directory: &Path, default_advice: &str) -> Failure {
     let likely_database = candidates.iter().find(|path| path.is_file());
     match (classify(directory), likely_database) {
         (PathKind::Denied, _) => no_permission(directory, "read"),
-        (PathKind::DataDir, _) => without_database(directory, &WalOptions::default()),
+        (PathKind::DataDir, _) => without_database(directory),
         (_, Some(path)) => Failure::new(
             format!("{shown} is a directory"),
-            format!("Did you mean {}?", path.maybe_quote()),
+            format!("did you mean {}?", path.maybe_quote()),
         ),
         (PathKind::Parent(children), None) => parent_of_data_dirs(directory, &children),
         (PathKind::Directory | PathKind::NoDirectory, None) => {
@@ -81,10 +85,11 @@ pub fn directory_refusal(directory: &Path, default_advice: &str) -> Failure {
 }
 
 /// Returns the failure for a data directory that has lost its database.
-pub fn without_database(directory: &Path, wal: &WalOptions) -> Failure {
+pub fn without_database(directory: &Path) -> Failure {
     Failure::new(
         format!("{} is an etcd data directory whose database is missing", directory.maybe_quote()),
-        format!("See what can be saved: {}", wal.command("check", directory)),
+        Note::hint("see what can be saved")
+            .run(CommandLine::on("check", directory).without("--ignore-wal")),
     )
 }
 
@@ -98,8 +103,8 @@ pub fn parent_of_data_dirs(directory: &Path, children: &[PathBuf]) -> Failure {
         .collect::<Vec<_>>()
         .join(", ");
     let next = match children {
-        [_] => format!("Give the data directory in it: {names}"),
-        _ => format!("Give one of the data directories in it, such as: {names}"),
+        [_] => format!("give the data directory in it: {names}"),
+        _ => format!("give one of the data directories in it, such as: {names}"),
     };
     let shown = directory.maybe_quote();
     Failure::new(format!("{shown} is not an etcd data directory"), next)
@@ -118,14 +123,15 @@ mod tests {
         let find = |path: &Path| find_file_to_edit(path).unwrap_err().to_string();
         let missing = directory.join("missing");
         assert!(
-            find(&missing)
-                .ends_with("does not exist. Check the path; --create creates an empty database.")
+            find(&missing).ends_with(
+                "does not exist\nhint: check the path; --create creates an empty database"
+            )
         );
-        assert!(find(directory).ends_with("is a directory. Give a database file."));
+        assert!(find(directory).ends_with("is a directory\nhint: give a database file"));
         fs::create_dir_all(directory.join("member/snap")).unwrap();
         fs::write(directory.join("member/snap/db"), "").unwrap();
         assert!(find_file_to_edit(directory).is_ok_and(|db| db.ends_with("member/snap/db")));
         assert!(find(&directory.join("member/snap")).ends_with("member/snap/db?"));
-        assert!(find(Path::new("/dev/null")).starts_with("/dev/null is not a regular file."));
+        assert!(find(Path::new("/dev/null")).starts_with("/dev/null is not a regular file\n"));
     }
 }

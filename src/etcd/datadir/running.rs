@@ -3,27 +3,16 @@
 use std::io;
 use std::path::Path;
 
+use super::deleted;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Metas};
 use crate::etcd::directory::DataDir;
 use crate::fs::commit::write::{Target, write};
 use crate::fs::copy::{self, Model, Placement};
-use crate::fs::program::wal::WalOptions;
 use crate::host::failure::{Failure, FailureKind, Result};
-use crate::host::file::{deleted, new_file, openers};
+use crate::host::file::{new_file, openers};
+use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Progress;
 use crate::host::text::quote::Quotable;
-
-/// Adds `--wal-dir` to the commands that `failure` advises for a copy of `database`. Without the
-/// option, a copy would lack the writes that are only in the WAL.
-pub fn with_wal_dir(failure: Failure, database: &Path, wal: &WalOptions) -> Failure {
-    let Some(dir) = &wal.dir else {
-        return failure;
-    };
-    let option = format!("--wal-dir {} ", dir.maybe_quote());
-    ["snapshot", "salvage"].iter().fold(failure, |failure, command| {
-        failure.with_words_after(&format!("{command} {} ", database.maybe_quote()), &option)
-    })
-}
 
 impl DataDir {
     /// Refuses the directory if a running etcd holds its deleted database or WAL. No lock shows
@@ -39,12 +28,11 @@ impl DataDir {
     /// [`refuse_deleted_files`](Self::refuse_deleted_files).
     pub fn in_use(&self) -> Failure {
         let what = format!("the WAL in {} is in use by etcd", self.wal().maybe_quote());
-        let next = if self.database().exists() {
-            "Stop etcd first.".to_owned()
-        } else {
-            format!("Its database is missing. {}", deleted::IF_HIDDEN)
-        };
-        Failure::new(what, next).with_kind(FailureKind::InUse)
+        let failure = Failure::of(what).with_kind(FailureKind::InUse);
+        if self.database().exists() {
+            return failure.with(Note::hint("stop etcd first"));
+        }
+        failure.with(Note::detail("its database is missing")).with_all(deleted::if_hidden(self))
     }
 }
 
@@ -71,7 +59,7 @@ pub fn replace_if_open(
     }
     let to_error = |why: &dyn std::fmt::Display| {
         let doing = format!(
-            "keep {} from starting on the old {} (stop that process, and try again)",
+            "keep {} off the old {} (stop it first)",
             openers::names(path),
             path.maybe_quote()
         );

@@ -24,6 +24,8 @@ use crate::etcd::wal::replay::{
 use crate::fs::copy;
 use crate::fs::database::OpenDatabase;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 
@@ -82,15 +84,16 @@ fn interrupted_replacement(wal: &Path, new: &Path, base: &Snapshot) -> Failure {
     // The guard links to the new WAL. If the database has its member, `member` was exchanged.
     let is_exchanged =
         WalFiles::open(new).is_ok_and(|files| is_member(base, files.metadata().member));
-    let shown = old.maybe_quote();
-    let new = new.maybe_quote();
+    // The names that the user has typed may be links, which `mv` would move.
+    let shown = old.as_os_str().maybe_quote();
+    let new = new.as_os_str().maybe_quote();
     let next = if is_exchanged && old != fs::read_link(&guard).unwrap_or_default() {
-        format!(
-            "The new database is in place. Move its WAL there too:\n    mv {shown} {new}.replaced \
-             && mv {new} {shown} && rm {new}.replaced/{GUARD}"
-        )
+        Note::hint("the new database is in place; move its WAL there too").run(format!(
+            "mv {shown} {new}.replaced && mv {new} {shown} && rm {new}.replaced/{GUARD}"
+        ))
     } else {
-        format!("Database and WAL are unchanged. Remove the guard:\n    rm {}", guard.maybe_quote())
+        Note::hint("database and WAL are unchanged; remove the guard")
+            .run(format!("rm {}", guard.maybe_quote()))
     };
     Failure::new(
         format!("boltfs was interrupted while it replaced the WAL in {shown}; etcd does not start"),
@@ -189,15 +192,16 @@ pub fn warn_of_damage(wal: &Wal<'_>, applied: u64) {
     };
     let is_behind = wal.last_entry().is_none_or(|last| last.index < applied);
     let effect = if let Some(gap) = describe_gap(wal) {
-        format!("{gap}, which are not applied")
+        Note::warning(format!("{gap} (not applied)"))
     } else if wal.has_lost_after(applied) {
-        "any writes from there on are lost".to_owned()
+        Note::warning("any writes from there on are lost")
     } else if is_behind {
-        "any writes after those of the database are lost".to_owned()
+        Note::warning("any writes after those of the database are lost")
     } else {
-        "no write is lost: the database has applied those entries".to_owned()
+        Note::fact("no write is lost: the database has applied those entries")
     };
-    log::warn!("the WAL was cut off or damaged: {first}{more}; {effect}");
+    let warning = Message::warning(format!("the WAL was cut off or damaged{more}"));
+    logging::log(&warning.with(Note::detail(first.to_string())).with(effect));
 }
 
 fn describe_gap(wal: &Wal<'_>) -> Option<String> {
@@ -217,10 +221,9 @@ pub fn refuse_gap(directory: &DataDir, wal: &Wal<'_>) -> Result<()> {
     let Some(gap) = describe_gap(wal) else {
         return Ok(());
     };
-    Err(Failure::new(
-        format!("the WAL in {} is damaged: {gap}", directory.wal().maybe_quote()),
-        format!("See what can be saved: boltfs check {}", directory.arguments()),
-    ))
+    Err(Failure::of(format!("the WAL in {} is damaged", directory.wal().maybe_quote()))
+        .with(Note::detail(gap))
+        .with(Note::hint("see what can be saved").run(directory.command("check"))))
 }
 
 /// Warns that `count` entries at the end of the WAL were skipped.
@@ -230,11 +233,12 @@ pub fn warn_of_uncommitted(count: u64) {
         1 => ("entry is".to_owned(), "it"),
         count => (format!("{count} entries are"), "them"),
     };
-    log::warn!(
-        "the last {entries} skipped: this is the WAL of one of several members, and it does not \
-         show that raft committed {them}. A client may have had its answer all the same. To apply \
-         {them}: --include-uncommitted"
-    );
+    let what =
+        format!("the last {entries} skipped: the WAL does not show that raft committed {them}");
+    let next =
+        format!("a client may have had its answer; to apply {them}, add --include-uncommitted");
+    let background = Note::background("this is the WAL of one of several members");
+    logging::log(&Message::warning(what).with(background).with(Note::hint(next)));
 }
 
 // The limits of WAL replay.
@@ -279,14 +283,15 @@ fn committed_index(wal: &Wal<'_>, options: ReplayOptions) -> u64 {
 
 /// Warns of the entries that replay has left out although etcd may have applied them.
 pub fn warn_of_ambiguities(ambiguities: &[Ambiguity]) {
-    match ambiguities {
-        [] => {}
-        [ambiguity] => log::warn!("{ambiguity}. The entry was left out"),
-        [first, rest @ ..] => log::warn!(
-            "{first}. The entry was left out, as were {} more with an uncertain outcome",
-            rest.len()
-        ),
-    }
+    let Some(first) = ambiguities.first() else {
+        return;
+    };
+    let what = match ambiguities.len() {
+        1 => "1 WAL entry with an uncertain outcome was left out".to_owned(),
+        count => format!("{count} WAL entries with an uncertain outcome were left out, such as"),
+    };
+    let warning = Message::warning(what).with(Note::detail(first.to_string()));
+    logging::log(&warning.with(Note::fact(first.cause.explanation())));
 }
 
 /// Replays up to the `consistent_index` of the database next to the WAL, and compares revisions.

@@ -14,6 +14,7 @@ use crate::etcd::wal::entry::Metadata;
 use crate::etcd::wal::read::{Segment, Wal};
 use crate::host::failure::{Failure, Result};
 use crate::host::file::blocks::next_data;
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 /// A symbolic link to a directory under the name of the last possible segment. etcd cannot read
@@ -54,9 +55,9 @@ impl WalFiles {
         WalFiles::map_segments(directory).map_err(|e| {
             let next = match e.kind() {
                 io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => {
-                    "Give the directory with the *.wal files."
+                    "give the directory with the *.wal files"
                 }
-                _ => "Run boltfs as a user who may read it, or check the disk.",
+                _ => "run boltfs as a user who may read it, or check the disk",
             };
             let directory = directory.maybe_quote();
             Failure::new(format!("the WAL in {directory} cannot be read: {e}"), next)
@@ -161,9 +162,9 @@ impl WalFiles {
                     "{} cannot be read to its end: its disk fails, or a program has truncated it",
                     self.directory.join(&file.name).maybe_quote()
                 ),
-                "If etcd is running, try again. Otherwise copy as much of the directory as can be \
-                 read to another disk, and work there.",
-            )),
+                "if etcd is running, try again",
+            )
+            .with(Note::hint("otherwise copy what can be read to another disk, and work there"))),
         }
     }
 }

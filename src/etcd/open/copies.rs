@@ -19,7 +19,8 @@ use crate::fs::copy::in_use::{self, VerifiedCopy, Writers};
 use crate::fs::copy::salvaged::{self, SalvageLosses, Salvaged};
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::Result;
-use crate::host::terminal::printer::say;
+use crate::host::terminal::message::Note;
+use crate::host::terminal::printer::say_note;
 use crate::host::terminal::progress::Progress;
 
 /// Opens a temporary database with all that can be salvaged of the one at `path`.
@@ -48,7 +49,7 @@ pub fn snapshot(
     patience: Duration,
     freeze: bool,
     wal: &WalOptions,
-) -> Result<(VerifiedCopy, Option<String>)> {
+) -> Result<(VerifiedCopy, Option<Note>)> {
     let received = pending_snap_db(path, wal);
     let source = received.as_deref().unwrap_or(path);
     let writers = if freeze { Writers::Freeze } else { Writers::LeaveRunning };
@@ -63,7 +64,7 @@ pub fn snapshot(
     let note = match from_wal {
         FromWal::Nothing => None,
         FromWal::Included(_, note) => note,
-        FromWal::LeftOut(note) => Some(note),
+        FromWal::LeftOut(text) => Some(Note::warning(text)),
     };
     Ok((verified, note))
 }
@@ -91,7 +92,7 @@ pub fn salvage(
         Ok(FromWal::Included(meta, note)) => {
             salvaged.meta = meta;
             if let Some(note) = note {
-                say(format!("note: {note}"));
+                say_note(&note);
             }
             return Ok(salvaged);
         }
@@ -111,7 +112,7 @@ enum FromWal {
     /// There is no WAL, or the copy had all of its entries.
     Nothing,
     /// The WAL's writes were committed to the copy with this meta page. The note counts them.
-    Included(Meta, Option<String>),
+    Included(Meta, Option<Note>),
     /// The copy lacks the WAL's writes. The note counts them.
     LeftOut(String),
 }
@@ -132,7 +133,7 @@ fn add_wal(path: &Path, copy: &DbFile, mode: WalMode, options: &WalOptions) -> R
         wal.warn_of_v2_keys();
         let writes = wal.describe_unapplied_writes(copy, &base, options);
         return Ok(writes.map_or(FromWal::Nothing, |writes| {
-            FromWal::LeftOut(format!("the copy lacks the {writes} that only the WAL has"))
+            FromWal::LeftOut(format!("the copy lacks {writes} that only the WAL has"))
         }));
     }
     let new_meta = wal.replay(copy, &base, Access::Copy, options, |replayed| {

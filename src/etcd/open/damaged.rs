@@ -33,8 +33,9 @@ use super::source;
 use crate::bolt::file::Disk;
 use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
+use crate::etcd::datadir::deleted;
 use crate::etcd::datadir::diagnosis::{DirectoryFiles, ReceivedDatabase};
-use crate::etcd::datadir::path::{find_file, without_database};
+use crate::etcd::datadir::path::find_file;
 use crate::etcd::datadir::state;
 use crate::etcd::datadir::wal_files::WalFiles;
 use crate::etcd::directory::DataDir;
@@ -45,8 +46,9 @@ use crate::fs::copy::{self, in_use};
 use crate::fs::database::{self, OpenDatabase, OpenMode};
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::{Failure, Result};
-use crate::host::file::deleted::IF_HIDDEN;
-use crate::host::terminal::printer::say;
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
+use crate::host::terminal::printer::say_note;
 use crate::host::terminal::progress::Progress;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
@@ -72,21 +74,6 @@ pub fn find(path: &Path, wal: &WalOptions) -> Result<PathBuf> {
     match directory.filter(DataDir::has_wal) {
         Some(directory) if !directory.database().exists() => Ok(directory.database()),
         _ => find_file(path),
-    }
-}
-
-/// Refuses a data directory without a database, for a command that needs that file. Unlike the
-/// error of [`find_file`], the advice repeats `--wal-dir`.
-///
-/// # Errors
-/// `path` is such a directory.
-pub fn require_database(path: &Path, wal: &WalOptions) -> Result<()> {
-    match DataDir::find(path) {
-        Some(directory) if matches!(directory.database().try_exists(), Ok(false)) => {
-            directory.refuse_deleted_files()?;
-            Err(without_database(path, wal))
-        }
-        _ => Ok(()),
     }
 }
 
@@ -181,8 +168,9 @@ fn open_wal(files: &DirectoryFiles, options: &Options) -> Result<Option<WalFiles
         if options.snapshot.is_some() && in_use::is_locked(&directory.database()) {
             return Err(Failure::new(
                 format!("{} is in use, and has no WAL", directory.member().maybe_quote()),
-                format!("If etcd runs with --wal-dir, give boltfs the same option. {IF_HIDDEN}"),
-            ));
+                "if etcd runs with --wal-dir, give boltfs the same option",
+            )
+            .with_all(deleted::if_hidden(directory)));
         }
         return Ok(None);
     }
@@ -245,9 +233,9 @@ impl Diagnosed {
         let wal = files.read_wal()?;
         let progress = Progress::shown(files.directory.root());
         if options.depth == Depth::Quick && files.is_large_and_plausible(&wal) {
-            let check = options.wal.command("check", files.directory.root());
-            let note = "only the end of this large database was verified";
-            say(format!("note: {note}. To verify all: {check}"));
+            let note =
+                Note::fact("only the end of this large database was verified; to verify all");
+            say_note(&note.run(files.directory.command("check")));
             return Ok(diagnosed);
         }
         let diagnosis = files.diagnose(&wal, &progress);
@@ -336,13 +324,11 @@ impl Diagnosed {
     fn take_recovered(&mut self) -> Option<Opened> {
         let recovered = self.damage.take()?;
         let directory = &self.files.directory;
-        log::warn!(
-            "{} is damaged (see boltfs check {}). This is the state that `boltfs repair` would \
-             write:\n  {}",
-            directory.root().maybe_quote(),
-            directory.arguments(),
-            recovered.plan.describe(SHOWN_KEYS).join("\n  ")
-        );
+        let shown = directory.root().maybe_quote();
+        let what =
+            format!("{shown} is damaged; this is the state that `boltfs repair` would write:");
+        let state = recovered.plan.describe(SHOWN_KEYS).into_iter().map(Note::detail);
+        logging::log(&Message::warning(what).with_all(state).with(next_step(directory)));
         Some(Opened {
             original: self.files.database.take(),
             plan: Some(recovered.plan),
@@ -390,36 +376,42 @@ pub fn diagnose_if_idle(path: &Path, options: &Options) -> Result<Idle> {
 /// Returns the failure for a command that would lose the data that `plan` recovers.
 pub fn refusal(plan: &Plan, directory: &DataDir) -> Failure {
     let keys = plural::count(plan.keys, "key");
-    let arguments = directory.arguments();
     // A repair that needs flags also needs the explanation that `check` gives with them.
     let next = if plan.refusals.is_empty() {
-        format!("A repair saves {keys}: boltfs repair {arguments}")
+        let repair = directory.command("repair");
+        Note::hint(format!("a repair saves {keys}"))
+            .run(repair.flag_if(plan.has_skipped_requests(), "--include-uncommitted"))
     } else {
-        format!("`boltfs repair` saves {keys}. For its flags: boltfs check {arguments}")
+        Note::hint(format!("`boltfs repair` saves {keys}; for its flags"))
+            .run(directory.command("check"))
     };
-    Failure::new(
-        describe_damage(plan, directory),
-        format!("Nothing was written; --force goes on regardless. {next}"),
-    )
+    Failure::of(format!("{} is damaged", directory.root().maybe_quote()))
+        .with_all(first_fault(plan))
+        .with(Note::fact("nothing was written; --force goes on regardless"))
+        .with(next)
 }
 
 /// Warns that a command works on the files of the damaged `directory` as they are.
 pub fn warn_of_damage(plan: &Plan, directory: &DataDir) {
     let shown = directory.root().maybe_quote();
     // The replay describes the damage of a WAL itself.
-    let what = if plan.source != StateSource::Database {
-        let damage = describe_damage(plan, directory);
-        format!("{damage} This command works without the keys that a repair would recover")
+    let warning = if plan.source != StateSource::Database {
+        let what = format!(
+            "{shown} is damaged; this command works without the keys that a repair would recover"
+        );
+        Message::warning(what).with_all(first_fault(plan))
     } else if !plan.exactness().may_lack_writes() {
-        format!("{shown} is damaged, but has all writes")
+        Message::warning(format!("{shown} is damaged, but has all writes"))
     } else {
-        format!("{shown} is damaged, and may have lost writes")
+        Message::warning(format!("{shown} is damaged, and may have lost writes"))
     };
-    let arguments = directory.arguments();
-    log::warn!("{what}. For the next step: boltfs check {arguments}");
+    logging::log(&warning.with(next_step(directory)));
 }
 
-fn describe_damage(plan: &Plan, directory: &DataDir) -> String {
-    let cause = plan.faults.first().map_or("", |fault| &fault.cause);
-    format!("{} is damaged. {cause}", directory.root().maybe_quote())
+fn first_fault(plan: &Plan) -> Option<Note> {
+    plan.faults.first().map(|fault| Note::detail(&fault.cause))
+}
+
+fn next_step(directory: &DataDir) -> Note {
+    Note::hint("for the next step").run(directory.command("check"))
 }

@@ -7,10 +7,10 @@ use super::options::{Access, WalMode};
 use crate::bolt::{DbFile, Disk, OpenOptions, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::datadir::member::backups_of;
-use crate::etcd::datadir::notices;
 use crate::etcd::datadir::path::parent_of_data_dirs;
 use crate::etcd::datadir::state::{self, ReplayOptions, WalSummary};
 use crate::etcd::datadir::wal_files::WalFiles;
+use crate::etcd::datadir::{deleted, notices};
 use crate::etcd::directory::{DataDir, PathKind, classify};
 use crate::etcd::is_etcd;
 use crate::etcd::meta::Cluster;
@@ -20,7 +20,8 @@ use crate::fs::database::advice::for_path_error;
 use crate::fs::database::{self, OpenMode};
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::{Failure, Result};
-use crate::host::file::deleted;
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 
@@ -44,8 +45,7 @@ pub(super) fn pending_snap_db(path: &Path, options: &WalOptions) -> Option<PathB
     let wal = files.read().ok()?;
     let received = directory.pending_snap_db(&wal, applied.unwrap_or(0))?;
     log::warn!(
-        "{} is out of date: etcd replaces it by {}, which it had received from the leader. That \
-         file is used here too",
+        "{} is out of date: etcd replaces it by {}, from the leader, which is used here too",
         path.maybe_quote(),
         received.maybe_quote()
     );
@@ -86,16 +86,13 @@ pub(super) fn find_data_dir(
         "{} has no WAL, and etcd's last writes may be only there",
         directory.member().maybe_quote()
     );
-    let next = "If etcd runs with --wal-dir, give boltfs the same option";
+    let next = "if etcd runs with --wal-dir, give boltfs the same option";
     if access == Access::Edit {
-        let shown = directory.root().maybe_quote();
-        let if_lost = format!(
-            "If the WAL is lost, create a new one first: boltfs etcd restore {shown} {shown} \
-             --force"
-        );
-        return Err(Failure::new(what, format!("{next}. {if_lost}")));
+        let restore = directory.restore_in_place_command().flag("--force");
+        let if_lost = Note::hint("if the WAL is lost, create a new one first").run(restore);
+        return Err(Failure::new(what, next).with(if_lost));
     }
-    log::warn!("{what}. {next}");
+    logging::log(&Message::warning(what).with(Note::hint(next)));
     Ok(None)
 }
 
@@ -109,7 +106,7 @@ pub(super) fn wal_files(
     let id = files.metadata().member;
     let wal = directory.wal();
     let member = directory.member().maybe_quote();
-    let advice = "Give the --wal-dir that etcd was started with.";
+    let advice = "give the --wal-dir that etcd was started with";
     if options.dir.is_some() && files.is_empty() {
         let what = format!("{} has no *.wal file", wal.maybe_quote());
         return Err(Failure::new(what, advice));
@@ -123,17 +120,17 @@ pub(super) fn wal_files(
                 .is_ok_and(|files| state::is_member(base, files.metadata().member))
         };
         let own_wal = backups_of(&wal).into_iter().rfind(belongs_to_base);
-        let wal = wal.maybe_quote();
-        return Err(Failure::new(
-            format!("{wal} is the WAL of member {id:x}, which the database in {member} lacks"),
-            own_wal.map_or(advice.to_owned(), |own_wal| {
-                let own_wal = own_wal.maybe_quote();
-                format!(
-                    "Its own WAL is {own_wal}. Put that back before etcd starts: mv -T {wal} \
-                     {wal}.undone && mv -T {own_wal} {wal}"
-                )
-            }),
-        ));
+        let what = format!(
+            "{} is the WAL of member {id:x}, which the database in {member} lacks",
+            wal.maybe_quote()
+        );
+        let next = own_wal.map_or(Note::hint(advice), |own_wal| {
+            // The names that the user has typed may be links, which `mv` would move.
+            let (own_wal, wal) = (own_wal.as_os_str().maybe_quote(), wal.as_os_str().maybe_quote());
+            Note::hint("put its own WAL back before etcd starts")
+                .run(format!("mv -T {wal} {wal}.undone && mv -T {own_wal} {wal}"))
+        });
+        return Err(Failure::new(what, next));
     }
     Ok(files)
 }
@@ -195,9 +192,9 @@ impl<'a> WalRead<'a> {
         let applied_index = self.summary.map_or(0, |summary| summary.applied);
         state::warn_of_damage(&self.wal, applied_index);
         if let Some(discarded) = self.directory.discarded_entries(&self.wal, applied_index) {
-            let what = discarded.describe();
-            let check = self.directory.arguments();
-            log::warn!("{what}. They are not replayed. For the next step: boltfs check {check}");
+            let next = Note::hint("they are not replayed; for the next step")
+                .run(self.directory.command("check"));
+            logging::log(&Message::warning(discarded.describe()).with(next));
         }
         state::warn_of_uncommitted(self.summary.map_or(0, |summary| summary.left_out));
         self.warn_of_v2_keys();
@@ -227,25 +224,27 @@ impl<'a> WalRead<'a> {
     pub fn warn_of_v2_keys(&self) {
         if self.v2_keys > 0 {
             let keys = notices::v2_keys(self.directory.member(), self.v2_keys);
-            log::warn!("{keys}, which boltfs does not show, copy or keep in a commit");
+            let loss =
+                Note::detail("boltfs does not show them, copy them, or keep them in a commit");
+            logging::log(&Message::warning(keys).with(loss));
         }
     }
 }
 
 /// Returns a note on the writes that were replayed into a copy, if any.
-pub(super) fn note_on_included_writes(wal: &WalSummary) -> Option<String> {
+pub(super) fn note_on_included_writes(wal: &WalSummary) -> Option<Note> {
     (wal.writes > 0).then(|| {
-        format!(
+        Note::fact(format!(
             "the copy includes {} that only etcd's WAL had, up to revision {}",
             plural::count(wal.writes, "write"),
             wal.revision_after_replay
-        )
+        ))
     })
 }
 
 pub(super) fn warn_of_unapplied(directory: &DataDir, writes: &str) {
     log::warn!(
-        "this is the database file alone, without the {writes} that only the WAL in {} has",
+        "this is the database file alone, without {writes} that only the WAL in {} has",
         directory.wal().maybe_quote()
     );
 }
@@ -259,7 +258,7 @@ pub(super) fn warn_of_unapplied(directory: &DataDir, writes: &str) {
 /// `path` is not a directory, or has none of etcd's files.
 pub fn find_member(path: &Path) -> Result<DataDir> {
     let shown = path.maybe_quote();
-    let next = "Give the data directory of each member, such as a copy of /var/lib/etcd.";
+    let next = "give the data directory of each member, such as a copy of /var/lib/etcd";
     let failure = match classify(path) {
         PathKind::DataDir | PathKind::Denied => return Ok(DataDir::at(path)),
         PathKind::Parent(children) => parent_of_data_dirs(path, &children),
@@ -267,11 +266,11 @@ pub fn find_member(path: &Path) -> Result<DataDir> {
         PathKind::NoDirectory => match fs::metadata(path) {
             Ok(_) => Failure::new(
                 format!(
-                    "{shown} is not a directory, and several paths are compared as the members of \
-                     an etcd cluster"
+                    "{shown} is not a directory, and several paths are compared as etcd members"
                 ),
-                format!("{next} Check database files without data directories."),
-            ),
+                next,
+            )
+            .with(Note::hint("check database files in a command without data directories")),
             Err(e) => Failure::new(format!("{shown}: {e}"), for_path_error(&e)),
         },
     };

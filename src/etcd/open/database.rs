@@ -7,7 +7,6 @@ use super::etcd::{refuse_untested, warn_if_untested};
 use super::opened::Opened;
 use super::options::{Access, Options, WalMode};
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
-use crate::etcd::datadir::running;
 use crate::etcd::repair::plan::StateSource;
 use crate::fs::commit::lost_commit;
 use crate::fs::copy::early::EarlyCopy;
@@ -65,8 +64,7 @@ fn open_state(path: &Path, access: Access, wal: WalMode, options: &Options) -> R
         Some(file) => file,
         None => options.acquire(path, access.open_mode())?,
     };
-    let snapshot = database::read(&file, options.state)
-        .map_err(|failure| running::with_wal_dir(failure, path, &options.wal))?;
+    let snapshot = database::read(&file, options.state)?;
     let doubts = if access.writes() { Doubts::without_advice(path) } else { Doubts::about(path) };
     doubts.add_from_metas(&snapshot);
     // Edits are refused at their commit, which `boltfs umount --force` can still ask for.

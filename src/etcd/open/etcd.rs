@@ -8,7 +8,10 @@ use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET, bucket};
 use crate::etcd::is_etcd;
 use crate::etcd::mvcc::index::{Index, IndexError};
 use crate::etcd::release::Version;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
 
 /// Refuses a database that is not etcd's.
@@ -31,12 +34,12 @@ pub fn verify_etcd(path: &Path, snapshot: &Snapshot) -> Result<()> {
     if let Err(e) = read_buckets() {
         return Err(Failure::new(
             format!("{} is damaged: {e}", path.maybe_quote()),
-            format!("See what to do: boltfs check {}", path.maybe_quote()),
+            Note::hint("see what to do").run(CommandLine::on("check", path)),
         ));
     }
     Err(Failure::new(
         format!("{} is not an etcd database", path.maybe_quote()),
-        "Give a data directory, its member/snap/db, or a snapshot.",
+        "give a data directory, its member/snap/db, or a snapshot",
     ))
 }
 
@@ -54,9 +57,11 @@ pub(super) fn warn_if_untested(database: &Snapshot) {
     static WARNING: Once = Once::new();
     if let Some(version) = untested_version(database) {
         WARNING.call_once(|| {
-            log::warn!(
-                "storage version {version} is newer than the tested ones (up to etcd {TESTED}): \
-                 boltfs may misread this database"
+            let what = format!(
+                "storage version {version} is newer than the tested ones (up to etcd {TESTED})"
+            );
+            logging::log(
+                &Message::warning(what).with(Note::detail("boltfs may misread this database")),
             );
         });
     }
@@ -75,7 +80,7 @@ pub fn refuse_untested(path: &Path, database: &Snapshot) -> Result<()> {
             "{} is from etcd {version}, which may not start from what this boltfs writes",
             path.maybe_quote()
         ),
-        "Nothing was written. Use a newer boltfs, or keep a copy and add --force.",
+        "nothing was written; use a newer boltfs, or keep a copy and add --force",
     ))
 }
 
@@ -96,8 +101,8 @@ pub fn build_index(snapshot: &Snapshot, revision: Option<i64>) -> Result<Index> 
 /// Adds advice to an error from building the index.
 pub fn index_failure(e: &IndexError) -> Failure {
     let next = match e {
-        IndexError::Compacted { .. } | IndexError::Future { .. } => "Give another revision.",
-        IndexError::NotEtcd | IndexError::Damaged(_) => "Look for damage: boltfs check DB",
+        IndexError::Compacted { .. } | IndexError::Future { .. } => "give another revision",
+        IndexError::NotEtcd | IndexError::Damaged(_) => "look for damage with `boltfs check`",
     };
     Failure::new(e.to_string(), next)
 }

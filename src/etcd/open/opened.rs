@@ -12,6 +12,7 @@ use super::options::{Access, Options, WalMode};
 use crate::bolt::check::Report;
 use crate::bolt::{DbFile, Snapshot};
 use crate::etcd::datadir::commit::MemberFacts;
+use crate::etcd::datadir::deleted;
 use crate::etcd::datadir::history::WalHistory;
 use crate::etcd::datadir::path::find_file;
 use crate::etcd::datadir::state::{self, WalSummary};
@@ -26,6 +27,8 @@ use crate::fs::database::advice::unusable;
 use crate::fs::database::doubt::{Doubt, Doubts};
 use crate::fs::database::{self, OpenDatabase, OpenMode};
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::Progress;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
@@ -76,7 +79,7 @@ pub fn to_check(user_path: &Path, options: &Options) -> Result<Opened> {
 /// # Errors
 /// The file cannot be opened, or another process has the lock.
 pub fn to_replace(path: &Path, wait: Duration) -> Result<DbFile> {
-    database::lock(path, OpenMode::Write, wait)
+    database::lock(path, OpenMode::Write, wait).map_err(deleted::lock_failure)
 }
 
 impl Opened {
@@ -183,7 +186,10 @@ impl Opened {
             if needs_wal {
                 return Err(failure);
             }
-            log::warn!("this is the database without its WAL: {failure}");
+            let warning = Message::warning("this is the database without its WAL:");
+            logging::log(
+                &warning.with(Note::detail(failure.what())).with_all(failure.notes().to_vec()),
+            );
         }
         Ok(self)
     }
@@ -198,13 +204,14 @@ impl Opened {
         options: &Options,
     ) -> Result<()> {
         let mode = if access == Access::Rewrite { OpenMode::Write } else { OpenMode::Read };
-        let mut received = database::open(path, mode, options.state, options.wait)?;
+        let mut received = database::open(path, mode, options.state, options.wait)
+            .map_err(deleted::lock_failure)?;
         Doubts::about(path).add_from_metas(&received.snapshot);
         if wal != WalMode::Leave {
             // Commits and their journal belong to the path of the database.
             let duplicate = received.file.file().try_clone().map_err(|e| {
                 let what = format!("cannot open {}: {e}", path.maybe_quote());
-                Failure::new(what, "Try again.")
+                Failure::new(what, "try again")
             })?;
             received.file = DbFile::from_file(duplicate, self.file.path());
         }
@@ -284,7 +291,7 @@ impl Opened {
     }
 
     /// Returns a note on the writes of the WAL that a copy of this database includes, if any.
-    pub fn note_on_copy(&self) -> Option<String> {
+    pub fn note_on_copy(&self) -> Option<Note> {
         // Only a replay sets the history.
         match (&self.history, &self.wal) {
             (Some(_), Some(wal)) => note_on_included_writes(wal),

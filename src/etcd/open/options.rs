@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::source::SnapshotRead;
 use crate::bolt::{DbFile, OpenOptions};
-use crate::etcd::datadir::running;
+use crate::etcd::datadir::deleted;
 use crate::fs::copy::in_use::TemporaryCopy;
 use crate::fs::database::{self, OpenMode};
 use crate::fs::program::wal::WalOptions;
@@ -98,11 +98,10 @@ pub struct Options {
 impl Options {
     /// Returns the file to work on for the database at `path`: the locked file, or its temporary copy.
     pub(super) fn acquire(&self, path: &Path, mode: OpenMode) -> Result<DbFile> {
-        let file = match self.temporary_copy(path, mode) {
+        match self.temporary_copy(path, mode) {
             Some(copy) => copy.map(|copy| copy.file),
-            None => database::lock(path, mode, self.wait),
-        };
-        file.map_err(|failure| running::with_wal_dir(failure, path, &self.wal))
+            None => database::lock(path, mode, self.wait).map_err(deleted::lock_failure),
+        }
     }
 
     /// Returns the temporary copy of the database at `path`, if the command reads one.

@@ -175,14 +175,14 @@ fn describe_effect_on_keys(
     let probable = plural::count(records.probable as u64, "record");
     if records.probable > 0 && likely {
         lines.push(format!(
-            "restored {probable} from before the last compaction that probably belong there: a key \
-             that was deleted long ago may be among them"
+            "restored {probable} from before the last compaction that probably belong there"
         ));
+        lines.push("a key that was deleted long ago may be among them".to_owned());
     } else if records.probable > 0 {
-        lines.push(format!(
-            "records that may have been compacted are not restored but in lost+found; --likely \
-             restores the ones that were probably still live: {probable}"
-        ));
+        lines.push(
+            "records that may have been compacted are not restored but in lost+found".to_owned(),
+        );
+        lines.push(format!("--likely restores the ones that were probably still live: {probable}"));
     }
     if records.has_lost_root {
         lines.push("members, leases, users and the authentication setting are lost".to_owned());
@@ -190,8 +190,8 @@ fn describe_effect_on_keys(
     lines.extend(records.report.unproved.iter().map(ToString::to_string));
     if records.gaps.iter().any(|gap| gap.revisions.last == OPEN_END) {
         lines.push(
-            "the latest revisions may be missing: keys that were changed there have their previous \
-             value, and deleted keys are back"
+            "the latest revisions may be missing: changed keys have old values, deleted keys are \
+             back"
                 .to_owned(),
         );
     }
@@ -202,10 +202,7 @@ fn describe_effect_on_keys(
         } else {
             format!("revisions {first} to {last} are missing")
         };
-        lines.push(format!(
-            "{which}: keys that were created there may be missing, and changed keys have their \
-             previous value"
-        ));
+        lines.push(format!("{which}: keys may be missing, or have their previous value"));
     }
     let suspect = records.suspect.iter().map(|key| visible::key(key));
     lines.extend(suspect.map(|key| format!("a part of a value of {key} may be damaged")));

@@ -12,8 +12,10 @@ use crate::etcd::buckets::KEY_BUCKET;
 use crate::etcd::datadir::path::find_file;
 use crate::etcd::directory::DataDir;
 use crate::fs::copy::in_use::{self, TemporaryCopy};
-use crate::fs::program::wal::WalOptions;
+use crate::fs::database::advice::salvage_command;
 use crate::host::failure::Result;
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 
 /// `--snapshot`: the command reads a temporary copy, and takes no lock.
 #[derive(Debug, Clone)]
@@ -68,7 +70,7 @@ pub(super) fn is_running(path: &Path) -> bool {
         && let Some(directory) = DataDir::of_database(path)
         && let Err(failure) = directory.refuse_deleted_files()
     {
-        log::warn!("{failure}");
+        logging::log(&Message::warning(failure.what()).with_all(failure.notes().to_vec()));
     }
     is_locked
 }
@@ -80,10 +82,10 @@ pub fn is_in_use(user_path: &Path) -> bool {
 
 /// Returns the next step for the damaged database at `user_path`, which is in use. Unlike a salvage
 /// of its copy, this one also reads etcd's WAL.
-pub fn advice_for_damage_in_use(user_path: &Path, wal: &WalOptions) -> String {
-    format!(
-        "Its application may not start again. While it runs, save what is readable: {} --snapshot \
-         SAVED",
-        wal.command("salvage", user_path)
-    )
+pub fn advice_for_damage_in_use(user_path: &Path) -> Vec<Note> {
+    vec![
+        Note::warning("its application may not start again"),
+        Note::hint("while it runs, save what is readable")
+            .run(salvage_command(user_path).flag("--snapshot")),
+    ]
 }

@@ -14,16 +14,22 @@ use crate::etcd::meta::Cluster;
 use crate::etcd::{is_etcd, open};
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::lost_commit;
+use crate::fs::database::advice::warn_of_dry_run_refusal;
 use crate::fs::database::{OpenDatabase, archive};
 use crate::fs::overlay::ViewOptions;
 use crate::fs::program::Program;
 use crate::fs::program::wal::WalOptions;
 use crate::fs::store::{CommitTarget, Store};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Progress;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::{DatabaseSource, Purpose, State};
 use crate::ops::job::{LockedDatabase, TransactionRequest};
+
+const PUT_MEMBER_BACK: &str =
+    "to undo a commit or a restore, put member.old-DATE back with the `mv` that it printed";
 
 impl Access {
     /// Returns the access that a file system with these options needs.
@@ -73,7 +79,7 @@ impl Opened {
     ) -> Result<Store> {
         match self.refusal {
             Some(failure) if destination == Destination::DryRun => {
-                log::warn!("without --dry-run this is refused: {}", failure.what());
+                warn_of_dry_run_refusal(&failure);
             }
             Some(failure) => return Err(failure),
             None => {}
@@ -90,7 +96,7 @@ impl Opened {
             match DataDirTarget::new(member, &self.snapshot, self.early_copy) {
                 Ok(target) => commit_target = Some(Box::new(target)),
                 Err(failure) if destination == Destination::DryRun => {
-                    log::warn!("without --dry-run this is refused: {failure}");
+                    warn_of_dry_run_refusal(&failure);
                 }
                 Err(failure) => return Err(failure),
             }
@@ -123,7 +129,6 @@ pub fn transaction(
     wal: WalOptions,
     covers_wal: bool,
 ) -> Result<(PathBuf, Opened, Destination)> {
-    super::damaged::require_database(&request.database, &wal)?;
     let path = find_file(&request.database)?;
     let backup = request.backup.clone();
     let destination = match request.output.clone() {
@@ -155,7 +160,7 @@ pub fn transaction(
         && !options.overwrite_lost_commit
         && let Err(failure) = lost_commit::refuse_overwriting(&path, &opened.snapshot)
     {
-        log::warn!("without --dry-run this is refused: {failure}");
+        warn_of_dry_run_refusal(&failure);
     }
     Ok((path, opened, destination))
 }
@@ -172,19 +177,12 @@ pub fn refuse_undo_in_data_dir(path: &Path, wal: &WalOptions) -> Result<()> {
     if is_alone || peek(path).is_some_and(|state| !is_etcd(&state)) {
         return Ok(());
     }
-    let mut lines = vec!["Nothing was written: the database must match the WAL.".to_owned()];
-    if !backups_of(directory.member()).is_empty() {
-        let way_back =
-            "To undo a commit by boltfs, put member.old-DATE back with the `mv` that it printed.";
-        lines.push(way_back.to_owned());
-    }
-    lines.push(format!(
-        "To bring back deleted keys: boltfs etcd undelete {}",
-        directory.arguments()
-    ));
     let root = directory.root().maybe_quote();
-    let what = format!("cannot undo a transaction in the etcd data directory {root}.");
-    Err(Failure::with_lines(what, lines))
+    let has_backups = !backups_of(directory.member()).is_empty();
+    Err(Failure::of(format!("cannot undo a transaction in the etcd data directory {root}"))
+        .with(Note::fact("nothing was written: the database must match the WAL"))
+        .with_all(has_backups.then(|| Note::hint(PUT_MEMBER_BACK)))
+        .with(Note::hint("to bring back deleted keys").run(directory.command("etcd undelete"))))
 }
 
 /// Refuses to make the older state of a data directory's database current, if the WAL does not
@@ -201,14 +199,13 @@ pub fn refuse_rollback_past_wal(request: &TransactionRequest, opened: &Opened) -
     }
     Err(Failure::new(
         format!(
-            "the WAL of {} does not belong to transaction {}, so a rollback would damage the data \
-             directory",
+            "a rollback would damage {}: its WAL does not belong to transaction {}",
             directory.member().maybe_quote(),
             opened.snapshot.meta().txid
         ),
-        "Nothing was written; --force rolls back anyway. To undo a commit or a restore by boltfs, \
-         put member.old-DATE back with the `mv` command that boltfs printed then.",
-    ))
+        PUT_MEMBER_BACK,
+    )
+    .with(Note::fact("nothing was written; --force rolls back anyway")))
 }
 
 /// Returns true if the WAL was replaced after the opened state. A commit or a restore writes a new
@@ -239,18 +236,13 @@ fn refuse_copy_without_wal(
         return Ok(());
     }
     let database = request.database.maybe_quote();
+    let compact = CommandLine::on("compact", &request.database).path(output);
     let output = output.maybe_quote();
-    let mut paths = format!("{database} {output}");
-    if let Some(dir) = &options.wal.dir {
-        paths.push_str(&format!(" --wal-dir {}", dir.maybe_quote()));
-    }
     Err(Failure::new(
         format!("{output} would be the database file of {database}, without the writes in the WAL"),
-        format!(
-            "Nothing was written; --force writes that file. For a file with all writes: boltfs \
-             compact {paths}"
-        ),
-    ))
+        Note::hint("for a file with all writes").run(compact),
+    )
+    .with(Note::fact("nothing was written; --force writes that file")))
 }
 
 // Opens the database of a command that uses the file system without a mount.
@@ -318,7 +310,7 @@ fn find(source: &DatabaseSource) -> Result<PathBuf> {
     if found.is_err() && source.database.is_dir() {
         return Err(directory_refusal(
             &source.database,
-            "Give a database file. In a mount, use the ordinary ls, cat, cp, mv and rm.",
+            "give a database file; in a mount, use the ordinary ls, cat, cp, mv and rm",
         ));
     }
     found

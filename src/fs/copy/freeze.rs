@@ -84,9 +84,9 @@ fn hidden_failure(path: &Path) -> Failure {
 /// Returns the advice for a process that cannot be stopped.
 fn advice_for_unstoppable() -> String {
     let first = if rustix::process::geteuid().is_root() {
-        "Run boltfs outside of containers"
+        "run boltfs outside of containers"
     } else {
-        "Run boltfs as root, outside of containers"
+        "run boltfs as root, outside of containers"
     };
-    format!("{first}, or copy without --freeze.")
+    format!("{first}, or copy without --freeze")
 }

@@ -18,8 +18,10 @@ use crate::fs::copy;
 use crate::fs::database::advice::unusable;
 use crate::fs::database::doubt::{self, Doubts};
 use crate::fs::database::{self, OpenMode};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::blocks;
+use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::text::quote::Quotable;
 
@@ -95,7 +97,7 @@ impl Original {
                     "{} is in use, and its file system may show old and new pages side by side",
                     path.maybe_quote()
                 ),
-                "Stop its application first, or copy it on the machine that has its disk.",
+                "stop its application first, or copy it on the machine that has its disk",
             ));
         }
         Ok(Original { file, is_idle, progress: Progress::shown(path) })
@@ -164,8 +166,11 @@ impl Original {
         if self.file.is_in_place().unwrap_or(false) || !path.exists() {
             return Ok(());
         }
-        let what = format!("{} was replaced while it was copied", path.maybe_quote());
-        Err(Failure::new(what, "There is no copy. Try again."))
+        let what = format!(
+            "{} was replaced while it was copied, and there is no copy",
+            path.maybe_quote()
+        );
+        Err(Failure::new(what, "try again"))
     }
 }
 
@@ -213,10 +218,9 @@ pub fn take(
     let damage = verify(&new.file, &doubts, &progress).err().map(|e| cause_of(&e));
     if is_idle && let Some(e) = damage {
         let shown = path.maybe_quote();
-        return Err(Failure::new(
-            format!("{shown} itself is damaged, and there is no copy: {e}"),
-            format!("See what is wrong: boltfs check {shown}"),
-        ));
+        return Err(Failure::of(format!("{shown} itself is damaged, and there is no copy"))
+            .with(Note::detail(e))
+            .with(Note::hint("see what is wrong").run(CommandLine::on("check", path))));
     }
     let how = match (pause, method) {
         (Some(pause), _) => pause,
@@ -282,10 +286,8 @@ fn too_fast_failure(path: &Path) -> Failure {
     let shown = path.maybe_quote();
     Failure::new(
         format!("commits to {shown} come faster than boltfs can follow, and there is no copy"),
-        format!(
-            "Try longer with --wait SECONDS, or pause the application for a moment: boltfs \
-             snapshot --freeze {shown} COPY"
-        ),
+        Note::hint("try longer with --wait SECONDS, or pause the application for a moment")
+            .run(CommandLine::new("snapshot").flag("--freeze").database(path).placeholder("COPY")),
     )
 }
 

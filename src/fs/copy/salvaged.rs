@@ -12,11 +12,12 @@ use crate::bolt::salvage::{self, Doubt, Kind, Missing, Options, Salvage, Start, 
 use crate::bolt::{CommitError, DbFile, Disk, Error, Map, Meta, OpenError, OpenOptions, Snapshot};
 use crate::fs::commit::proof::{VerifyingDisk, accept_all};
 use crate::fs::copy;
-use crate::fs::database::advice::unusable;
+use crate::fs::database::advice::{ANOTHER, unusable};
 use crate::fs::database::doubt::Doubts;
 use crate::fs::database::{self, OpenDatabase, OpenMode, lost_writes};
 use crate::fs::program::Program;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
@@ -207,11 +208,16 @@ impl Job<'_> {
             older.push(doubt.to_string());
         }
         if self.examination.is_some_and(|it| it.has(check::Kind::SnapshotHash)) {
-            older.push("the SHA-256 shows that a byte has changed, and the new file has no hash to show it".to_owned());
+            older.push(
+                "the SHA-256 shows that a byte has changed, and the new file has no hash \
+                to show it"
+                    .to_owned(),
+            );
         }
         let damaged_buckets = self.damaged_buckets(&salvage);
         if !self.is_verified {
-            older.extend(lost_writes::describe_id_gaps(&result, &salvage.lost_and_found));
+            let gaps = lost_writes::describe_id_gaps(&result, &salvage.lost_and_found);
+            older.extend(gaps.into_iter().map(|note| note.text));
         }
         let lost = SalvageLosses {
             is_whole: salvage.is_whole() && start.doubt.is_none_or(|doubt| doubt == Doubt::NoMeta),
@@ -279,10 +285,8 @@ fn no_state_failure(path: &Path, map: &Map, meta: Option<u8>, e: &Error) -> Fail
     match e {
         Error::Open(MetasLost { .. } | Checksum | Truncated { .. }) => {
             let shown = path.maybe_quote();
-            Failure::new(
-                format!("{shown}: {e}; no page in it can be the root of a database"),
-                "Take another copy or a backup of the database.",
-            )
+            Failure::new(format!("{shown}: {e}"), ANOTHER)
+                .with(Note::fact("no page in it can be the root of a database"))
         }
         e => unusable(path, map, meta, e),
     }

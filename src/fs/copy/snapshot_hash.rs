@@ -19,9 +19,8 @@ pub const LEN: usize = 32;
 /// The pages of a database end at a multiple of this many bytes.
 const ALIGNMENT: usize = 512;
 
-/// The start of a message about a snapshot whose hash is wrong.
-pub const WRONG_HASH: &str =
-    "the SHA-256 at the end of the etcd snapshot does not match its content";
+/// The cause in a message about a snapshot whose hash is wrong.
+pub const WRONG_HASH: &str = "the snapshot's SHA-256 is wrong";
 
 /// The state of the SHA-256 at the end of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -159,18 +158,14 @@ fn describe_trailer(snapshot: &Snapshot) -> Option<(Kind, String)> {
         SnapshotHash::None => return None,
         SnapshotHash::Right if len_before_appended_bytes(snapshot).is_some() => (
             Kind::Trailing,
-            "has a SHA-256 that is right for the pages before it: an etcd snapshot, which \
-             etcdutl refuses until the bytes after the hash are removed",
+            "is an etcd snapshot with bytes after its SHA-256, so etcdutl refuses it",
         ),
         SnapshotHash::Right => {
             (Kind::Trailing, "ends in a SHA-256 that matches all bytes before it: an etcd snapshot")
         }
         SnapshotHash::Wrong => (
             Kind::SnapshotHash,
-            "ends in 32 bytes as an etcd snapshot does, and they are not the SHA-256 of \
-             its content: it was changed after it was taken, or values in it are \
-             damaged. `etcdutl snapshot restore` (before etcd 3.5 `etcdctl`) refuses it \
-             without --skip-hash-check",
+            "the SHA-256 of the etcd snapshot is wrong: it was changed, or values are damaged",
         ),
     };
     Some((kind, text.to_owned()))

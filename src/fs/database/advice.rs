@@ -9,31 +9,61 @@ use super::file_type;
 use crate::bolt::page::Header;
 use crate::bolt::{Error, Map, Meta, Metas, OpenError, OpenOptions, Snapshot};
 use crate::fs::copy::snapshot_hash::{self, is_text};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 
-/// Advice for an incomplete copy of a database.
-pub const COPY_AGAIN: &str =
-    "Copy it again while nothing writes to it, or take a snapshot (etcdctl snapshot save).";
-/// Advice for a file that cannot be used.
-const ANOTHER: &str = "Take another copy or a backup of the database.";
+/// The hint for a file that cannot be used.
+pub const ANOTHER: &str = "take another copy or a backup of the database";
+
+/// Returns the hint for a file that may be a torn copy.
+pub fn copy_again() -> Note {
+    let snapshot = CommandLine::new("snapshot").placeholder("ORIGINAL").placeholder("COPY");
+    Note::hint("if this is a copy, take another").run(snapshot)
+}
 
 /// Returns the command that mounts the state of meta page `meta`, or the current state, read-only.
-pub fn read_only_mount_command(path: &Path, meta: Option<u8>) -> String {
-    let meta = meta.map_or(String::new(), |slot| format!("--meta {slot} "));
-    format!("boltfs {meta}-r {} MOUNTPOINT", path.maybe_quote())
+pub fn read_only_mount_command(path: &Path, meta: Option<u8>) -> CommandLine {
+    let mut command = CommandLine::mount();
+    if let Some(slot) = meta {
+        command = command.option("--meta", slot);
+    }
+    command.flag("-r").database(path).placeholder("MOUNTPOINT")
+}
+
+/// Returns the command that salvages the database at `path` into a new file.
+pub fn salvage_command(path: &Path) -> CommandLine {
+    CommandLine::on("salvage", path).placeholder("OUT")
+}
+
+/// Warns of a `refusal` that a later commit would meet. `when` says which commit that is.
+pub fn warn_of_refusal(when: &str, refusal: &Failure) {
+    let warning = Message::warning(format!("{when}:")).with(Note::detail(refusal.what()));
+    logging::log(&warning.with_all(refusal.notes().to_vec()));
+}
+
+/// Warns that only the dry run has spared the command this `refusal`.
+pub fn warn_of_dry_run_refusal(refusal: &Failure) {
+    warn_of_refusal("without --dry-run this is refused", refusal);
+}
+
+/// Returns the hint for a temporary directory that is full or cannot be written to.
+pub fn other_temp_dir() -> Note {
+    Note::hint("to use another directory").run(format!("TMPDIR=DIRECTORY {}", CommandLine::again()))
 }
 
 /// Returns the advice for the error `e` from resolving or opening a path.
 pub fn for_path_error(e: &io::Error) -> &'static str {
     match Errno::from_io_error(e) {
         Some(Errno::NOENT | Errno::NOTDIR | Errno::ISDIR | Errno::LOOP | Errno::NAMETOOLONG) => {
-            "Check the path."
+            "check the path"
         }
-        Some(Errno::ACCESS | Errno::PERM) => "Run the command as a user who may read it.",
-        Some(Errno::MFILE | Errno::NFILE) => "Raise the limit on open files (ulimit -n).",
-        _ => "See what the kernel says about its file system: dmesg | tail",
+        Some(Errno::ACCESS | Errno::PERM) => "run the command as a user who may read it",
+        Some(Errno::MFILE | Errno::NFILE) => "raise the limit on open files (ulimit -n)",
+        _ => "see what the kernel says about its file system: dmesg | tail",
     }
 }
 
@@ -53,13 +83,12 @@ pub fn unusable(path: &Path, map: &Map, meta: Option<u8>, e: &Error) -> Failure 
     }
     let next = match e {
         Error::Open(e) => advice_for_open_error(path, map, meta, *e),
-        _ => format!("Find out more with: boltfs check {shown}"),
+        _ => vec![Note::hint("find out more").run(CommandLine::on("check", path))],
     };
-    Failure::new(format!("{shown}: {e}"), next)
+    Failure::of(format!("{shown}: {e}")).with_all(next)
 }
 
-fn advice_for_open_error(path: &Path, map: &Map, meta: Option<u8>, e: OpenError) -> String {
-    let shown = path.maybe_quote();
+fn advice_for_open_error(path: &Path, map: &Map, meta: Option<u8>, e: OpenError) -> Vec<Note> {
     // The state of the other meta page may be usable. In a truncated file it counts only if it is
     // complete.
     let allow_truncated = !matches!(e, OpenError::Truncated { .. });
@@ -68,55 +97,56 @@ fn advice_for_open_error(path: &Path, map: &Map, meta: Option<u8>, e: OpenError)
         Snapshot::open(map.clone(), options).is_ok()
     };
     let usable_slot = [0, 1].into_iter().filter(|&slot| meta != Some(slot)).find(can_open);
+    let salvage = || {
+        Note::hint("keep this file as it is, and save its data pages").run(salvage_command(path))
+    };
     match e {
-        OpenError::Empty | OpenError::NeverInitialised => format!(
-            "There is nothing in it. {ANOTHER} To start with a new one, remove the file and use \
-             --create."
-        ),
-        OpenError::MetasLost { .. } => format!(
-            "Keep this file as it is. {ANOTHER} The data pages can be saved: boltfs salvage \
-             {shown} OUT"
-        ),
-        OpenError::NotBolt => "bbolt databases have the bytes ED DA 0C ED at offset 16, and etcd \
-             keeps its own at member/snap/db. If this is a backup, see \"snapshot missing hash\" in \
-             troubleshooting.md."
-            .to_owned(),
-        OpenError::BigEndian => "Mount it on a big-endian machine.".to_owned(),
-        OpenError::Version(_) => {
-            "No released bbolt writes that: the file is damaged, or not a bbolt database."
-                .to_owned()
-        }
+        OpenError::Empty | OpenError::NeverInitialised => vec![
+            Note::hint(ANOTHER),
+            Note::hint("to start with a new one, remove the file and use --create"),
+        ],
+        OpenError::MetasLost { .. } | OpenError::Checksum => vec![Note::hint(ANOTHER), salvage()],
+        OpenError::NotBolt => vec![
+            Note::background("bbolt databases have the bytes ED DA 0C ED at offset 16"),
+            Note::hint(
+                "check the path; for a backup, see \"snapshot missing hash\" in troubleshooting.md",
+            ),
+        ],
+        OpenError::BigEndian => vec![Note::hint("open it on a big-endian machine")],
+        OpenError::Version(_) => vec![
+            Note::fact(
+                "no released bbolt writes that: the file is damaged, or not a bbolt database",
+            ),
+            Note::hint(ANOTHER),
+        ],
         OpenError::Truncated { other_fits, .. } => {
-            let other = match usable_slot {
-                Some(slot) if other_fits => format!(
-                    ". The other state of the file, of meta page {slot}, is complete: {}",
-                    read_only_mount_command(path, Some(slot))
-                ),
-                _ => String::new(),
+            let browse = match usable_slot {
+                Some(slot) if other_fits => Note::hint(format!(
+                    "the other state of the file, of meta page {slot}, is complete"
+                ))
+                .run(read_only_mount_command(path, Some(slot))),
+                _ => Note::hint("to browse it").run(read_only_mount_command(path, meta)),
             };
-            format!(
-                "{COPY_AGAIN} It cannot be edited as it is. See what can be saved: boltfs \
-                 check {shown}. To browse it: {}{other}",
-                read_only_mount_command(path, meta)
-            )
-        }
-        OpenError::Checksum => {
-            format!("{ANOTHER} The data pages can be saved: boltfs salvage {shown} OUT")
+            let check = Note::hint("see what can be saved").run(CommandLine::on("check", path));
+            vec![copy_again(), check, browse]
         }
         OpenError::PageSize(_)
         | OpenError::PageSizeConflict(..)
         | OpenError::HighWaterMark(_)
         | OpenError::Root { .. }
         | OpenError::NoSuchMeta(_) => match usable_slot {
-            Some(slot) => format!(
-                "The other meta page leads to a tree. Check it with: boltfs check --meta {slot} \
-                 {shown}, and browse it with: {}",
-                read_only_mount_command(path, Some(slot))
-            ),
-            None => format!(
-                "Neither meta page leads to a tree. {ANOTHER} To save the remaining data: boltfs \
-                 salvage {shown} OUT"
-            ),
+            Some(slot) => vec![
+                Note::hint("the other meta page leads to a tree; check it")
+                    .run(CommandLine::new("check").option("--meta", slot).database(path)),
+                Note::hint("to browse it").run(read_only_mount_command(path, Some(slot))),
+            ],
+            None => {
+                vec![
+                    Note::fact("neither meta page leads to a tree"),
+                    Note::hint(ANOTHER),
+                    salvage(),
+                ]
+            }
         },
     }
 }
@@ -173,12 +203,11 @@ impl Alteration {
         let bytes = |len: usize| count(len as u64, "byte");
         match self {
             Alteration::TextBefore(len) => format!(
-                "has {} of text in front of the database, as a redirected command leaves them",
+                "has {} of text in front of the database, as from a redirected command",
                 bytes(len)
             ),
             Alteration::CarriageReturns { .. } => {
-                "has passed through a terminal (kubectl exec -t, \
-                docker exec -t, ssh -t), which has put a carriage return before each line feed"
+                "has passed through a terminal (exec -t, ssh -t), which turned LF into CR LF"
                     .to_owned()
             }
             Alteration::BytesAfter { extra, .. } => format!(
@@ -189,11 +218,12 @@ impl Alteration {
     }
 
     /// Returns the advice for the database at `path`, which has `len` bytes.
-    pub fn cure(self, path: &Path, len: usize) -> String {
+    pub fn cure(self, path: &Path, len: usize) -> Note {
         // The offsets of an unpacked database mean nothing in its archive.
         if !fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() == len as u64) {
-            return "Unpack the database, and check that file for the command that restores it."
-                .to_owned();
+            return Note::hint(
+                "unpack the database, and check that file for the command that restores it",
+            );
         }
         let shown = path.maybe_quote();
         let skip = |len: usize| format!("tail -c +{} {shown}", len + 1);
@@ -207,7 +237,8 @@ impl Alteration {
             Alteration::BytesAfter { len, .. } => format!("head -c {len} {shown}"),
         };
         let new = unused_name();
-        format!("Restore the original, and check it: {filter} >{new} && boltfs check {new}")
+        let check = CommandLine::new("check").arg(&new);
+        Note::hint("restore the original, and check it").run(format!("{filter} >{new} && {check}"))
     }
 }
 

@@ -21,9 +21,12 @@ use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 
 use super::last_write::LastWrite;
 use crate::bolt::{DbFile, Disk, Metas, OpenError};
+use crate::fs::database::advice::{other_temp_dir, warn_of_dry_run_refusal};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file::NewFile;
 use crate::host::process::signals;
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible;
 
@@ -105,9 +108,9 @@ impl Problem {
         let shown = path.maybe_quote();
         let temp_dir = std::env::temp_dir();
         let temporary = temp_dir.maybe_quote();
-        let elsewhere = "Use another directory: TMPDIR=DIRECTORY boltfs …".to_owned();
+
         let unreadable = |reason: String| {
-            let next = format!("Unpack what there is, and check the result: {command}");
+            let next = Note::hint("unpack what there is, and check the result").run(command);
             (format!("{shown} {reason}"), next)
         };
         let (what, next) = match self {
@@ -122,14 +125,14 @@ impl Problem {
                     needed.div_ceil(MIB),
                     free / MIB
                 ),
-                elsewhere,
+                other_temp_dir(),
             ),
             Problem::Unwritable(e) => {
-                (format!("{shown} cannot be unpacked in {temporary}: {e}"), elsewhere)
+                (format!("{shown} cannot be unpacked in {temporary}: {e}"), other_temp_dir())
             }
             Problem::NoDatabase => (
                 format!("{shown} holds no bbolt database"),
-                format!("To see what it holds: {command}"),
+                Note::hint("to see what it holds").run(command),
             ),
             Problem::Several([first, second]) => (
                 format!(
@@ -137,13 +140,13 @@ impl Problem {
                     visible::line(first),
                     visible::line(second)
                 ),
-                format!("Unpack it, and give one of them: {command}"),
+                Note::hint("unpack it, and give one of them").run(command),
             ),
             Problem::DataDirectory => (
                 format!(
                     "{shown} holds an etcd data directory, whose last writes may be only in its WAL"
                 ),
-                format!("Unpack it, and give the data directory: {command}"),
+                Note::hint("unpack it, and give the data directory").run(command),
             ),
         };
         Failure::new(what, next)
@@ -155,17 +158,18 @@ pub fn write_refusal(path: &Path) -> Failure {
     let shown = path.maybe_quote();
     Failure::new(
         format!("{shown} is an archived backup, which boltfs never changes"),
-        format!(
-            "An edit needs --output FILE, and a mount needs that or -r. For a plain copy of the \
-             database: boltfs snapshot {shown} copy.db"
-        ),
+        "an edit needs --output FILE, and a mount needs that or -r",
+    )
+    .with(
+        Note::hint("for a plain copy of the database")
+            .run(CommandLine::on("snapshot", path).arg("copy.db")),
     )
 }
 
 /// Warns that a dry run on `file` would be refused without `--dry-run`, if `file` is from a backup.
 pub fn warn_of_dry_run(file: &DbFile) {
     if file.is_contained() {
-        log::warn!("without --dry-run this is refused: {}", write_refusal(file.path()));
+        warn_of_dry_run_refusal(&write_refusal(file.path()));
     }
 }
 
@@ -585,7 +589,7 @@ fn find_database(archive: &mut Archive<'_>, path: &Path) -> Result<File, Problem
     let (name, file) = search.extracted.ok_or(Problem::NoDatabase)?;
     if let Some(nested) = search.nested_archive {
         log::warn!(
-            "reading {} in {}. Archives inside it, such as {}, are not searched for a database",
+            "reading {} in {}; archives inside it, such as {}, are not searched",
             visible::line(&name),
             path.maybe_quote(),
             visible::line(&nested)

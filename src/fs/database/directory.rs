@@ -28,7 +28,7 @@ pub fn verify_access(directory: &Path, access: Access) -> Result<(), &'static st
 pub fn no_permission(path: &Path, how: &str) -> Failure {
     Failure::new(
         format!("{} cannot be {how}: permission denied", path.maybe_quote()),
-        "Run boltfs as a user with access (sudo boltfs …), or work on a copy that you own.",
+        "run boltfs as a user with access (sudo boltfs …), or work on a copy that you own",
     )
     .with_kind(FailureKind::PermissionDenied)
 }

@@ -16,6 +16,10 @@ use crate::bolt::check::{Kind, Report, Severity};
 use crate::bolt::{Snapshot, lost_writes};
 use crate::fs::commit::lost_commit::damaged_newer_meta;
 use crate::fs::copy::snapshot_hash::{self, WRONG_HASH};
+use crate::fs::database::advice::salvage_command;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::Progress;
 use crate::host::text::quote::Quotable;
 
@@ -125,15 +129,12 @@ impl Doubts {
             return;
         };
         let shown = self.path.maybe_quote();
-        self.warn(
-            Doubt::LostCommit,
-            &format!(
-                "the last commit may be missing: meta page {slot} of {shown} is damaged, so \
-                 transaction {} is used",
-                state.meta().txid
-            ),
-            &format!("Keep {shown}, and recover that commit with: boltfs salvage {shown} OUT"),
-        );
+        let what =
+            format!("the last commit may be missing: meta page {slot} of {shown} is damaged");
+        let used = Note::fact(format!("transaction {} is used", state.meta().txid));
+        let next = Note::hint(format!("keep {shown}, and recover that commit"))
+            .run(salvage_command(&self.path));
+        self.warn(Doubt::LostCommit, Message::warning(what).with(used), next);
     }
 
     /// Checks all of `state`, adds the doubts that the check raises, and returns its report.
@@ -164,21 +165,18 @@ impl Doubts {
     fn warn_of_effect(&self, doubt: Doubt) {
         let shown = self.path.maybe_quote();
         let what = format!("{shown} {}: {}", doubt.effect(), doubt.cause());
-        self.warn(doubt, &what, &format!("Details: boltfs check {shown}"));
+        let next = Note::hint("for details").run(CommandLine::on("check", &self.path));
+        self.warn(doubt, Message::warning(what), next);
     }
 
-    fn warn(&self, doubt: Doubt, what: &str, next: &str) {
+    fn warn(&self, doubt: Doubt, warning: Message, next: Note) {
         let mut found = self.found.lock();
         if found.contains(&doubt) {
             return;
         }
         found.push(doubt);
         drop(found);
-        if self.gives_advice {
-            log::warn!("{what}. {next}");
-        } else {
-            log::warn!("{what}");
-        }
+        logging::log(&warning.with_all(self.gives_advice.then_some(next)));
     }
 }
 

@@ -5,6 +5,8 @@ use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 /// A file format that users mistake for a bbolt database, or that may contain one.
@@ -12,14 +14,40 @@ use crate::host::text::quote::Quotable;
 pub struct FileType {
     /// With an article: "a gzip file".
     pub name: &'static str,
-    /// The advice; `{}` stands for the file.
-    advice: &'static str,
+    advice: Advice,
+}
+
+/// The way to the data in a file of another format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Advice {
+    /// An archive that boltfs unpacks everywhere but in a data directory.
+    Restore,
+    /// This command unpacks the file; `{}` stands for the file.
+    Unpack(&'static str),
+    /// This command prints the file; `{}` stands for the file.
+    Print(&'static str),
+    /// This tool opens the directory of the file.
+    OpenDirectory(&'static str),
 }
 
 impl FileType {
-    /// Returns the advice for the file `path` of this type.
-    pub fn advice_for(&self, path: &Path) -> String {
-        self.advice.replace("{}", &path.maybe_quote().to_string())
+    /// Returns the hint for the file `path` of this type.
+    pub fn advice_for(&self, path: &Path) -> Note {
+        let on_file = |command: &str| command.replace("{}", &path.maybe_quote().to_string());
+        match self.advice {
+            Advice::Restore => {
+                let restore = CommandLine::new("etcd restore").placeholder("FILE");
+                Note::hint(
+                    "etcd cannot start on it; move it out of the data directory, and restore it",
+                )
+                .run(restore.placeholder("NEW_DIRECTORY"))
+            }
+            Advice::Unpack(command) => Note::hint("unpack it first").run(on_file(command)),
+            Advice::Print(command) => Note::hint("to print it").run(on_file(command)),
+            Advice::OpenDirectory(tool) => {
+                Note::hint(format!("the whole directory is the database: open it with {tool}"))
+            }
+        }
     }
 }
 
@@ -33,54 +61,41 @@ enum Position {
 
 const LEVELDB: FileType = FileType {
     name: "a file of LevelDB or RocksDB",
-    advice: "boltfs does not read that. The whole directory is the database: open it with \
-             leveldbutil or `ldb`.",
+    advice: Advice::OpenDirectory("`leveldbutil` or `ldb`"),
 };
-const BADGER: FileType = FileType {
-    name: "a file of Badger",
-    advice: "boltfs does not read that. The whole directory is the database: open it with \
-             `badger`.",
-};
-const LMDB: FileType = FileType {
-    name: "an LMDB database",
-    advice: "boltfs does not read that. Print it with: mdb_dump -a -n {}",
-};
-
-/// The advice for the formats that boltfs unpacks everywhere but in a data directory.
-const IN_DATA_DIR: &str = "etcd cannot start on it. Move it out of the data directory, and make a \
-                           new directory from it: boltfs etcd restore FILE NEW_DIRECTORY";
+const BADGER: FileType =
+    FileType { name: "a file of Badger", advice: Advice::OpenDirectory("`badger`") };
+const LMDB: FileType =
+    FileType { name: "an LMDB database", advice: Advice::Print("mdb_dump -a -n {}") };
 
 /// The formats with a magic number. The first ones may contain a bbolt database.
 const MAGIC_NUMBERS: &[(Position, &[u8], FileType)] = &[
-    (Position::Start(0), b"\x1f\x8b", FileType { name: "a gzip file", advice: IN_DATA_DIR }),
-    (Position::Start(0), b"PK\x03\x04", FileType { name: "a zip file", advice: IN_DATA_DIR }),
+    (Position::Start(0), b"\x1f\x8b", FileType { name: "a gzip file", advice: Advice::Restore }),
+    (Position::Start(0), b"PK\x03\x04", FileType { name: "a zip file", advice: Advice::Restore }),
     (
         Position::Start(0),
         b"\x28\xb5\x2f\xfd",
-        FileType { name: "a Zstandard file", advice: IN_DATA_DIR },
+        FileType { name: "a Zstandard file", advice: Advice::Restore },
     ),
     (
         Position::Start(0),
         b"\xfd7zXZ\0",
-        FileType { name: "an xz file", advice: "Unpack it first: xz -dc {} > copy.db" },
+        FileType { name: "an xz file", advice: Advice::Unpack("xz -dc {} > copy.db") },
     ),
     (
         Position::Start(0),
         b"BZh",
-        FileType { name: "a bzip2 file", advice: "Unpack it first: bzip2 -dc {} > copy.db" },
+        FileType { name: "a bzip2 file", advice: Advice::Unpack("bzip2 -dc {} > copy.db") },
     ),
     (
         Position::Start(257),
         b"ustar",
-        FileType { name: "a tar archive", advice: "Unpack it first: tar -xf {}" },
+        FileType { name: "a tar archive", advice: Advice::Unpack("tar -xf {}") },
     ),
     (
         Position::Start(0),
         b"SQLite format 3\0",
-        FileType {
-            name: "an SQLite database",
-            advice: "boltfs does not read that. Print it with: sqlite3 {} .dump",
-        },
+        FileType { name: "an SQLite database", advice: Advice::Print("sqlite3 {} .dump") },
     ),
     // MDB_MAGIC, after the header of the first page.
     (Position::Start(16), b"\xde\xc0\xef\xbe", LMDB),
@@ -106,7 +121,7 @@ pub fn of_file(path: &Path) -> Option<FileType> {
 }
 
 /// Returns a description and advice if the directory `path` is a database of another engine.
-pub fn of_directory(path: &Path) -> Option<(&'static str, String)> {
+pub fn of_directory(path: &Path) -> Option<(&'static str, Note)> {
     let has_entry = |test: &dyn Fn(&str) -> bool| {
         fs::read_dir(path)
             .into_iter()
@@ -122,14 +137,14 @@ pub fn of_directory(path: &Path) -> Option<(&'static str, String)> {
         ));
     }
     if has_entry(&|name| name == "CURRENT") && has_entry(&|name| name.starts_with("MANIFEST-")) {
-        return Some(("a database of LevelDB or RocksDB", DIRECTORY_ADVICE.to_owned()));
+        return Some(("a database of LevelDB or RocksDB", Note::hint(DIRECTORY_ADVICE)));
     }
     let is_badger =
         has_entry(&|name| name == "MANIFEST") && has_entry(&|name| name.ends_with(".vlog"));
-    is_badger.then(|| ("a database of Badger", DIRECTORY_ADVICE.to_owned()))
+    is_badger.then(|| ("a database of Badger", Note::hint(DIRECTORY_ADVICE)))
 }
 
-const DIRECTORY_ADVICE: &str = "boltfs reads only bbolt databases, which are single files.";
+const DIRECTORY_ADVICE: &str = "give a bbolt database, which is a single file";
 
 #[cfg(test)]
 mod tests {

@@ -8,14 +8,21 @@ use crate::bolt::lost_writes::{self, Cure, Evidence, Examination, Rollback};
 use crate::bolt::{Snapshot, salvage};
 use crate::fs::copy::snapshot_hash;
 use crate::fs::program::Program;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 
-/// The warning before an application starts on a database that lacks some of its records.
-pub const COPY_DATA_DIRECTORY: &str = "Before the application starts again, copy its whole data \
-    directory: containerd and Docker delete the data that their database does not mention.";
+/// Returns the warning before an application starts on a database that lacks some of its records.
+/// containerd and Docker delete the data that their database does not mention.
+pub fn back_up_data_directory() -> Note {
+    Note::warning(
+        "back up the application's data directory first; it may delete what its \
+        database lacks",
+    )
+}
 
 /// Maximum number of buckets that a sentence names.
 const MAX_NAMED: usize = 5;
@@ -109,13 +116,10 @@ pub fn refuse_stale(
         return Ok(());
     };
     let shown = path.maybe_quote();
-    Err(Failure::new(
-        format!("{shown} has lost a write: {}: {}", first.place, first.text),
-        format!(
-            "Nothing was written; --force goes on with the stale content. See what to do: boltfs \
-             check {shown}"
-        ),
-    ))
+    Err(Failure::of(format!("{shown} has lost a write"))
+        .with(Note::detail(format!("{}: {}", first.place, first.text)))
+        .with(Note::fact("nothing was written; --force goes on with the stale content"))
+        .with(Note::hint("see what to do").run(CommandLine::on("check", path))))
 }
 
 /// Names the state of `rollback`: "transaction 7".
@@ -137,22 +141,24 @@ pub fn describe_evidence(rollback: &Rollback) -> &'static str {
     }
 }
 
-/// Says what `rollback` costs, in keys and buckets.
+/// Says what `rollback` costs, in keys.
 pub fn describe_cost(rollback: &Rollback) -> String {
     let cost = &rollback.cost;
-    let mut text = format!(
-        "{} instead of the {} that were readable: {} restored, {} lost, {} with another value",
+    format!(
+        "{} instead of {}: {} restored, {} lost, {} changed",
         count(rollback.keys_after(), "key"),
         rollback.keys_now,
         cost.added,
         cost.removed,
         cost.changed
-    );
-    if cost.bucket_count > 0 {
-        let buckets = list_buckets(&cost.buckets, cost.bucket_count);
-        text.push_str(&format!(". Buckets that differ: {buckets}"));
-    }
-    text
+    )
+}
+
+/// Names the buckets that `rollback` changes, if any.
+pub fn differing_buckets(rollback: &Rollback) -> Option<Note> {
+    let cost = &rollback.cost;
+    let buckets = list_buckets(&cost.buckets, cost.bucket_count);
+    (cost.bucket_count > 0).then(|| Note::fact(format!("buckets that differ: {buckets}")))
 }
 
 /// Names the first of `total` buckets, and counts the others.
@@ -167,21 +173,26 @@ pub fn list_buckets(paths: &[salvage::Path], total: u64) -> String {
     }
 }
 
-/// Returns a sentence for each bucket of `state` with holes in its consecutive IDs. The top-level
-/// bucket `skipped` is left out.
-pub fn describe_id_gaps(state: &Snapshot, skipped: &[u8]) -> Vec<String> {
+/// Warns of each bucket of `state` with holes in its consecutive IDs. The top-level bucket
+/// `skipped` is left out.
+pub fn describe_id_gaps(state: &Snapshot, skipped: &[u8]) -> Vec<Note> {
     let gaps = lost_writes::id_gaps(state, skipped);
-    let sentences = gaps.iter().map(|gap| {
-        format!(
-            "bucket {}: its consecutive IDs have {}, the first from {} to {} ({} in all). A raft \
-             log does not work with a hole: if the cluster has other servers, remove this one and \
-             join it again with an empty data directory",
+    let warnings = gaps.iter().map(|gap| {
+        Note::warning(format!(
+            "bucket {}: its IDs have {}, the first from {} to {} ({})",
             show_path(&gap.bucket),
             count(gap.holes, "hole"),
             gap.first.start(),
             gap.first.end(),
             count(gap.missing, "missing ID"),
-        )
+        ))
     });
-    sentences.collect()
+    let advice = [
+        Note::fact("a raft log does not work with a hole"),
+        Note::hint(
+            "if the cluster has other servers, join this one again with an empty data \
+            directory",
+        ),
+    ];
+    warnings.chain(advice.into_iter().filter(|_| !gaps.is_empty())).collect()
 }

@@ -8,6 +8,7 @@ use std::any::Any;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt;
 
+use super::Undecryptable;
 use super::step::Level;
 use crate::bolt::{Bucket, Edits, Element, Error, Result, Snapshot};
 use crate::value::warning::Warning;
@@ -105,8 +106,8 @@ pub trait Tree: Send + Sync {
     /// Returns the bucket and the key under which the database stores `lease`.
     fn path_of_lease(&self, lease: i64) -> [Vec<u8>; 2];
 
-    /// Returns an explanation with advice, in whole sentences, if objects cannot be decrypted.
-    fn undecryptable(&self, snapshot: &Snapshot) -> Option<String>;
+    /// Returns the reason why objects cannot be decrypted, if that is so.
+    fn undecryptable(&self, snapshot: &Snapshot) -> Option<Undecryptable>;
 
     /// Validates the new `values` in the context of the whole database, and returns the warnings
     /// for each key. A key with `None` is deleted. `history` has the values that were compacted.

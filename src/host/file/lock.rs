@@ -7,11 +7,13 @@ use std::time::{Duration, Instant};
 
 use rustix::fs::{Mode, OFlags, major, minor};
 
-use super::deleted;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::process::procfs::{self, Holder};
 use crate::host::process::timeout;
+use crate::host::terminal::message::Note;
+use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 
 /// Opens a file only to identify it; the file need not be readable.
@@ -36,13 +38,37 @@ pub trait Lockable {
     fn try_lock(&self) -> io::Result<bool>;
 }
 
+/// The reason why a file was not locked.
+#[derive(Debug)]
+pub enum LockError {
+    /// Another process has the lock.
+    InUse(Box<InUse>),
+    /// The file cannot be opened, locked or read.
+    Other(Failure),
+}
+
+impl From<Failure> for LockError {
+    fn from(failure: Failure) -> LockError {
+        LockError::Other(failure)
+    }
+}
+
+impl From<LockError> for Failure {
+    fn from(error: LockError) -> Failure {
+        match error {
+            LockError::InUse(in_use) => in_use.failure(),
+            LockError::Other(failure) => failure,
+        }
+    }
+}
+
 /// Takes bbolt's lock on `file`, exclusive or shared as it was opened. Held until the file is
 /// closed.
 ///
 /// # Errors
 /// Another process still holds the lock after `timeout`; the message names the process. The wait
 /// is longer if the holder was killed, or is a boltfs process without a mount.
-pub fn take(file: &dyn Lockable, timeout: Duration) -> Result<()> {
+pub fn take(file: &dyn Lockable, timeout: Duration) -> Result<(), LockError> {
     let start = Instant::now();
     let mut patience = Patience { since: start, limit: Duration::ZERO, work: Vec::new() };
     let mut has_notified = false;
@@ -50,7 +76,7 @@ pub fn take(file: &dyn Lockable, timeout: Duration) -> Result<()> {
         let is_acquired = file.try_lock().map_err(|e| {
             Failure::new(
                 format!("cannot lock {}: {e}", file.path().maybe_quote()),
-                "Its file system may not support locks: work on a copy elsewhere.",
+                "its file system may not support locks: work on a copy elsewhere",
             )
         })?;
         if is_acquired {
@@ -80,12 +106,14 @@ pub fn take(file: &dyn Lockable, timeout: Duration) -> Result<()> {
 
 /// Takes the lock if its holder has released it while it was being examined. Otherwise returns the
 /// failure that names the holder.
-fn try_last_time(file: &dyn Lockable, timeout: Duration) -> Result<()> {
+fn try_last_time(file: &dyn Lockable, timeout: Duration) -> Result<(), LockError> {
     if matches!(file.try_lock(), Ok(true)) {
         return Ok(());
     }
-    deleted::refuse(file.path())?;
-    Err(in_use_failure(file, timeout).with_kind(FailureKind::InUse))
+    let locked = LockedFile::identify(file);
+    // The search touches no file, but reading `/proc` can block on a process.
+    let owner = timeout::within(SEARCH_TIMEOUT, move || find_owner(&locked)).unwrap_or_default();
+    Err(LockError::InUse(Box::new(InUse { path: file.path().to_owned(), owner, waited: timeout })))
 }
 
 /// How long to wait for a boltfs process that does no work. It may wait for an editor or a pager,
@@ -198,71 +226,92 @@ pub fn holders_of(file: &dyn Lockable) -> Vec<u32> {
     holders(&lock_id).iter().map(|holder| holder.pid).collect()
 }
 
-/// Returns the error for a database whose lock is still held after `waited`.
-fn in_use_failure(file: &dyn Lockable, waited: Duration) -> Failure {
-    let shown = file.path().maybe_quote();
-    let locked = LockedFile::identify(file);
-    // The search touches no file, but reading `/proc` can block on a process.
-    let owner = timeout::within(SEARCH_TIMEOUT, move || find_owner(&locked)).unwrap_or_default();
-    let processes = match owner {
-        LockOwner::Mounted { point } => {
-            return Failure::new(
-                format!("{shown} is mounted on {point} already"),
-                format!("Work there, or unmount it first: boltfs umount {point}"),
-            );
-        }
-        LockOwner::Elsewhere { point, pid } => {
-            return Failure::new(
-                format!(
-                    "{shown} is mounted on {point} already, by boltfs (pid {pid}), in another \
-                     mount namespace"
-                ),
-                format!("To commit its edits and end it: kill {pid}"),
-            );
-        }
-        LockOwner::Held(processes) => processes,
-    };
-    // Rounded up: the caller has already spent a fraction of `--wait`.
-    let wait_note = match waited.as_millis().div_ceil(1000) {
-        0 => "(--wait SECONDS waits for the lock.)".to_owned(),
-        1 => "It still has the lock after 1 second.".to_owned(),
-        n => format!("It still has the lock after {n} seconds."),
-    };
-    let what = format!("{shown} is in use by {}", describe_processes(&processes));
-    if processes.iter().any(|process| process.is_detached_daemon) {
-        let next = format!(
-            "It was unmounted. Its daemon commits and exits as soon as no process uses the mount \
-             any more. {wait_note}"
-        );
-        return Failure::new(what, next);
-    }
-    if may_hold_deleted_wal(file.path(), &processes) {
-        let next = format!("No WAL is next to it. {}", deleted::IF_HIDDEN);
-        return Failure::new(what, next);
-    }
-    let next = if processes.iter().any(|process| process.name == "etcd") {
-        format!("Stop etcd first, or work on a copy: boltfs snapshot {shown} COPY. {wait_note}")
-    } else {
-        format!("Stop that process first. {wait_note}")
-    };
-    let alternative = format!("To look meanwhile: boltfs -r --snapshot {shown} MOUNTPOINT");
-    Failure::new(what, next).with_alternative(alternative)
+/// A file whose lock another process holds.
+#[derive(Debug)]
+pub struct InUse {
+    path: PathBuf,
+    owner: LockOwner,
+    /// The time that the user has allowed for the wait.
+    waited: Duration,
 }
 
-/// Returns true if `database` is etcd's, has no WAL segment at the default place, and the open
-/// files of its `holders` are hidden from this user.
-fn may_hold_deleted_wal(database: &Path, holders: &[Process]) -> bool {
-    let is_hidden = |holder: &Process| !procfs::has_visible_files(holder.pid);
-    database.ends_with("member/snap/db")
-        && holders.iter().all(is_hidden)
-        && !has_wal_segment(&database.with_file_name("../wal"))
-}
+impl InUse {
+    /// Returns the path of the file.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
 
-fn has_wal_segment(directory: &Path) -> bool {
-    let Ok(entries) = fs::read_dir(directory) else {
-        return false;
-    };
-    entries.flatten().any(|entry| entry.path().extension() == Some("wal".as_ref()))
+    /// Returns true if the holder is not a mount, and its open files are hidden from this user.
+    pub fn is_holder_hidden(&self) -> bool {
+        let is_hidden = |p: &Process| !p.is_detached_daemon && !procfs::has_visible_files(p.pid);
+        matches!(&self.owner, LockOwner::Held(processes) if processes.iter().all(is_hidden))
+    }
+
+    /// Returns the failure that names the holder, without advice.
+    pub fn statement(&self) -> Failure {
+        let shown = self.path.maybe_quote();
+        let what = match &self.owner {
+            LockOwner::Mounted { point } => {
+                format!("{shown} is mounted on {} already", point.maybe_quote())
+            }
+            LockOwner::Elsewhere { point, pid } => format!(
+                "{shown} is mounted on {} already, by boltfs (pid {pid}), in another mount \
+                 namespace",
+                point.as_os_str().maybe_quote()
+            ),
+            LockOwner::Held(processes) => {
+                format!("{shown} is in use by {}", describe_processes(processes))
+            }
+        };
+        Failure::of(what).with_kind(FailureKind::InUse)
+    }
+
+    /// Returns the failure with the advice that fits the holder.
+    pub fn failure(&self) -> Failure {
+        self.statement().with_all(match &self.owner {
+            LockOwner::Mounted { point } => {
+                let umount = CommandLine::new("umount").path(point);
+                vec![Note::hint("work there, or unmount it first").run(umount)]
+            }
+            LockOwner::Elsewhere { pid, .. } => {
+                vec![Note::hint("to commit its edits and end it").run(format!("kill {pid}"))]
+            }
+            LockOwner::Held(processes) => self.advice_for(processes),
+        })
+    }
+
+    fn advice_for(&self, processes: &[Process]) -> Vec<Note> {
+        // Rounded up: the caller has already spent a fraction of `--wait`.
+        let seconds = self.waited.as_secs() + u64::from(self.waited.subsec_millis() > 0);
+        let mut notes = Vec::new();
+        if seconds > 0 {
+            notes.push(Note::fact(format!(
+                "it still has the lock after {}",
+                count(seconds, "second")
+            )));
+        }
+        let or_wait = if seconds == 0 { ", or wait for the lock with --wait SECONDS" } else { "" };
+        if processes.iter().any(|process| process.is_detached_daemon) {
+            notes.push(Note::fact(
+                "it was unmounted; its daemon commits and exits when no process uses the mount",
+            ));
+            notes.push(Note::hint(format!("end the processes that use the mount{or_wait}")));
+        } else if !processes.is_empty() && processes.iter().all(|p| is_other_boltfs(p.pid)) {
+            // The wait has already lasted while the command worked, so `--wait` would only stall.
+            notes.push(Note::hint(
+                "let it finish; if it feeds this command, save its output to a file first",
+            ));
+        } else {
+            let holder = if let [process] = processes { &process.name } else { "that process" };
+            notes.push(Note::hint(format!("stop {holder} first{or_wait}")));
+            // A command that takes `--snapshot` is told to use that.
+            if !CommandLine::again().flag("--snapshot").is_valid() {
+                let snapshot = CommandLine::on("snapshot", &self.path).placeholder("COPY");
+                notes.push(Note::hint("to work on a copy meanwhile").run(snapshot));
+            }
+        }
+        notes
+    }
 }
 
 fn describe_processes(processes: &[Process]) -> String {
@@ -284,11 +333,12 @@ struct LockedFile {
 }
 
 /// The holder of a lock.
+#[derive(Debug)]
 enum LockOwner {
     /// A boltfs daemon, with this mount point.
-    Mounted { point: String },
+    Mounted { point: PathBuf },
     /// A boltfs daemon, with a mount in another mount namespace.
-    Elsewhere { point: String, pid: u32 },
+    Elsewhere { point: PathBuf, pid: u32 },
     /// Other processes.
     Held(Vec<Process>),
 }
@@ -300,6 +350,7 @@ impl Default for LockOwner {
 }
 
 /// A process that holds a lock.
+#[derive(Debug)]
 struct Process {
     pid: u32,
     name: String,
@@ -369,11 +420,11 @@ fn find_owner(locked: &LockedFile) -> LockOwner {
 }
 
 /// Returns the mount point of the database at `path`, if boltfs has it mounted.
-fn mounted_at(table: &[Mount], path: &Path) -> Option<String> {
+fn mounted_at(table: &[Mount], path: &Path) -> Option<PathBuf> {
     let ours = table.iter().filter(|m| m.is_ours() && m.source == path);
     // Prefer the writable mount, which has the lock, to read-only mounts of copies.
     let mount = ours.max_by_key(|m| m.super_options.split(',').any(|option| option == "rw"))?;
-    Some(mount.point.maybe_quote().to_string())
+    Some(mount.point.clone())
 }
 
 /// Lists the processes that hold a lock on the file with this `/proc/locks` identity.

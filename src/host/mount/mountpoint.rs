@@ -10,8 +10,10 @@ use rustix::fs::{CWD, FileType, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
 
 use super::{mountinfo, stuck};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::procfs::path_of_descriptor;
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 /// Validates and opens the mount point `requested`.
@@ -30,15 +32,12 @@ pub fn check(requested: &Path, database: &Path) -> Result<MountPoint> {
     let stat = rustix::fs::fstat(&mount_point.directory)
         .map_err(|e| unusable_failure(requested, &e.into()))?;
     if !FileType::from_raw_mode(stat.st_mode).is_dir() {
-        return Err(Failure::new(
-            format!("{shown} is not a directory"),
-            "Give a directory to mount on, after the database: boltfs DB MOUNTPOINT",
-        ));
+        return Err(Failure::new(format!("{shown} is not a directory"), directory_hint()));
     }
     if database.starts_with(&point) {
         return Err(Failure::new(
             format!("{shown} holds the database itself ({})", database.maybe_quote()),
-            "The mount would hide it: mount on another directory, such as an empty one next to it.",
+            "the mount would hide it: mount on another directory, such as an empty one next to it",
         ));
     }
     warn_if_not_empty(&mount_point);
@@ -55,7 +54,7 @@ fn verify_free(requested: &Path, point: &Path) -> Result<()> {
     if !mount.is_ours() {
         return Err(Failure::new(
             format!("{shown} is a mount point already (type {}, {source})", mount.fstype),
-            "Mount on another directory.",
+            "mount on another directory",
         ));
     }
     let what = if is_dead(point) {
@@ -63,7 +62,7 @@ fn verify_free(requested: &Path, point: &Path) -> Result<()> {
     } else {
         format!("{source} is mounted on {shown} already")
     };
-    let next = format!("Unmount it first: boltfs umount {}", point.maybe_quote());
+    let next = Note::hint("unmount it first").run(CommandLine::new("umount").path(point));
     Err(Failure::new(what, next))
 }
 
@@ -160,7 +159,7 @@ impl TempMountPoint {
         nix::unistd::mkdtemp(&template).map(TempMountPoint).map_err(|e| {
             Failure::new(
                 format!("cannot make a mount point {}: {}", template.maybe_quote(), e.desc()),
-                "Give a directory to mount on: boltfs DB MOUNTPOINT -- COMMAND",
+                "give a directory to mount on, between the database and `--`",
             )
         })
     }
@@ -196,28 +195,34 @@ fn unusable_failure(requested: &Path, e: &io::Error) -> Failure {
     match e.kind() {
         io::ErrorKind::NotFound => Failure::new(
             format!("the mount point {shown} does not exist"),
-            format!("Create it: mkdir {shown}"),
+            Note::hint("create it").run(format!("mkdir {shown}")),
         ),
         io::ErrorKind::PermissionDenied => Failure::new(
             format!("the mount point {shown} cannot be reached: permission denied"),
-            "Mount on a directory of your own.",
+            "mount on a directory of your own",
         ),
-        io::ErrorKind::NotADirectory => Failure::new(
-            format!("a component of {shown} is not a directory"),
-            "Give a directory to mount on, after the database: boltfs DB MOUNTPOINT",
-        ),
+        io::ErrorKind::NotADirectory => {
+            Failure::new(format!("a component of {shown} is not a directory"), directory_hint())
+        }
         _ => Failure::new(
             format!("the mount point {shown} cannot be used: {e}"),
-            "Mount on another directory.",
+            "mount on another directory",
         ),
     }
+}
+
+fn directory_hint() -> Note {
+    Note::hint("give a directory to mount on, after the database")
+        .run(CommandLine::mount().placeholder("DB").placeholder("MOUNTPOINT"))
 }
 
 /// Returns the error for an unreadable mount table, without which no mount is safe.
 pub fn no_table(e: &io::Error) -> Failure {
     let next = match Errno::from_io_error(e) {
-        Some(Errno::MFILE | Errno::NFILE) => "Allow more open files: ulimit -n 1024",
-        _ => "boltfs needs /proc: mount -t proc proc /proc",
+        Some(Errno::MFILE | Errno::NFILE) => {
+            Note::hint("allow more open files").run("ulimit -n 1024")
+        }
+        _ => Note::hint("boltfs needs /proc").run("mount -t proc proc /proc"),
     };
     Failure::new(format!("cannot read /proc/self/mountinfo: {e}"), next)
 }
@@ -256,7 +261,9 @@ mod tests {
             "the mount point /no/such/dir does not exist. Create it: mkdir /no/such/dir"
         );
         assert!(refusal_for("/proc").starts_with("/proc is a mount point already (type proc"));
-        assert!(refusal_for("/etc/passwd").starts_with("/etc/passwd is not a directory. Give"));
+        assert!(
+            refusal_for("/etc/passwd").starts_with("/etc/passwd is not a directory\nhint: give")
+        );
         assert!(refusal_for("/etc/passwd/x").starts_with("a component of /etc/passwd/x is not"));
         assert!(
             check(Path::new("/proc/tty"), Path::new("/proc/tty/db"))

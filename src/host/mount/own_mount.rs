@@ -15,9 +15,12 @@ use parking_lot::Mutex;
 use rustix::fs::{AtFlags, Mode, OFlags, StatxFlags};
 
 use super::{busy, mountinfo, mountpoint, stuck, syscall};
+use crate::host::failure::Failure;
 use crate::host::mount::mountinfo::{Device, Mount};
 use crate::host::mount::syscall::{Refused, UnmountMode};
 use crate::host::process::procfs;
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
 
 /// The mount that this process serves.
@@ -154,11 +157,11 @@ impl OwnMount {
     pub fn detach_or_warn(&self, place: &Mount) {
         match self.detach(place) {
             Ok(()) | Err(Refused::NotMounted) => {}
-            Err(e) => log::warn!(
-                "{} stays mounted: {e}. Unmount it with {}",
-                place.point.maybe_quote(),
-                mountpoint::unmount_command(&place.point)
-            ),
+            Err(e) => {
+                let what = format!("{} stays mounted: {e}", place.point.maybe_quote());
+                let next = Note::hint("unmount it").run(mountpoint::unmount_command(&place.point));
+                logging::log(&Message::warning(what).with(next));
+            }
         }
     }
 }
@@ -180,17 +183,15 @@ fn point_of(id: u64) -> Option<PathBuf> {
     Some(mount.point)
 }
 
-/// Returns the message for a covered mount point, and the advice.
-pub fn covered(point: &Path, by: Option<&Path>) -> (String, String) {
+/// Returns the failure for a covered mount point.
+pub fn covered(point: &Path, by: Option<&Path>) -> Failure {
     let point = point.maybe_quote();
-    let Some(by) = by.map(|path| path.maybe_quote().to_string()) else {
-        return (
-            format!("another mount covers {point}"),
-            "Unmount that first. It is still mounted, and nothing is lost.".to_owned(),
-        );
-    };
-    (
-        format!("the mount on {by} covers {point}"),
-        format!("Unmount that first: umount {by}. Nothing was done, and nothing is lost."),
-    )
+    let next = Note::hint("nothing is lost; unmount that first");
+    match by.map(Quotable::maybe_quote) {
+        Some(by) => Failure::new(
+            format!("the mount on {by} covers {point}"),
+            next.run(format!("umount {by}")),
+        ),
+        None => Failure::new(format!("another mount covers {point}"), next),
+    }
 }

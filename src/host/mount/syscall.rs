@@ -23,6 +23,8 @@ use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::mount::mountinfo::{Device, Mount};
 use crate::host::mount::mountpoint::{MountPoint, no_table};
 use crate::host::process::procfs;
+use crate::host::process::root_fs::WITHOUT_MOUNT;
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 /// The users who may access the mount, besides the one who created it.
@@ -98,9 +100,9 @@ fn find_new_mount(plan: &MountPlan, old_table: &[Mount]) -> Result<Mount> {
         }
     }
     let next = if remaining_points.is_empty() {
-        "Nothing is left mounted. Mount on a directory that nobody else can change.".to_owned()
+        Note::hint("nothing is left mounted; mount on a directory that nobody else can change")
     } else {
-        format!("Unmount what was mounted: umount {}", remaining_points.join(" "))
+        Note::hint("unmount what was mounted").run(format!("umount {}", remaining_points.join(" ")))
     };
     Err(Failure::new(
         format!("something else was put in the place of {shown} while it was being mounted on"),
@@ -168,28 +170,29 @@ fn describe(e: Errno) -> &'static str {
     nix::errno::Errno::from_raw(e.raw_os_error()).desc()
 }
 
+const NOT_PERMITTED: &str = "mounting is not permitted here";
+const IN_CONTAINER: &str = "a container needs --device /dev/fuse --cap-add SYS_ADMIN";
+const UNCHANGED: &str = "nothing was mounted, and the database is unchanged";
+
+fn load_fuse() -> Vec<Note> {
+    let load =
+        Note::hint("the kernel has no FUSE support loaded; run as root").run("modprobe fuse");
+    vec![load, Note::hint(IN_CONTAINER)]
+}
+
 /// Returns the error for a system that cannot mount, with the commands that work without.
-fn fuse_unavailable(what: String, next: &str) -> Failure {
-    let next = format!(
-        "{next} Or do without a mount: boltfs ls, cat, put, mv and rm; boltfs export and apply."
-    );
-    Failure::new(what, next).with_kind(FailureKind::NoFuse)
+fn fuse_unavailable(what: String, next: impl IntoIterator<Item = Note>) -> Failure {
+    Failure::of(what).with_all(next).with(Note::hint(WITHOUT_MOUNT)).with_kind(FailureKind::NoFuse)
 }
 
 fn mount_failure(plan: &MountPlan, e: Errno) -> Failure {
     let what = format!("cannot mount on {}: {}", plan.point.path().maybe_quote(), describe(e));
     match e {
-        Errno::NOENT | Errno::NODEV | Errno::NXIO => fuse_unavailable(
-            what,
-            "The kernel has no FUSE support loaded: run `modprobe fuse`, or give the container \
-             --device /dev/fuse --cap-add SYS_ADMIN.",
-        ),
-        Errno::PERM | Errno::ACCESS => fuse_unavailable(
-            what,
-            "Mounting is not permitted here: a container needs --device /dev/fuse --cap-add \
-             SYS_ADMIN.",
-        ),
-        _ => Failure::new(what, "Nothing was mounted, and the database is unchanged."),
+        Errno::NOENT | Errno::NODEV | Errno::NXIO => fuse_unavailable(what, load_fuse()),
+        Errno::PERM | Errno::ACCESS => {
+            fuse_unavailable(what, [Note::fact(NOT_PERMITTED), Note::hint(IN_CONTAINER)])
+        }
+        _ => Failure::new(what, Note::fact(UNCHANGED)),
     }
 }
 
@@ -211,7 +214,7 @@ fn mount_with_fusermount(plan: &MountPlan) -> Result<OwnedFd> {
     let to_failure = |e: io::Error| {
         Failure::new(
             format!("cannot mount on {}: {e}", plan.point.path().maybe_quote()),
-            "Nothing is mounted; the database is unchanged.",
+            Note::fact(UNCHANGED),
         )
     };
     let (ours, theirs) = UnixStream::pair().map_err(to_failure)?;
@@ -261,13 +264,15 @@ fn run_fusermount(configure: impl Fn(&mut Command)) -> Result<Output> {
             // Root needs it only without the right to mount.
             io::ErrorKind::NotFound if rustix::process::geteuid().is_root() => fuse_unavailable(
                 "mounting is not permitted here, not even to root".to_owned(),
-                "A container needs --device /dev/fuse --cap-add SYS_ADMIN.",
+                [Note::hint(IN_CONTAINER)],
             ),
             io::ErrorKind::NotFound => fuse_unavailable(
                 format!("{FUSERMOUNT} is not installed, and only root can mount without it"),
-                "Install it (Debian, Ubuntu, Fedora: package fuse3), or run boltfs as root.",
+                [Note::hint(
+                    "install it (Debian, Ubuntu, Fedora: package fuse3), or run boltfs as root",
+                )],
             ),
-            _ => Failure::new(format!("cannot run {FUSERMOUNT}: {e}"), "Run boltfs as root."),
+            _ => Failure::new(format!("cannot run {FUSERMOUNT}: {e}"), "run boltfs as root"),
         })
 }
 
@@ -277,29 +282,34 @@ fn fusermount_failure(plan: &MountPlan, output: &Output) -> Failure {
         let uid = rustix::process::getuid().as_raw();
         return Failure::new(
             format!("user id {uid} is not in /etc/passwd, which fusermount3 needs"),
-            "Run boltfs as root, or add the user.",
+            "run boltfs as root, or add the user",
         );
     }
     let what = format!("cannot mount on {}: {message}", plan.point.path().maybe_quote());
     if message.contains("user_allow_other") {
-        let next = "Ask root to put a line `user_allow_other` into /etc/fuse.conf, or mount \
-                    without -o allow_other and -o allow_root.";
+        let next = "ask root to add `user_allow_other` to /etc/fuse.conf, or drop -o allow_other \
+            and allow_root";
         return Failure::new(what, next);
     }
     if message.contains("no write access") || message.contains("not owned") {
-        return Failure::new(what, "Mount on a directory of your own.");
+        return Failure::new(what, "mount on a directory of your own");
     }
     let next = if message.contains("/dev/fuse: Permission denied") {
-        "Ask root to let users open it (chmod 666 /dev/fuse, as most systems have it), or run \
-         boltfs as root."
+        vec![
+            Note::hint("run boltfs as root, or ask root to let users open it")
+                .run("chmod 666 /dev/fuse"),
+        ]
     } else if message.contains("/dev/fuse") || message.contains("device not found") {
-        "The kernel has no FUSE support loaded: run `modprobe fuse` as root, or give the container \
-         --device /dev/fuse --cap-add SYS_ADMIN."
+        load_fuse()
     } else if message.contains("Operation not permitted") {
-        "Mounting is not permitted here: a container needs --device /dev/fuse --cap-add SYS_ADMIN; \
-         or fusermount3 is not set-user-id root (as root: chmod u+s \"$(command -v fusermount3)\")."
+        vec![
+            Note::fact(NOT_PERMITTED),
+            Note::hint(IN_CONTAINER),
+            Note::hint("if fusermount3 is not set-user-id root, run as root")
+                .run("chmod u+s \"$(command -v fusermount3)\""),
+        ]
     } else {
-        "Nothing was mounted, and the database is unchanged."
+        vec![Note::fact(UNCHANGED)]
     };
     fuse_unavailable(what, next)
 }

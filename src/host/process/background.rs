@@ -16,6 +16,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::mountpoint;
 use crate::host::mount::syscall::{self, UnmountMode};
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::text::quote::Quotable;
 
@@ -32,7 +33,7 @@ pub fn start(args: &[OsString], point: Option<&Path>) -> Result<u8> {
     let to_failure = |e: io::Error| {
         Failure::new(
             format!("cannot start the mount daemon: {e}"),
-            "Run it in the foreground: boltfs -f DB MOUNTPOINT",
+            "run it in the foreground, with -f",
         )
     };
     let (mut reader, writer) = io::pipe().map_err(to_failure)?;
@@ -58,9 +59,9 @@ pub fn start(args: &[OsString], point: Option<&Path>) -> Result<u8> {
     Ok(0)
 }
 
-/// Removes a stale mount that a failed daemon may have left on `point`. The error is the advice if
+/// Removes a stale mount that a failed daemon may have left on `point`. The error is the warning if
 /// one remains.
-fn remove_stale_mount(point: Option<&Path>, old_table: &[Mount]) -> Result<(), String> {
+fn remove_stale_mount(point: Option<&Path>, old_table: &[Mount]) -> Result<(), Message> {
     let new_mount = point
         .and_then(|point| mountinfo::resolve(point).ok())
         .and_then(|point| mountinfo::at(&point).ok().flatten())
@@ -76,18 +77,16 @@ fn remove_stale_mount(point: Option<&Path>, old_table: &[Mount]) -> Result<(), S
     if !mountinfo::is_there(&mount) {
         return Ok(());
     }
-    Err(format!(
-        "a stale mount was left on {0}. Remove it: {1}",
-        mount.point.maybe_quote(),
-        mountpoint::unmount_command(&mount.point)
-    ))
+    let next = Note::hint("remove it").run(mountpoint::unmount_command(&mount.point));
+    Err(Message::warning(format!("a stale mount was left on {}", mount.point.maybe_quote()))
+        .with(next))
 }
 
 /// Reports a daemon that has exited without a live mount. `cleanup` is the result of
 /// [`remove_stale_mount`].
-fn report_failed_start(status: ExitStatus, cleanup: Result<(), String>) -> Result<u8> {
-    if let Err(advice) = &cleanup {
-        say(advice.as_str());
+fn report_failed_start(status: ExitStatus, cleanup: Result<(), Message>) -> Result<u8> {
+    if let Err(warning) = &cleanup {
+        say(warning);
     }
     if let Some(code) = status.code() {
         // Without a live mount the exit status is never 0.
@@ -97,13 +96,10 @@ fn report_failed_start(status: ExitStatus, cleanup: Result<(), String>) -> Resul
         });
     }
     let signal = status.signal().unwrap_or_default();
-    let state = if cleanup.is_ok() { "Nothing is mounted. " } else { "" };
-    Err(Failure::new(
-        format!("the process that was to serve the mount was killed by signal {signal}"),
-        format!(
-            "{state}Is there too little memory (ulimit -v)? For more: boltfs -f -v DB MOUNTPOINT"
-        ),
-    ))
+    let what = format!("the process that was to serve the mount was killed by signal {signal}");
+    let next = "check the memory limit (ulimit -v); for more, mount with -f -v";
+    Err(Failure::new(what, next)
+        .with_all(cleanup.is_ok().then(|| Note::fact("nothing is mounted"))))
 }
 
 /// Closes the descriptors inherited from the shell, such as a script's lock file. Must be called in

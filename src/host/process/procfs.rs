@@ -137,7 +137,7 @@ pub(in crate::host) fn has_open(pid: u32, path: &Path) -> bool {
 }
 
 /// Returns true if this user may see which files the process has open.
-pub(in crate::host) fn has_visible_files(pid: u32) -> bool {
+pub fn has_visible_files(pid: u32) -> bool {
     let is_visible = |(_, link): &(String, PathBuf)| fs::read_link(link).is_ok();
     descriptors(pid).iter().any(is_visible)
 }
@@ -156,7 +156,7 @@ pub fn other_pids() -> Vec<u32> {
 }
 
 /// Lists the names and paths of the entries in `/proc/PID/fd`.
-pub(in crate::host) fn descriptors(pid: u32) -> Vec<(String, PathBuf)> {
+pub fn descriptors(pid: u32) -> Vec<(String, PathBuf)> {
     let Ok(entries) = fs::read_dir(format!("/proc/{pid}/fd")) else {
         return Vec::new();
     };
@@ -196,7 +196,7 @@ pub fn holders(pids: impl IntoIterator<Item = u32>, lock_id: &str) -> Vec<Holder
 
 /// Lists the other processes that have taken an exclusive flock(2) on any file. A line of
 /// `/proc/locks` reads `1: FLOCK  ADVISORY  WRITE 1234 fd:01:5678 0 EOF`.
-pub(in crate::host) fn exclusive_lockers() -> BTreeSet<u32> {
+pub fn exclusive_lockers() -> BTreeSet<u32> {
     let table = fs::read_to_string("/proc/locks").unwrap_or_default();
     let mut lockers = BTreeSet::new();
     for line in table.lines() {
@@ -212,12 +212,12 @@ pub(in crate::host) fn exclusive_lockers() -> BTreeSet<u32> {
 }
 
 /// Returns a path to the file that the process sees at the absolute `path`.
-pub(in crate::host) fn path_in_root(pid: u32, path: &Path) -> PathBuf {
+pub fn path_in_root(pid: u32, path: &Path) -> PathBuf {
     Path::new(&format!("/proc/{pid}/root")).join(path.strip_prefix("/").unwrap_or(path))
 }
 
 /// Returns true if the process is in the mount namespace of this one.
-pub(in crate::host) fn shares_mounts(pid: u32) -> bool {
+pub fn shares_mounts(pid: u32) -> bool {
     let theirs = fs::read_link(format!("/proc/{pid}/ns/mnt")).ok();
     theirs.is_some() && theirs == fs::read_link("/proc/self/ns/mnt").ok()
 }

@@ -5,6 +5,11 @@ use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 
 use crate::host::failure::{Failure, FailureKind, Result};
+use crate::host::terminal::message::Note;
+
+/// The hint for a system that cannot mount.
+pub const WITHOUT_MOUNT: &str =
+    "without a mount, use `boltfs ls`, `cat`, `put`, `mv` and `rm`, or `export` and `apply`";
 
 /// Verifies that the root file system has everything that a mount needs.
 ///
@@ -24,8 +29,10 @@ pub fn check() -> Result<()> {
     }
     let failure = Failure::new(
         format!("cannot mount: there is no {}", missing.join(" and no ")),
-        "For a chroot to ROOT: mkdir -p ROOT/proc ROOT/dev; mount -t proc proc ROOT/proc; mount \
-         --bind /dev ROOT/dev. Without a mount boltfs ls, cat, put, mv and rm work.",
-    );
+        Note::hint("for a chroot to ROOT").run(
+            "mkdir -p ROOT/proc ROOT/dev; mount -t proc proc ROOT/proc; mount --bind /dev ROOT/dev",
+        ),
+    )
+    .with(Note::hint(WITHOUT_MOUNT));
     Err(failure.with_kind(FailureKind::NoFuse))
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use super::procfs;
 use crate::host::mount::mountinfo::Mount;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::terminal::progress::{Listener, Phase, ProgressLine};
 use crate::host::text::quote::Quotable;
@@ -32,11 +33,11 @@ pub fn within<T: Send + 'static>(
 }
 
 /// Builds the notice when it is due; `None` prints nothing.
-type Message = Box<dyn FnOnce() -> Option<String> + Send>;
+type Notice = Box<dyn FnOnce() -> Option<Message> + Send>;
 
 enum Event {
     /// A new wait begins.
-    Waiting(Message),
+    Waiting(Notice),
     /// The progress of work on the database at this path, in percent.
     Progress(Arc<Path>, Phase, u8),
 }
@@ -60,9 +61,9 @@ impl SlowNotice {
     }
 
     /// Begins a wait that `message` explains.
-    pub fn wait_for(&self, message: impl FnOnce() -> Option<String> + Send + 'static) {
+    pub fn wait_for<M: Into<Message>>(&self, message: impl FnOnce() -> Option<M> + Send + 'static) {
         if let Some(events) = &self.events {
-            let _ = events.send(Event::Waiting(Box::new(message)));
+            let _ = events.send(Event::Waiting(Box::new(|| message().map(Into::into))));
         }
     }
 
@@ -81,7 +82,7 @@ impl SlowNotice {
 
 /// Prints the progress, and the notices that become due, until the channel is closed.
 fn print_notices(receiver: &Receiver<Event>) {
-    let mut pending_notice: Option<Message> = None;
+    let mut pending_notice: Option<Notice> = None;
     let mut line: Option<ProgressLine> = None;
     loop {
         let timeout = if pending_notice.is_some() { NOTICE_DELAY } else { Duration::MAX };
@@ -93,7 +94,7 @@ fn print_notices(receiver: &Receiver<Event>) {
             Err(RecvTimeoutError::Disconnected) => return,
             Err(RecvTimeoutError::Timeout) => {
                 if let Some(message) = pending_notice.take().and_then(|build| build()) {
-                    say(message.as_str());
+                    say(message);
                 }
             }
         }
@@ -125,20 +126,21 @@ pub fn slow_work_notice(database: &Path) -> String {
     format!("still at work on {}", database.maybe_quote())
 }
 
-/// Returns the notice for a mount daemon that does not answer. `then` is a sentence on the effect
+/// Returns the notice for a mount daemon that does not answer. `then` is a clause on the effect
 /// of giving up.
-pub fn unanswered(mount: &Mount, then: &str) -> String {
+pub fn unanswered(mount: &Mount, then: &str) -> Message {
     let point = mount.point.maybe_quote();
-    match procfs::serving(mount) {
-        Some(procfs::Serving { pid, stopped: true }) => format!(
-            "waiting for boltfs (pid {pid}), which serves {point} and is stopped. Let it go on: \
-             kill -CONT {pid}. {then}"
-        ),
-        Some(procfs::Serving { pid, .. }) => format!(
-            "waiting for boltfs (pid {pid}), which serves {point} and does not answer yet. {then}"
-        ),
-        None => format!(
-            "waiting for the process that serves {point}, which does not answer yet. {then}"
-        ),
-    }
+    let notice = match procfs::serving(mount) {
+        Some(procfs::Serving { pid, stopped: true }) => Message::outcome(format!(
+            "waiting for boltfs (pid {pid}), which serves {point} and is stopped"
+        ))
+        .with(Note::hint("let it go on").run(format!("kill -CONT {pid}"))),
+        Some(procfs::Serving { pid, .. }) => Message::outcome(format!(
+            "waiting for boltfs (pid {pid}), which serves {point} and does not answer yet"
+        )),
+        None => Message::outcome(format!(
+            "waiting for the process that serves {point}, which does not answer yet"
+        )),
+    };
+    notice.with(Note::fact(then))
 }

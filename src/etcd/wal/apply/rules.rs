@@ -110,6 +110,20 @@ impl Cause {
     pub fn blocks_later_writes(self) -> bool {
         matches!(self, Cause::NestedPutWithoutSpace | Cause::Permission)
     }
+
+    /// Says why the data directory does not show the outcome.
+    pub fn explanation(self) -> &'static str {
+        match self {
+            Cause::NestedPutWithoutSpace => {
+                "etcd 3.5.33, 3.6.14, 3.7.1 and newer refuse it, and older releases apply it"
+            }
+            Cause::Permission => "the data directory does not record the patch release",
+            Cause::RefusedRead => {
+                "up to etcd 3.6, other members and a restarted member apply its writes all the same"
+            }
+            Cause::SecondLearner => "etcd usually refuses that unless --max-learners allows it",
+        }
+    }
 }
 
 impl fmt::Display for Ambiguity {
@@ -118,21 +132,11 @@ impl fmt::Display for Ambiguity {
         write!(f, "WAL entry {entry}, after revision {revision}, ")?;
         f.write_str(match self.cause {
             Cause::NestedPutWithoutSpace => {
-                "is a put in a nested transaction under the NOSPACE alarm. etcd 3.5.33, 3.6.14, \
-                 3.7.1 and newer refuse it, older releases apply it, and the data directory does \
-                 not record the patch release"
+                "is a nested put under NOSPACE; only new releases refuse it"
             }
-            Cause::Permission => {
-                "needs a permission that its user lacks and that only some releases of etcd check, \
-                 and the data directory does not record the patch release"
-            }
-            Cause::RefusedRead => {
-                "is a transaction that etcd refused because of a read in it. Up to 3.6, other \
-                 members and a restarted member apply its writes all the same"
-            }
-            Cause::SecondLearner => {
-                "adds a second learner, which etcd usually refuses unless --max-learners allows it"
-            }
+            Cause::Permission => "needs a permission that only some releases check",
+            Cause::RefusedRead => "is a transaction with a refused read",
+            Cause::SecondLearner => "adds a second learner",
         })
     }
 }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use super::{Archive, ArchiveFormat, Problem};
 use crate::fs::database::archive;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 /// The end of the path of kube-apiserver's key file in the archive.
@@ -53,7 +54,7 @@ pub fn backup_in(folder: &Path) -> Result<Option<OpenShiftBackup>> {
         return Err(Failure::new(
             format!("{} holds {} OpenShift backups", folder.maybe_quote(), snapshots.len() + 1),
             format!(
-                "Give the files of one, such as the newest: {} --encryption-config {}",
+                "give the files of one, such as the newest: {} --encryption-config {}",
                 snapshot.maybe_quote(),
                 resources.maybe_quote()
             ),
@@ -83,10 +84,10 @@ pub fn key_files(archive: &File, format: ArchiveFormat, path: &Path) -> Result<V
     walked.map_err(|problem| {
         let command = archive::unpack_command(&walker, path, &problem);
         let failure = problem.explain(path, &command);
-        let next = format!(
-            "Give the snapshot file alone, or unpack what there is and look for the key file: \
-             {command}"
-        );
+        let next = Note::hint(
+            "give the snapshot file alone, or unpack what there is and look for the key file",
+        )
+        .run(command);
         Failure::new(failure.what(), next)
     })?;
     // The names differ only in the revision: `kube-apiserver-pod-10` follows `…-pod-9`.

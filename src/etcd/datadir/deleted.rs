@@ -15,8 +15,12 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::etcd::directory::DataDir;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
+use crate::host::file::lock::{InUse, LockError};
 use crate::host::process::{procfs, timeout};
+use crate::host::terminal::message::Note;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 
@@ -28,10 +32,43 @@ const MAX_DEPTH: usize = 4;
 /// Time limit of the search. Reading `/proc` can block on a process.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The advice if files of a running etcd are missing, and its process cannot be examined.
-pub const IF_HIDDEN: &str = "If that was deleted, do not stop etcd, which has the last copy open. \
-                             Pause it at once (SIGSTOP), since it can exit within 30 seconds. Then \
-                             run boltfs check as root on the host, outside of any container.";
+/// Returns the advice if files of the running etcd of `directory` are missing, and its process
+/// cannot be examined.
+pub fn if_hidden(directory: &DataDir) -> [Note; 3] {
+    [
+        Note::warning("if that was deleted, do not stop etcd, which has the last copy open"),
+        Note::step("pause etcd at once (SIGSTOP), since it can exit within 30 seconds"),
+        Note::step("run as root on the host, outside of any container")
+            .run(directory.command("check").without("--snapshot")),
+    ]
+}
+
+/// Returns the failure for a database that was not locked. The advice to stop its holder is
+/// replaced if that is, or may be, an etcd with deleted files.
+pub fn lock_failure(error: LockError) -> Failure {
+    let LockError::InUse(in_use) = &error else {
+        return error.into();
+    };
+    if let Err(rescue) = refuse(in_use.path()) {
+        return rescue;
+    }
+    match directory_with_hidden_wal(in_use) {
+        Some(directory) => in_use
+            .statement()
+            .with(Note::detail("no WAL is next to it"))
+            .with_all(if_hidden(&directory)),
+        None => error.into(),
+    }
+}
+
+/// Returns the data directory of the database if it has no WAL segment at the default place, and
+/// the open files of its holder are hidden from this user.
+fn directory_with_hidden_wal(in_use: &InUse) -> Option<DataDir> {
+    let directory = DataDir::of_database(in_use.path())?;
+    let mut entries = fs::read_dir(directory.wal()).into_iter().flatten().flatten();
+    let has_segment = entries.any(|entry| entry.path().extension() == Some("wal".as_ref()));
+    (!has_segment && in_use.is_holder_hidden()).then_some(directory)
+}
 
 /// Refuses to go on if a running etcd holds a deleted database or WAL segment. `path` is its
 /// database, its `member`, its data directory or the parent of that, and need not exist any more.
@@ -181,18 +218,20 @@ impl Rescue {
             procfs::name(self.pid),
             self.pid
         );
-        let next = format!(
-            "Do NOT stop or restart etcd: that destroys the last copy.\n\
-             Run this at once: etcd can exit by itself within 30 seconds. It pauses etcd, copies \
-             the files back,\n\
-             and ends etcd without losing a write. Then run boltfs check on the data directory.\n    \
-             {}",
-            self.shell_commands().join(" && ")
-        );
-        Failure::new(what, next).with_kind(FailureKind::DeletedWhileInUse)
+        let rescue = "run this at once: it pauses etcd, copies the files back, and ends etcd, \
+            losing no write";
+        let check =
+            CommandLine::on("check", DataDir::of_member(member).root()).without("--snapshot");
+        Failure::of(what)
+            .with(Note::warning("do NOT stop or restart etcd: that destroys the last copy"))
+            .with(Note::warning("etcd can exit by itself within 30 seconds"))
+            .with(Note::step(rescue).run(self.shell_commands().join(" && ")))
+            .with(Note::step("check the data directory").run(check))
+            .with_kind(FailureKind::DeletedWhileInUse)
     }
 
-    /// Returns the shell commands that put the files back. If one fails, etcd stays paused.
+    /// Returns the shell commands that put the files back. If one fails, etcd stays paused. The
+    /// paths are absolute, since the commands may be run in a shell of root.
     fn shell_commands(&self) -> Vec<String> {
         let pid = self.pid;
         let mut steps = vec![format!("kill -STOP {pid}")];
@@ -202,8 +241,10 @@ impl Rescue {
         if let Some(owner) = owner
             && !missing_directories.is_empty()
         {
-            let quoted: Vec<_> =
-                missing_directories.iter().map(|path| path.maybe_quote().to_string()).collect();
+            let quoted: Vec<_> = missing_directories
+                .iter()
+                .map(|path| path.as_os_str().maybe_quote().to_string())
+                .collect();
             steps.push(format!(
                 "install -d -m 700 -o {} -g {} {}",
                 owner.uid(),
@@ -212,11 +253,11 @@ impl Rescue {
             ));
         }
         for (path, descriptor) in &self.files {
-            let shown = path.maybe_quote();
+            let shown = path.as_os_str().maybe_quote();
             if path.exists() {
                 steps.push(format!("mv {shown} {shown}.replaced-{pid}"));
             }
-            steps.push(format!("cp -p {} {shown}", descriptor.maybe_quote()));
+            steps.push(format!("cp -p {} {shown}", descriptor.as_os_str().maybe_quote()));
         }
         steps.push(format!("sync && kill -KILL {pid}"));
         steps
