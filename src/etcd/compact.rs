@@ -20,7 +20,9 @@ use crate::fs::commit::destination::Destination;
 use crate::fs::copy::snapshot_hash;
 use crate::fs::database::archive;
 use crate::fs::database::doubt::Doubt;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
+use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Phase;
 use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
@@ -59,7 +61,7 @@ pub struct EtcdCompacted {
     /// True if the database has a NOSPACE alarm, and the result has none.
     pub clears_alarm: bool,
     /// Notes for the user.
-    pub notes: Vec<String>,
+    pub notes: Vec<Note>,
     /// The reason why the file that was written cannot be trusted.
     pub doubt: Option<Doubt>,
 }
@@ -104,7 +106,7 @@ impl EtcdCompaction {
         let keeps_alarm = stays_in_cluster(&path, &destination, base);
         refuse_damaged(&path, &job.report)?;
         verify_etcd(&path, base)?;
-        let plan = plan(base, self.revision).map_err(|e| plan_failure(&e))?;
+        let plan = plan(base, self.revision).map_err(|e| plan_failure(&path, &e))?;
         let alarms = Cluster::read(base).alarms;
         let has_alarm = alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace);
         let defrag = Defragmentation { base, plan: &plan, disarm: has_alarm && !keeps_alarm };
@@ -124,10 +126,10 @@ impl EtcdCompaction {
                 None => CompactionEffect::Replaced { size },
             }
         };
-        notes.extend(match output {
-            Some(_) => opened.note_on_copy(),
-            None => remaining_values::data_dir_note(&path, &self.options.wal),
-        });
+        match output {
+            Some(_) => notes.extend(opened.note_on_copy()),
+            None => notes.extend(remaining_values::data_dir_note(&path, &self.options.wal)),
+        }
         let doubt = match effect {
             CompactionEffect::NothingToDo | CompactionEffect::DryRun { .. } => None,
             CompactionEffect::Replaced { .. } | CompactionEffect::Copied { .. } => {
@@ -193,8 +195,8 @@ fn refuse_damaged(path: &Path, report: &Report) -> Result<()> {
     }
     let shown = path.maybe_quote();
     Err(Failure::new(
-        format!("{shown} is damaged"),
-        format!("Nothing was written. See where, and what to do: boltfs check {shown}"),
+        format!("{shown} is damaged; nothing was written"),
+        Note::hint("see where, and what to do").run(CommandLine::on("check", path)),
     ))
 }
 
@@ -207,39 +209,38 @@ fn write_result(defrag: &Defragmentation<'_>, job: &Job) -> Result<Written<()>> 
         let needed = defrag.size().map_or("more".to_owned(), size);
         Failure::new(
             format!("the compacted database needs {needed} of free room, and the disk is full"),
-            format!(
-                "{} is unchanged. Make room, or write the result to another disk: --output FILE",
-                job.path.maybe_quote()
-            ),
+            Note::fact(format!("{} is unchanged", job.path.maybe_quote())),
         )
+        .with(Note::hint("make room, or write the result to another disk: --output FILE"))
     })
 }
 
 /// Names the alarms that stay.
-fn alarm_notes(defrag: &Defragmentation<'_>) -> Vec<String> {
+fn alarm_notes(defrag: &Defragmentation<'_>) -> Vec<Note> {
+    let mut kinds: Vec<_> = Cluster::read(defrag.base).alarms.iter().map(|a| a.kind).collect();
+    kinds.dedup();
     let mut notes = Vec::new();
-    for alarm in Cluster::read(defrag.base).alarms {
-        match alarm.kind {
-            AlarmKind::NoSpace if defrag.disarm => {}
-            AlarmKind::NoSpace => notes.push(
-                "the NOSPACE alarm stays: all members of a cluster must clear it together. Compact \
-                 the other members too, start them, and run: etcdctl alarm disarm"
-                    .to_owned(),
+    for kind in kinds {
+        let (warning, hint) = match kind {
+            AlarmKind::NoSpace if defrag.disarm => continue,
+            AlarmKind::NoSpace => (
+                "the NOSPACE alarm stays: all members of a cluster must clear it together".into(),
+                "compact the other members too, start them, and run",
             ),
-            kind => notes.push(format!(
-                "the alarm {kind} stays. When its cause is fixed: etcdctl alarm disarm"
-            )),
-        }
+            kind => (format!("the alarm {kind} stays"), "when its cause is fixed"),
+        };
+        notes.extend([Note::warning(warning), Note::hint(hint).run("etcdctl alarm disarm")]);
     }
-    notes.dedup();
     notes
 }
 
-fn plan_failure(e: &CompactError) -> Failure {
+fn plan_failure(path: &Path, e: &CompactError) -> Failure {
     let next = match e {
         CompactError::Index(e) => return index_failure(e),
-        CompactError::Done { .. } => "Give a later revision, or none for the latest.",
-        CompactError::Edit(_) | CompactError::Damaged(_) => "Look for damage: boltfs check DB",
+        CompactError::Done { .. } => Note::hint("give a later revision, or none for the latest"),
+        CompactError::Edit(_) | CompactError::Damaged(_) => {
+            Note::hint("look for damage").run(CommandLine::on("check", path))
+        }
     };
     Failure::new(e.to_string(), next)
 }

@@ -6,9 +6,9 @@ pub mod values;
 
 use std::borrow::Cow;
 use std::cell::{Cell, LazyCell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::buckets::{KEY_BUCKET, USERS_BUCKET};
@@ -25,7 +25,9 @@ use crate::bolt::{BucketEdit, Edit, Edits, Element, Error, Snapshot, Source};
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::proof::accept_all;
 use crate::fs::database::doubt::Doubt;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Phase;
 use crate::host::text::quote::Quotable;
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
@@ -151,7 +153,7 @@ fn write_copy(redaction: &Redaction<'_>, job: &Job) -> Result<()> {
     let mut verdict = Ok(());
     let written = job.write(Start::Empty, &accept_all, |disk| {
         let meta = write_whole(disk, shape, content, &mut tick)?;
-        verdict = redaction.verify(&job.path.maybe_quote().to_string());
+        verdict = redaction.verify(&job.path, job.target());
         match &verdict {
             Ok(()) => Ok((meta, ())),
             Err(refusal) => Err(Error::other(refusal.what()).into()),
@@ -165,8 +167,8 @@ fn write_copy(redaction: &Redaction<'_>, job: &Job) -> Result<()> {
 pub struct Undecoded {
     /// The number of values, by reason.
     pub values: BTreeMap<String, u64>,
-    /// Advice for the user.
-    pub advice: BTreeSet<String>,
+    /// The hint on decrypting them.
+    pub advice: Option<Note>,
 }
 
 /// The position of a bucket or key, relative to the paths that the user gave. Its size does not
@@ -342,27 +344,31 @@ impl Redaction<'_> {
     }
 
     /// Counts a value that could not be decoded.
-    fn count_undecoded(&self, why: &impl Display, advice: Option<String>) {
+    fn count_undecoded(&self, why: &impl Display, advice: Option<Note>) {
         let mut undecoded = self.undecoded.borrow_mut();
         *undecoded.values.entry(why.to_string()).or_default() += 1;
-        undecoded.advice.extend(advice);
+        if advice.is_some() {
+            undecoded.advice = advice;
+        }
     }
 
     /// Checks that every path has matched, and that at least one value was replaced.
-    fn verify(&self, database: &str) -> Result<()> {
+    fn verify(&self, source: &Path, output: &Path) -> Result<()> {
+        let database = source.maybe_quote();
         let mut paths = self.paths.iter().zip(&self.has_matched);
         if let Some((path, _)) = paths.find(|(_, has_matched)| !has_matched.get()) {
             return Err(Failure::new(
-                format!("{database} has no {}", path.maybe_quote()),
-                "Nothing was written. Name a bucket, BUCKET/KEY, or a prefix of etcd keys.",
+                format!("{database} has no {}; nothing was written", path.maybe_quote()),
+                "name a bucket, BUCKET/KEY, or a prefix of etcd keys",
             ));
         }
         if self.replaced.get() == 0 {
-            return Err(Failure::new(
-                format!("{database} has no Kubernetes Secrets and no etcd users"),
-                "Nothing was written. Name what is secret: boltfs redact DB OUT PATH; or replace \
-                 all values: --all",
-            ));
+            let redact = CommandLine::on("redact", source).path(output);
+            let what = "has no Kubernetes Secrets and no etcd users; nothing was written";
+            return Err(Failure::of(format!("{database} {what}")).with_all([
+                Note::hint("name what is secret").run(redact.clone().placeholder("PATH")),
+                Note::hint("or replace all values").run(redact.flag("--all")),
+            ]));
         }
         Ok(())
     }

@@ -33,12 +33,13 @@ use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::CommitPolicy;
 use crate::fs::overlay::{Ino, NodeKind, ViewOptions};
 use crate::fs::program::names::{self, Beside, KeyKind};
-use crate::fs::program::wal::WalOptions;
 use crate::fs::program::{HistorySource, OpenError, Program, TREE};
 use crate::fs::store::Store;
 use crate::fs::vfs::{self, RenameMode, SetXattr, Vfs};
 use crate::fs::{damage, recovery};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Progress;
 use crate::host::text::quote::Quotable;
 use crate::host::text::{plural, visible};
@@ -82,10 +83,10 @@ pub struct Undelete<'a> {
 pub struct LoadedHistory<T> {
     /// The plan or the list.
     pub result: T,
-    /// A sentence that names the argument with which to try again.
-    pub older_sources: String,
+    /// The hint that names the argument with which to try again.
+    pub older_sources: Note,
     /// The start of a command line that undoes more, and loses no entry of the WAL.
-    pub command: String,
+    pub command: CommandLine,
     /// The `member.old-DATE` directories before the commit, oldest first.
     old_members: Vec<PathBuf>,
 }
@@ -133,7 +134,7 @@ impl Rebuilt {
 
     /// Verifies that `revision` can be shown.
     fn verify(&self, revision: i64) -> Result<()> {
-        let next = "Give another revision.";
+        let next = "give another revision";
         Index::at(&self.snapshot, revision).map_err(|e| Failure::new(e.to_string(), next))?;
         if let Some(range) = &self.range
             && let Some(refusal) = range.refusal(revision)
@@ -225,8 +226,8 @@ impl Undelete<'_> {
         if let Some((from, state)) = self.from.zip(backup_state) {
             self.verify_ownership(from, ownership(state, &[live, &database.snapshot]))?;
         }
-        let check = self.source.view.wal.command("check", &self.source.database);
-        let index = Index::latest(live).map_err(|e| Failure::new(e.to_string(), &check))?;
+        let index =
+            Index::latest(live).map_err(|e| Failure::new(e.to_string(), self.check_hint()))?;
         let keys = read_keys_for(&self.source.database, &self.source.view.key_files)?;
         let index = index.with_keys(live, &keys);
         let older_databases = || members.iter().copied().chain(backup);
@@ -253,7 +254,7 @@ impl Undelete<'_> {
         let result = read(&history, databases);
         if maps.iter().any(|(map, losses)| map.has_lost_since(*losses)) {
             let what = "a file with the history was truncated while it was read";
-            return Err(Failure::new(what, "Nothing was changed. Try again."));
+            return Err(Failure::new(what, "try again").with(Note::fact("nothing was changed")));
         }
         match result {
             Ok(result) => Ok(LoadedHistory {
@@ -262,7 +263,7 @@ impl Undelete<'_> {
                 command: self.command_to_edit(opened),
                 old_members: old_members(&self.source.database),
             }),
-            Err(e) => Err(Failure::new(e.to_string(), self.advice(&e, &older_sources))),
+            Err(e) => Err(Failure::of(e.to_string()).with_all(self.advice(&e, older_sources))),
         }
     }
 
@@ -270,7 +271,7 @@ impl Undelete<'_> {
         let path = find_file(from)?;
         if find_file(&self.source.database)? == path {
             let what = "--from names the database that is edited";
-            return Err(Failure::new(what, "Omit --from to use its own history."));
+            return Err(Failure::new(what, "omit --from to use its own history"));
         }
         let backup = self.open_older(&path, Access::Read)?;
         // Values are copied from the backup, so its doubts count at any size.
@@ -280,21 +281,22 @@ impl Undelete<'_> {
 
     /// Without `--force`, refuses the backup `from` unless its records prove it to be of this history.
     fn verify_ownership(&self, from: &Path, ownership: Ownership) -> Result<()> {
-        let from = from.maybe_quote();
         let next = match ownership {
             Ownership::Own => return Ok(()),
             _ if self.source.force => return Ok(()),
             Ownership::Unproved | Ownership::Diverged => {
-                "To take values from it all the same, add --force.".to_owned()
+                Note::hint("to take values from it all the same, add --force")
             }
-            Ownership::Foreign => format!(
-                "Copy objects between clusters with: boltfs etcd get {from} -n NAMESPACE | kubectl \
-                 apply --server-side -f -"
-            ),
+            Ownership::Foreign => {
+                let get = CommandLine::new("etcd get").path(from);
+                let get = self.with_key_files(get.placeholder_option("-n", "NAMESPACE"));
+                Note::hint("to copy objects between clusters")
+                    .run(format!("{get} | kubectl apply --server-side -f -"))
+            }
         };
-        let database = self.source.database.maybe_quote();
-        let what = format!("{from} is not used for {database}: {ownership}");
-        Err(Failure::new(what, next))
+        let (from, database) = (from.maybe_quote(), self.source.database.maybe_quote());
+        let what = format!("{from} is not used for {database}");
+        Err(Failure::new(what, next).with(Note::fact(ownership.to_string())))
     }
 
     fn open_older(&self, path: &Path, access: Access) -> Result<OlderSource> {
@@ -333,65 +335,52 @@ impl Undelete<'_> {
     }
 
     /// Returns the advice on where values that are older than the history may be.
-    fn advice_on_older_sources(&self, history: &History<'_>) -> String {
+    fn advice_on_older_sources(&self, history: &History<'_>) -> Note {
         let is_unread = self.from.is_none() && !history.has_old_member();
         match old_member(&self.source.database) {
-            Some(old) if is_unread => format!(
-                "The history from before the last edit is in the old member: add --from {}, or \
-                 --from with a backup.",
+            Some(old) if is_unread => Note::hint(format!(
+                "for older values, add --from with a backup, or with the old member: --from {}",
                 old.maybe_quote()
-            ),
-            _ => "A backup from before the deletion can supply older values: --from SNAPSHOT."
-                .to_owned(),
+            )),
+            _ => Note::hint("a backup from before the deletion can supply older values: --from SNAPSHOT"),
         }
     }
 
     /// Returns the command line that reads the same sources with the same keys.
-    pub fn command(&self) -> String {
-        self.command_with(&self.source.view.wal)
+    pub fn command(&self) -> CommandLine {
+        let command = CommandLine::on("etcd undelete", &self.source.database);
+        match self.from {
+            Some(from) => command.path_option("--from", from).flag_if(self.source.force, "--force"),
+            None => command,
+        }
     }
 
     /// Like [`command`](Self::command), but includes the entries that `opened` has skipped.
-    fn command_to_edit(&self, opened: &Opened) -> String {
-        let has_skipped = opened.wal.is_some_and(|wal| wal.left_out > 0);
-        let wal = self.source.view.wal.keeping_skipped(has_skipped);
-        match &opened.plan {
-            Some(plan) => self.command_with(&plan.wal_options_with_uncommitted(&wal)),
-            None => self.command_with(&wal),
-        }
-    }
-
-    fn command_with(&self, wal: &WalOptions) -> String {
-        let mut line = wal.command("etcd undelete", &self.source.database);
-        if let Some(from) = self.from {
-            line.push_str(&format!(" --from {}", from.maybe_quote()));
-            if self.source.force {
-                line.push_str(" --force");
-            }
-        }
-        line + &self.key_options()
+    fn command_to_edit(&self, opened: &Opened) -> CommandLine {
+        let has_skipped = opened.wal.is_some_and(|wal| wal.left_out > 0)
+            || opened.plan.as_ref().is_some_and(|plan| plan.has_skipped_requests());
+        self.command().flag_if(has_skipped, "--include-uncommitted")
     }
 
     /// Returns the command line that selects the same keys, and replaces their live values.
-    pub fn command_to_overwrite<T>(&self, history: &LoadedHistory<T>) -> String {
-        let mut words = vec![history.command.clone(), "--overwrite".to_owned()];
-        words.extend(self.incidents.iter().map(|first| format!("--incident {first}")));
-        words.extend(self.revision.map(|revision| format!("--revision {revision}")));
-        words.extend(self.namespace.map(|name| format!("-n {}", name.maybe_quote())));
-        if self.names.iter().any(|name| name.as_encoded_bytes().starts_with(b"-")) {
-            words.push("--".to_owned());
+    pub fn command_to_overwrite<T>(&self, history: &LoadedHistory<T>) -> CommandLine {
+        let mut command = history.command.clone().flag("--overwrite");
+        for first in self.incidents {
+            command = command.option("--incident", first);
         }
-        words.extend(self.names.iter().map(|name| name.maybe_quote().to_string()));
-        words.join(" ")
+        if let Some(revision) = self.revision {
+            command = command.option("--revision", revision);
+        }
+        if let Some(namespace) = self.namespace {
+            command = command.option("-n", namespace);
+        }
+        self.names.iter().fold(command, CommandLine::arg)
     }
 
-    fn key_options(&self) -> String {
-        self.source
-            .view
-            .key_files
-            .iter()
-            .map(|file| format!(" --encryption-config {}", file.maybe_quote()))
-            .collect()
+    /// Adds the key files to a command on another source: they belong to the whole history.
+    fn with_key_files(&self, command: CommandLine) -> CommandLine {
+        let files = self.source.view.key_files.iter();
+        files.fold(command, |command, file| command.path_option("--encryption-config", file))
     }
 
     /// Returns the command line that shows the earlier value of `key`, once the commit is over.
@@ -401,7 +390,7 @@ impl Undelete<'_> {
         history: &LoadedHistory<T>,
         key: &[u8],
         location: &ValueLocation,
-    ) -> Option<String> {
+    ) -> Option<CommandLine> {
         let wal = &self.source.view.wal;
         let database = &self.source.database;
         let key = std::str::from_utf8(key).ok()?;
@@ -420,52 +409,60 @@ impl Undelete<'_> {
             }
             HistoryOrigin::Backup => Some(self.from?),
         };
-        let (name, option) = match location.revision {
-            Some(revision) => ("etcd get", format!("--revision {revision}")),
-            None => ("etcd log", "-p".to_owned()),
+        let name = if location.revision.is_some() { "etcd get" } else { "etcd log" };
+        let command = match other_source {
+            Some(path) => self
+                .with_key_files(CommandLine::new(name).path(path))
+                .flag_if(wal.include_uncommitted, "--include-uncommitted"),
+            None => CommandLine::on(name, database),
         };
-        let line = match other_source {
-            Some(path) => format!("boltfs {name} {}", path.maybe_quote()),
-            None => wal.command(name, database),
-        };
-        let key = key.maybe_quote();
-        let key_options = self.key_options();
-        Some(format!("{line} {key} {option}{key_options}"))
+        Some(match location.revision {
+            Some(revision) => command.arg(key).option("--revision", revision),
+            None => command.arg(key).flag("-p"),
+        })
     }
 
-    fn advice(&self, e: &PlanError, older_sources: &str) -> String {
-        let wal = &self.source.view.wal;
-        let database = &self.source.database;
-        let changes = format!("List the changes: {}", wal.command("etcd log", database));
-        let list = format!("List the deletions: {}", self.command());
+    fn check_hint(&self) -> Note {
+        Note::hint("see what to do").run(CommandLine::on("check", &self.source.database))
+    }
+
+    /// Returns the hint to list the deletions.
+    pub fn list_hint(&self) -> Note {
+        Note::hint("list the deletions").run(self.command())
+    }
+
+    fn advice(&self, e: &PlanError, older_sources: Note) -> Vec<Note> {
+        let log = CommandLine::on("etcd log", &self.source.database);
+        let changes = Note::hint("list the changes").run(log);
         match e {
-            PlanError::Damaged => format!("See what to do: {}", wal.command("check", database)),
-            PlanError::Unknown(_) => format!("{older_sources} {list}"),
+            PlanError::Damaged => vec![self.check_hint()],
+            PlanError::Unknown(_) => vec![older_sources, self.list_hint()],
             PlanError::NotDeleted(_) => {
-                format!("To undo an update, add --revision N --overwrite. {changes}")
+                vec![Note::hint("to undo an update, add --revision N --overwrite"), changes]
             }
-            PlanError::NoIncident(_) => list,
-            PlanError::NotAtRevision(..) => changes,
-            PlanError::NoName(_) => "Give KIND/NAME, such as namespace/shop.".to_owned(),
+            PlanError::NoIncident(_) => vec![self.list_hint()],
+            PlanError::NotAtRevision(..) => vec![changes],
+            PlanError::NoName(_) => vec![Note::hint("give KIND/NAME, such as namespace/shop")],
             PlanError::Ambiguous(_, keys) => {
                 let keys: Vec<_> = keys.iter().map(|key| visible::key(key).to_string()).collect();
                 let keys = plural::names(&keys);
-                format!("Add -n NAMESPACE, or give one of the keys: {keys}")
+                vec![Note::hint(format!("add -n NAMESPACE, or give one of the keys: {keys}"))]
             }
             PlanError::OtherNamespace(..) => {
-                "Omit -n, or name only keys of that namespace.".to_owned()
+                vec![Note::hint("omit -n, or name only keys of that namespace")]
             }
             PlanError::NoNamespace(_, name) => {
                 let name = visible::line(name);
-                format!("Undelete namespace/{name}, or create that namespace first.")
+                vec![Note::hint(format!("undelete namespace/{name}, or create that namespace first"))]
             }
-            PlanError::EncryptedMark(_) => format!(
-                "Add --encryption-config FILE, or --revision N with a revision before the \
-                 deletion. {changes}"
-            ),
-            PlanError::Undecryptable(..) => "kube-apiserver could not read it either. Add the old \
-                key to kube-apiserver's key file, and give that file."
-                .to_owned(),
+            PlanError::EncryptedMark(_) => vec![
+                Note::hint("add --encryption-config FILE, or a --revision from before the deletion"),
+                changes,
+            ],
+            PlanError::Undecryptable(..) => vec![
+                Note::fact("kube-apiserver could not read it either"),
+                Note::hint("add the old key to kube-apiserver's key file, and give that file"),
+            ],
         }
     }
 }

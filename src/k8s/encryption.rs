@@ -9,7 +9,7 @@
 //! | [`cipher`] | the providers aescbc, aesgcm and secretbox |
 //! | [`keyring`] | chooses the key that decrypts or encrypts a value, or an edit in a journal |
 //! | [`config`] | parses kube-apiserver's key file, or a Talos machine configuration |
-//! | [`error`] | decryption errors, with advice on where to find the key file |
+//! | [`error`] | decryption errors, with their advice |
 //!
 //! The plaintext is the value that would be stored without encryption. An unchanged value is never
 //! re-encrypted, because its ciphertext would change: [`EncryptionKeys::encrypt`] returns the

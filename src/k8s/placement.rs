@@ -168,8 +168,7 @@ impl fmt::Display for Misplaced {
             ),
             Misplaced::OtherName { field, found, key } => write!(
                 f,
-                "{field} is {found:?}, which does not match the key, so kubectl cannot get or \
-                 delete the object: move it to {key}, or change {field}"
+                "{field} is {found:?}, which does not match the key: move it to {key}"
             ),
             Misplaced::Missing(field) => write!(f, "the object has no {field}: add that field"),
             Misplaced::ClusterScoped => {

@@ -40,33 +40,24 @@ const MAX_REQUEST: usize = 1536 * 1024;
 
 impl fmt::Display for Unmet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const APPLY: &str = "apply the manifest with kubectl once the cluster is up";
         match self {
+            Unmet::Unassigned(field) if field == "spec.clusterIP" => {
+                write!(f, "only a running kube-apiserver can assign {field}: give a free address")
+            }
             Unmet::Unassigned(field) => {
-                write!(f, "only a running kube-apiserver can assign {field}: {APPLY}")?;
-                if *field == "spec.clusterIP" {
-                    f.write_str(", or give a free address of the service IP range")?;
-                }
-                Ok(())
+                write!(f, "only a running kube-apiserver can assign {field}: use kubectl")
             }
-            Unmet::Admission => write!(
-                f,
-                "a Pod gets its service account token, priority and status from a running \
-                 kube-apiserver: {APPLY}"
-            ),
-            Unmet::Required(field) => {
-                write!(f, "{field} is required, and controllers fail without it: add that field")
+            Unmet::Admission => {
+                f.write_str("a Pod needs admission by a running kube-apiserver: apply it with kubectl")
             }
+            Unmet::Required(field) => write!(f, "{field} is required: add that field"),
             Unmet::Invalid { field, rule } => write!(f, "{field} {rule}: correct that field"),
-            Unmet::Immutable(field) => write!(
-                f,
-                "{field} is immutable: restore its value, or replace the object with kubectl once \
-                 the cluster is up"
-            ),
+            Unmet::Immutable(field) => {
+                write!(f, "{field} is immutable: restore its value, or replace it with kubectl")
+            }
             Unmet::TooLarge(len) => write!(
                 f,
-                "the object has {len} bytes, so an update by kube-apiserver would exceed etcd's \
-                 default request limit of 1.5 MiB: make the object smaller"
+                "the object has {len} bytes: an update would exceed etcd's request limit of 1.5 MiB"
             ),
         }
     }

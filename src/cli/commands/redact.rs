@@ -10,6 +10,7 @@ use crate::etcd::redact::RedactRequest;
 use crate::etcd::redact::values::{Remaining, Sensitive};
 use crate::host::failure::Result;
 use crate::host::process::signals;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
@@ -84,46 +85,51 @@ impl RedactArgs {
             options: self.snapshot.applied_to(self.wal.open_options(&self.lock)),
         };
         let outcome = request.run()?;
-        for (why, count) in &outcome.undecoded.values {
-            let values = plural::subject(*count, "value");
-            say(format!("{values} {why}: nothing but the name is left there"));
-        }
-        outcome.undecoded.advice.iter().for_each(|line| say(line.as_str()));
-        say(format!(
-            "{} is a copy of {} where {} replaced. Key names are unchanged: review them before \
-             you send it",
+        let mut message = Message::outcome(format!(
+            "{} is a copy of {} where {} replaced",
             outcome.output.maybe_quote(),
             outcome.database.maybe_quote(),
             plural::subject(outcome.replaced, "value"),
-        ));
-        if !self.all {
-            say(describe_unredacted(&outcome.remaining));
+        ))
+        .with(Note::warning("key names are unchanged: review them before you send the copy"));
+        for (why, count) in &outcome.undecoded.values {
+            message.notes.extend([
+                Note::fact(format!("{} {why}", plural::subject(*count, "value"))),
+                Note::detail("nothing but the name is left there"),
+            ]);
         }
+        if !self.all {
+            message.notes.extend(notes_on_unredacted(&outcome.remaining));
+        }
+        say(message.with_all(outcome.undecoded.advice));
         Ok(finish_copy(outcome.doubt))
     }
 }
 
 /// Describes the content that was not redacted, and how to redact it.
-fn describe_unredacted(remaining: &Remaining) -> String {
+fn notes_on_unredacted(remaining: &Remaining) -> Vec<Note> {
     if remaining.0.is_empty() {
-        return "all other values are still readable. To redact more, remove the copy, and repeat \
-                the command with more paths or with --all"
-            .to_owned();
+        return vec![
+            Note::warning("all other values are still readable"),
+            Note::hint("to redact more, remove the copy, and repeat with more paths or with --all"),
+        ];
     }
-    let mut text = "all other values are still readable, also in old revisions and in deleted \
-                    objects that etcd has not compacted. These often contain credentials:\n"
-        .to_owned();
+    let mut notes = vec![
+        Note::warning("all other values are still readable, also in old revisions and deleted objects"),
+        Note::warning("these often contain credentials:"),
+    ];
     for (content, prefixes) in &remaining.0 {
-        text.push_str(match content {
-            Sensitive::Workloads => "  env values and arguments:",
-            Sensitive::ConfigMaps => "  ConfigMaps:",
-            Sensitive::CustomResources => "  custom resources:",
-        });
-        for prefix in prefixes {
-            text.push_str(&format!(" {}", line(prefix).maybe_quote()));
-        }
-        text.push('\n');
+        let name = match content {
+            Sensitive::Workloads => "env values and arguments",
+            Sensitive::ConfigMaps => "ConfigMaps",
+            Sensitive::CustomResources => "custom resources",
+        };
+        let paths: Vec<_> = prefixes.iter().map(|p| line(p).maybe_quote().to_string()).collect();
+        notes.push(Note::detail(format!("{name}: {}", paths.join(" "))));
     }
-    text + "To redact them, remove the copy, and repeat the command with these paths or with \
-            --all. A path replaces every value of its objects, numbers and status too."
+    notes.extend([
+        Note::background("a path replaces every value of its objects, numbers and status too"),
+        Note::hint("to redact them, remove the copy, and repeat with these paths or with --all"),
+    ]);
+    notes
 }

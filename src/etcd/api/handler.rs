@@ -14,9 +14,8 @@ use serde_json::json;
 use super::catalog::{self, ServedResource};
 use super::discovery;
 use super::objects::Objects;
-use super::request::{Query, ResourcePath, Status, table_version};
-use crate::host::text::quote::Quotable;
-use crate::host::text::visible;
+use super::request::{Query, ResourcePath, Status, one_line, table_version};
+use crate::host::terminal::message::Note;
 use crate::k8s::api::selectors::{FieldSelector, LabelSelector};
 use crate::k8s::api::table::Columns;
 use crate::k8s::convert::{join_api_version, split_api_version};
@@ -123,7 +122,7 @@ impl Api {
             return Err(Status::needs_cluster(subresource));
         }
         if request.method != Method::GET && request.method != Method::HEAD {
-            return Err(Status::read_only());
+            return Err(Status::read_only(&self.objects.database));
         }
         self.objects.verify_intact()?;
         let Some(target) = target else {
@@ -146,11 +145,10 @@ impl Api {
             None => self.list(entry, &target, &key, &query, table),
         };
         let mut reply = reply.unwrap_or_else(|status| {
-            let get = &self.objects.get_command;
-            let prefix = key.maybe_quote();
-            Reply::from(status.with_key_listing(&format!("{get} -o keys {prefix}")))
+            let get = self.objects.get_command(key.as_bytes()).option("-o", "keys");
+            Reply::from(status.with_key_listing(&get))
         });
-        reply.warnings.extend(self.objects.warnings(&key));
+        reply.warnings.extend(self.objects.warnings(&key).iter().map(one_line));
         Ok(reply)
     }
 
@@ -224,7 +222,7 @@ impl Api {
             let command = if group == target.group && entry.versions.contains_key(version) {
                 format!("kubectl get {}.{version}.{group} {name}{scope}", target.plural)
             } else {
-                format!("boltfs etcd get DB {}", visible::key(key.as_bytes()))
+                objects.get_command(key.as_bytes()).to_string()
             };
             let message = format!(
                 "{name:?} is stored as {api_version}, and boltfs cannot convert it to {}. Read it \
@@ -451,7 +449,7 @@ impl ListResponse {
         }
         let stored = self.objects.read(position).map_err(|e| {
             let skip = format!("--field-selector 'metadata.name!={name}'");
-            e.followed_by(&format!("To skip it in a list: {skip}"))
+            e.with([Note::hint(format!("to skip it in a list: {skip}"))])
         })?;
         if !self.labels.matches(&stored) {
             return Ok(());

@@ -1,7 +1,10 @@
 //! The Kubernetes objects of one revision, decrypted and decoded on demand. Nothing is cached, so
 //! memory does not grow with the number of objects that are served.
 
+use std::ffi::OsStr;
 use std::ops::Range;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::request::Status;
@@ -10,7 +13,9 @@ use crate::etcd::cluster::layout::{all_roots, default_roots};
 use crate::etcd::datadir::history::HistoryRange;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::visible;
 use crate::k8s::api::read_defaults;
 use crate::k8s::encryption::keyring::EncryptionKeys;
@@ -32,8 +37,10 @@ pub struct Objects {
     pub rebuilt: Option<Arc<HistoryRange>>,
     /// The state was recovered from damage, and is not provably exact.
     pub is_inexact: bool,
-    /// The `boltfs etcd get` command line for the same database and revision, for messages.
-    pub get_command: String,
+    /// The database as given, for messages.
+    pub database: PathBuf,
+    /// The served revision, if the user has chosen it.
+    pub revision: Option<i64>,
 }
 
 /// Returns the key prefixes under which kube-apiserver stored its objects, each with a trailing
@@ -41,7 +48,12 @@ pub struct Objects {
 ///
 /// # Errors
 /// The database has no Kubernetes objects there, or has several clusters and `prefix` is `None`.
-pub fn find_roots(snapshot: &Snapshot, index: &Index, prefix: Option<&str>) -> Result<Vec<String>> {
+pub fn find_roots(
+    database: &Path,
+    snapshot: &Snapshot,
+    index: &Index,
+    prefix: Option<&str>,
+) -> Result<Vec<String>> {
     let has_keys = |root: &String| !index.range(snapshot, root.as_bytes()).is_empty();
     let mut roots = match prefix {
         Some(prefix) => {
@@ -57,7 +69,7 @@ pub fn find_roots(snapshot: &Snapshot, index: &Index, prefix: Option<&str>) -> R
             clusters => {
                 let clusters = visible::line(&clusters.join(", ")).into_owned();
                 let what = format!("the database holds several clusters: {clusters}");
-                return Err(Failure::new(what, "Choose one with --etcd-prefix."));
+                return Err(Failure::new(what, "choose one with --etcd-prefix"));
             }
         },
     };
@@ -67,7 +79,7 @@ pub fn find_roots(snapshot: &Snapshot, index: &Index, prefix: Option<&str>) -> R
         let revision = index.revision();
         return Err(Failure::new(
             format!("there are no Kubernetes objects{below} at revision {revision}"),
-            "List the keys: boltfs etcd get DB -o keys",
+            Note::hint("list the keys").run(CommandLine::on("etcd get", database).option("-o", "keys")),
         ));
     }
     Ok(roots)
@@ -79,13 +91,31 @@ fn verify_is_cluster(root: &str, clusters: &[String]) -> Result<()> {
     match clusters.iter().find(|cluster| cluster.starts_with(root)) {
         Some(cluster) if cluster != root => Err(Failure::new(
             format!("{} is not the prefix of a cluster", visible::line(root)),
-            format!("Give the whole prefix, such as {}", visible::line(cluster)),
+            format!("give the whole prefix, such as {}", visible::line(cluster)),
         )),
         _ => Ok(()),
     }
 }
 
 impl Objects {
+    /// Returns the `etcd get` command for `key` in the same database and revision.
+    pub(super) fn get_command(&self, key: &[u8]) -> CommandLine {
+        let get = CommandLine::on("etcd get", &self.database).arg(OsStr::from_bytes(key));
+        match self.revision {
+            Some(revision) => get.option("--revision", revision),
+            None => get,
+        }
+    }
+
+    fn check_hint(&self) -> Note {
+        Note::hint("see what is damaged").run(CommandLine::on("check", &self.database))
+    }
+
+    fn file_lost_error(&self) -> Status {
+        let what = "the database file was truncated, or its disk has failed, while it was being served";
+        Status::unreadable(what).with([self.check_hint()])
+    }
+
     /// Returns the key prefix of a resource directory, below the first root that has keys in it.
     pub(super) fn prefix(&self, directory: &str) -> String {
         let prefixes = || self.roots.iter().map(|root| format!("{root}{directory}/"));
@@ -102,7 +132,7 @@ impl Objects {
 
     /// Returns the stored key and value at a position of the index.
     pub(super) fn stored(&self, position: usize) -> Result<KeyValue<'_>, Status> {
-        self.index.get(&self.snapshot, position).ok_or_else(file_lost_error)
+        self.index.get(&self.snapshot, position).ok_or_else(|| self.file_lost_error())
     }
 
     /// Returns the object at a position, in its stored version and with its `resourceVersion`.
@@ -110,14 +140,12 @@ impl Objects {
         let kv = self.stored(position)?;
         let key = || visible::key(kv.key);
         let plaintext = self.keys.decrypt(kv.key, kv.value).map_err(|e| {
-            let advice = e.advice().unwrap_or_default();
-            Status::encrypted(format!("{} is {e}. {advice}", key()).trim_end())
+            Status::encrypted(format!("{} is {e}", key())).with(e.advice())
         })?;
         let mut object = object::read(&plaintext).ok_or_else(|| {
-            Status::unreadable(format!(
-                "{0} cannot be decoded. Look at it with: boltfs etcd get DB {0} -o raw.",
-                key()
-            ))
+            let get = self.get_command(kv.key).option("-o", "raw");
+            Status::unreadable(format!("{} cannot be decoded", key()))
+                .with([Note::hint("look at it with").run(get)])
         })?;
         if object.get("metadata").and_then(Node::members).is_none() {
             object.set("metadata", Node::new(Value::Map(Vec::new())));
@@ -132,19 +160,20 @@ impl Objects {
     /// Fails if the file has lost bytes since it was opened: the memory map shows zeros there.
     pub(super) fn verify_intact(&self) -> Result<(), Status> {
         if self.snapshot.map().has_lost_any() {
-            return Err(file_lost_error());
+            return Err(self.file_lost_error());
         }
         Ok(())
     }
 
     /// Returns the reasons why the keys that start with `prefix` may be incomplete or stale.
-    pub fn warnings(&self, prefix: &str) -> Vec<String> {
+    pub fn warnings(&self, prefix: &str) -> Vec<Message> {
         let mut warnings = Vec::new();
         if self.index.damaged() > 0 || self.is_inexact {
-            warnings.push(String::from(
-                "some of etcd's records cannot be read: objects may be missing, or show an earlier \
-                 state. See what is damaged: boltfs check DB",
-            ));
+            warnings.push(
+                Message::warning("some of etcd's records cannot be read")
+                    .with(Note::detail("objects may be missing, or show an earlier state"))
+                    .with(self.check_hint()),
+            );
         }
         let is_asked = |key: &[u8]| key.starts_with(prefix.as_bytes());
         if let Some(range) = &self.rebuilt
@@ -154,11 +183,4 @@ impl Objects {
         }
         warnings
     }
-}
-
-fn file_lost_error() -> Status {
-    Status::unreadable(
-        "the database file was truncated, or its disk has failed, while it was being served. Look \
-         for damage: boltfs check DB",
-    )
 }

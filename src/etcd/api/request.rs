@@ -1,10 +1,14 @@
 //! The meaning of a request, and the errors that answer one.
 
 use std::collections::HashMap;
+use std::path::Path;
 use std::str::FromStr;
 
 use hyper::StatusCode;
 use serde_json::{Value, json};
+
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::{Message, Note};
 
 /// The parts of a resource path:
 /// `/apis/GROUP/VERSION/namespaces/NAMESPACE/PLURAL/NAME/SUBRESOURCE`.
@@ -102,6 +106,19 @@ pub fn table_version(accept: &str) -> Result<Option<&'static str>, Status> {
 
 // Errors in the form of Kubernetes' `Status`, whose message kubectl prints.
 
+/// Joins the lines of `message` as sentences: kubectl prints a status or a warning as one line.
+pub fn one_line(message: &Message) -> String {
+    let mut line = message.text.clone();
+    for note in message.ordered_notes() {
+        let text = note.to_string();
+        let mut letters = text.chars();
+        line.push_str(". ");
+        line.extend(letters.next().map(|first| first.to_ascii_uppercase()));
+        line.extend(letters);
+    }
+    line
+}
+
 /// A failed request.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{message}")]
@@ -140,18 +157,18 @@ impl Status {
         Status { is_encrypted: true, ..Status::unreadable(message) }
     }
 
-    /// Appends a sentence to the message.
-    pub fn followed_by(mut self, sentence: &str) -> Status {
-        self.message = format!("{}. {sentence}", self.message.trim_end_matches('.'));
+    /// Appends `notes` to the message, which stays one line.
+    pub fn with(mut self, notes: impl IntoIterator<Item = Note>) -> Status {
+        self.message = one_line(&Message::error(self.message).with_all(notes));
         self
     }
 
     /// Adds `command`, which lists the keys, to the error for an object that cannot be decrypted.
-    pub fn with_key_listing(self, command: &str) -> Status {
+    pub fn with_key_listing(self, command: &CommandLine) -> Status {
         if !self.is_encrypted {
             return self;
         }
-        self.followed_by(&format!("To list only the names: {command}"))
+        self.with([Note::hint("to list only the names").run(command)])
     }
 
     /// Creates the refusal of a request on behalf of another user. The status is not 403, which
@@ -163,13 +180,13 @@ impl Status {
         )
     }
 
-    /// Creates the refusal of a write.
-    pub fn read_only() -> Status {
-        Status::new(
-            StatusCode::METHOD_NOT_ALLOWED,
-            "boltfs etcd shell is read-only. To change objects, leave the shell and mount the \
-             database: boltfs DB mnt",
-        )
+    /// Creates the refusal of a write to `database`.
+    pub fn read_only(database: &Path) -> Status {
+        // A mount with --snapshot could not write either.
+        let mount =
+            CommandLine::mount().database(database).placeholder("MOUNTPOINT").without("--snapshot");
+        Status::new(StatusCode::METHOD_NOT_ALLOWED, "boltfs etcd shell is read-only")
+            .with([Note::hint("to change objects, leave the shell and mount the database").run(mount)])
     }
 
     /// Creates the refusal of a subresource that only a running cluster has, such as `log`.

@@ -90,23 +90,15 @@ impl fmt::Display for Concern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Concern::EncryptedElsewhere => f.write_str(
-                "the value is encrypted and was never at this key, so kube-apiserver may not be \
-                 able to read it here; give the cluster's key file, and copy it again: \
-                 \
-                 --encryption-config FILE",
+                "the value is encrypted and was never at this key: copy with --encryption-config FILE",
             ),
             Concern::NotEncrypted => f.write_str(
-                "the value is not encrypted, but all others next to it are, so kube-apiserver may \
-                 not read it; give the cluster's key file: --encryption-config FILE",
+                "the value is not encrypted, but all others next to it are: add --encryption-config",
             ),
             Concern::Undecryptable(error) => error.fmt(f),
             Concern::Unreadable(why) => f.write_str(why),
             Concern::OtherKind { found, others } => {
-                write!(
-                    f,
-                    "its kind is {found:?}, but the objects next to it are {others:?}: correct the \
-                     kind, or move it to the directory of its kind"
-                )
+                write!(f, "its kind is {found:?}, but the objects next to it are {others:?}")
             }
             Concern::OtherVersion { found, served } => {
                 write!(f, "the cluster does not know the apiVersion {found}; ")?;
@@ -119,30 +111,25 @@ impl fmt::Display for Concern {
             Concern::Unmet(unmet) => unmet.fmt(f),
             Concern::Allocated { what, other, .. } => write!(
                 f,
-                "the Service {other} has the same {what}: choose another, or remove that Service"
+                "the Service {other} has the same {what}: choose another"
             ),
-            Concern::SharedUid(other) => write!(
-                f,
-                "{other} has the same metadata.uid, so controllers would confuse the two objects: \
-                 remove metadata.uid from the copy, which then gets a new one"
-            ),
+            Concern::SharedUid(other) => {
+                write!(f, "{other} has the same metadata.uid: remove metadata.uid from the copy")
+            }
             Concern::OutOfRange { address, ranges } => write!(
                 f,
                 "the cluster IP {address} is in no ServiceCIDR: choose a free address in {}",
                 ranges.join(", ")
             ),
-            Concern::NoNamespace(name) => write!(
-                f,
-                "the namespace {name:?} does not exist, so controllers cannot create objects in \
-                 it: add the Namespace"
-            ),
+            Concern::NoNamespace(name) => {
+                write!(f, "the namespace {name:?} does not exist: add the Namespace")
+            }
             Concern::Lost(field) => write!(f, "{field} was removed: copy it from .boltfs/base"),
             Concern::NoUid => f.write_str(
                 "the new object has no metadata.uid: controllers need one to identify it",
             ),
             Concern::Terminating => f.write_str(
-                "it has a metadata.deletionTimestamp: the cluster will continue to delete it and \
-                 its contents. Remove that line, or copy the object from an earlier revision",
+                "the cluster will continue to delete it: remove metadata.deletionTimestamp",
             ),
             Concern::Finalizer => f.write_str(
                 "the pod is being deleted and loses a finalizer: its containers may still run",

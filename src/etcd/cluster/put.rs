@@ -10,7 +10,9 @@ use crate::etcd::mvcc::index::Index;
 use crate::etcd::open::verify_etcd;
 use crate::fs::program::names::{self, KeyKind};
 use crate::fs::store::Store;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::text::visible::line;
 use crate::k8s::display::{self, ObjectForm};
 use crate::k8s::encryption::EncryptionKeys;
@@ -40,7 +42,7 @@ impl Manifest {
     pub fn parse_all(file: &str, content: &[u8]) -> Result<Vec<Manifest>> {
         let to_failure = |why: &dyn std::fmt::Display| {
             let what = line(&format!("{file}: {why}")).into_owned();
-            Failure::new(what, "Nothing was changed. Correct the file.")
+            refusal(what, "correct the file")
         };
         let documents = documents::read(content).map_err(|e| to_failure(&e))?;
         if documents.is_empty() {
@@ -66,12 +68,12 @@ impl Manifest {
         match (namespace, default) {
             ("", None | Some("")) => {
                 let why = format!("{kind} {name} has no metadata.namespace");
-                Err(self.refusal(&why, "Add that field, or give --namespace NAME."))
+                Err(self.refusal(&why, "add that field, or give --namespace NAME"))
             }
             ("", Some(default)) => Ok(default),
             (own, Some(default)) if own != default => {
                 let why = format!("{kind} {name} is in the namespace {own}, not in {default}");
-                Err(self.refusal(&why, "Correct the file, or omit --namespace."))
+                Err(self.refusal(&why, "correct the file, or omit --namespace"))
             }
             (own, _) => Ok(own),
         }
@@ -79,8 +81,12 @@ impl Manifest {
 
     fn refusal(&self, why: &str, next: &str) -> Failure {
         let what = line(&format!("{}: {why}", self.origin)).into_owned();
-        Failure::new(what, format!("Nothing was changed. {next}"))
+        refusal(what, next)
     }
+}
+
+fn refusal(what: String, next: &str) -> Failure {
+    Failure::new(what, next).with(Note::fact("nothing was changed"))
 }
 
 /// The options that complete the keys of objects.
@@ -105,8 +111,9 @@ pub fn put_objects(
     let vfs = store.vfs();
     let snapshot = vfs.snapshot();
     verify_etcd(store.path(), snapshot)?;
+    let check = || Note::hint("look for damage").run(CommandLine::on("check", store.path()));
     let index = Index::latest(snapshot)
-        .map_err(|e| Failure::new(e.to_string(), "Look for damage: boltfs check DB"))?
+        .map_err(|e| Failure::new(e.to_string(), check()))?
         .with_keys(snapshot, keys);
     let mut layout = KeyLayout::new(snapshot, &index, Vec::new());
     let root = cluster_prefix(&mut layout, options.prefix)?;
@@ -125,7 +132,7 @@ pub fn put_objects(
         let key = assign_key(&mut manifest, &mut layout, &root, options.namespace)?;
         if let Some(first) = origins.insert(key.clone(), manifest.origin.clone()) {
             let why = format!("{key} is already defined in {first}");
-            return Err(manifest.refusal(&why, "Remove one of the two objects."));
+            return Err(manifest.refusal(&why, "remove one of the two objects"));
         }
         let tree = tree_name(store).unwrap_or_default().as_bytes();
         let path = [tree, b"/", &names::path(key.as_bytes(), KeyKind::Leaf)].concat();
@@ -144,9 +151,9 @@ fn cluster_prefix(layout: &mut KeyLayout<'_>, prefix: Option<&str>) -> Result<St
     match layout.roots() {
         [] => Ok(default_root.to_owned()),
         [root] => Ok(root.clone()),
-        roots => Err(Failure::new(
+        roots => Err(refusal(
             format!("the database holds several clusters: {}", line(&roots.join(", "))),
-            "Nothing was changed. Choose one with --etcd-prefix.",
+            "choose one with --etcd-prefix",
         )),
     }
 }
@@ -163,9 +170,9 @@ fn verify_cluster(layout: &mut KeyLayout<'_>, root: &str, manifests: &[Manifest]
         return Ok(());
     }
     let prefixes = layout.roots().join(", ");
-    Err(Failure::new(
+    Err(refusal(
         format!("there is no cluster below {}", line(root)),
-        format!("Nothing was changed. The prefixes are: {}", line(&prefixes)),
+        &format!("give one of the prefixes: {}", line(&prefixes)),
     ))
 }
 
@@ -180,19 +187,19 @@ fn assign_key(
     let Identity { api_version, kind, name, .. } = identity;
     let Some((root, location)) = layout.locate(root, &identity) else {
         let why = format!("the cluster has no resource for the kind {kind} of {api_version}");
-        let next = "Add its CustomResourceDefinition to the files, give --encryption-config FILE \
-                    if definitions are encrypted, or apply the object with kubectl.";
-        return Err(manifest.refusal(&why, next));
+        let next = "add its CustomResourceDefinition to the files, or apply the object with kubectl";
+        let key_file = Note::hint("if definitions are encrypted, give --encryption-config FILE");
+        return Err(manifest.refusal(&why, next).with(key_file));
     };
     if name.is_empty() {
         let why = format!("the {kind} has no metadata.name");
-        return Err(manifest.refusal(&why, "Add a name; boltfs does not generate one."));
+        return Err(manifest.refusal(&why, "add a name; boltfs does not generate one"));
     }
     identity.namespace =
         if location.is_namespaced { manifest.namespace(default_namespace)? } else { "" };
     let key = location.key(root, identity.namespace, name);
     placement::check(&key, root, &identity, Some(&location))
-        .map_err(|e| manifest.refusal(&e.to_string(), "Correct the file."))?;
+        .map_err(|e| manifest.refusal(&e.to_string(), "correct the file"))?;
     if !location.is_namespaced
         && let Some(metadata) = manifest.object.get_mut("metadata")
     {

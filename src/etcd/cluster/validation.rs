@@ -320,10 +320,7 @@ fn object_key<'k>(key: &'k [u8], root: Option<&str>) -> Option<ObjectKey<'k>> {
 fn decoding_error(value: &[u8], before: Option<&[u8]>, must_be_object: bool) -> Option<String> {
     if value.starts_with(MAGIC) || value.starts_with(cbor::MAGIC) {
         let unreadable = verify(Schema::get(), value).err()?;
-        return Some(format!(
-            "kube-apiserver could not decode it: {unreadable}. The encoding contains length \
-             prefixes, which a text editor does not update"
-        ));
+        return Some(format!("kube-apiserver could not decode it: {unreadable}"));
     }
     if custom_resources::read(value).is_some() {
         return None;

@@ -7,6 +7,8 @@ use crate::etcd::datadir::notices::deleted_values_remain;
 use crate::etcd::directory::DataDir;
 use crate::etcd::mvcc::compact::plan;
 use crate::fs::program::wal::WalOptions;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 
@@ -21,33 +23,30 @@ pub enum Scope {
 
 /// Names the old MVCC records in the database at `path`, and the other files in `scope` that have
 /// deleted values. Returns nothing for a database that is not etcd's.
-pub fn notes(path: &Path, snapshot: &Snapshot, wal: &WalOptions, scope: Scope) -> Vec<String> {
+pub fn notes(path: &Path, snapshot: &Snapshot, wal: &WalOptions, scope: Scope) -> Vec<Note> {
     let Ok(plan) = plan(snapshot, None) else {
         return Vec::new();
     };
     let mut notes = Vec::new();
     if plan.dropped > 0 {
-        // A copy outside the data directory has no WAL.
-        let dir = DataDir::of_database(path).and(wal.dir.clone());
-        let compact = WalOptions { dir, ..WalOptions::default() }.command("etcd compact", path);
+        let records = plural::count(plan.dropped, "old record");
         let shown = path.maybe_quote();
-        notes.push(format!(
-            "etcd keeps {} of deleted keys and earlier values in {shown}. To be rid of them: \
-             {compact}",
-            plural::count(plan.dropped, "old record")
-        ));
+        let compact = CommandLine::on("etcd compact", path);
+        notes.extend([
+            Note::fact(format!("etcd keeps {records} of deleted keys and earlier values in {shown}")),
+            Note::hint("to be rid of the old records").run(compact),
+        ]);
     }
-    if let Scope::DataDir = scope
-        && let Some(note) = data_dir_note(path, wal)
-    {
-        notes.push(note);
+    if let Scope::DataDir = scope {
+        notes.extend(data_dir_note(path, wal));
     }
     notes
 }
 
 /// Reports where the data directory of the database at `path` still has deleted values.
-pub fn data_dir_note(path: &Path, wal: &WalOptions) -> Option<String> {
-    let directory = DataDir::of_database(&path.with_file_name("db"))?;
-    let directory = directory.with_wal_dir(wal.dir.as_deref());
-    Some(deleted_values_remain(&directory))
+pub fn data_dir_note(path: &Path, wal: &WalOptions) -> Vec<Note> {
+    let Some(directory) = DataDir::of_database(&path.with_file_name("db")) else {
+        return Vec::new();
+    };
+    deleted_values_remain(&directory.with_wal_dir(wal.dir.as_deref()))
 }

@@ -12,6 +12,7 @@ use crate::etcd::datadir::state::BUMP;
 use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::meta::{Cluster, Member};
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 /// The options that describe the new cluster.
@@ -67,7 +68,7 @@ impl MemberOptions {
         };
         let token = self.token(restored, members.len());
         NewCluster::new(members, &name, &token).map_err(|e| {
-            let next = "Give each member as NAME=URL: --initial-cluster a=https://10.0.0.1:2380,…";
+            let next = "give each member as NAME=URL: --initial-cluster a=https://10.0.0.1:2380,…";
             Failure::new(e.to_string(), next)
         })
     }
@@ -118,7 +119,7 @@ impl MemberOptions {
         if urls.is_empty() {
             return Err(Failure::new(
                 format!("{} has no peer URL for {name}", path.maybe_quote()),
-                "Give it as etcd has it in --initial-advertise-peer-urls: --peer-url URL",
+                "give it as etcd has it in --initial-advertise-peer-urls: --peer-url URL",
             ));
         }
         Ok((name, urls))
@@ -137,15 +138,15 @@ pub fn refuse_earlier_ids(
     let was_used = |id| replaced_ids.contains(&id) || source_members.iter().any(|old| old.id == id);
     match cluster.members().iter().find(|member| was_used(member.id)) {
         None => Ok(()),
-        Some(member) => Err(Failure::new(
-            format!(
-                "{} would get the member ID {:x} again, so members with old data directories \
-                 could overwrite the restored data",
-                member.name, member.id
-            ),
-            "Give a --token that was not used before, the same on all members. If every old data \
-             directory is wiped, --force keeps the ID.",
-        )),
+        Some(member) => {
+            let what = format!("{} would get the member ID {:x} again", member.name, member.id);
+            let risk = "members with old data directories could overwrite the restored data";
+            Err(Failure::of(what).with_all([
+                Note::warning(risk),
+                Note::hint("give a --token that was not used before, the same on all members"),
+                Note::hint("if every old data directory is wiped, --force keeps the ID"),
+            ]))
+        }
     }
 }
 
@@ -156,7 +157,7 @@ fn missing_name_failure<'a>(path: &Path, names: impl Iterator<Item = &'a str>) -
     } else {
         format!("the cluster has several members: {}", names.join(", "))
     };
-    Failure::new(what, "Say whose directory this is: --name NAME")
+    Failure::new(what, "say whose directory this is: --name NAME")
 }
 
 /// Parses `NAME=URL` pairs. A name may occur once for each of its URLs.
@@ -166,7 +167,7 @@ fn parse_members(pairs: &[String]) -> Result<Vec<(String, Vec<String>)>> {
         let Some((name, url)) = member.split_once('=').filter(|(name, _)| !name.is_empty()) else {
             return Err(Failure::new(
                 format!("{} is not a member", crate::host::text::quote::always_quoted(&member)),
-                "Give NAME=URL, as etcd has it in --initial-cluster.",
+                "give NAME=URL, as etcd has it in --initial-cluster",
             ));
         };
         let urls = members.entry(name.to_owned()).or_default();

@@ -10,6 +10,7 @@ use super::source::RestoreSource;
 use super::write::Installed;
 use crate::etcd::directory::DataDir;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 /// A data directory that was created for a restore. It is removed on drop if it is still empty.
@@ -27,7 +28,7 @@ impl CreatedDirectory {
         let shown = directory.maybe_quote();
         let to_failure = |e: io::Error| {
             let what = format!("{shown} cannot be made: {e}");
-            Failure::new(what, "Give a directory that you can write to.")
+            Failure::new(what, "give a directory that you can write to")
         };
         let owner = owner_of(source).map_err(to_failure)?;
         create_parents(directory).map_err(to_failure)?;
@@ -68,13 +69,15 @@ fn owner_of(source: &RestoreSource) -> io::Result<Metadata> {
 /// Adds the command that gives the new `target` to etcd's user. That is a warning if `target` has
 /// not got the owner of `source`.
 pub(super) fn advise_chown(target: &DataDir, source: &RestoreSource, installed: &mut Installed) {
-    let root = target.root().maybe_quote();
-    let mut note = format!("unless etcd runs as root or as the owner, run: chown -R USER: {root}");
+    let mut command = format!("chown -R USER: {}", target.root().maybe_quote());
     if let Some(wal) = &installed.layout.separate_wal {
-        note.push_str(&format!(" {}", wal.maybe_quote()));
+        command.push_str(&format!(" {}", wal.maybe_quote()));
     }
+    let text = "unless etcd runs as root or as the owner, run";
     match (owner_of(source), target.member().metadata()) {
-        (Ok(old), Ok(new)) if old.uid() == new.uid() => installed.message.notes.push(note.into()),
-        _ => installed.warn(Some(note)),
+        (Ok(old), Ok(new)) if old.uid() == new.uid() => {
+            installed.message.notes.push(Note::step(text).run(command));
+        }
+        _ => installed.warn([Note::warning(text).run(command)]),
     }
 }

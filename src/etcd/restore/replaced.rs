@@ -7,7 +7,6 @@ use std::path::Path;
 use super::request::{Bump, Restore};
 use crate::bolt::{Map, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
-use crate::etcd::datadir::member::Kept;
 use crate::etcd::datadir::state::{self, BUMP, ReplayOptions, committed_limit};
 use crate::etcd::datadir::wal_files::WalFiles;
 use crate::etcd::directory::DataDir;
@@ -23,7 +22,9 @@ use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::request::Request;
 use crate::etcd::wal::{continuity, replay};
 use crate::fs::database::advice::for_path_error;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 
@@ -138,7 +139,7 @@ pub fn locate(directory: &Path, wal_dir: Option<&Path>) -> Result<DataDir> {
     let path = directory.canonicalize().or_else(|_| std::path::absolute(directory));
     let path = path.map_err(|e| Failure::new(format!("{shown}: {e}"), for_path_error(&e)))?;
     if path.exists() && !path.is_dir() {
-        let next = "Give the data directory of etcd, or a new one.";
+        let next = "give the data directory of etcd, or a new one";
         return Err(Failure::new(format!("{shown} is a file"), next));
     }
     Ok(data_dir_at(&path).with_wal_dir(wal_dir))
@@ -198,6 +199,11 @@ impl LaterWrites {
         | LaterWrites::InDatabase(count)
         | LaterWrites::Requests(count)) = later;
         (count > 0).then_some(later)
+    }
+
+    /// Returns the warning for a restore that has failed after it may have replaced the directory.
+    pub(super) fn warning_after_failure(self) -> Note {
+        Note::warning(format!("only the old member has {}", self.describe()))
     }
 
     fn describe(self) -> String {
@@ -267,60 +273,40 @@ fn ownership_by(directory: &DataDir, restored: &Snapshot) -> Option<Ownership> {
 }
 
 impl Restore {
-    /// Warns, before `target` is replaced, if the state `restored` is that of another cluster.
-    /// Returns true in that case.
-    pub(super) fn warn_if_foreign(&self, target: &DataDir, restored: &Snapshot) -> bool {
-        let is_foreign = ownership_by(target, restored) == Some(Ownership::Foreign);
-        if is_foreign {
-            log::warn!(
+    /// Returns a warning if the state `restored` is that of another cluster than `target`.
+    pub(super) fn warning_if_foreign(&self, target: &DataDir, restored: &Snapshot) -> Option<Note> {
+        (ownership_by(target, restored) == Some(Ownership::Foreign)).then(|| {
+            Note::warning(format!(
                 "{} is from another cluster: this restore replaces all keys of {}",
                 self.source.maybe_quote(),
                 self.directory.maybe_quote()
-            );
-        }
-        is_foreign
+            ))
+        })
     }
 
-    /// Warns, before `target` is replaced by the state `restored`, of the writes that are left out.
-    pub(super) fn warn_of_later_writes(
-        &self,
-        target: &DataDir,
-        restored: &Snapshot,
-    ) -> Option<LaterWrites> {
+    /// Finds the writes of `target` that the state `restored` leaves out.
+    pub(super) fn later_writes(&self, target: &DataDir, restored: &Snapshot) -> Option<LaterWrites> {
         // A directory that is restored from itself reports its skipped requests itself.
         if self.replaces_its_source() && self.revision.is_none() {
             return None;
         }
-        let later = LaterWrites::find(target, restored)?;
-        let what = format!(
-            "{} has {}, which this restore leaves out",
-            self.directory.maybe_quote(),
-            later.describe()
-        );
-        if self.dry_run {
-            log::warn!("{what}. {}", self.how_to_keep(later, &self.directory));
-        } else {
-            let option = match later {
-                LaterWrites::InWal(_) => "--wal keeps them; ",
-                LaterWrites::InDatabase(_) | LaterWrites::Requests(_) => "",
-            };
-            log::warn!(
-                "{what} ({option}see the note below). They stay in the old member, which is kept"
-            );
-        }
-        Some(later)
+        LaterWrites::find(target, restored)
     }
 
-    /// Returns the note on the writes `later`, which are now in the `kept` directories.
-    pub(super) fn note_on_later_writes(
+    /// Returns the warning of the `later` writes, and the advice on keeping them. They are in
+    /// `old_member` if the directory has been replaced.
+    pub(super) fn notes_on_later_writes(
         &self,
-        later: Option<LaterWrites>,
-        kept: &Kept,
-    ) -> Option<String> {
-        let (later, old_member) = later.zip(kept.member.as_ref())?;
-        let shown = old_member.maybe_quote();
-        let advice = self.how_to_keep(later, old_member);
-        Some(format!("only {shown} has {}. {advice}", later.describe()))
+        later: LaterWrites,
+        old_member: Option<&Path>,
+    ) -> [Note; 2] {
+        let holder = old_member.unwrap_or(&self.directory);
+        let warning = format!(
+            "only {} has {}, which this restore leaves out",
+            holder.maybe_quote(),
+            later.describe()
+        );
+        [Note::warning(warning), self.how_to_keep(later, holder)]
     }
 
     fn replaces_its_source(&self) -> bool {
@@ -331,46 +317,52 @@ impl Restore {
 
     /// Returns the advice on keeping the `later` writes. `holder` is the data directory, or the
     /// replaced `member`, that has them.
-    fn how_to_keep(&self, later: LaterWrites, holder: &Path) -> String {
+    fn how_to_keep(&self, later: LaterWrites, holder: &Path) -> Note {
         // Each member would replay a WAL of another length, and the members would diverge.
         if self.members.initial_cluster.len() > 1 {
-            return "To keep them, compare the old members, and continue with the best one: boltfs \
-                    check DIR1 DIR2 …"
-                .to_owned();
+            let check = CommandLine::new("check").placeholder("DIR1").placeholder("DIR2");
+            let text = "to keep them, compare the old members, and continue with the best one";
+            return Note::hint(text).run(format!("{check} …"));
         }
         let can_replay =
             matches!(later, LaterWrites::InWal(_)) && (self.dry_run || !self.replaces_its_source());
         if can_replay {
-            let restore = self.command_with_wal_of(holder);
-            format!("To keep them, run before etcd starts: {restore}")
-        } else if self.dry_run {
-            let check = self.wal.command("check", holder);
-            format!("To keep them, repair the directory instead: {check}")
-        } else {
-            let check = self.wal.command("check", &self.directory);
-            format!(
-                "To keep them, go back as shown above, and repair the directory instead: {check}"
-            )
+            let text = "to keep the later writes, run before etcd starts";
+            return Note::hint(text).run(self.command_with_wal_of(holder));
         }
+        let text = if self.dry_run {
+            "to keep the later writes, repair the directory instead"
+        } else {
+            "to keep the later writes, go back, and repair the directory instead"
+        };
+        let check = self.with_wal_options(CommandLine::new("check").path(&self.directory));
+        Note::hint(text).run(check.flag_if(self.wal.include_uncommitted, "--include-uncommitted"))
+    }
+
+    /// Adds the WAL options that every command on the target needs. They cannot come from the
+    /// user's command line: that may be a repair, whose `--wal-dir` belongs to the source.
+    fn with_wal_options(&self, command: CommandLine) -> CommandLine {
+        let command = match &self.wal.dir {
+            Some(dir) => command.path_option("--wal-dir", dir),
+            None => command,
+        };
+        command.flag_if(self.wal.keep_later, "--keep-later")
     }
 
     /// Returns this restore as a command that also replays the whole WAL of `holder`.
-    fn command_with_wal_of(&self, holder: &Path) -> String {
-        let mut command = format!(
-            "boltfs etcd restore {} {} --wal {} --include-uncommitted",
-            self.source.maybe_quote(),
-            self.directory.maybe_quote(),
-            holder.maybe_quote()
-        );
+    fn command_with_wal_of(&self, holder: &Path) -> CommandLine {
+        let restore = CommandLine::new("etcd restore")
+            .path(&self.source)
+            .path(&self.directory)
+            .path_option("--wal", holder)
+            .flag("--include-uncommitted");
+        let mut command = self.with_wal_options(restore);
         let members = &self.members;
         let join_if_any = |values: &[String]| (!values.is_empty()).then(|| values.join(","));
         let bump = match self.bump {
             Bump::By(by) => Some(by.to_string()),
             Bump::Keep | Bump::Automatic => None,
         };
-        if let Some(dir) = &self.wal.dir {
-            command.push_str(&format!(" --wal-dir {}", dir.maybe_quote()));
-        }
         let values = [
             ("--name", members.name.clone()),
             ("--peer-url", join_if_any(&members.peer_urls)),
@@ -380,20 +372,13 @@ impl Restore {
         ];
         for (option, value) in values {
             if let Some(value) = value {
-                command.push_str(&format!(" {option} {}", value.maybe_quote()));
-            }
-        }
-        let flags = [
-            (" --keep-revisions", self.bump == Bump::Keep),
-            (" --skip-hash-check", self.skip_hash_check),
-            (" --force", self.force),
-        ];
-        for (flag, is_given) in flags {
-            if is_given {
-                command.push_str(flag);
+                command = command.option(option, value);
             }
         }
         command
+            .flag_if(self.bump == Bump::Keep, "--keep-revisions")
+            .flag_if(self.skip_hash_check, "--skip-hash-check")
+            .flag_if(self.force, "--force")
     }
 }
 

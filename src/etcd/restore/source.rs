@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::replaced;
 use super::request::Restore;
-use super::write::{NewState, Purpose};
+use super::write::{KeySummary, NewState, Purpose};
 use crate::bolt::Snapshot;
 use crate::bolt::check::Severity;
 use crate::etcd::check::{self, Finding, Severity as Consequence};
@@ -25,10 +25,13 @@ use crate::fs::database::OpenDatabase;
 use crate::fs::database::doubt::Doubts;
 use crate::fs::program::wal::WalOptions;
 use crate::fs::recovery::warn_of_edits;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Progress;
 use crate::host::text::quote::Quotable;
 use crate::host::text::{plural, visible};
+use crate::ops::notes::split;
 
 /// The state to restore.
 pub(super) struct RestoreSource {
@@ -43,9 +46,9 @@ pub(super) struct RestoreSource {
     pub members_ahead: Option<usize>,
     /// No other voting member has ever started, so no cluster is split.
     pub is_alone: bool,
-    pub notes: Vec<String>,
-    /// The checksum of the live keys, if they were audited.
-    pub checksum: Option<u64>,
+    pub notes: Vec<Note>,
+    /// The live keys, if they were audited.
+    pub audited: Option<KeySummary>,
     /// The highest revision that the source's cluster may have served; 0 if it is not known.
     pub served_revision: i64,
     /// The members, if the state may have lost them.
@@ -62,7 +65,7 @@ impl RestoreSource {
             file: &self.opened.file,
             snapshot: &self.opened.snapshot,
             len_without_hash: self.len_without_hash,
-            checksum: self.checksum,
+            audited: self.audited,
             bump,
         }
     }
@@ -104,10 +107,10 @@ impl Restore {
         if let Some(member) = &opened.member {
             self.refuse_v2_keys(&member.directory, member.v2_keys)?;
         }
-        let skipped_note = opened.wal.and_then(|wal| notices::skipped_entries(wal.left_out));
+        let skipped_notes = notices::skipped_entries(opened.wal.map_or(0, |wal| wal.left_out));
         let mut source = RestoreSource {
             len_without_hash: len_without_hash(base),
-            checksum: None,
+            audited: None,
             served_revision: 0,
             members: None,
             purpose: Purpose::Restore,
@@ -116,7 +119,7 @@ impl Restore {
             is_alone: false,
             is_inexact: false,
             member_id: opened.member.as_ref().map(|member| member.id),
-            notes: opened.note_on_copy().into_iter().chain(skipped_note).collect(),
+            notes: opened.note_on_copy().into_iter().chain(skipped_notes).collect(),
             opened,
         };
         if let Some(old_wal) = &old_wal {
@@ -158,7 +161,7 @@ impl Restore {
             let shown = path.maybe_quote();
             return Err(Failure::new(
                 format!("{shown} is at revision {from} already, after {asked}"),
-                "Give an older snapshot, or a later revision.",
+                "give an older snapshot, or a later revision",
             ));
         }
         let files = open::files_beside_wal(old_wal, &backup.state)?;
@@ -180,12 +183,13 @@ impl Restore {
         let to = plan.revision;
         let revisions = plural::count(to.abs_diff(from), "revision");
         let note = format!("the WAL added {revisions}: revision {from} became {to}");
-        source.notes.push(note);
+        source.notes.push(Note::fact(note));
         source.is_inexact = plan.exactness().may_lack_writes();
         if source.is_inexact {
-            let mut lines = vec![format!("the restore gives {}", plan.outcome())];
-            lines.extend(plan.findings(MAX_LINES, "boltfs repair --dry-run --json"));
-            log::warn!("{}", lines.join("\n  "));
+            let outcome = Note::warning(format!("the restore gives {}", plan.outcome()));
+            source.notes.extend(split(outcome));
+            source.notes.extend(plan.losses());
+            source.notes.extend(plan.findings(MAX_LINES, "`boltfs repair --dry-run --json`"));
         }
         let members_ahead = count_members_ahead(plan);
         // With --revision, the user wants no later write.
@@ -193,7 +197,7 @@ impl Restore {
         source.members_ahead = Some(members_ahead);
         source.origin = Some(old_wal.clone());
         source.member_id = Some(wal.metadata.member);
-        source.checksum = Some(recovered.checksum);
+        source.audited = Some(KeySummary::of_recovered(&recovered));
         // The replay may have added pages, which must not be cut off with the hash.
         if let Some(old_len) = source.len_without_hash
             && let Some(new_len) = recovered.snapshot.meta().bytes_in_use()
@@ -212,7 +216,7 @@ impl Restore {
         if let Some(asked) = self.revision.filter(|&asked| plan.revision < asked) {
             return Err(Failure::new(
                 format!("the WAL ends at revision {}, before {asked}", plan.revision),
-                "Leave out --revision to go to its end.",
+                "leave out --revision to go to its end",
             ));
         }
         if self.force {
@@ -223,32 +227,33 @@ impl Restore {
         let is_unproved = |refusal: &Refusal| matches!(refusal, Refusal::UnprovedInput(_));
         if plan.refusals.iter().any(is_unproved) {
             return Err(Failure::new(
-                format!("{shown} may not belong to {old}: {}", Ownership::Unproved),
-                "If the snapshot was taken from that directory, add --force.",
-            ));
+                format!("{shown} may not belong to {old}"),
+                "if the snapshot was taken from that directory, add --force",
+            )
+            .with(Note::fact(Ownership::Unproved.to_string())));
         }
         let is_diverged = |refusal: &Refusal| matches!(refusal, Refusal::DivergedInput(_));
         if plan.refusals.iter().any(is_diverged) {
             return Err(Failure::new(
                 format!("the WAL does not continue {shown}: the records of {old} contradict it"),
-                "Give the directory that the snapshot was taken from, perhaps a member.old-…. \
-                 --force replays this WAL all the same.",
-            ));
+                "give the directory that the snapshot was taken from, perhaps a member.old-…",
+            )
+            .with(Note::hint("to replay this WAL all the same, add --force")));
         }
         if plan.audit.is_clean() {
             return Ok(());
         }
-        Err(Failure::new(
-            format!(
-                "the files of {old} refute {shown} with the WAL, which gives {}",
-                plan.outcome().trim_end_matches('.')
-            ),
-            format!(
-                "Nothing was written; --force restores that state. To see what a repair keeps: \
-                 boltfs repair {} --from {shown} --dry-run",
-                old_wal.arguments()
-            ),
-        ))
+        let repair = old_wal
+            .command("repair")
+            .path_option("--from", path)
+            .flag_if(self.wal.include_uncommitted, "--include-uncommitted")
+            .flag("--dry-run");
+        let what = format!("the files of {old} refute {shown} with the WAL; nothing was written");
+        Err(Failure::of(what)
+            .with_all(split(Note::detail(format!("the replay gives {}", plan.outcome()))))
+            .with_all(plan.losses())
+            .with(Note::hint("to see what a repair keeps").run(repair))
+            .with(Note::hint("to restore that state all the same, add --force")))
     }
 
     /// Refuses a source whose hash is wrong, or that is corrupted.
@@ -256,9 +261,9 @@ impl Restore {
         if !self.skip_hash_check && snapshot_hash::of(base, progress) == SnapshotHash::Wrong {
             return Err(Failure::new(
                 format!("{}: {}", path.maybe_quote(), snapshot_hash::WRONG_HASH),
-                "It was changed or damaged after it was taken. Take another snapshot, or take this \
-                 one as it is: --skip-hash-check",
-            ));
+                Note::fact("it was changed or damaged after it was taken"),
+            )
+            .with(Note::hint("take another snapshot, or take this one as it is: --skip-hash-check")));
         }
         let report = Doubts::about(path).check(base, progress);
         match report.findings.count(Severity::Error) {
@@ -311,7 +316,7 @@ pub(super) fn locate_wal(wal_path: &Path, target: &DataDir) -> Result<DataDir> {
     }
     Err(Failure::new(
         format!("{} has no WAL", wal_path.maybe_quote()),
-        "Give --wal a data directory with member/wal, or the directory with the *.wal files.",
+        "give --wal a data directory with member/wal, or the directory with the *.wal files",
     ))
 }
 
@@ -329,7 +334,7 @@ pub(super) fn damage_failure(path: &Path, why: &dyn std::fmt::Display) -> Failur
     let shown = path.maybe_quote();
     Failure::new(
         format!("{shown} is damaged: {why}"),
-        format!("See where, and what can be saved: boltfs check {shown}"),
+        Note::hint("see where, and what can be saved").run(CommandLine::on("check", path)),
     )
 }
 
@@ -338,6 +343,8 @@ fn refuse_orphaned_keys(path: &Path, base: &Snapshot) -> Result<()> {
     let Some(keys) = SalvagedKeys::count(base).filter(|keys| keys.orphaned > keys.in_place) else {
         return Ok(());
     };
+    let salvage =
+        CommandLine::new("salvage").flag("--likely").placeholder("DAMAGED").placeholder("OUT");
     Err(Failure::new(
         format!(
             "etcd would serve at most {} of {}: {} more are only in lost+found",
@@ -345,9 +352,9 @@ fn refuse_orphaned_keys(path: &Path, base: &Snapshot) -> Result<()> {
             path.maybe_quote(),
             keys.orphaned
         ),
-        "If those were deleted, add --force. Otherwise salvage the damaged file again, and restore \
-         the result: boltfs salvage --likely DAMAGED OUT",
-    ))
+        "if those were deleted, add --force",
+    )
+    .with(Note::hint("otherwise salvage the damaged file again, and restore OUT").run(salvage)))
 }
 
 /// Refuses a database with data that etcd or kube-apiserver cannot start from. A restore replaces
@@ -370,14 +377,14 @@ fn refuse_unusable_records(path: &Path, base: &Snapshot) -> Result<()> {
     };
     let shown = path.maybe_quote();
     let what = match &finding.key {
-        Some(key) => format!("{shown} has the object {}", visible::key(key)),
+        Some(key) => format!("{shown} has the unusable object {}", visible::key(key)),
         None => {
             let bucket = finding.bucket.escape_ascii();
             format!("{shown} is damaged, and etcd would not start from it: bucket {bucket}")
         }
     };
-    Err(Failure::new(
-        format!("{what}: {}", finding.problem),
-        format!("See what to do: boltfs check {shown}. To restore it all the same, add --force."),
-    ))
+    Err(Failure::of(what).with_all(split(Note::detail(finding.problem.to_string()))).with_all([
+        Note::hint("see what to do").run(CommandLine::on("check", path)),
+        Note::hint("to restore it all the same, add --force"),
+    ]))
 }

@@ -4,12 +4,12 @@ use std::path::Path;
 
 use super::members::{Restored, refuse_earlier_ids};
 use super::owner::{CreatedDirectory, advise_chown};
-use super::replaced::{self, ReplacedDirectory};
+use super::replaced::{self, LaterWrites, ReplacedDirectory};
 use super::request::{Bump, Restore};
 use super::source::{
     RestoreSource, count_members_ahead, damage_failure, is_same_path, len_without_hash, locate_wal,
 };
-use super::write::{Installed, Purpose, explain, write_member};
+use super::write::{Installed, KeySummary, Purpose, explain, write_member};
 use crate::bolt::DbFile;
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
 use crate::etcd::datadir::member::{Kept, Layout};
@@ -27,14 +27,15 @@ use crate::fs::copy;
 use crate::fs::database::OpenMode;
 use crate::fs::recovery::refuse_if_journal_exists;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::message::Message;
+use crate::host::terminal::message::{Message, Note, NoteKind};
 use crate::host::terminal::progress::Progress;
+use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
+use crate::host::text::visible::line;
 
 impl Restore {
     /// Restores the files of the source as they are.
     pub(super) fn run_on_files(&self) -> Result<RestoreOutcome> {
-        open::require_database(&self.source, &self.wal)?;
         let path = find_file(&self.source)?;
         let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
         let is_in_place = target.database() == path;
@@ -87,57 +88,83 @@ impl Restore {
         }
         let split_members = split_members(&old_cluster, &cluster, &source);
         let is_restore = source.purpose == Purpose::Restore;
-        if is_restore {
-            notices::warn_of_split(&self.source, split_members.len());
-        }
         let is_in_place = source.origin.as_ref().is_some_and(|dir| dir.member() == target.member());
-        let is_foreign = !is_in_place && self.warn_if_foreign(target, state);
+        let foreign = if is_in_place { None } else { self.warning_if_foreign(target, state) };
+        // The revisions of two clusters cannot be compared.
+        let later_writes = if foreign.is_some() { None } else { self.later_writes(target, state) };
         let members_ahead = members_ahead(&old_cluster, &source);
         // `check` of several members takes no --wal-dir.
         let origin = source.origin.as_ref().filter(|dir| dir.wal() == dir.member().join("wal"));
         let origin = origin.map(DataDir::root);
         let mut notes = std::mem::take(&mut source.notes);
         notes.extend(notes_on_revision(&restored, &replaced, &cluster, self.bump));
-        let alarm = notices::alarms(state);
-        // The revisions of two clusters cannot be compared.
-        let later_writes = if is_foreign { None } else { self.warn_of_later_writes(target, state) };
         let mut installed = Installed::new(&cluster, split_members, layout, notes);
-        installed.warn(alarm);
-        let shown = target.root().maybe_quote();
-        let identity = notices::identity(&cluster);
+        let is_split = split_members.len() > 1;
+        if is_restore && is_split {
+            installed.warn(self.notes_on_split(split_members.len()));
+        }
+        installed.warn(foreign);
+        installed.warn(notices::alarms(state));
+
+        let new_state = source.new_state(restored.bump);
         if self.dry_run {
-            installed.message.text =
-                format!("dry run: {shown} would be the data directory of {identity}");
+            let keys = new_state.keys().map_err(|e| explain(&e, Vec::new()))?;
+            installed.message.text = self.outcome(keys, target, &cluster);
+            installed.warn(later_writes.into_iter().flat_map(|w| self.notes_on_later_writes(w, None)));
             installed.warn(notices::members_ahead(members_ahead, origin));
             return Ok(installed);
         }
 
         let layout = &installed.layout;
         let _created = CreatedDirectory::for_member(&layout.member, &source)?;
-        let new_state = source.new_state(restored.bump);
-        let kept =
-            write_member(&new_state, layout, replaced_db, &cluster, progress).map_err(explain)?;
-        installed.message.text = format!("{shown} is the data directory of {identity}");
-        let notes = &mut installed.message.notes;
+        let (kept, keys) = write_member(&new_state, layout, replaced_db, &cluster, progress)
+            .map_err(|e| {
+                let later = later_writes.map(LaterWrites::warning_after_failure);
+                explain(&e, installed.warnings.iter().cloned().chain(later).collect())
+            })?;
+        installed.message.text = self.outcome(keys, target, &cluster);
         if is_restore {
-            let member_count = split_members.len();
-            notes.extend(
-                notices::after_replacement(layout, &kept, member_count).into_iter().map(Into::into),
-            );
+            installed.message.notes.extend(notices::after_replacement(layout, &kept));
         }
-        notes.extend(self.note_on_later_writes(later_writes, &kept).map(Into::into));
+        let later = later_writes.map(|w| self.notes_on_later_writes(w, kept.member.as_deref()));
         let old_files = origin.filter(|_| !is_in_place).or(kept.member.as_deref());
-        installed.warn(notices::members_ahead(members_ahead, old_files));
+        let ahead = notices::members_ahead(members_ahead, old_files);
+        let losses = later.into_iter().flatten().chain(ahead);
+        installed.warn(losses.map(|note| if is_restore { hint_to_step(note) } else { note }));
         repair_access(target, &mut installed);
         if !is_in_place && !replaced.has_run {
             advise_chown(target, &source, &mut installed);
         }
         if is_restore {
-            let step = next_step(&installed.layout, &kept);
-            installed.message.notes.push(step.into());
+            installed.message.notes.extend(next_steps(&installed.layout, &kept, is_split));
         }
         installed.kept = kept;
         Ok(installed)
+    }
+
+    /// Returns the first line of the report.
+    fn outcome(&self, keys: KeySummary, target: &DataDir, cluster: &NewCluster) -> String {
+        let verb = if self.dry_run { "would restore" } else { "restored" };
+        let name = line(cluster.own().map_or("", |member| &member.name));
+        let role = match cluster.members().len() {
+            1 => format!("a new cluster of one member, {name}"),
+            count => format!("{name}, in a new cluster of {count} members"),
+        };
+        let keys = plural::count(keys.count, "key");
+        format!("{verb} {keys} to {}: {role}", target.root().maybe_quote())
+    }
+
+    /// Warns that the new cluster has only one of the `member_count` members of the old one.
+    fn notes_on_split(&self, member_count: usize) -> [Note; 2] {
+        let directory = self.directory.maybe_quote();
+        [
+            Note::warning(format!(
+                "the old cluster had {member_count} members; if it has quorum, do not use {directory}"
+            )),
+            Note::detail(
+                "replace this member with `etcdctl member remove` and `etcdctl member add` instead",
+            ),
+        ]
     }
 
     /// Refuses to replace `target` if that would lose data, or be undone by etcd's next start.
@@ -149,15 +176,13 @@ impl Restore {
         refuse_if_journal_exists(&target.database())?;
         target.refuse_debian_parent()?;
         if self.wal.dir.is_none() && target.snap().exists() && !target.has_wal() {
-            return Err(Failure::new(
-                format!(
-                    "{} has no WAL. If etcd runs with --wal-dir, it would replay the old WAL over \
-                     the restored data",
-                    target.member().maybe_quote()
-                ),
-                "Give boltfs the same --wal-dir DIR. If etcd runs without that option, add \
-                 --force.",
-            ));
+            let risk = "if etcd runs with --wal-dir, it would replay the old WAL over the new data";
+            let what = format!("{} has no WAL", target.member().maybe_quote());
+            return Err(Failure::of(what).with_all([
+                Note::warning(risk),
+                Note::hint("give boltfs the same --wal-dir DIR"),
+                Note::hint("if etcd runs without that option, add --force"),
+            ]));
         }
         Ok(())
     }
@@ -207,7 +232,10 @@ fn repair_access(target: &DataDir, installed: &mut Installed) {
     match target.repair_access() {
         Ok(None) => {}
         Ok(Some(note)) => installed.message.notes.push(note.into()),
-        Err(failure) => installed.warn(Some(failure.to_string())),
+        Err(failure) => {
+            installed.warn([Note::warning(failure.what())]);
+            installed.warn(failure.notes().iter().cloned());
+        }
     }
 }
 
@@ -216,46 +244,64 @@ fn notes_on_revision(
     replaced: &ReplacedDirectory,
     cluster: &NewCluster,
     bump: Bump,
-) -> Vec<String> {
+) -> Vec<Note> {
     let is_automatic = bump == Bump::Automatic;
     let revision = restored.revision.saturating_add(restored.bump.unwrap_or(0));
     let mut notes = Vec::new();
     if restored.bump.is_some() {
-        notes.push(format!(
-            "the revision is raised to {revision}, and older ones are marked as compacted, so that \
-             clients list again"
-        ));
+        notes.push(Note::fact(format!(
+            "the revision is raised to {revision}, and older ones are marked as compacted"
+        )));
     }
     match replaced.revision {
-        Some(old_revision) if old_revision > revision => notes.push(format!(
+        Some(old_revision) if old_revision > revision => notes.push(Note::warning(format!(
             "the revision goes back from {old_revision} to {revision}: restart every client"
-        )),
-        None if replaced.has_run && is_automatic => notes.push(format!(
-            "the revision of the replaced database cannot be read. If clients saw revisions above \
-             {revision}, run boltfs etcd restore with a greater --bump-revision"
-        )),
+        ))),
+        None if replaced.has_run && is_automatic => notes.extend([
+            Note::warning("the revision of the replaced database cannot be read"),
+            Note::detail(format!(
+                "if clients saw revisions above {revision}, restore with a greater --bump-revision"
+            )),
+        ]),
         _ => {}
     }
     if cluster.members().len() > 1 {
         let option = restored
             .bump
             .map_or("--keep-revisions".to_owned(), |by| format!("--bump-revision {by}"));
-        notes.push(format!(
-            "restore the other members from the same source, with {option}: each must print the \
-             same cluster ID. If they print different options, restore all with the greatest"
-        ));
+        notes.extend([
+            Note::step(format!("restore the other members from the same source, with {option}")),
+            Note::detail("each must print the same cluster ID"),
+            Note::detail("if they print different options, restore all with the greatest"),
+        ]);
     }
     notes
 }
 
-fn next_step(layout: &Layout, kept: &Kept) -> String {
-    let start = match (&layout.separate_wal, &kept.member) {
-        (None, None) => {
-            "if etcd runs with --wal-dir, restore again with that option. Otherwise start etcd"
-        }
+/// Turns a hint into a step, so that it is printed before the step that starts etcd.
+fn hint_to_step(note: Note) -> Note {
+    if note.kind == NoteKind::Hint { Note { kind: NoteKind::Step, ..note } } else { note }
+}
+
+/// Returns the steps that start the new cluster. `is_split` is true if the old one had other
+/// members, which the new one lacks.
+fn next_steps(layout: &Layout, kept: &Kept, is_split: bool) -> Vec<Note> {
+    let mut steps = Vec::new();
+    if is_split {
+        steps.push(Note::step(
+            "stop the other members, and move their data directories and any --wal-dir away",
+        ));
+    }
+    steps.push(Note::step(match (&layout.separate_wal, &kept.member) {
+        (None, None) => "if etcd runs with --wal-dir, restore again with that option; else start etcd",
         _ => "start etcd with its usual flags",
-    };
-    format!("{start}, then restart kube-apiserver: its watch cache is stale")
+    }));
+    steps.push(Note::step("restart kube-apiserver: its watch cache is stale"));
+    if is_split {
+        let add = "etcdctl member add NAME --peer-urls=URL";
+        steps.push(Note::step("add the other members, one at a time").run(add));
+    }
+    steps
 }
 
 // Chooses the state to restore: the source as it is, or the state that is recovered from a damaged
@@ -343,7 +389,7 @@ impl Restore {
             opened: Opened::alone(recovered.file.clone(), recovered.snapshot.clone()),
             len_without_hash: len_without_hash(&recovered.snapshot),
             notes: Vec::new(),
-            checksum: Some(recovered.checksum),
+            audited: Some(KeySummary::of_recovered(recovered)),
             served_revision: replaced::served_by_source(&files.directory, plan),
             members: Some(plan.members.clone()),
             purpose,
@@ -362,16 +408,18 @@ impl Restore {
         let shown = self.source.maybe_quote();
         let plan = &recovered.plan;
         if plan.exactness().may_lack_writes() {
-            let check = format!("boltfs check {}", files.directory.arguments());
+            let check = files.directory.command("check");
+            let check = check.flag_if(self.wal.include_uncommitted, "--include-uncommitted");
             return Err(Failure::new(
                 format!("{shown} is damaged, and its last state cannot be recovered exactly"),
-                format!("See what can be saved: {check}"),
+                Note::hint("see what can be saved").run(check),
             ));
         }
-        let mut message = self.run_recovered(files, &recovered, Purpose::Restore)?.message;
-        let source = plan.describe_source();
-        let note = format!("{shown} is damaged; the state comes from {source}");
-        message.notes.insert(0, note.into());
+        let message = self
+            .run_recovered(files, &recovered, Purpose::Restore)?
+            .message
+            .with(Note::warning(format!("{shown} is damaged; its last state was recovered from:")))
+            .with(Note::detail(plan.describe_source()));
         let is_inexact = self.old_wal.is_some() && count_members_ahead(plan) > 0;
         Ok(RestoreOutcome { message, is_inexact })
     }

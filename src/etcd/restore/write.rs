@@ -9,11 +9,13 @@ use crate::etcd::datadir::member::{Kept, Layout, NewMember};
 use crate::etcd::datadir::state::bump_record;
 use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::meta::Member;
-use crate::etcd::repair::state::{checksum_of, read_back};
+use crate::etcd::repair::audit::LiveKeys;
+use crate::etcd::repair::state::{Recovered, read_back};
 use crate::fs::commit::errors::{kind_of, space_advice};
 use crate::host::failure::Failure;
-use crate::host::terminal::message::Message;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::Progress;
+use crate::host::text::visible::line;
 
 /// The state of a new `member`.
 pub struct NewState<'a> {
@@ -21,10 +23,36 @@ pub struct NewState<'a> {
     pub snapshot: &'a Snapshot,
     /// Size of the database without the hash of a snapshot, if the file ends in one.
     pub len_without_hash: Option<u64>,
-    /// The checksum of the live keys, if they were audited.
-    pub checksum: Option<u64>,
+    /// The live keys, if they were audited.
+    pub audited: Option<KeySummary>,
     /// The number of revisions to skip.
     pub bump: Option<i64>,
+}
+
+impl NewState<'_> {
+    /// Returns the summary of the live keys, which are read unless they were audited.
+    pub fn keys(&self) -> Result<KeySummary, CommitError> {
+        if let Some(audited) = self.audited {
+            return Ok(audited);
+        }
+        let live = LiveKeys::read(self.snapshot)
+            .map_err(|e| Error::io("read the keys", std::io::Error::other(e)))?;
+        Ok(KeySummary { count: live.count(), checksum: live.checksum() })
+    }
+}
+
+/// The number and the checksum of the live keys of a state.
+#[derive(Debug, Clone, Copy)]
+pub struct KeySummary {
+    pub count: u64,
+    pub checksum: u64,
+}
+
+impl KeySummary {
+    /// Returns the summary that the audit of `recovered` has made.
+    pub fn of_recovered(recovered: &Recovered) -> KeySummary {
+        KeySummary { count: recovered.plan.keys, checksum: recovered.checksum }
+    }
 }
 
 /// Writes the new `member`, reads its database back, and exchanges it for the old one. The caller
@@ -35,23 +63,21 @@ pub fn write_member(
     replaced_db: Option<&DbFile>,
     cluster: &NewCluster,
     progress: &Progress,
-) -> Result<Kept, CommitError> {
-    let source = state.snapshot;
-    let audited = state.checksum;
-    let checksum = move || audited.map_or_else(|| checksum_of(source), Ok);
+) -> Result<(Kept, KeySummary), CommitError> {
     // The keys of the source are read while the copy is written.
-    let (written, checksum) = thread::scope(|scope| {
-        let reader = thread::Builder::new().spawn_scoped(scope, checksum);
+    let (written, keys) = thread::scope(|scope| {
+        let reader = thread::Builder::new().spawn_scoped(scope, || state.keys());
         let written = write_database(state, layout, cluster, progress);
-        let checksum = match reader {
+        let keys = match reader {
             Ok(reader) => reader.join().unwrap_or_else(|panic| resume_unwind(panic)),
-            Err(_) => checksum(),
+            Err(_) => state.keys(),
         };
-        (written, checksum)
+        (written, keys)
     });
     let (new_member, meta) = written?;
-    read_back(&state_of(new_member.database())?, checksum?, progress)?;
-    new_member.finish(cluster, &meta, replaced_db)
+    let keys = keys?;
+    read_back(&state_of(new_member.database())?, keys.checksum, progress)?;
+    Ok((new_member.finish(cluster, &meta, replaced_db)?, keys))
 }
 
 /// Starts a `member` with the database of `cluster`. Everything is written under a hidden name, so
@@ -78,27 +104,28 @@ fn write_database(
     Ok((new_member, meta))
 }
 
-/// Explains an error of [`write_member`].
-pub fn explain(e: CommitError) -> Failure {
-    match &e {
-        CommitError::Unknown { why, .. } if e.is_committed() => Failure::new(
-            format!("the new member is in place, but a later step failed: {why}"),
-            "Stop that process before you start etcd.",
-        ),
-        CommitError::Unknown { why, .. } => Failure::new(
-            why.to_string(),
-            "The restore may not survive a power cut. Check the disk, and run the restore again \
-             before you start etcd.",
-        ),
+/// Explains an error of [`write_member`]. `warnings` apply if the new `member` may be in place.
+pub fn explain(e: &CommitError, warnings: Vec<Note>) -> Failure {
+    let unchanged = Note::fact("the data directory is unchanged");
+    match e {
+        CommitError::Unknown { why, .. } if e.is_committed() => {
+            Failure::of("the new member is in place, but a later step failed")
+                .with(Note::detail(why.to_string()))
+                .with(Note::hint("stop that process before you start etcd"))
+                .with_all(warnings)
+        }
+        CommitError::Unknown { why, .. } => Failure::of(why.to_string())
+            .with(Note::warning("the restore may not survive a power cut"))
+            .with(Note::hint("check the disk, and run the restore again before you start etcd"))
+            .with_all(warnings),
         CommitError::NotCommitted(why) => {
             let advice = match why {
                 Error::Io { source, .. } => space_advice(source),
                 _ => None,
             };
-            let next = format!("The data directory is unchanged. {}", advice.unwrap_or_default());
-            Failure::new(why.to_string(), next.trim_end()).with_kind(kind_of(why))
+            Failure::new(why.to_string(), unchanged).with_all(advice).with_kind(kind_of(why))
         }
-        e => Failure::new(e.to_string(), "The data directory is unchanged."),
+        e => Failure::new(e.to_string(), unchanged),
     }
 }
 
@@ -107,7 +134,7 @@ pub fn explain(e: CommitError) -> Failure {
 /// The command that installs a `member`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// `etcd restore` warns before it splits a cluster, and prints every note.
+    /// `etcd restore` warns of a cluster that it splits, and prints every note.
     Restore,
     /// `repair` has refused to split a cluster unless it was told to, and has a report of its own.
     Repair,
@@ -115,11 +142,11 @@ pub enum Purpose {
 
 /// A new `member`, or the one that would be written without `--dry-run`.
 pub struct Installed {
-    /// The identity of the member, and the notes on it. For a restore, these include the way back
-    /// and the next steps.
+    /// The outcome, the identity of the member, and the notes on it. For a restore, these include
+    /// the way back and the next steps.
     pub message: Message,
-    /// The notes that must be read before etcd starts, as lines for the terminal.
-    pub warnings: Vec<String>,
+    /// The notes that must be read before etcd starts: warnings, each with its hints.
+    pub warnings: Vec<Note>,
     /// The new directories.
     pub layout: Layout,
     /// The replaced directories.
@@ -135,13 +162,13 @@ impl Installed {
         cluster: &NewCluster,
         split_members: &[Member],
         layout: Layout,
-        notes: Vec<String>,
+        notes: Vec<Note>,
     ) -> Installed {
         let own_name = cluster.own().map_or("", |member| &member.name);
         // A member that has never started has no name.
         let others = split_members.iter().filter(|m| !m.name.is_empty() && m.name != own_name);
         Installed {
-            message: Message::default().with_all(notes),
+            message: Message::default().with_all(identity(cluster)).with_all(notes),
             warnings: Vec::new(),
             layout,
             kept: Kept::default(),
@@ -149,11 +176,22 @@ impl Installed {
         }
     }
 
-    /// Adds a note that must be read before etcd starts, if there is one.
-    pub(super) fn warn(&mut self, note: Option<String>) {
-        if let Some(note) = note {
-            self.warnings.push(format!("warning: {note}"));
-            self.message.notes.push(note.into());
+    /// Adds notes that must be read before etcd starts.
+    pub(super) fn warn(&mut self, notes: impl IntoIterator<Item = Note>) {
+        for note in notes {
+            self.warnings.push(note.clone());
+            self.message.notes.push(note);
         }
     }
+}
+
+/// Returns the details that identify the member and its cluster.
+fn identity(cluster: &NewCluster) -> Vec<Note> {
+    let Some(member) = cluster.own() else {
+        return Vec::new();
+    };
+    vec![
+        Note::detail(format!("member ID {:x}, cluster ID {:x}", member.id, cluster.id())),
+        Note::detail(format!("peer URL {}", line(&member.peer_urls.join(",")))),
+    ]
 }

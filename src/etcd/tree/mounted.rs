@@ -12,7 +12,7 @@ use crate::etcd::cluster::validation::{self, Concern};
 use crate::etcd::mvcc::append;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
-use crate::fs::program::HistorySource;
+use crate::fs::program::{HistorySource, Undecryptable};
 use crate::fs::program::names::{self, Beside, KeyKind};
 use crate::fs::program::step::{self, Step, TO_INSIDE, TO_NO_SLASH};
 use crate::fs::program::tree::{
@@ -243,14 +243,13 @@ impl Tree for EtcdTree {
         [LEASE_BUCKET.to_vec(), lease.to_be_bytes().to_vec()]
     }
 
-    fn undecryptable(&self, snapshot: &Snapshot) -> Option<String> {
+    fn undecryptable(&self, snapshot: &Snapshot) -> Option<Undecryptable> {
         let first_secret = ROOTS.into_iter().find_map(|root| {
             let secrets = self.index.range(snapshot, format!("{root}secrets/").as_bytes());
             self.index.get(snapshot, secrets.into_iter().next()?)
         })?;
         let error = self.index.keys().decrypt(first_secret.key, first_secret.value).err()?;
-        let advice = error.advice().unwrap_or_default();
-        Some(format!("Secrets are shown as they are stored: they are {error}. {advice}"))
+        Some(Undecryptable { why: error.to_string(), advice: error.advice() })
     }
 
     fn review(

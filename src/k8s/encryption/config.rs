@@ -33,10 +33,7 @@ pub enum KeyFileError {
     #[error("{0}")]
     Syntax(ValidationError),
     /// The file is not a key file.
-    #[error(
-        "it is not an EncryptionConfiguration of kube-apiserver, nor a Talos machine \
-         configuration with a key"
-    )]
+    #[error("it is not an EncryptionConfiguration, nor a Talos configuration with a key")]
     Other,
     /// The file is the manifest of kube-apiserver, which names this key file.
     #[error("it is the manifest of kube-apiserver, and names the key file: {0}")]

@@ -1,7 +1,8 @@
-//! Decryption errors, with advice on where to find the key file.
+//! Decryption errors, with their advice.
 
 use std::fmt;
 
+use crate::host::terminal::message::Note;
 use super::cipher::Provider;
 
 /// The reason why a value cannot be decrypted, or cannot be encrypted.
@@ -35,36 +36,16 @@ pub enum DecryptError {
     Provider(String),
 }
 
-/// Returns the usual location of the key file. The key name hints at the distribution.
-fn key_file_location(provider: Provider, name: &str) -> &'static str {
-    const RANCHER: &str = "k3s and RKE2 keep it on each server node: \
-         /var/lib/rancher/k3s/server/cred/encryption-config.json (for RKE2, replace k3s with rke2)";
-    const TALOS: &str = "On Talos, give the machine configuration of a control plane node, \
-         or the secrets.yaml of talosctl";
-    const OTHERS: &str = "On a control plane node, --encryption-provider-config in \
-         /etc/kubernetes/manifests/kube-apiserver.yaml names it. Talos keeps it in the machine \
-         configuration, k3s and RKE2 in /var/lib/rancher/*/server/cred/encryption-config.json";
-    match (provider, name) {
-        (_, name) if name.starts_with("aescbckey") || name.starts_with("secretboxkey") => RANCHER,
-        (Provider::SecretBox, "key2") => TALOS,
-        _ => OTHERS,
-    }
-}
-
 impl DecryptError {
-    /// Returns advice for the user in whole sentences, if there is any.
-    pub fn advice(&self) -> Option<String> {
+    /// Returns the hint for the user, if there is one.
+    pub fn advice(&self) -> Option<Note> {
         match self {
-            DecryptError::NoKey { provider, name, .. }
-            | DecryptError::WrongSecret { provider, name } => {
-                let location = key_file_location(*provider, name);
-                Some(format!("Give the cluster's key file: --encryption-config FILE. {location}."))
+            DecryptError::NoKey { .. } | DecryptError::WrongSecret { .. } => {
+                Some(Note::hint("give the cluster's key file: --encryption-config FILE"))
             }
-            DecryptError::Plugin(_) => Some(
-                "Read it with kube-apiserver, or replace it with an unencrypted object, which is \
-                 served if the key file lists the identity provider."
-                    .to_owned(),
-            ),
+            DecryptError::Plugin(_) => Some(Note::hint(
+                "read it with kube-apiserver; a plain replacement needs the identity provider",
+            )),
             _ => None,
         }
     }
@@ -84,7 +65,7 @@ impl fmt::Display for DecryptError {
             }
             DecryptError::WrongSecret { provider, name } => write!(
                 f,
-                "encrypted with the {} key {name:?}, which has a different secret in the key file",
+                "encrypted with the {} key {name:?}, but the key file has a different secret",
                 provider.name()
             ),
             DecryptError::Damaged => {
@@ -94,7 +75,7 @@ impl fmt::Display for DecryptError {
                 write!(f, "encrypted for the key {key}, from which it was copied")
             }
             DecryptError::Plugin(name) => {
-                write!(f, "encrypted by the KMS plugin {name:?}, and only that plugin has the key")
+                write!(f, "encrypted by the KMS plugin {name:?}, which alone has the key")
             }
             DecryptError::Provider(name) => {
                 write!(f, "encrypted with the unknown provider {name:?}")

@@ -1,5 +1,6 @@
 //! The etcd part of `boltfs check`: findings about etcd's records, and advice.
 
+use std::mem::{Discriminant, discriminant};
 use std::panic::resume_unwind;
 use std::path::Path;
 use std::sync::Arc;
@@ -7,12 +8,14 @@ use std::{fmt, thread};
 
 use crate::bolt::Snapshot;
 use crate::bolt::check::Severity;
-use crate::etcd::check::{Finding, Severity as Consequence, check};
+use crate::etcd::check::{Finding, Problem, Severity as Consequence, check};
 use crate::etcd::cluster::layout::find_misplaced;
 use crate::etcd::is_etcd;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::RecordKey;
-use crate::fs::program::wal::WalOptions;
+use crate::etcd::upgrade::Blocker;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::host::text::{plural, visible};
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
@@ -21,9 +24,34 @@ use crate::value::name;
 /// Maximum number of listed findings. Further ones are only counted.
 const MAX_LISTED: u64 = 100;
 
+/// The kind of a finding. A report shows findings of one kind as a count with an example.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum EtcdFindingKind {
+    /// A record has this problem.
+    Record(Discriminant<Problem>),
+    /// A Kubernetes object is at the wrong key.
+    Misplaced,
+    /// A value cannot be decrypted with the given keys.
+    Undecryptable,
+    /// Encrypted values were not checked.
+    Unchecked,
+    /// The end of the WAL is torn.
+    TornWal,
+    /// This obstacle is in the way of an upgrade.
+    Upgrade(Discriminant<Blocker>),
+    /// etcd's user cannot open a file.
+    Inaccessible,
+    /// The member was removed from its cluster.
+    Removed,
+    /// The disk is full.
+    FullDisk,
+}
+
 /// One finding about etcd's records.
 #[derive(Debug)]
 pub struct EtcdFinding {
+    /// The kind.
+    pub kind: EtcdFindingKind,
     /// The severity.
     pub severity: Severity,
     /// The affected element or key, if any.
@@ -83,7 +111,7 @@ impl EtcdReport {
             report.add_encrypted(snapshot, &index);
             find_misplaced(snapshot, &index, &mut |key, misplaced| {
                 report.placement_errors += 1;
-                report.add_error(key, &misplaced);
+                report.add_error(EtcdFindingKind::Misplaced, key, &misplaced);
             });
         }
         Some(report)
@@ -117,6 +145,7 @@ impl EtcdReport {
         };
         if self.errors + self.warnings <= MAX_LISTED {
             self.findings.push(EtcdFinding {
+                kind: EtcdFindingKind::Record(discriminant(&finding.problem)),
                 severity,
                 place: Some(describe_place(finding)),
                 text: finding.problem.to_string(),
@@ -125,10 +154,11 @@ impl EtcdReport {
     }
 
     /// Adds an error about the value of a live key.
-    fn add_error(&mut self, key: &[u8], error: &dyn fmt::Display) {
+    fn add_error(&mut self, kind: EtcdFindingKind, key: &[u8], error: &dyn fmt::Display) {
         self.errors += 1;
         if self.errors + self.warnings <= MAX_LISTED {
             self.findings.push(EtcdFinding {
+                kind,
                 severity: Severity::Error,
                 place: Some(visible::key(key)),
                 text: visible::line(&error.to_string()).into_owned(),
@@ -148,50 +178,60 @@ impl EtcdReport {
                 Err(DecryptError::NoKey { .. }) if keys.is_empty() => unchecked_values += 1,
                 Err(error) => {
                     self.kubernetes_errors += 1;
-                    self.add_error(kv.key, &error);
+                    self.add_error(EtcdFindingKind::Undecryptable, kv.key, &error);
                 }
             }
         }
         if unchecked_values > 0 {
             let values = plural::subject(unchecked_values, "value");
-            let text = format!(
-                "{values} encrypted and not checked: give the cluster's key file with \
-                 --encryption-config FILE"
-            );
-            self.findings.push(EtcdFinding { severity: Severity::Note, place: None, text });
+            self.findings.push(EtcdFinding {
+                kind: EtcdFindingKind::Unchecked,
+                severity: Severity::Note,
+                place: None,
+                text: format!("{values} encrypted and not checked: add --encryption-config FILE"),
+            });
         }
     }
 
-    /// Returns the next step for the user, if there are findings.
-    pub fn advice(&self, path: &Path, wal: &WalOptions) -> Option<String> {
+    /// Returns the effect of the findings and the next step; nothing if there are no findings.
+    /// `has_skipped` is true if the WAL has skipped entries, which an edit must keep.
+    pub fn advice(&self, path: &Path, has_skipped: bool) -> Vec<Note> {
         let shown = path.maybe_quote();
+        let fix_elements =
+            Note::hint("mount a copy, and remove or fix the elements that `check -v` lists");
         let startup_errors = self.errors - self.placement_errors;
-        match (startup_errors, self.warnings) {
-            (0, _) if self.placement_errors > 0 => Some(format!(
-                "etcd starts from {shown}, but kube-apiserver cannot serve the objects that \
-                 `check -v` lists: move each with `{} KEY NEW_KEY`, or remove it with `{} KEY`.",
-                wal.command("mv", path),
-                wal.command("rm", path)
-            )),
-            (0, 0) => None,
-            (0, _) => Some(format!(
-                "etcd starts from {shown}, and serves the records that `check -v` lists as they \
-                 are."
-            )),
-            (errors, _) if errors == self.kubernetes_errors => Some(format!(
-                "etcd starts from {shown}, and kube-apiserver does not get ready: mount a copy, \
-                 and remove the objects that `check -v` lists, or restore them from an earlier \
-                 revision (.etcd@REVISION/)."
-            )),
-            (errors, _) if errors == self.member_errors => Some(format!(
-                "etcd 3.5 and newer do not start from {shown}, earlier ones may: mount a copy, and \
-                  remove or fix the elements that `check -v` lists."
-            )),
-            _ => Some(format!(
-                "etcd does not start from {shown}: mount a copy, and remove or fix the elements \
-                 that `check -v` lists."
-            )),
-        }
+        let (effect, hints) = match (startup_errors, self.warnings) {
+            (0, _) if self.placement_errors > 0 => {
+                let edit = |name| {
+                    let command = CommandLine::on(name, path).placeholder("KEY");
+                    command.flag_if(has_skipped, "--include-uncommitted")
+                };
+                let effect = "but kube-apiserver cannot serve the objects that `check -v` lists";
+                let hints = vec![
+                    Note::hint("to move one").run(edit("mv").placeholder("NEW_KEY")),
+                    Note::hint("to remove one").run(edit("rm")),
+                ];
+                (format!("etcd starts from {shown}, {effect}"), hints)
+            }
+            (0, 0) => return Vec::new(),
+            (0, _) => {
+                let effect = "and serves the records that `check -v` lists as they are";
+                (format!("etcd starts from {shown}, {effect}"), Vec::new())
+            }
+            (errors, _) if errors == self.kubernetes_errors => (
+                format!("etcd starts from {shown}, and kube-apiserver does not get ready"),
+                vec![
+                    Note::hint("mount a copy, and remove the objects that `check -v` lists"),
+                    Note::hint("or restore them from an earlier revision (.etcd@REVISION/)"),
+                ],
+            ),
+            (errors, _) if errors == self.member_errors => (
+                format!("etcd 3.5 and newer do not start from {shown}, earlier ones may"),
+                vec![fix_elements],
+            ),
+            _ => (format!("etcd does not start from {shown}"), vec![fix_elements]),
+        };
+        std::iter::once(Note::fact(effect)).chain(hints).collect()
     }
 }
 

@@ -11,7 +11,7 @@ use crate::cli::exit::finish_copy;
 use crate::etcd::compact::{CompactionEffect, EtcdCompacted, EtcdCompaction};
 use crate::host::failure::Result;
 use crate::host::process::signals;
-use crate::host::terminal::message::Message;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
@@ -64,19 +64,19 @@ impl CompactArgs {
             force: self.overwrite.force,
         };
         let compacted = compaction.run()?;
-        say(Message::outcome(summary(&compacted)).with_all(compacted.notes));
+        say(summary(&compacted).with_all(compacted.notes));
         Ok(finish_copy(compacted.doubt))
     }
 }
 
-fn summary(compacted: &EtcdCompacted) -> String {
+fn summary(compacted: &EtcdCompacted) -> Message {
     let path = compacted.database.maybe_quote();
     let revision = compacted.revision;
     let (action, size_after) = match &compacted.effect {
         CompactionEffect::NothingToDo => {
-            return format!(
+            return Message::outcome(format!(
                 "nothing to compact: {path} holds nothing older than revision {revision}"
-            );
+            ));
         }
         CompactionEffect::DryRun { size } => (format!("dry run: would compact {path}"), *size),
         CompactionEffect::Replaced { size } => (format!("compacted {path}"), Some(*size)),
@@ -86,12 +86,13 @@ fn summary(compacted: &EtcdCompacted) -> String {
         }
     };
     let after = size_after.map_or(String::new(), |bytes| format!(", {} after", size(bytes)));
-    let alarm = if compacted.clears_alarm { "; the NOSPACE alarm is cleared" } else { "" };
-    format!(
-        "{action} at revision {revision}: {} dropped, {} left; {} before{after}; all live keys are \
-         as they were{alarm}",
-        plural::subject(compacted.dropped, "old record"),
-        compacted.kept,
-        size(compacted.size_before),
-    )
+    let dropped = plural::subject(compacted.dropped, "old record");
+    let before = size(compacted.size_before);
+    let alarm = compacted.clears_alarm.then(|| Note::detail("the NOSPACE alarm is cleared"));
+    Message::outcome(format!("{action} at revision {revision}: {dropped} dropped"))
+        .with(Note::detail(format!(
+            "{} left; {before} before{after}; all live keys are as they were",
+            plural::count(compacted.kept, "record")
+        )))
+        .with_all(alarm)
 }

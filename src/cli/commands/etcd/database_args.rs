@@ -11,7 +11,9 @@ use crate::etcd::datadir::history::HistoryRange;
 use crate::etcd::meta::CompactionState;
 use crate::etcd::open::{Access, Opened, Options, WalMode, verify_etcd};
 use crate::fs::recovery::warn_of_edits;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
+use crate::host::terminal::message::Note;
 
 // A doc comment here would become the help of the commands.
 #[derive(Debug, Args)]
@@ -29,11 +31,6 @@ pub struct TargetArgs {
 }
 
 impl TargetArgs {
-    /// Returns the command line that runs `subcommand` on the same database and WAL.
-    pub(super) fn command(&self, subcommand: &str) -> String {
-        self.wal.options().command(subcommand, &self.database)
-    }
-
     /// Returns the options to open the database.
     pub(super) fn options(&self) -> Options {
         self.wal.open_options(&self.lock)
@@ -55,10 +52,14 @@ pub struct DatabaseArgs {
 }
 
 impl DatabaseArgs {
-    /// Like [`TargetArgs::command`], for a `subcommand` that takes `--snapshot` too.
-    pub(super) fn command(&self, subcommand: &str) -> String {
-        let command = self.target.command(subcommand);
-        if self.snapshot.snapshot { command + " --snapshot" } else { command }
+    /// Starts the command `name` on the same database.
+    pub(super) fn command(&self, name: &'static str) -> CommandLine {
+        CommandLine::on(name, &self.target.database)
+    }
+
+    /// Returns the hint to check the database.
+    pub(super) fn check_hint(&self) -> Note {
+        Note::hint("see what is damaged").run(self.command("check"))
     }
 
     fn options(&self) -> &Options {

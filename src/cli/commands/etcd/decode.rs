@@ -13,7 +13,9 @@ use crate::cli::commands::args::KeyFileArgs;
 use crate::cli::exit::{FAILURE, SUCCESS};
 use crate::etcd::datadir::key_files::read_keys;
 use crate::fs::database::advice::for_path_error;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::printed;
 use crate::host::text::quote::Quotable;
@@ -63,7 +65,7 @@ impl DecodeArgs {
         if pairs.is_empty() {
             return Err(Failure::new(
                 "there is no value: etcd has no such key, or etcdctl has failed",
-                "See the keys: etcdctl get --prefix / --keys-only",
+                Note::hint("see the keys").run("etcdctl get --prefix / --keys-only"),
             ));
         }
         let form = if self.json { ObjectForm::Json } else { ObjectForm::Yaml };
@@ -74,7 +76,7 @@ impl DecodeArgs {
             match render_value(&keys, pair, form) {
                 Ok(text) if out.is_terminal() && !text::is_text(&text) => {
                     let what = format!("{} is binary", pair.name());
-                    say(&Failure::new(what, "Redirect the output, or add: | xxd"));
+                    say(&Failure::new(what, "redirect the output, or add: | xxd"));
                     status = FAILURE;
                 }
                 Ok(mut text) => {
@@ -92,7 +94,7 @@ impl DecodeArgs {
                 }
                 Err(e) => {
                     let what = format!("{} is {e}", pair.name());
-                    say(&Failure::new(what, e.advice().unwrap_or_default()));
+                    say(Failure::of(what).with_all(e.advice()));
                     status = FAILURE;
                 }
             }
@@ -127,7 +129,7 @@ fn read_input(args: &DecodeArgs) -> Result<Vec<u8>> {
         None if io::stdin().is_terminal() => {
             return Err(Failure::new(
                 "no input: standard input is a terminal",
-                "Type: etcdctl get KEY | boltfs etcd decode",
+                Note::hint("type").run("etcdctl get KEY | boltfs etcd decode"),
             ));
         }
         None => io::stdin().lock().take(MAX_INPUT + 1).read_to_end(&mut input),
@@ -142,7 +144,8 @@ fn read_input(args: &DecodeArgs) -> Result<Vec<u8>> {
     if input.len() as u64 > MAX_INPUT {
         return Err(Failure::new(
             format!("the input is larger than {}", size(MAX_INPUT)),
-            "Decode fewer keys at a time, or read a snapshot: boltfs etcd get SNAPSHOT",
+            Note::hint("decode fewer keys at a time, or read a snapshot")
+                .run(CommandLine::new("etcd get").placeholder("SNAPSHOT")),
         ));
     }
     Ok(input)

@@ -11,6 +11,7 @@ use super::database_args::{DatabaseArgs, open_with_wal};
 use crate::cli::exit::failure_if;
 use crate::etcd::mvcc::usage::{Amount, KeyUsage, Usage, usage};
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::terminal::stdout::print;
 use crate::host::text::plural::count;
 use crate::host::text::size::size;
@@ -51,17 +52,15 @@ impl DuArgs {
     /// The database cannot be read, or no key has the prefix.
     pub fn run(self) -> Result<u8> {
         let opened = open_with_wal(&self.file)?;
-        let check = self.file.command("check");
         let prefix = self.prefix.as_ref().map_or(&b""[..], |prefix| prefix.as_bytes());
         let report = usage(&opened.snapshot, prefix, TOP_KEYS).map_err(|e| {
-            let next = format!("See what is damaged: {check}");
-            Failure::new(format!("the keys cannot be read: {e}"), next)
+            Failure::new(format!("the keys cannot be read: {e}"), self.file.check_hint())
         })?;
         if report.total.records() == 0 && report.damaged == 0 {
             let shown = visible::key(prefix);
             return Err(Failure::new(
                 format!("no key starts with {shown:?}"),
-                format!("See what there is: {}", self.file.command("etcd du")),
+                Note::hint("see what there is").run(self.file.command("etcd du")),
             ));
         }
         let mut text =
@@ -70,13 +69,14 @@ impl DuArgs {
             let saved = size(report.total.old_bytes);
             text.push_str(&format!(
                 "\nCompacting the old revisions frees {saved}: {}\n",
-                self.file.target.command("etcd compact")
+                self.file.command("etcd compact")
             ));
         }
         if !self.json && report.damaged > 0 {
             text.push_str(&format!(
-                "\nIncomplete: {} cannot be read. See what to do: {check}\n",
-                count(report.damaged, "place")
+                "\nIncomplete: {} cannot be read. See what to do: {}\n",
+                count(report.damaged, "place"),
+                self.file.command("check")
             ));
         }
         print(&text)?;

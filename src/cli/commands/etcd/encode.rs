@@ -10,7 +10,9 @@ use crate::cli::commands::args::KeyFileArgs;
 use crate::cli::exit::SUCCESS;
 use crate::etcd::datadir::key_files::read_keys;
 use crate::fs::database::advice::for_path_error;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::terminal::stdout::printed;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
@@ -56,14 +58,15 @@ impl EncodeArgs {
         let shown = self.file.maybe_quote();
         if io::stdout().is_terminal() {
             let what = "the output is binary, and standard output is a terminal";
-            let next = format!("Type: boltfs etcd encode {shown} | etcdctl put KEY");
-            return Err(Failure::new(what, next));
+            let pipe = format!("{} | etcdctl put KEY", CommandLine::again());
+            return Err(Failure::new(what, Note::hint("type").run(pipe)));
         }
         let keys = read_keys(&self.encryption.key_files)?;
         let content = read_manifest(&self.file)?;
         let refuse = |why: &dyn std::fmt::Display| {
-            let next = "Nothing was printed. Correct it; `boltfs etcd decode` shows the format.";
-            Failure::new(format!("kube-apiserver could not read {shown}: {why}"), next)
+            Failure::of(format!("kube-apiserver could not read {shown}; nothing was printed"))
+                .with(Note::detail(why.to_string()))
+                .with(Note::hint("correct it; `boltfs etcd decode` shows the format"))
         };
         let value = encode_for_storage(&content).map_err(|e| refuse(&e))?;
         let object = object::read(&value).ok_or_else(|| refuse(&"it is not an object"))?;
@@ -75,16 +78,16 @@ impl EncodeArgs {
         };
         let value = apply_server_defaults(&key, value, &object);
         if !self.force
-            && let Some(why) = find_problem(&key, &value, is_explicit_key)
+            && let Some(notes) = find_problem(&key, &value, is_explicit_key)
         {
-            return Err(Failure::new(
-                format!("{shown}: {}", line(&why)),
-                "Nothing was printed. --force encodes the object anyway.",
-            ));
+            return Err(Failure::of(format!("{shown} is refused; nothing was printed"))
+                .with_all(notes)
+                .with(Note::hint("--force encodes the object anyway")));
         }
         let encrypted = keys.encrypt(key.as_bytes(), &value, None).map_err(|e| {
-            let next = e.advice().unwrap_or_default();
-            Failure::new(format!("{shown} cannot be encrypted: {e}"), next)
+            Failure::of(format!("{shown} cannot be encrypted"))
+                .with(Note::detail(e.to_string()))
+                .with_all(e.advice())
         })?;
         let mut out = io::stdout().lock();
         printed(out.write_all(&encrypted).and_then(|()| out.flush()))?;
@@ -141,7 +144,7 @@ fn apply_server_defaults(key: &str, value: Vec<u8>, object: &Node) -> Vec<u8> {
 
 /// Returns the reason for which a commit would refuse `value` at `key`, as far as that is known
 /// without the database. `is_explicit_key` is true if the user has named the key.
-fn find_problem(key: &str, value: &[u8], is_explicit_key: bool) -> Option<String> {
+fn find_problem(key: &str, value: &[u8], is_explicit_key: bool) -> Option<Vec<Note>> {
     let object = object::read(value)?;
     let identity = Identity::of(&object);
     let parts = KeyParts::of(key.as_bytes(), &identity);
@@ -149,11 +152,14 @@ fn find_problem(key: &str, value: &[u8], is_explicit_key: bool) -> Option<String
     let known_root = ROOTS.into_iter().find(|root| key.starts_with(root));
     let root = parts.map(|parts| parts.root).or(known_root).unwrap_or(default_root);
     let location = Location::built_in(&identity);
+    let detail = |why: &dyn std::fmt::Display| Note::detail(line(&why.to_string()));
     match placement::check(key, root, &identity, location.as_ref()) {
-        Err(misplaced) if is_explicit_key => Some(misplaced.to_string()),
-        Err(misplaced) => Some(format!("{misplaced}, or give the key with --key")),
+        Err(misplaced) if is_explicit_key => Some(vec![detail(&misplaced)]),
+        Err(misplaced) => {
+            Some(vec![detail(&misplaced), Note::hint("correct the file, or give the key with --key")])
+        }
         Ok(()) => requirements::check(&object, None)
             .or_else(|| requirements::check_size(key.as_bytes(), value, None))
-            .map(|unmet| unmet.to_string()),
+            .map(|unmet| vec![detail(&unmet)]),
     }
 }

@@ -25,6 +25,8 @@ use crate::etcd::mvcc::record::KeyValue;
 use crate::etcd::open::etcd::build_index;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::backlog::{Backlog, queued_stdout};
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::printed;
 use crate::host::text::plural;
@@ -53,7 +55,7 @@ impl GetArgs {
         if self.apply && output == Output::Raw {
             return Err(Failure::new(
                 "-o raw prints a stored value, not a manifest",
-                "Use --apply with -o yaml or -o json.",
+                "use --apply with -o yaml or -o json",
             ));
         }
 
@@ -132,7 +134,7 @@ impl GetArgs {
         };
         let objects = Manifests::find(snapshot, index, scope);
         if objects.is_empty() {
-            say("there are no Kubernetes objects");
+            say(Message::error("there are no Kubernetes objects"));
         }
         let is_listing = output.is_listing();
         if is_listing {
@@ -169,27 +171,27 @@ fn report_unmatched(get: &GetArgs, selection: &KeySelection, snapshot: &Snapshot
             Some(namespace) => {
                 explain_empty_namespace(&history, index, &selection.roots, namespace)
             }
-            None => format!("there is no key at revision {}", index.revision()),
+            None => Message::error(format!("there is no key at revision {}", index.revision())),
         });
     }
     for key in &selection.missing {
         let searched_namespace = if selection.has_kinds { namespace } else { None };
-        say(explain_missing_key(snapshot, &history, index, key, get.prefix, searched_namespace));
+        let mut message =
+            explain_missing_key(snapshot, &history, index, key, get.prefix, searched_namespace);
         let kind = key.split(|&byte| byte == b'/').next().unwrap_or_default();
         let is_meant_as_kind = (namespace.is_some() || get.all_namespaces) && !kind.is_empty();
         if is_meant_as_kind && ResourceSelector::read(snapshot, index, kind, None).is_none() {
-            say(format!(
-                "{} is not a kind in this cluster either. To list all keys: -o keys",
-                visible::key(kind)
-            ));
+            message.notes.extend([
+                Note::fact(format!("{} is not a kind in this cluster either", visible::key(kind))),
+                Note::hint("to list all keys").run(get.file.command("etcd get").option("-o", "keys")),
+            ]);
         }
+        say(message);
     }
     for key in &selection.elsewhere {
-        say(format!(
-            "{} has no object of namespace {}. Leave out -n to print it",
-            visible::key(key),
-            line(namespace.unwrap_or_default())
-        ));
+        let namespace = line(namespace.unwrap_or_default());
+        let what = format!("{} has no object of namespace {namespace}", visible::key(key));
+        say(Failure::new(what, "leave out -n to print it"));
     }
 }
 
@@ -206,19 +208,17 @@ fn warn_of_unknown(get: &GetArgs, range: &HistoryRange, revision: i64) -> bool {
     let Some(warning) = range.unknown_keys_warning(revision, is_selected) else {
         return false;
     };
-    log::warn!("{warning}");
+    logging::log(&warning);
     true
 }
 
 /// Returns the warning that damage may hide keys, or their latest values.
-fn damage_warning(file: &DatabaseArgs, places: u64) -> String {
-    let check = file.command("check");
-    let salvage = file.command("salvage");
-    format!(
-        "{} of etcd's records cannot be read: keys may be missing, or show an earlier value. See \
-         what is damaged: {check}; save the rest: {salvage} SAVED",
-        plural::count(places, "place")
-    )
+fn damage_warning(file: &DatabaseArgs, places: u64) -> Message {
+    let places = plural::count(places, "place");
+    Message::warning(format!("{places} of etcd's records cannot be read"))
+        .with(Note::detail("keys may be missing, or show an earlier value"))
+        .with(file.check_hint())
+        .with(Note::hint("save the rest").run(file.command("salvage").placeholder("SAVED")))
 }
 
 // Resolves the arguments of `boltfs etcd get` to keys.
@@ -308,10 +308,9 @@ fn print_table(pairs: &[KeyValue<'_>], roots: &Roots, is_one_namespace: bool) ->
     printed(out.write_all(text.as_bytes()).and_then(|()| out.flush()))?;
     let omitted_keys = pairs.iter().filter(|kv| roots.split(kv.key).is_none()).count() as u64;
     if omitted_keys > 0 {
-        say(format!(
-            "{} left out of the table: not Kubernetes objects. To list all keys: -o keys",
-            plural::subject(omitted_keys, "key")
-        ));
+        let keys = plural::subject(omitted_keys, "key");
+        say(Message::warning(format!("{keys} left out of the table: not Kubernetes objects"))
+            .with(Note::hint("to list all keys, use -o keys")));
     }
     Ok(!text.is_empty())
 }
@@ -350,18 +349,15 @@ fn print_values(index: &Index, pairs: &[KeyValue<'_>], output: Output) -> Result
 fn too_many_keys(count: usize) -> Failure {
     Failure::new(
         format!("-o raw prints one value, but {count} keys match"),
-        "Name one key. To list the keys: -o keys",
+        "name one key; to list the keys, use -o keys",
     )
 }
 
 /// Returns the failure for an encrypted value that cannot be decrypted.
 fn decryption_failure(index: &Index, kv: &KeyValue<'_>) -> Option<Failure> {
     let e = index.keys().decrypt(kv.key, kv.value).err()?;
-    let next = e.advice().unwrap_or_default();
-    Some(Failure::new(
-        format!("{} is {e}", visible::key(kv.key)),
-        format!("{next} To print the ciphertext: -o raw").trim_start(),
-    ))
+    let failure = Failure::of(format!("{} is {e}", visible::key(kv.key)));
+    Some(failure.with_all(e.advice()).with(Note::hint("to print the ciphertext, use -o raw")))
 }
 
 /// Prints a value as a mount shows it.
@@ -376,7 +372,7 @@ fn print_one(out: &mut dyn Write, kv: &KeyValue<'_>, output: Output) -> Result<i
     if !is_text(&shown) && io::stdout().is_terminal() {
         return Err(Failure::new(
             format!("the value is binary ({})", describe_binary(kv.value)),
-            "Write it to a file, or look at it with: | xxd | less",
+            "write it to a file, or look at it with: | xxd | less",
         ));
     }
     Ok(out.write_all(&shown))

@@ -25,11 +25,13 @@ use crate::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 use crate::etcd::open::etcd::build_index;
 use crate::etcd::wal::history::RequestedWrite;
 use crate::etcd::wal::request::KeyRange;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::backlog::{Backlog, queued_stdout};
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::text::plural;
-use crate::host::text::quote::Quotable;
 use crate::host::text::visible::{self, line, visible};
 use crate::k8s::apply_form;
 use crate::k8s::display::{ObjectForm, write};
@@ -111,9 +113,8 @@ impl LogArgs {
             &self.file.target.wal.options(),
         );
         let (snapshot, rebuilt) = with_history(opened)?;
-        let check = format!("See what is damaged: {}", self.file.command("check"));
         let changes = ChangeList::read(&snapshot, &keys, Timestamp::now())
-            .map_err(|e| Failure::new(e.to_string(), check.clone()))?;
+            .map_err(|e| Failure::new(e.to_string(), self.file.check_hint()))?;
         // Only a kind needs the live keys, for the CRDs among them.
         let may_be_kind = |key: &OsString| !key.as_encoded_bytes().starts_with(b"/");
         let index = if self.keys.iter().any(may_be_kind) {
@@ -143,7 +144,7 @@ impl LogArgs {
         match print_result.and_then(|()| listing.print(&changes)) {
             Ok(()) => listing.report(),
             Err(e) if e.kind() == io::ErrorKind::BrokenPipe => {}
-            Err(e) => return Err(Failure::new(format!("cannot print: {e}"), "Try again.")),
+            Err(e) => return Err(Failure::new(format!("cannot print: {e}"), "try again")),
         }
 
         if let Some(range) = rebuilt {
@@ -152,15 +153,15 @@ impl LogArgs {
             log::info!("revisions {first} to {compacted} are compacted, and rebuilt from the WAL");
         }
         if !unapplied_writes.is_empty() {
-            log::warn!(
-                "the WAL has {} that cannot be replayed, marked \"not applied\": a request may \
-                 have failed, and changes before it may be missing. {check}",
-                plural::count(unapplied_writes.len() as u64, "later write")
-            );
+            let writes = plural::count(unapplied_writes.len() as u64, "later write");
+            let what = format!("the WAL has {writes} that cannot be replayed, marked \"not applied\"");
+            let risk = Note::detail("a request may have failed, and changes before it may be missing");
+            logging::log(&Message::warning(what).with(risk).with(self.file.check_hint()));
         }
         if changes.damaged > 0 {
             let places = plural::count(changes.damaged, "place");
-            log::warn!("{places} of etcd's records cannot be read: changes are missing. {check}");
+            let what = format!("{places} of etcd's records cannot be read: changes are missing");
+            logging::log(&Message::warning(what).with(self.file.check_hint()));
         }
         Ok(failure_if(is_inexact || changes.damaged > 0 || !unapplied_writes.is_empty()))
     }
@@ -276,18 +277,15 @@ impl<W: Write> Listing<'_, W> {
     /// Explains an empty listing, and warns of the changes that `--since` cannot date.
     fn report(&self) {
         if self.listed_count == 0 && !self.is_full() {
-            let mut message = "no change in the history matches".to_owned();
-            if let Some(old) = old_member(&self.args.file.target.database) {
-                message.push_str(&format!(
-                    ". The history from before the last edit is in {}",
-                    old.maybe_quote()
-                ));
-            }
-            say(message);
+            let hint = old_member(&self.args.file.target.database).map(|old| {
+                Note::hint("to see the history from before the last edit")
+                    .run(CommandLine::new("etcd log").path(old))
+            });
+            say(Message::outcome("no change in the history matches").with_all(hint));
         }
         if self.undated_count > 0 {
             log::warn!(
-                "--since cannot date {}: they have no timestamp of their own, and may be older",
+                "--since cannot date {}: they have no timestamp, and may be older",
                 plural::count(self.undated_count, "listed change")
             );
         }

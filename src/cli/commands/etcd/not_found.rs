@@ -10,7 +10,8 @@ use crate::etcd::cluster::selector::ResourceSelector;
 use crate::etcd::datadir::history::{HistoryRange, old_member};
 use crate::etcd::mvcc::history::{self, Deleted};
 use crate::etcd::mvcc::index::Index;
-use crate::host::text::quote::Quotable;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::visible::{self, line};
 use crate::k8s::object_key::Roots;
 
@@ -21,6 +22,8 @@ pub(super) struct SearchedHistory {
     rebuilt: Option<Arc<HistoryRange>>,
     /// The newest `member.old-…`.
     old_member: Option<PathBuf>,
+    /// The database, as given.
+    database: PathBuf,
 }
 
 impl SearchedHistory {
@@ -28,7 +31,8 @@ impl SearchedHistory {
     pub(super) fn open(file: &DatabaseArgs, fallback: &Snapshot) -> SearchedHistory {
         let (snapshot, rebuilt) =
             open_with_history(file).unwrap_or_else(|_| (fallback.clone(), None));
-        SearchedHistory { snapshot, rebuilt, old_member: old_member(&file.target.database) }
+        let database = file.target.database.clone();
+        SearchedHistory { snapshot, rebuilt, old_member: old_member(&database), database }
     }
 
     fn find_deletion(&self, matches_key: impl Fn(&[u8]) -> bool, index: &Index) -> Option<Deleted> {
@@ -42,41 +46,51 @@ impl SearchedHistory {
     }
 
     /// Appends to `what` the revision of the deletion, and how to get the previous values.
-    /// `pronoun` is `it` or `they`.
-    fn describe(&self, deleted: &Deleted, what: &str, pronoun: &str) -> String {
+    fn describe(&self, deleted: &Deleted, what: &str, subject: Subject) -> Message {
         let when = if deleted.is_guess {
             format!("near revision {}, as far as the WAL shows", deleted.revision)
         } else {
             format!("at revision {}", deleted.revision)
         };
+        let message = Message::error(format!("{what} {when}"));
+        let pronoun = match subject {
+            Subject::One => "it",
+            Subject::Many => "they",
+        };
         match deleted.before {
             Some(before) => {
-                let undelete = match pronoun {
-                    "it" => ", and `boltfs etcd undelete` brings it back",
-                    _ => "",
-                };
-                format!("{what} {when}; --revision {before} prints what {pronoun} held{undelete}")
+                let print = Note::hint(format!("--revision {before} prints what {pronoun} held"));
+                let undelete = Note::hint("`boltfs etcd undelete` brings it back");
+                message.with(print).with_all((subject == Subject::One).then_some(undelete))
             }
             None if deleted.has_value => {
-                format!("{what} {when}; `boltfs etcd log -p` prints the values that clients sent")
+                let log = CommandLine::on("etcd log", &self.database).flag("-p");
+                message.with(Note::hint("to print the values that clients sent").run(log))
             }
-            None => self.append_old_member_hint(format!(
-                "{what} {when}, and what {pronoun} held has been compacted"
-            )),
+            None => message
+                .with(Note::fact(format!("what {pronoun} held has been compacted")))
+                .with_all(self.old_member_hint()),
         }
     }
 
-    /// Appends to `message` the path of the old member, if there is one. It holds the history from
-    /// before the last commit or restore.
-    fn append_old_member_hint(&self, message: String) -> String {
-        match &self.old_member {
-            Some(old) => format!(
-                "{message}. Try the state from before the last edit: boltfs etcd get {} …",
-                old.maybe_quote()
-            ),
-            None => message,
-        }
+    /// Returns the error `what` for a key of which the history has no trace.
+    fn without_trace(&self, what: String) -> Message {
+        Message::error(what).with_all(self.old_member_hint())
     }
+
+    /// Names the old member, if there is one. It holds the history from before the last commit or
+    /// restore.
+    fn old_member_hint(&self) -> Option<Note> {
+        let get = CommandLine::new("etcd get").path(self.old_member.as_ref()?).placeholder("KEY");
+        Some(Note::hint("try the state from before the last edit").run(get))
+    }
+}
+
+/// The number of deleted keys that a message is about.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Subject {
+    One,
+    Many,
 }
 
 /// Returns the prefix that `key` selects if it is not a key itself.
@@ -92,7 +106,7 @@ pub(super) fn explain_missing_key(
     key: &[u8],
     by_prefix: bool,
     namespace: Option<&str>,
-) -> String {
+) -> Message {
     let shown = visible::key(key);
     let revision = index.revision();
     let selector = ResourceSelector::read(snapshot, index, key, namespace);
@@ -102,34 +116,35 @@ pub(super) fn explain_missing_key(
         let is_one_object = key.contains(&b'/');
         return match history.find_deletion(|other| selector.matches(other), index) {
             Some(deleted) if is_one_object => {
-                history.describe(&deleted, &format!("{shown} was deleted"), "it")
+                history.describe(&deleted, &format!("{shown} was deleted"), Subject::One)
             }
             Some(deleted) => {
                 let what = format!("all {shown} were deleted, the last");
-                history.describe(&deleted, &what, "they")
+                history.describe(&deleted, &what, Subject::Many)
             }
             None => {
                 let verb = if is_one_object { "is" } else { "are" };
-                history.append_old_member_hint(format!(
+                history.without_trace(format!(
                     "there {verb} no {shown} at revision {revision}"
                 ))
             }
         };
     }
     if let Some(deleted) = history.find_deletion(|other| other == key, index) {
-        return history.describe(&deleted, &format!("{shown} was deleted"), "it");
+        return history.describe(&deleted, &format!("{shown} was deleted"), Subject::One);
     }
     let prefix = selected_prefix(key, by_prefix);
     if let Some(deleted) = history.find_deletion(|other| other.starts_with(&prefix), index) {
         let prefix = visible::key(&prefix);
         let what = format!("all keys that start with {prefix} were deleted, the last");
-        return history.describe(&deleted, &what, "they");
+        return history.describe(&deleted, &what, Subject::Many);
     }
     let with_slash = [b"/", key].concat();
     if !index.range(snapshot, &with_slash).is_empty() {
-        return format!("there is no key {shown}; did you mean /{shown}?");
+        return Message::error(format!("there is no key {shown}"))
+            .with(Note::hint(format!("did you mean /{shown}?")));
     }
-    history.append_old_member_hint(format!("there is no key {shown} at revision {revision}"))
+    history.without_trace(format!("there is no key {shown} at revision {revision}"))
 }
 
 /// Explains why a namespace has no objects.
@@ -138,7 +153,7 @@ pub(super) fn explain_empty_namespace(
     index: &Index,
     roots: &Roots,
     namespace: &str,
-) -> String {
+) -> Message {
     let is_namespace = |key: &[u8]| {
         let place = roots.object(key);
         place.is_some_and(|place| {
@@ -147,7 +162,7 @@ pub(super) fn explain_empty_namespace(
     };
     let name = line(namespace);
     match history.find_deletion(is_namespace, index) {
-        Some(deleted) => history.describe(&deleted, &format!("namespace {name} was deleted"), "it"),
-        None => history.append_old_member_hint(format!("there is no object of namespace {name}")),
+        Some(deleted) => history.describe(&deleted, &format!("namespace {name} was deleted"), Subject::One),
+        None => history.without_trace(format!("there is no object of namespace {name}")),
     }
 }

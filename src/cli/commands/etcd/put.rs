@@ -1,5 +1,7 @@
 //! `boltfs etcd put DB FILE…`: stores Kubernetes objects at their keys, in one transaction.
 
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::PathBuf;
 
 use clap::Args;
@@ -9,7 +11,12 @@ use super::encode::read_manifest;
 use crate::cli::commands::args::{EditArgs, KeyFileArgs, NameStyleArgs, SourceArgs, ViewArgs};
 use crate::etcd::cluster::put::{KeyOptions, Manifest, put_objects};
 use crate::etcd::datadir::key_files::read_keys_for;
-use crate::host::failure::Result;
+use crate::fs::commit::destination::Destination;
+use crate::fs::program::TREE;
+use crate::fs::program::names::{self, KeyKind};
+use crate::host::command_line::CommandLine;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::terminal::prompt;
 use crate::host::text::quote::Quotable;
 
@@ -55,6 +62,7 @@ impl PutArgs {
     /// # Errors
     /// A file cannot be read, or an object cannot be stored. Nothing was changed.
     pub fn run(self) -> Result<u8> {
+        self.refuse_key_and_value()?;
         // Read before locking: the objects may come from a command that holds the database's lock.
         let mut manifests = Vec::new();
         for path in &self.manifests {
@@ -77,6 +85,39 @@ impl PutArgs {
             lock: self.file.lock,
         };
         self.edit.run(&source, |store| put_objects(store, manifests, &target, &keys))
+    }
+
+    /// Refuses the operands of `etcdctl put KEY [VALUE]`: none is a file, or is named like one.
+    fn refuse_key_and_value(&self) -> Result<()> {
+        let is_word = |path: &PathBuf| {
+            let extension = path.extension().and_then(OsStr::to_str);
+            path.as_os_str() != "-"
+                && !matches!(extension, Some("yaml" | "yml" | "json"))
+                && path.try_exists().is_ok_and(|exists| !exists)
+        };
+        let (key, value) = match &self.manifests[..] {
+            [key] if is_word(key) && key.has_root() => (key.as_os_str(), None),
+            [key, value] if is_word(key) && is_word(value) => (key.as_os_str(), Some(value)),
+            _ => return Ok(()),
+        };
+        let name = names::path(key.as_bytes(), KeyKind::Leaf);
+        let path = OsString::from_vec([TREE.as_bytes(), b"/", &name].concat());
+        let put = CommandLine::on("put", &self.file.database).arg(path).flag("-p");
+        // The advice must not write where the user's command would not have.
+        let put = match self.edit.destination() {
+            Destination::DryRun => put.flag("--dry-run"),
+            Destination::Output { file, .. } => put.path_option("--output", file),
+            Destination::Database { backup: Some(file) } => put.path_option("--backup", file),
+            Destination::Database { backup: None } => put,
+        };
+        let command = match value {
+            Some(value) => format!("printf %s {} | {put}", value.as_os_str().maybe_quote()),
+            None => put.placeholder("FILE").to_string(),
+        };
+        Err(Failure::new(
+            format!("etcd put takes manifests, and there is no file {}", key.maybe_quote()),
+            Note::hint("to store one key").run(command),
+        ))
     }
 }
 

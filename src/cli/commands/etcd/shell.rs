@@ -20,6 +20,8 @@ use crate::etcd::open::etcd::build_index;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::command::{Exit, Running};
 use crate::host::process::signals::{self, Interrupt};
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::text::quote::Quotable;
 
@@ -76,18 +78,18 @@ impl ShellArgs {
         let is_inexact = opened.exactness_of_recovery().may_lack_writes();
         let (snapshot, rebuilt) = state_at_revision(opened, self.revision)?;
         let index = build_index(&snapshot, self.revision)?;
-        let roots = find_roots(&snapshot, &index, self.etcd_prefix.as_deref())?;
-        let unnamed_keys_warning =
-            rebuilt.as_ref().and_then(|range| range.unnamed_keys_warning(index.revision()));
-        let mut get_command = self.file.command("etcd get");
-        if let Some(revision) = self.revision {
-            get_command.push_str(&format!(" --revision {revision}"));
-        }
-        let objects = Objects { snapshot, index, keys, roots, rebuilt, is_inexact, get_command };
-        // Responses repeat these warnings, but Helm and k9s do not show them.
-        for warning in unnamed_keys_warning.into_iter().chain(objects.warnings("")) {
+        let database = self.file.target.database.clone();
+        let roots = find_roots(&database, &snapshot, &index, self.etcd_prefix.as_deref())?;
+        if let Some(range) = &rebuilt
+            && let Some(warning) = range.unnamed_keys_warning(index.revision())
+        {
             log::warn!("{warning}");
         }
+        let revision = self.revision;
+        let objects =
+            Objects { snapshot, index, keys, roots, rebuilt, is_inexact, database, revision };
+        // Responses repeat these warnings, but Helm and k9s do not show them.
+        objects.warnings("").iter().for_each(logging::log);
         Ok(objects)
     }
 
@@ -95,14 +97,14 @@ impl ShellArgs {
         let to_failure = |what: &'static str, next: &'static str| {
             move |e: io::Error| Failure::new(format!("cannot {what}: {e}"), next)
         };
-        let socket_failure = to_failure("listen on 127.0.0.1", "Bring the loopback interface up.");
-        let process_failure = to_failure("start a process", "Check the limits: ulimit -a");
+        let socket_failure = to_failure("listen on 127.0.0.1", "bring the loopback interface up");
+        let process_failure = to_failure("start a process", "check the limits: ulimit -a");
         signals::survive_limits();
         // From here on a signal goes to the command, so that the kubeconfig is always removed.
         let interrupt = Interrupt::listen().map_err(process_failure)?;
 
         let server = HttpServer::bind().map_err(socket_failure)?;
-        let secret = Password::new().map_err(to_failure("read /dev/urandom", "Mount /dev."))?;
+        let secret = Password::new().map_err(to_failure("read /dev/urandom", "mount /dev"))?;
         let text = kubeconfig::render(server.address().map_err(socket_failure)?, &secret);
         let directory =
             PrivateDirectory::create(&std::env::temp_dir()).map_err(kubeconfig_failure)?;
@@ -125,22 +127,22 @@ impl ShellArgs {
     fn announce(&self, launch: &Launch, revision: i64) {
         let database = self.file.target.database.maybe_quote();
         if launch.is_interactive && launch.guard == Guard::StartupFiles {
-            say(format!(
-                "at the (boltfs) prompt, kubectl, helm and k9s read revision {revision} of \
-                 {database}. sudo, nested shells, scripts, and a client that is run by its path or \
-                 through a variable can still reach the live cluster, and so can an alias or \
-                 function in which boltfs does not see that. Leave the shell (exit, Ctrl-D) before \
-                 you start etcd on that database"
-            ));
+            let banner = format!(
+                "at the (boltfs) prompt, kubectl, helm and k9s read revision {revision} of {database}"
+            );
+            say(Message::outcome(banner).with_all([
+                Note::warning("sudo, nested shells and scripts can still reach the live cluster"),
+                Note::detail("so can a client that is run by its path or through a variable,"),
+                Note::detail("and an alias or function in which boltfs does not see that"),
+                Note::hint("leave the shell (exit, Ctrl-D) before you start etcd on that database"),
+            ]));
         }
         if launch.guard == Guard::Unsure {
             let program = launch.command.first().cloned().unwrap_or_default();
-            log::warn!(
-                "boltfs cannot keep {} from changing KUBECONFIG, so kubectl and helm may reach the \
-                 live cluster instead of {database}. This must print \"boltfs\": kubectl config \
-                 current-context",
-                program.maybe_quote()
-            );
+            let cause = format!("{} cannot be kept from changing KUBECONFIG", program.maybe_quote());
+            let risk = format!("kubectl and helm may reach the live cluster instead of {database}");
+            let test = Note::hint("this must print \"boltfs\"").run("kubectl config current-context");
+            logging::log(&Message::warning(risk).with(Note::detail(cause)).with(test));
         }
     }
 }
@@ -149,6 +151,6 @@ fn kubeconfig_failure(e: io::Error) -> Failure {
     let parent = std::env::temp_dir();
     Failure::new(
         format!("cannot create the kubeconfig in {}: {e}", parent.maybe_quote()),
-        "Set TMPDIR to a writable directory, such as /dev/shm.",
+        "set TMPDIR to a writable directory, such as /dev/shm",
     )
 }

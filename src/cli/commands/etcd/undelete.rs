@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use clap::Args;
 
@@ -11,15 +12,17 @@ use crate::cli::commands::args::{EditArgs, KeyFileArgs};
 use crate::cli::exit::{SUCCESS, TROUBLE, failure_if, reported};
 use crate::cli::programs::open_store;
 use crate::etcd::undelete::{
-    IncidentSummary, KeyFinding, Subject, TargetOutcome, Undelete, UndeletePlan,
+    IncidentSummary, KeyFinding, LoadedHistory, Subject, TargetOutcome, Undelete, UndeletePlan,
 };
 use crate::fs::commit::destination::Destination;
 use crate::fs::overlay::ViewOptions;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::printer::say;
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
+use crate::host::terminal::printer::{say, say_note};
 use crate::host::terminal::stdout::print;
 use crate::host::text::plural;
-use crate::host::text::quote::Quotable;
 use crate::host::text::visible::{self, line};
 use crate::k8s::object_key::ObjectKey;
 use crate::ops::direct::DatabaseSource;
@@ -30,6 +33,8 @@ const MAX_INCIDENTS: usize = 20;
 const MAX_SHOWN_COMMANDS: usize = 5;
 /// Maximum number of keys that a note lists if they need no action.
 const MAX_UNCHANGED_KEYS: usize = 20;
+/// Number of resources that one line of the summary counts.
+const COUNTS_PER_LINE: usize = 3;
 /// The revision of the first write to a new cluster.
 const FIRST_WRITE_REVISION: i64 = 2;
 
@@ -138,27 +143,13 @@ impl UndeleteArgs {
         }
         if self.names.is_empty() && self.namespace.is_some() {
             let what = "an incident is undone in all of its namespaces";
-            return Err(Failure::new(what, "Omit -n, or name the objects."));
+            return Err(Failure::new(what, "omit -n, or name the objects"));
         }
 
         let staged = undelete.stage(&self.edit.destination())?;
         let history = &staged.history;
         let plan = &history.result;
-        for target in &plan.targets {
-            report_target(target, &undelete);
-        }
-        report_remaining(plan, &history.command);
-        say(summary(plan));
-        for (finding, keys) in &plan.findings {
-            let text = describe_finding(finding, &history.older_sources);
-            let keys = format_keys(finding, keys);
-            if finding.is_loss() || *finding == KeyFinding::StorageMayBeDeleted {
-                log::warn!("{text}{keys}");
-            } else {
-                say(format!("note: {text}{keys}"));
-            }
-        }
-
+        report_plan(history, &undelete);
         if reported(staged.commit(self.edit.policy())?) != SUCCESS {
             return Ok(TROUBLE);
         }
@@ -167,28 +158,27 @@ impl UndeleteArgs {
             .iter()
             .filter_map(|(key, location)| undelete.command_to_show(history, key, location));
         for command in commands.take(MAX_SHOWN_COMMANDS) {
-            say(format!("to see an old value: {command}"));
+            say_note(&Note::hint("to see an old value").run(command));
         }
         // After --output, the command would edit another file than the one with the result.
         if plan.findings.contains_key(&KeyFinding::Differs)
             && !matches!(self.edit.destination(), Destination::Output { .. })
         {
             let command = undelete.command_to_overwrite(history);
-            say(format!("to replace the live values: {command}"));
+            say_note(&Note::hint("to replace the live values").run(command));
         }
         Ok(failure_if(!plan.is_complete()))
     }
 
     /// Prints the incidents. Returns the exit status: 1 if damage may hide some.
     fn list(&self, undelete: &Undelete<'_>) -> Result<u8> {
-        let command = undelete.command();
         let writes_file = matches!(
             self.edit.destination(),
             Destination::Output { .. } | Destination::Database { backup: Some(_) }
         );
         if writes_file || self.overwrite {
             let what = "--output, --backup and --overwrite need a NAME, --incident or --revision";
-            return Err(Failure::new(what, format!("List the deletions: {command}")));
+            return Err(Failure::new(what, undelete.list_hint()));
         }
         let mut opened = open_as_recorded(&self.file)?;
         let history = undelete.list(&mut opened)?;
@@ -199,46 +189,48 @@ impl UndeleteArgs {
             .map(|incident| format_incident(incident, &history.command, undelete.namespace));
         print(&entries.collect::<Vec<_>>().join("\n"))?;
         if listing.omitted > 0 {
-            say(format!(
-                "{} not listed: add -n NAMESPACE, or name what was deleted",
-                plural::subject(listing.omitted, "older incident")
-            ));
+            let incidents = plural::subject(listing.omitted, "older incident");
+            say_note(&Note::hint(format!(
+                "{incidents} not listed: add -n NAMESPACE, or name what was deleted"
+            )));
         } else if listing.incidents.is_empty() {
-            let scope = match &self.namespace {
-                Some(name) => {
-                    format!(" in namespace {}. List all deletions: {command}", line(name))
-                }
-                None => String::new(),
+            let what = "the history has no deletion to undo";
+            let message = match &self.namespace {
+                Some(name) => Message::outcome(format!("{what} in namespace {}", line(name)))
+                    .with(Note::hint("list all deletions").run(undelete.command())),
+                None => Message::outcome(what),
             };
-            say(format!("the history has no deletion to undo{scope}"));
-            let log = self.file.command("etcd log");
-            say(format!("to undo an update, add --revision N --overwrite. To find N: {log}"));
+            let update = Note::hint("to undo an update, add --revision N --overwrite; to find N");
+            say(message.with(update.run(self.file.command("etcd log"))));
         }
         if !listing.incomplete_ranges.is_empty() {
-            log::warn!(
-                "a range deletion of {} may have removed keys that are older than the WAL. They are \
-                 not listed. To list them, add --from SNAPSHOT",
-                plural::names(&listing.incomplete_ranges)
-            );
+            let what = "a range deletion may have removed keys that are older than the WAL:";
+            let warning = Message::warning(what)
+                .with(Note::detail(plural::names(&listing.incomplete_ranges)))
+                .with(Note::hint("they are not listed; to list them, add --from SNAPSHOT"));
+            logging::log(&warning);
         }
         if listing.omitted == 0 && listing.oldest > FIRST_WRITE_REVISION {
-            say(format!(
-                "the history begins at revision {}. To undo an older deletion, name what was \
-                 deleted. {}",
-                listing.oldest, history.older_sources
-            ));
+            say_note(&Note::fact(format!(
+                "the history begins at revision {}; to undo an older deletion, name what was deleted",
+                listing.oldest
+            )));
+            say_note(&history.older_sources);
         }
         let is_damaged = listing.is_damaged || opened.exactness().may_lack_writes();
         if is_damaged {
-            let check = self.file.command("check");
-            log::warn!("damage may hide deletions. See what is damaged: {check}");
+            logging::log(&Message::warning("damage may hide deletions").with(self.file.check_hint()));
         }
         Ok(failure_if(is_damaged))
     }
 }
 
 /// Returns the lines that describe an incident. `command` starts each line that undoes it.
-fn format_incident(incident: &IncidentSummary, command: &str, namespace: Option<&str>) -> String {
+fn format_incident(
+    incident: &IncidentSummary,
+    command: &CommandLine,
+    namespace: Option<&str>,
+) -> String {
     let IncidentSummary { first, last, .. } = incident;
     let mut text = if first == last {
         format!("revision {first}")
@@ -268,59 +260,92 @@ fn format_incident(incident: &IncidentSummary, command: &str, namespace: Option<
         let records = plural::subject(incident.encrypted_releases, "Helm record");
         text.push_str(&format!("  note:    {records} encrypted: add --encryption-config FILE\n"));
     }
-    text.push_str(&format!("  undo:    {command} --incident {first}\n"));
+    let undo = command.clone().option("--incident", first);
+    text.push_str(&format!("  undo:    {undo}\n"));
     if let Some(before) = incident.before {
-        let scope = namespace.map(|name| format!(" -n {}", name.maybe_quote()));
-        let scope = scope.unwrap_or_default();
-        text.push_str(&format!("  undo all from here on: {command}{scope} --revision {before}\n"));
+        let undo_all = match namespace {
+            Some(name) => command.clone().option("-n", name),
+            None => command.clone(),
+        };
+        let undo_all = undo_all.option("--revision", before);
+        text.push_str(&format!("  undo all from here on: {undo_all}\n"));
     }
     text
 }
 
-fn report_target(target: &TargetOutcome, undelete: &Undelete<'_>) {
+/// Prints the plan before the commit: the summary with its notes, then a warning for each loss.
+fn report_plan(history: &LoadedHistory<Arc<UndeletePlan>>, undelete: &Undelete<'_>) {
+    let plan = &history.result;
+    let mut message = summary(plan);
+    for target in &plan.targets {
+        message.notes.extend(notes_on_target(target));
+    }
+    if plan.targets.iter().any(|target| target.deleted_earlier > 0) {
+        message.notes.push(undelete.list_hint());
+    }
+    message.notes.extend(notes_on_remaining(plan, &history.command));
+
+    let mut warnings = Vec::new();
+    for (finding, keys) in &plan.findings {
+        let (text, hints) = (finding_text(finding), finding_notes(finding));
+        let details = key_details(finding, keys);
+        if finding.is_loss() || *finding == KeyFinding::StorageMayBeDeleted {
+            warnings.push(Message::warning(text + ":").with_all(details).with_all(hints));
+        } else {
+            message = message.with(Note::fact(text + ":")).with_all(details).with_all(hints);
+        }
+    }
+    say(message);
+    warnings.iter().for_each(logging::log);
+    if plan.findings.keys().any(needs_older_source) {
+        say_note(&history.older_sources);
+    }
+}
+
+fn notes_on_target(target: &TargetOutcome) -> Vec<Note> {
     let name = match &target.subject {
         Subject::Incident(revision) => format!("incident {revision}"),
         Subject::Key(key) if key.is_empty() => "all keys".to_owned(),
         Subject::Key(key) => visible::key(key),
     };
     let revision = target.revision;
-    say(format!("{name}: using the values of revision {revision}"));
+    let mut notes = vec![Note::fact(format!("{name}: using the values of revision {revision}"))];
     if target.deleted_earlier > 0 {
-        say(format!(
-            "note: {} of it had been deleted separately, and will not come back: an earlier \
-             --revision includes more. List the deletions: {}",
-            plural::count(target.deleted_earlier, "key"),
-            undelete.command()
-        ));
+        let keys = plural::count(target.deleted_earlier, "key");
+        notes.extend([
+            Note::fact(format!("{keys} of it had been deleted separately, and will not come back")),
+            Note::detail("an earlier --revision includes more"),
+        ]);
     }
     if let Some(previous) = target.previous {
-        say(format!(
-            "note: {name} was deleted more than once: --revision {previous} is before the previous \
-             deletion"
-        ));
+        notes.push(Note::fact(format!(
+            "{name} was deleted more than once: --revision {previous} is before the previous deletion"
+        )));
     }
+    notes
 }
 
 /// Counts the deletions that the plan leaves, which the same client command may have made.
-fn report_remaining(plan: &UndeletePlan, command: &str) {
+fn notes_on_remaining(plan: &UndeletePlan, command: &CommandLine) -> Vec<Note> {
     let remaining = &plan.remaining;
     let next = match remaining.len() {
-        0 => return,
+        0 => return Vec::new(),
         1..=MAX_INCIDENTS => {
-            let options = remaining.keys().map(|first| format!(" --incident {first}"));
-            format!("To undo those too: {command}{}", options.collect::<String>())
+            let add = |command: CommandLine, first| command.option("--incident", first);
+            Note::hint("to undo those incidents too").run(remaining.keys().fold(command.clone(), add))
         }
-        _ => format!("List the deletions: {command}"),
+        _ => Note::hint("list the deletions").run(command),
     };
-    say(format!(
-        "note: {} at about the same time or later deleted {}, which will not come back. {next}",
+    let fact = Note::fact(format!(
+        "{} at about the same time or later deleted {}, which will not come back",
         plural::count(remaining.len() as u64, "incident"),
         plural::count(remaining.values().sum(), "more key")
     ));
+    vec![fact, next]
 }
 
 /// Counts the planned keys by resource.
-fn summary(plan: &UndeletePlan) -> String {
+fn summary(plan: &UndeletePlan) -> Message {
     let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
     for key in plan.puts.keys() {
         if let Some(object) = ObjectKey::of(key).filter(ObjectKey::is_kubernetes) {
@@ -331,130 +356,122 @@ fn summary(plan: &UndeletePlan) -> String {
     let counts: Vec<_> =
         counts.iter().map(|(resource, count)| format!("{} ({count})", line(resource))).collect();
     let total = plural::count(plan.puts.len() as u64, "key");
-    match &counts[..] {
-        [] => format!("{total} to bring back"),
-        counts => format!("{total} to bring back: {}", counts.join(", ")),
+    let text = format!("{total} to bring back");
+    if counts.len() <= COUNTS_PER_LINE && !counts.is_empty() {
+        return Message::outcome(format!("{text}: {}", counts.join(", ")));
     }
+    let lines = counts.chunks(COUNTS_PER_LINE).map(|counts| Note::detail(counts.join(", ")));
+    Message::outcome(text).with_all(lines)
 }
 
-/// Lists the keys of a finding, each on a line of its own. The user needs all of them to restore
-/// the rest, except those that every running cluster writes.
-fn format_keys(finding: &KeyFinding, keys: &BTreeSet<Vec<u8>>) -> String {
+/// Lists the keys of a finding. The user needs all of them to restore the rest, except those that
+/// every running cluster writes.
+fn key_details(finding: &KeyFinding, keys: &BTreeSet<Vec<u8>>) -> Vec<Note> {
     let limit = match finding {
         KeyFinding::CreatedLater | KeyFinding::Maintained | KeyFinding::Routine => {
             MAX_UNCHANGED_KEYS
         }
         _ => keys.len(),
     };
-    let lines = keys.iter().take(limit).map(|key| format!("\n    {}", visible::key(key)));
-    let mut text: String = lines.collect();
-    if keys.len() > limit {
-        text.push_str(&format!("\n    and {} more", keys.len() - limit));
-    }
-    text
+    let more = keys.len().saturating_sub(limit);
+    let listed = keys.iter().take(limit).map(|key| Note::detail(visible::key(key)));
+    listed.chain((more > 0).then(|| Note::detail(format!("and {more} more")))).collect()
 }
 
-// The texts of the findings that have no variable part.
-const EXPIRED: &str = "not brought back: the leases of these keys have ended. To bring one back \
-    without its lease, name it";
-const MAY_DEPEND: &str = "not brought back: these objects were deleted at about the same time, and \
-    may be dependents, but their owners cannot be read. Name them too, or add --encryption-config \
-    FILE or --from SNAPSHOT";
-const ENCRYPTED_RELEASE: &str = "not brought back: these Helm records are encrypted, and may have \
-    the status uninstalling. Add --encryption-config FILE, or name them with a --revision from \
-    before the uninstall";
-const FROM_BACKUP: &str = "only the backup has the values of these keys; they may have been \
-    changed, or deleted on purpose, since it was made";
-const OUTDATED: &str = "these values are outdated: the keys were written again after the backup";
-const ROUTINE: &str = "Kubernetes deletes such objects routinely, so they come back only by name";
-const DIFFERS: &str = "not overwritten without --overwrite: these keys have changed since, or \
-    exist again with other values";
-const KEEPS_LEASE: &str = "these keys were attached to a lease since, and will expire with it. \
-    Once etcd runs, detach each: etcdctl put KEY --ignore-value";
-const OVERWRITTEN: &str = "the live values of these keys are replaced";
-const CREATED_LATER: &str = "these keys were created after that revision, and stay";
-const MAINTAINED: &str = "these keys stay as they are: they differ only in state that Kubernetes \
-    maintains, such as a status or a Lease";
-const UNDECODABLE: &str = "not brought back: boltfs cannot decode these objects, and so cannot \
-    remove their deletion marks";
-const UNCERTAIN: &str = "these values may not be the last ones: the WAL does not prove which \
-    writes succeeded";
-const VOLUME_TAKEN: &str = "not overwritten: these volumes now belong to other claims, so the \
-    restored claims will be Lost";
-const UNREADABLE_CLAIM: &str = "the volumes of these claims are unknown, because the objects are \
-    encrypted: add --encryption-config FILE";
-const STORAGE_MAY_BE_DELETED: &str = "the reclaim policy of these volumes erases a released \
-    volume, and boltfs restores only the objects. Check that the storage still has the data; to \
-    keep a provisioner from erasing it now, set persistentVolumeReclaimPolicy to Retain before \
-    the cluster starts";
-const NO_OWNER: &str = "the garbage collector will delete these objects again, because their \
-    owners are gone: undelete the owners too";
-const OWNER_REFUSED: &str = "the garbage collector will delete these objects again, because their \
-    owners cannot be brought back";
-const UNMARKED: &str = "these objects are still Terminating or uninstalled, and only lose that \
-    mark";
-const LATER_VALUE: &str = "the values of these keys were written just after that revision; the \
-    earlier ones are older than the history";
-const MAY_BE_MARKED: &str = "if these encrypted objects had finalizers, they come back marked for \
-    deletion: --encryption-config FILE prevents that";
+/// Returns true if a backup or an old member may have what `finding` misses.
+fn needs_older_source(finding: &KeyFinding) -> bool {
+    matches!(
+        finding,
+        KeyFinding::NoValue
+            | KeyFinding::BeganBeforeHistory
+            | KeyFinding::Unnamed
+            | KeyFinding::DiffersFromUnknown
+            | KeyFinding::NoVolume
+    )
+}
 
 /// Returns the text that introduces the keys of a finding.
-fn describe_finding(finding: &KeyFinding, older_sources: &str) -> String {
+fn finding_text(finding: &KeyFinding) -> String {
+    use KeyFinding as F;
     let text: &str = match finding {
-        KeyFinding::NoValue => &format!(
-            "not found: the last values of these keys are older than the history, so they stay \
-             deleted. {older_sources}"
-        ),
-        KeyFinding::BeganBeforeHistory => &format!(
-            "the deletion began before the oldest revision in the history, so keys may be missing \
-             that boltfs cannot name. {older_sources}"
-        ),
-        KeyFinding::Unnamed => &format!(
-            "keys may be missing that boltfs cannot name, because records are damaged, or because \
-             a range deletion removed keys that are older than the WAL. {older_sources}"
-        ),
-        KeyFinding::Expired => EXPIRED,
-        KeyFinding::Nearby(revision) => &format!(
-            "not brought back: these keys were deleted shortly before the last incident in their \
-             directory, perhaps on purpose. To bring them back too, add --revision {revision}"
-        ),
-        KeyFinding::MayDepend => MAY_DEPEND,
-        KeyFinding::EncryptedRelease => ENCRYPTED_RELEASE,
-        KeyFinding::FromBackup => FROM_BACKUP,
-        KeyFinding::Outdated => OUTDATED,
-        KeyFinding::Routine => ROUTINE,
-        KeyFinding::Differs => DIFFERS,
-        KeyFinding::DiffersFromUnknown => &format!(
-            "not overwritten: these keys have been written since, and their earlier values are \
-             older than the history. {older_sources}"
-        ),
-        KeyFinding::KeepsLease => KEEPS_LEASE,
-        KeyFinding::Overwritten => OVERWRITTEN,
-        KeyFinding::CreatedLater => CREATED_LATER,
-        KeyFinding::Maintained => MAINTAINED,
-        KeyFinding::Undecodable => UNDECODABLE,
-        KeyFinding::AddressTaken(other) => &format!(
-            "not brought back: {} now has the cluster IP or a node port of this Service. Create \
-             the Service with kubectl, with other addresses",
+        F::NoValue => "not found: the last values of these keys are older than the history",
+        F::BeganBeforeHistory => {
+            "the deletion began before the oldest revision, so other keys may be missing"
+        }
+        F::Unnamed => "keys may be missing that boltfs cannot name",
+        F::Expired => "not brought back: the leases of these keys have ended",
+        F::Nearby(_) => "not brought back: these keys were deleted shortly before, perhaps on purpose",
+        F::MayDepend => "not brought back: these may be dependents, but their owners cannot be read",
+        F::EncryptedRelease => {
+            "not brought back: these Helm records are encrypted, and may be uninstalling"
+        }
+        F::FromBackup => {
+            "only the backup has the values of these keys; they may have been changed or deleted since"
+        }
+        F::Outdated => "these values are outdated: the keys were written again after the backup",
+        F::Routine => "Kubernetes deletes such objects routinely, so they come back only by name",
+        F::Differs => "not overwritten without --overwrite: these keys have changed since",
+        F::DiffersFromUnknown => {
+            "not overwritten: the earlier values of these keys are older than the history"
+        }
+        F::KeepsLease => "these keys were attached to a lease since, and will expire with it",
+        F::Overwritten => "the live values of these keys are replaced",
+        F::CreatedLater => "these keys were created after that revision, and stay",
+        F::Maintained => "these keys stay as they are: they differ only in state that Kubernetes maintains",
+        F::Undecodable => "not brought back: boltfs cannot decode these objects to remove deletion marks",
+        F::AddressTaken(other) => &format!(
+            "not brought back: {} now has the cluster IP or a node port of this Service",
             visible::key(other)
         ),
-        KeyFinding::Uncertain => UNCERTAIN,
-        KeyFinding::NoVolume => &format!(
-            "not found: these volumes. The restored claims will be Lost until their volumes exist. \
-             {older_sources}"
-        ),
-        KeyFinding::VolumeTaken => VOLUME_TAKEN,
-        KeyFinding::UnreadableClaim => UNREADABLE_CLAIM,
-        KeyFinding::StorageMayBeDeleted => STORAGE_MAY_BE_DELETED,
-        KeyFinding::NoDefinition(name) => &format!(
-            "these objects are not served until their definition is back: undelete crd/{} too",
-            line(name)
-        ),
-        KeyFinding::NoOwner => NO_OWNER,
-        KeyFinding::OwnerRefused => OWNER_REFUSED,
-        KeyFinding::Unmarked => UNMARKED,
-        KeyFinding::LaterValue => LATER_VALUE,
-        KeyFinding::MayBeMarked => MAY_BE_MARKED,
+        F::Uncertain => "these values may not be the last ones: the WAL does not prove their writes",
+        F::NoVolume => "not found: the restored claims will be Lost until these volumes exist",
+        F::VolumeTaken => "not overwritten: these volumes now belong to other claims",
+        F::UnreadableClaim => "the volumes of these claims are unknown, because the objects are encrypted",
+        F::StorageMayBeDeleted => "the reclaim policy of these volumes erases a released volume",
+        F::NoDefinition(_) => "these objects are not served until their definition is back",
+        F::NoOwner => "the garbage collector will delete these objects again: their owners are gone",
+        F::OwnerRefused => {
+            "the garbage collector will delete these objects again: no owner can come back"
+        }
+        F::Unmarked => "these objects are still Terminating or uninstalled, and only lose that mark",
+        F::LaterValue => {
+            "the values of these keys were written just after that revision; earlier ones are unknown"
+        }
+        F::MayBeMarked => "if these encrypted objects had finalizers, they come back marked for deletion",
     };
     text.to_owned()
+}
+
+/// Returns the notes that follow the keys of a finding.
+fn finding_notes(finding: &KeyFinding) -> Vec<Note> {
+    use KeyFinding as F;
+    let note = match finding {
+        F::Unnamed => Note::fact(
+            "records are damaged, or a range deletion removed keys that are older than the WAL",
+        ),
+        F::Expired => Note::hint("to bring one back without its lease, name it"),
+        F::Nearby(revision) => Note::hint(format!("to bring them back too, add --revision {revision}")),
+        F::MayDepend => Note::hint("name them too, or add --encryption-config FILE or --from SNAPSHOT"),
+        F::EncryptedRelease => Note::hint(
+            "add --encryption-config FILE, or name them with a --revision from before the uninstall",
+        ),
+        F::KeepsLease => Note::hint("once etcd runs, detach each").run("etcdctl put KEY --ignore-value"),
+        F::AddressTaken(_) => Note::hint("create the Service with kubectl, with other addresses"),
+        F::VolumeTaken => Note::warning("the restored claims will be Lost"),
+        F::UnreadableClaim => Note::hint("add --encryption-config FILE"),
+        F::StorageMayBeDeleted => {
+            return vec![
+                Note::hint("boltfs restores only the objects: check that the storage still has the data"),
+                Note::hint(
+                    "to keep it, set persistentVolumeReclaimPolicy to Retain before the \
+                     cluster starts",
+                ),
+            ];
+        }
+        F::NoDefinition(name) => Note::hint(format!("undelete crd/{} too", line(name))),
+        F::NoOwner => Note::hint("undelete the owners too"),
+        F::MayBeMarked => Note::hint("to remove their deletion marks, add --encryption-config FILE"),
+        _ => return Vec::new(),
+    };
+    vec![note]
 }

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
 
 use clap::builder::{EnumValueParser, PossibleValue, TypedValueParser};
 use clap::{Arg, Args, Command, ValueEnum};
@@ -14,7 +13,9 @@ use crate::cli::commands::etcd::database_args::DatabaseArgs;
 use crate::etcd::cluster::layout::all_roots;
 use crate::etcd::cluster::selector::{ResourceSelector, is_key, join_kind_and_names};
 use crate::etcd::mvcc::index::Index;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::k8s::display::ObjectForm;
 use crate::k8s::object_key::Roots;
@@ -190,8 +191,8 @@ pub(super) fn kubectl_referral(
 
     let words = if is_describe { get.keys.get(1..)? } else { &get.keys };
     let format = if is_describe { None } else { kubectl_format(get) };
-    let mut line = shell_command(get);
-    line.push_str(if is_describe { " describe" } else { " get" });
+    let verb = if is_describe { "describe" } else { "get" };
+    let mut line = format!("{} -- kubectl {verb}", shell_command(get));
     let mut arguments = object_arguments(get, words, snapshot, index);
     let options = [
         ("-l", get.selector.as_deref()),
@@ -206,9 +207,9 @@ pub(super) fn kubectl_referral(
     for argument in arguments {
         line.push_str(&format!(" {}", argument.maybe_quote()));
     }
-    Some(Failure::with_lines(
-        format!("{feature} needs kubectl, which can read this database too:"),
-        [format!("  {line}")],
+    Some(Failure::new(
+        format!("{feature} needs kubectl"),
+        Note::hint("kubectl can read this database too").run(line),
     ))
 }
 
@@ -225,32 +226,14 @@ fn first_kubectl_word<'a>(get: &'a GetArgs, snapshot: &Snapshot, index: &Index) 
     if has_cluster { first.to_str() } else { None }
 }
 
-/// Returns the command line up to `kubectl`, with the options that decide which data is read.
-fn shell_command(get: &GetArgs) -> String {
-    let mut line = format!("boltfs etcd shell {} ", quote_path(&get.file.target.database));
+/// Returns the `etcd shell` command that serves the same data.
+fn shell_command(get: &GetArgs) -> CommandLine {
+    let mut command = get.file.command("etcd shell");
     if let Some(revision) = get.revision {
-        line.push_str(&format!("--revision {revision} "));
+        command = command.option("--revision", revision);
     }
-    for file in &get.encryption.key_files {
-        line.push_str(&format!("--encryption-config {} ", quote_path(file)));
-    }
-    line.push_str(&get.file.target.wal.options().typed());
-    if !get.file.target.lock.wait.is_zero() {
-        line.push_str(&format!("--wait {} ", get.file.target.lock.wait.as_secs()));
-    }
-    if get.file.snapshot.snapshot {
-        line.push_str("--snapshot ");
-    }
-    line + "-- kubectl"
-}
-
-/// Quotes a path for a shell, so that it is not taken for an option either.
-fn quote_path(path: &Path) -> String {
-    if path.as_os_str().as_bytes().starts_with(b"-") {
-        Path::new(".").join(path).maybe_quote().to_string()
-    } else {
-        path.maybe_quote().to_string()
-    }
+    let wait = get.file.target.lock.wait;
+    if wait.is_zero() { command } else { command.option("--wait", wait.as_secs()) }
 }
 
 /// Returns kubectl's equivalent of `-o`; `None` for its default table.

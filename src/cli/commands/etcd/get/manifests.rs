@@ -8,15 +8,16 @@ use crate::etcd::cluster::manifests::{Manifests, OmissionReason};
 use crate::etcd::mvcc::index::Index;
 use crate::host::failure::Result;
 use crate::host::terminal::backlog::{Backlog, queued_stdout};
-use crate::host::terminal::printer::say;
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
+use crate::host::terminal::printer::{say, say_note};
 use crate::host::terminal::stdout::printed;
-use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::{self, line};
 use crate::k8s::display::{ObjectForm, write};
 use crate::k8s::object_key::Roots;
 
-/// Maximum number of omitted keys that are listed for each kind and reason.
+/// Maximum number of keys in a list.
 const MAX_LISTED: usize = 10;
 
 /// Prints one stream for `kubectl apply -f -`.
@@ -60,55 +61,52 @@ pub(super) fn report_omissions(manifests: &Manifests) -> bool {
             OmissionReason::Inapplicable(why) => why.to_string(),
         };
         are_all_printable = false;
-        for key in keys.iter().take(MAX_LISTED) {
-            say(format!("left out: {}: {reason}", visible::key(key)));
-        }
-        if keys.len() > MAX_LISTED {
-            let more = keys.len() - MAX_LISTED;
-            let kind = line(kind);
-            say(format!("left out: {more} more of {kind}: {reason}"));
-        }
+        let (count, kind) = (keys.len(), line(kind));
+        say(Message::error(format!("left out: {count} of {kind}: {reason}"))
+            .with_all(key_details(keys)));
     }
     if !recreated_kinds.is_empty() {
-        say(format!(
-            "left out, because the cluster recreates them: {}. To print them too, add --all",
-            recreated_kinds.join(", ")
-        ));
+        say_note(&Note::fact("left out, because the cluster recreates them:"));
+        say_details(recreated_kinds.iter().map(Note::detail));
     }
     if !finished_keys.is_empty() {
-        say(format!(
-            "left out, because they have finished and would run again: {}. To print them too, add \
-             --all",
-            format_keys(&finished_keys)
-        ));
+        say_note(&Note::fact("left out, because they have finished and would run again:"));
+        say_details(key_details(&finished_keys));
+    }
+    if !recreated_kinds.is_empty() || !finished_keys.is_empty() {
+        say_note(&Note::hint("to print them too, add --all"));
     }
     are_all_printable
+}
+
+fn say_details(details: impl IntoIterator<Item = Note>) {
+    details.into_iter().for_each(|detail| say_note(&detail));
 }
 
 /// Reports the steps that `kubectl apply` needs, and its surprising effects.
 pub(super) fn advise(manifests: &Manifests) {
     if !manifests.running_again.is_empty() {
-        let keys = format_keys(&manifests.running_again);
-        log::warn!("these have finished, and will run again if they are applied: {keys}");
+        let warning = Message::warning("these have finished, and will run again if they are applied:");
+        logging::log(&warning.with_all(key_details(&manifests.running_again)));
     }
     if !manifests.too_large.is_empty() {
-        say(format!(
-            "use kubectl apply --server-side; client-side apply rejects objects of this size: {}",
-            format_keys(&manifests.too_large)
-        ));
+        say(Message::warning("client-side apply rejects objects of this size:")
+            .with_all(key_details(&manifests.too_large))
+            .with(Note::hint("use kubectl apply --server-side")));
     }
     if manifests.needs_second_pass {
-        say("kubectl accepts custom resources only after their definitions: apply this twice");
+        say_note(&Note::hint(
+            "kubectl accepts custom resources only after their definitions: apply this twice",
+        ));
     }
     let volumes: Vec<_> =
         manifests.foreign_volumes().map(|name| line(name).maybe_quote().to_string()).collect();
     if !volumes.is_empty() {
-        say(format!(
-            "a claim that is created again stays Pending while its volume is Released. To bind \
-             the volumes again:\n  kubectl patch pv {} -p '{REBIND}'\nIf the cluster lacks a \
-             volume whose storage still exists, print it with: --apply pv/NAME",
-            volumes.join(" ")
-        ));
+        let patch = format!("kubectl patch pv {} -p '{REBIND}'", volumes.join(" "));
+        let missing = "if the cluster lacks a volume whose storage exists, print it: --apply pv/NAME";
+        say(Message::warning("a claim that is created again stays Pending while its volume is Released")
+            .with(Note::hint("to bind the volumes again").run(patch))
+            .with(Note::hint(missing)));
     }
 }
 
@@ -123,17 +121,18 @@ pub(super) fn warn_of_clusters(
     let clusters: BTreeSet<_> = manifests.positions.iter().filter_map(cluster_at).collect();
     if clusters.len() > 1 {
         let clusters: Vec<_> = clusters.into_iter().collect();
-        log::warn!(
-            "these are the objects of several clusters: {}. To select one, give its prefix as KEY",
-            line(&clusters.join(", "))
-        );
+        let clusters = line(&clusters.join(", ")).into_owned();
+        let warning = Message::warning(format!("these are the objects of several clusters: {clusters}"));
+        logging::log(&warning.with(Note::hint("to select one, give its prefix as KEY")));
     }
 }
 
 /// The patch that keeps a volume reserved for the name of its claim, but not for the old UID.
 const REBIND: &str = r#"{"spec":{"claimRef":{"uid":null,"resourceVersion":null}}}"#;
 
-fn format_keys(keys: &[Vec<u8>]) -> String {
-    let keys: Vec<String> = keys.iter().map(|key| visible::key(key)).collect();
-    plural::names(&keys)
+/// Lists the first keys, and counts the rest.
+fn key_details(keys: &[Vec<u8>]) -> Vec<Note> {
+    let listed = keys.iter().take(MAX_LISTED).map(|key| Note::detail(visible::key(key)));
+    let more = keys.len().saturating_sub(MAX_LISTED);
+    listed.chain((more > 0).then(|| Note::detail(format!("and {more} more")))).collect()
 }
