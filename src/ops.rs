@@ -8,6 +8,7 @@ pub mod dump;
 pub mod export;
 pub mod job;
 pub mod load;
+pub mod notes;
 pub mod repair;
 pub mod salvage;
 pub mod snapshot;

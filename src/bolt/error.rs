@@ -274,14 +274,12 @@ impl fmt::Display for OpenError {
             ),
             OpenError::MetasLost { data } => write!(
                 f,
-                "the file starts with {data} zero bytes, where the two meta pages of a bbolt \
-                 database lie: they are lost, or it never was one. Data follows them"
+                "starts with {data} zero bytes: its meta pages are lost, or it is no bbolt database"
             ),
             OpenError::NotBolt => write!(f, "not a bbolt database"),
             OpenError::BigEndian => write!(
                 f,
-                "a bbolt database written on a big-endian machine (such as s390x); bbolt files \
-                 are not portable between byte orders"
+                "a bbolt database written on a big-endian machine (such as s390x)"
             ),
             OpenError::Version(v) => {
                 write!(f, "version mismatch: the file has format version {v}, bbolt's is 2")
@@ -296,8 +294,7 @@ impl fmt::Display for OpenError {
             }
             OpenError::Truncated { need, have, .. } => write!(
                 f,
-                "truncated: the meta page says {need} bytes are in use, the file has {have}. It \
-                 was cut short, or copied while it was being written (a torn copy)"
+                "truncated: the meta page says {need} bytes are in use, the file has {have}"
             ),
             OpenError::HighWaterMark(n) => {
                 write!(f, "the meta page's high-water mark {n} cannot be right")

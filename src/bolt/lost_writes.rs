@@ -21,4 +21,5 @@ mod pages;
 
 pub use cure::{Cure, Evidence, Rollback, cure};
 pub use examine::{Examination, examine};
+pub(crate) use hints::HintKind;
 pub use hints::id_gaps;

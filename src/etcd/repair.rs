@@ -35,6 +35,10 @@ use super::open::{self, Options};
 use super::program::Etcd;
 use super::restore::{Bump, MemberOptions, Purpose, Restore};
 use super::salvage::forecast::Forecast;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
+use crate::ops::notes::split;
 use crate::fs::commit::destination::NewFileOption;
 use crate::fs::copy;
 use crate::fs::database::{OpenDatabase, OpenMode};
@@ -48,7 +52,7 @@ use crate::ops::repair;
 pub use crate::ops::repair::{RepairCommit, RepairedFile, Trust};
 use input::Input;
 use ownership::Ownership;
-use plan::{Backup, Exactness, Invocation, Overrides, Plan, Refusal, StateSource, not_repaired};
+use plan::{Backup, Exactness, Invocation, MemberName, Overrides, Plan, Refusal, StateSource, not_repaired};
 use planner::{PlannerOptions, recover};
 pub use report::RepairReport;
 use report::Reporter;
@@ -197,7 +201,7 @@ impl Repair {
         let diagnosis = files.diagnose(&files.read_wal()?, &progress);
         let is_split = self.force_new_cluster && diagnosis.members.iter().count() > 1;
         if diagnosis.faults.is_empty() && !is_split {
-            self.refuse_unused_name(&files.directory)?;
+            self.refuse_unused_name()?;
             self.refuse_unused_inputs(&files, &diagnosis, &progress)?;
             self.warn_of_obstacle(&files, &diagnosis)?;
             let note = if self.output.is_some() {
@@ -277,48 +281,31 @@ impl Repair {
         Ok(if self.dry_run { reporter.dry_run_report() } else { reporter.save() })
     }
 
-    /// Returns the command-line options that affect the plan, without unused inputs.
-    fn options_of_plan(&self, is_used: impl Fn(&Path) -> bool) -> Vec<String> {
-        let mut options: Vec<_> = self
-            .from
-            .iter()
-            .filter(|path| is_used(path))
-            .map(|path| format!("--from {}", path.maybe_quote()))
-            .collect();
-        if self.force {
-            options.push("--force".to_owned());
+    /// Returns the arguments that affect the plan.
+    fn arguments(&self) -> Invocation<'_> {
+        Invocation {
+            from: self.from.iter().map(PathBuf::as_path).collect(),
+            force: self.force,
+            force_new_cluster: self.force_new_cluster,
+            member: self.name.as_deref().map(|name| MemberName { name, peer_urls: &self.peer_urls }),
+            ..Invocation::new(&self.database, &self.options.wal)
         }
-        if self.force_new_cluster {
-            options.push("--force-new-cluster".to_owned());
-        }
-        options
     }
 
-    /// Returns `--name` and `--peer-url` as they are typed.
-    fn member_options(&self) -> Vec<String> {
-        let name = self.name.iter().map(|name| format!("--name {}", name.maybe_quote()));
-        let urls = self.peer_urls.iter().map(|url| format!("--peer-url {}", url.maybe_quote()));
-        name.chain(urls).collect()
-    }
-
+    /// Returns all arguments, without the inputs of another cluster.
     fn invocation(&self, inputs: &[Input], plan: &Plan) -> Invocation<'_> {
-        let mut files = Vec::new();
-        if let Some(output) = &self.output {
-            files.push(format!("--output {}", output.maybe_quote()));
-        }
-        if let Some(backup) = &self.backup {
-            files.push(format!("--backup {}", backup.maybe_quote()));
-        }
+        let output = self.output.as_deref().map(|path| ("--output", path));
+        let copy = self.backup.as_deref().map(|path| ("--backup", path));
         let backups = inputs.iter().filter(|input| input.member.is_none()).map(|input| Backup {
             path: input.path.clone(),
             revision: last_revision(&input.state).unwrap_or(0),
         });
+        let mut arguments = self.arguments();
+        arguments.from.retain(|path| !plan.is_foreign(path));
         Invocation {
-            options: self.options_of_plan(|path| !plan.is_foreign(path)),
-            files,
-            member: self.member_options(),
+            files: output.into_iter().chain(copy).collect(),
             backup: backups.max_by_key(|backup| (!plan.is_foreign(&backup.path), backup.revision)),
-            ..Invocation::new(&self.database, &self.options.wal)
+            ..arguments
         }
     }
 
@@ -332,10 +319,7 @@ impl Repair {
         if failure.kind() != FailureKind::DiskFull {
             return failure;
         }
-        let mut words = vec![self.options.wal.command("repair", &self.database)];
-        words.extend(self.options_of_plan(|_| true));
-        words.extend(self.member_options());
-        full_disk::explain(files, inputs, self.output.as_deref(), &words.join(" "))
+        full_disk::explain(files, inputs, self.output.as_deref(), self.arguments().command())
             .unwrap_or(failure)
     }
 
@@ -355,8 +339,9 @@ impl Repair {
         } else {
             return Ok(());
         };
-        let check = self.options.wal.command("check", &self.database);
-        log::warn!("{obstacle}. A repair does not change that. For the next step: {check}");
+        let check = CommandLine::on("check", &self.database);
+        let next = Note::hint("a repair does not change that; for the next step").run(check);
+        logging::log(&Message::warning(obstacle).with(next));
         Ok(())
     }
 
@@ -364,26 +349,21 @@ impl Repair {
         match &self.output {
             Some(output) if DataDir::at(output).member().exists() || output.is_file() => {
                 let what = format!("the output {} exists", output.maybe_quote());
-                Err(Failure::new(what, "Give a new directory."))
+                Err(Failure::new(what, "give a new directory"))
             }
             _ => Ok(()),
         }
     }
 
     /// Refuses `--name` for a sound directory, whose member stays as it is.
-    fn refuse_unused_name(&self, directory: &DataDir) -> Result<()> {
-        if self.name.is_none() {
+    fn refuse_unused_name(&self) -> Result<()> {
+        let Some(member) = self.arguments().member else {
             return Ok(());
-        }
-        let shown = self.database.maybe_quote();
+        };
+        let rename = self.arguments().restore_from(&self.database).flag("--include-uncommitted");
         Err(Failure::new(
-            format!("{shown} needs no new member, so --name is not used"),
-            format!(
-                "To rename the member, in a new cluster: boltfs etcd restore {shown} {} \
-                 --include-uncommitted {}",
-                directory.arguments(),
-                self.member_options().join(" ")
-            ),
+            format!("{} needs no new member, so --name is not used", self.database.maybe_quote()),
+            Note::hint("to rename the member, in a new cluster").run(member.add_to(rename)),
         ))
     }
 
@@ -401,12 +381,10 @@ impl Repair {
         let shown = self.database.maybe_quote();
         let what = format!("{shown} is not damaged, so {} is not used", first_input.maybe_quote());
         if let Some(old_member) = backups_of(files.directory.member()).pop() {
-            let from: String =
-                self.from.iter().map(|path| format!("--from {} ", path.maybe_quote())).collect();
-            let next = format!(
-                "To repeat an earlier repair with it: boltfs repair {} {from}--output NEWDIR",
-                old_member.maybe_quote()
-            );
+            let add_input = |command: CommandLine, path| command.path_option("--from", path);
+            let again = self.from.iter().fold(CommandLine::on("repair", &old_member), add_input);
+            let next = Note::hint("to repeat an earlier repair with it")
+                .run(again.placeholder_option("--output", "NEWDIR"));
             return Err(Failure::new(what, next));
         }
         let plan_with = |inputs: &[Input]| {
@@ -429,14 +407,12 @@ impl Repair {
             log::warn!("{what}");
             return Ok(());
         }
-        if let Some(input) = diverged.map(|path| path.maybe_quote()) {
-            let arguments = files.directory.arguments();
-            return Err(not_repaired(&[
-                format!("{what}: {}. --force keeps {shown} as it is.", Ownership::Diverged),
-                format!(
-                    "To drop its writes, and go back to {input}: boltfs etcd restore {input} {arguments}"
-                ),
-            ]));
+        if let Some(input) = diverged {
+            let go_back = format!("to drop its writes, and go back to {}", input.maybe_quote());
+            return Err(not_repaired(&what)
+                .with_all(split(Note::fact(Ownership::Diverged.to_string())))
+                .with(self.hint_to_keep())
+                .with(Note::hint(go_back).run(self.arguments().restore_from(input))));
         }
         let input = match &plan.source {
             StateSource::Input(path) | StateSource::Backup(path) => path,
@@ -454,33 +430,33 @@ impl Repair {
         directory: &DataDir,
     ) -> Failure {
         let shown = self.database.maybe_quote();
+        let restore = self.arguments().restore_from(input);
+        let get = CommandLine::new("etcd get").path(input).placeholder("KEY");
         let input = input.maybe_quote();
-        let restore = format!("boltfs etcd restore {input} {}", directory.arguments());
-        let keep = format!("--force keeps {shown} as it is.");
+        let continuation = Note::hint(format!("to continue with {input}"));
         let revisions_behind = plan.highest_revision.saturating_sub(plan_without_inputs.revision);
         if revisions_behind > 0 {
             let revisions = count(revisions_behind.unsigned_abs(), "revision");
-            return not_repaired(&[
-                format!(
-                    "{shown} is not damaged, but lacks writes: {input} is {revisions} ahead. {keep}"
-                ),
-                format!("To continue with {input}: {restore}"),
-            ]);
+            let what = format!("{shown} is not damaged, but lacks writes: {input} is {revisions} ahead");
+            return not_repaired(&what).with(self.hint_to_keep()).with(continuation.run(restore));
         }
-        let mut lines = vec![format!(
-            "{shown} and {input} differ in writes that both have: data has changed on the disk, or \
-             they are of different histories. {keep}"
-        )];
-        lines.extend(plan.findings(1, "--json"));
-        lines.push(match plan.source {
-            StateSource::Backup(_) => format!(
-                "To continue with {input} and all later writes of the WAL: {restore} --wal {}",
-                directory.root().maybe_quote()
-            ),
-            StateSource::Input(_) => format!("To continue with {input}: {restore}"),
-            _ => format!("To read a key as {input} has it: boltfs etcd get {input} KEY"),
-        });
-        not_repaired(&lines)
+        let next = match plan.source {
+            StateSource::Backup(_) => {
+                Note::hint(format!("to continue with {input} and all later writes of the WAL"))
+                    .run(restore.path_option("--wal", directory.root()))
+            }
+            StateSource::Input(_) => continuation.run(restore),
+            _ => Note::hint(format!("to read a key as {input} has it")).run(get),
+        };
+        not_repaired(&format!("{shown} and {input} differ in writes that both have"))
+            .with_all(plan.findings(1, "--json"))
+            .with(Note::fact("data has changed on the disk, or they are of different histories"))
+            .with(self.hint_to_keep())
+            .with(next)
+    }
+
+    fn hint_to_keep(&self) -> Note {
+        Note::hint(format!("--force keeps {} as it is", self.database.maybe_quote()))
     }
 
     /// Opens the inputs, and refuses a damaged snapshot.
@@ -529,6 +505,6 @@ impl Repair {
 fn not_a_data_directory(path: &Path) -> Failure {
     Failure::new(
         format!("{} is not an etcd data directory", path.maybe_quote()),
-        "--from, --force-new-cluster and --name need one: give the directory that contains member.",
+        "--from, --force-new-cluster and --name need one: give the directory that contains member",
     )
 }

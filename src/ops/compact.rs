@@ -3,6 +3,9 @@
 use std::path::Path;
 
 use super::job::{Job, Start, Written};
+use super::notes::{nothing_written, quote_finding};
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
 use crate::bolt::check::Report;
 use crate::bolt::compact::{compact, compact_in_place};
 use crate::bolt::{Error, Snapshot};
@@ -63,13 +66,9 @@ pub fn write(job: &Job, fill: u8) -> Result<Written<()>> {
 /// Returns the refusal for a database with unreadable content, which the result would lack.
 fn damage_refusal(path: &Path, report: &Report) -> Failure {
     let shown = path.maybe_quote();
-    let first = report
-        .findings
-        .iter()
-        .next()
-        .map_or(String::new(), |f| format!(": {}: {}", f.place, f.text));
-    Failure::new(
-        format!("content of {shown} is damaged, and a compacted file would lack it{first}"),
-        format!("Nothing was written. Save what can be read instead: boltfs salvage {shown} OUT"),
-    )
+    let salvage = CommandLine::on("salvage", path).placeholder("OUT");
+    Failure::of(format!("content of {shown} is damaged, and a compacted file would lack it"))
+        .with_all(quote_finding(report.findings.iter().next()))
+        .with(nothing_written())
+        .with(Note::hint("save what can be read instead").run(salvage))
 }

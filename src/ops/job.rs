@@ -8,15 +8,18 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
 use crate::bolt::check::Report;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Snapshot};
 use crate::fs::commit::destination::{Destination, NewFileOption};
 use crate::fs::commit::errors::{kind_of, may_be_written, space_advice};
 use crate::fs::commit::output_lock::{self, OutputLock};
 use crate::fs::commit::proof::{ExtraCheck, VerifyingDisk};
-use crate::fs::commit::write::{DryRunDisk, Target, write};
+use crate::fs::commit::disks::DryRunDisk;
+use crate::fs::commit::write::{Target, write};
 use crate::fs::copy::snapshot_hash::{self, SnapshotHash};
-use crate::fs::copy::{self, HASH_LEFT_OUT, Model, Placement};
+use crate::fs::copy::{self, Model, Placement};
 use crate::fs::database::doubt::Doubts;
 use crate::fs::program::Program;
 use crate::fs::recovery::{refuse_if_journal_exists, warn_of_edits};
@@ -88,7 +91,7 @@ pub struct Written<T> {
     /// The size of the file in bytes.
     pub size: u64,
     /// Notes for the user.
-    pub notes: Vec<String>,
+    pub notes: Vec<Note>,
 }
 
 impl Job {
@@ -150,7 +153,7 @@ impl Job {
     ///
     /// # Errors
     /// The file cannot be created.
-    pub fn back_up(&self, place: &Path) -> Result<String> {
+    pub fn back_up(&self, place: &Path) -> Result<Note> {
         copy::back_up(&self.source.file, place, &self.progress)
     }
 
@@ -219,7 +222,7 @@ impl Job {
     fn prepare_target(
         &self,
         start: Start,
-        notes: &mut Vec<String>,
+        notes: &mut Vec<Note>,
     ) -> Result<Target<'_>, CommitError> {
         let source = &self.source.file;
         if start == Start::Database && self.is_in_place() {
@@ -239,7 +242,7 @@ impl Job {
             placement,
         };
         if model.trailer == SnapshotHash::Wrong {
-            notes.push(HASH_LEFT_OUT.to_owned());
+            notes.extend(copy::hash_left_out());
         }
         let new = match start {
             Start::Database => copy::start(source, self.target(), 0, &self.progress)?,
@@ -255,11 +258,12 @@ impl Job {
         match e {
             CommitError::Unknown { .. } => may_be_written(self.target(), e),
             CommitError::NotCommitted(why @ Error::Io { source, .. }) => {
-                let next = space_advice(source).unwrap_or("Write a copy to another disk.");
+                let next = space_advice(source).unwrap_or(Note::hint("write a copy to another disk"));
                 Failure::new(what, next).with_kind(kind_of(why))
             }
             _ => {
-                Failure::new(what, format!("See whether {shown} is damaged: boltfs check {shown}"))
+                let check = CommandLine::on("check", &self.path);
+                Failure::new(what, Note::hint(format!("see whether {shown} is damaged")).run(check))
             }
         }
     }

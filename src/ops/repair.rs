@@ -4,6 +4,9 @@
 use std::path::{Path, PathBuf};
 
 use super::job::{Job, Start, TransactionRequest, has_all_keys};
+use super::notes::{cost_of, nothing_written, quote_finding, split};
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
 use crate::bolt::check::{Finding, Kind, Severity};
 use crate::bolt::lost_writes::{Cure, Evidence, Examination, Rollback};
 use crate::bolt::repair::Plan;
@@ -34,6 +37,8 @@ pub struct RepairedFile {
     pub has_warnings: bool,
     /// True if the file had no freelist and is not etcd's, which is known to need none.
     pub may_need_freelist: bool,
+    /// True if the database is that of a known application, which is etcd.
+    pub has_program: bool,
     /// The transaction; `None` if there was nothing to repair.
     pub commit: Option<RepairCommit>,
 }
@@ -51,7 +56,7 @@ pub struct RepairCommit {
     /// Number of readable keys.
     pub keys: u64,
     /// Notes for the user.
-    pub notes: Vec<String>,
+    pub notes: Vec<Note>,
 }
 
 /// Repairs the database file of `job`. For a refusal, `salvage_command` returns the command that
@@ -62,7 +67,7 @@ pub struct RepairCommit {
 pub fn repair(
     job: Job,
     request: &TransactionRequest,
-    salvage_command: impl FnOnce() -> String,
+    salvage_command: impl FnOnce() -> CommandLine,
 ) -> Result<RepairedFile> {
     let database = job.source.file.path().to_owned();
     let repair = FileRepair::decide(job, request)
@@ -79,6 +84,7 @@ pub fn repair(
         doubt: job.source.doubts.of_copy(false),
         has_warnings: findings.count(Severity::Warning) > 0,
         may_need_freelist: lacks_freelist && job.source.program.is_none(),
+        has_program: job.source.program.is_some(),
         commit: None,
     };
     if repair.plan.is_empty() {
@@ -104,10 +110,10 @@ fn refuse_bad_record(job: &Job) -> Result<()> {
         return Ok(());
     };
     let shown = job.path.maybe_quote();
-    Err(Failure::new(
-        format!("{shown} is damaged, and a repair changes no record: bucket {name}: {why}"),
-        format!("Nothing was written. See what to do: boltfs check {shown}"),
-    ))
+    Err(Failure::of(format!("{shown} is damaged, and a repair changes no record"))
+        .with_all(split(Note::detail(format!("bucket {name}: {why}"))))
+        .with(nothing_written())
+        .with(Note::hint("see what to do").run(CommandLine::on("check", &job.path))))
 }
 
 /// A repair that is decided, and not yet written.
@@ -235,7 +241,7 @@ impl FileRepair {
         notes.extend(result.notes);
         notes.extend(unlisted_pages(result.value.pages_unlisted));
         if report.findings.dropped() > 0 {
-            notes.push("there are more errors than one check lists: repair it again".to_owned());
+            notes.push(Note::warning("there are more errors than one check lists: repair it again"));
         }
         if self.trust != Trust::Verified {
             notes.extend(lost_writes::describe_id_gaps(base, &[]));
@@ -252,7 +258,7 @@ impl FileRepair {
 
     /// Copies a damaged database to `DB.old-DATE` before it is repaired in place, unless the user
     /// has named a backup. Returns a note on the copy. Only `--force` continues without one.
-    fn keep_original(&self, request: &TransactionRequest) -> Result<Option<String>> {
+    fn keep_original(&self, request: &TransactionRequest) -> Result<Option<Note>> {
         if !self.is_damaged || self.job.destination != (Destination::Database { backup: None }) {
             return Ok(None);
         }
@@ -260,7 +266,7 @@ impl FileRepair {
         match self.job.back_up(&backup_path) {
             Ok(note) => Ok(Some(note)),
             Err(why) if request.force => {
-                Ok(Some(format!("the original is not kept: {}", why.what())))
+                Ok(Some(Note::warning(format!("the original is not kept: {}", why.what()))))
             }
             Err(why) => Err(backup_failure(&self.job, &why)),
         }
@@ -292,46 +298,40 @@ fn newer_state(base: &Snapshot) -> Option<Snapshot> {
 }
 
 /// `salvage` is the command to run instead.
-fn explain_refusal(path: &Path, refusal: &Refusal, salvage: &str) -> Failure {
+fn explain_refusal(path: &Path, refusal: &Refusal, salvage: &CommandLine) -> Failure {
     let shown = path.maybe_quote();
-    let (what, force_effect) = match refusal {
+    let (what, details, force_hint) = match refusal {
         Refusal::Damaged { first, errors, can_be_forced } => {
-            let first =
-                first.as_ref().map_or(String::new(), |f| format!(": {}: {}", f.place, f.text));
-            let what = format!(
-                "content of {shown} is damaged ({}), and no complete state was found{first}",
-                count(*errors, "error")
-            );
-            (what, can_be_forced.then_some("keeps the stale content"))
+            let errors = count(*errors, "error");
+            (
+                format!("content of {shown} is damaged ({errors}), and no complete state was found"),
+                quote_finding(first.as_ref()),
+                can_be_forced.then_some("--force keeps the stale content"),
+            )
         }
         Refusal::Excessive(rollback) => {
-            let what = format!(
-                "a rollback of {shown} to {} loses more than the damage did, and leaves {}",
-                lost_writes::describe_state(rollback),
-                lost_writes::describe_cost(rollback)
-            );
-            (what, Some("rolls back"))
+            let state = lost_writes::describe_state(rollback);
+            (
+                format!("a rollback of {shown} to {state} loses more than the damage did"),
+                cost_of(rollback),
+                Some("--force rolls back"),
+            )
         }
     };
-    let force_hint = force_effect.map_or(String::new(), |effect| format!("; --force {effect}"));
-    Failure::new(
-        what,
-        format!(
-            "Nothing was written{force_hint}. Save what can be read in a new database: {salvage}"
-        ),
-    )
+    Failure::of(what)
+        .with_all(details)
+        .with(nothing_written())
+        .with_all(force_hint.map(Note::hint))
+        .with(Note::hint("save what can be read in a new database").run(salvage))
 }
 
 /// Returns the refusal to repair a damaged file in place without a copy of it.
 fn backup_failure(job: &Job, why: &Failure) -> Failure {
     let shown = job.target().maybe_quote();
-    Failure::new(
-        format!(
-            "a repair keeps a copy of the damaged {shown}, which needs {}, and {}",
-            size(job.base().file_len()),
-            why.what()
-        ),
-        "Nothing was written. Add --backup FILE for a copy elsewhere, or make room; --force \
-         repairs without a copy.",
-    )
+    let needed = size(job.base().file_len());
+    Failure::of(format!("a repair keeps a copy of the damaged {shown}, which needs {needed}"))
+        .with(Note::detail(why.what()))
+        .with(nothing_written())
+        .with(Note::hint("make room, or add --backup FILE for a copy elsewhere"))
+        .with(Note::hint("--force repairs without a copy"))
 }

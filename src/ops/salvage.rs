@@ -68,7 +68,7 @@ impl SalvageRequest {
         };
         if report.as_ref() == Some(&target) {
             let what = format!("{} is the output and the report", target.maybe_quote());
-            return Err(Failure::new(what, "Give two names."));
+            return Err(Failure::new(what, "give two names"));
         }
         Ok(NewFiles { target, report })
     }

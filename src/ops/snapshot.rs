@@ -2,13 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::host::terminal::message::Note;
 use crate::bolt::Disk;
 use crate::fs::commit::destination::{NewFileOption, resolve_new};
 use crate::fs::commit::output_lock::{self, OutputLock};
 use crate::fs::commit::write::{Target, write};
 use crate::fs::copy::in_use::VerifiedCopy;
 use crate::fs::copy::snapshot_hash::SnapshotHash;
-use crate::fs::copy::{self, HASH_LEFT_OUT, Model};
+use crate::fs::copy::{self, Model};
 use crate::fs::recovery::warn_of_edits;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::Progress;
@@ -29,8 +30,8 @@ pub struct CommittedCopy {
     pub size: u64,
     /// The reason why the copy is consistent, for a message.
     pub method: String,
-    /// A note for the user.
-    pub note: Option<&'static str>,
+    /// Notes for the user.
+    pub notes: Vec<Note>,
 }
 
 impl Output {
@@ -59,7 +60,7 @@ impl Output {
             txid: meta.txid,
             size: copy.size().unwrap_or(0),
             method: how,
-            note: (trailer == SnapshotHash::Wrong).then_some(HASH_LEFT_OUT),
+            notes: if trailer == SnapshotHash::Wrong { copy::hash_left_out().into() } else { Vec::new() },
         })
     }
 }

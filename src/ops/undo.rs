@@ -7,7 +7,10 @@
 use std::path::Path;
 
 use super::job::{Job, LockedDatabase, TransactionRequest};
+use super::notes::{nothing_written, split};
 use super::repair::{FileRepair, Refusal, RepairCommit, Trust};
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
 use crate::bolt::meta::other_slot;
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::fs::commit::destination::Destination;
@@ -33,28 +36,31 @@ pub fn state_before(path: &Path, current: &Snapshot, txid: u64) -> Result<Snapsh
     let has_one_state =
         current.metas().get(slot).is_some_and(|other| other.root == current.meta().root);
     if txid != last {
-        let next = if has_one_state {
-            "The file has no earlier state, as after an undo.".to_owned()
+        let why = if txid < last {
+            format!("{shown} has been written since (now {last})")
         } else {
-            format!("See the changes of transaction {last}: boltfs undo {shown}")
+            format!("the last transaction of {shown} is {last}")
         };
-        return Err(Failure::with_lines(
-            format!("the last transaction of {shown} is {last}, not {txid}."),
-            ["Nothing was written: only the last transaction can be undone.".to_owned(), next],
-        ));
+        let next = if has_one_state {
+            Note::fact("the file has no earlier state, as after an undo")
+        } else {
+            Note::hint(format!("only the last transaction can be undone; see the changes of {last}"))
+                .run(CommandLine::on("undo", path))
+        };
+        return Err(Failure::new(format!("cannot undo transaction {txid}: {why}"), next));
     }
     if has_one_state {
-        return Err(Failure::with_lines(
-            format!("nothing to undo: {shown} has no other state than that of transaction {last}."),
-            ["That is so after undo, repair, compact, wipe, or an empty transaction."],
+        return Err(Failure::new(
+            format!("nothing to undo: {shown} has no other state than that of transaction {last}"),
+            Note::fact("that is so after undo, repair, compact, wipe, or an empty transaction"),
         ));
     }
     let options = OpenOptions { meta: Some(slot), allow_truncated: true };
     Snapshot::open(current.map().clone(), options).map_err(|e| {
-        Failure::with_lines(
-            format!("cannot read the state of {shown} before transaction {last}: {e}."),
-            [format!("Nothing was written. See what is damaged: boltfs check {shown}")],
-        )
+        Failure::of(format!("cannot read the state of {shown} before transaction {last}"))
+            .with_all(split(Note::detail(e.to_string())))
+            .with(nothing_written())
+            .with(Note::hint("see what is damaged").run(CommandLine::on("check", path)))
     })
 }
 
@@ -79,12 +85,10 @@ pub fn undo(
         Err(Refusal::Damaged { can_be_forced, .. }) => can_be_forced,
     };
     let shown = request.database.maybe_quote();
-    let force_hint = if can_be_forced { "; --force undoes the transaction anyway" } else { "" };
-    Err(Failure::with_lines(
-        format!("{shown} shows signs of damage, so its previous state cannot be trusted."),
-        [
-            format!("Nothing was written{force_hint}."),
-            format!("See both states: boltfs check {shown}; boltfs check --meta {slot} {shown}"),
-        ],
-    ))
+    let check = CommandLine::on("check", &request.database);
+    let both = format!("{check}; {}", check.clone().option("--meta", slot));
+    Err(Failure::of(format!("{shown} shows signs of damage, so its previous state cannot be trusted"))
+        .with(nothing_written())
+        .with_all(can_be_forced.then(|| Note::hint("--force undoes the transaction anyway")))
+        .with(Note::hint("see both states").run(both)))
 }

@@ -3,6 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use super::job::{Job, Start, has_all_keys};
+use super::notes::{nothing_written, quote_finding};
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
 use crate::bolt::Error;
 use crate::bolt::check::{Report, Severity};
 use crate::bolt::wipe::{Unused, overwrite, renew};
@@ -27,7 +30,7 @@ pub struct Wiped {
     /// Number of pages in use that have stale bytes after their content. Those bytes remain.
     pub pages_with_slack: u64,
     /// Notes for the user.
-    pub notes: Vec<String>,
+    pub notes: Vec<Note>,
 }
 
 /// The effect of a wipe on the file.
@@ -92,7 +95,7 @@ pub fn wipe(job: &Job, force: bool) -> Result<Wiped> {
 }
 
 /// Commits the content again, and then overwrites the space that the new state does not use.
-fn commit_and_overwrite(job: &Job, unused: &Unused, notes: &mut Vec<String>) -> Result<WipeEffect> {
+fn commit_and_overwrite(job: &Job, unused: &Unused, notes: &mut Vec<Note>) -> Result<WipeEffect> {
     let base = job.base();
     let report = &job.report;
     let written = job.write(Start::Database, &has_all_keys(report), |disk| {
@@ -128,8 +131,9 @@ fn remove_leftover(path: &Path, dry_run: bool) -> Result<()> {
         return Ok(());
     }
     new_file::remove_stale(path).map_err(|e| {
-        let next = "Nothing was written. Remove that file, then wipe again.";
-        Failure::new(format!("cannot remove {leftover}: {e}"), next)
+        Failure::new(format!("cannot remove {}: {e}", hidden.maybe_quote()), "remove that file, then wipe again")
+            .with(Note::detail("the file is a copy that an interrupted command left behind"))
+            .with(nothing_written())
     })?;
     say(format!("removed {leftover}"));
     Ok(())
@@ -138,15 +142,10 @@ fn remove_leftover(path: &Path, dry_run: bool) -> Result<()> {
 /// Returns the refusal for a damaged database, whose lost data may be on pages that look free.
 fn damage_refusal(path: &Path, report: &Report) -> Failure {
     let shown = path.maybe_quote();
-    let first = report
-        .findings
-        .iter()
-        .next()
-        .map_or(String::new(), |f| format!(": {}: {}", f.place, f.text));
-    Failure::new(
-        format!("{shown} is damaged, and lost data may be on pages that look free{first}"),
-        format!("Nothing was written. See what to do: boltfs check {shown}"),
-    )
+    Failure::of(format!("{shown} is damaged, and lost data may be on pages that look free"))
+        .with_all(quote_finding(report.findings.iter().next()))
+        .with(nothing_written())
+        .with(Note::hint("see what to do").run(CommandLine::on("check", path)))
 }
 
 /// Refuses an etcd snapshot with hard links, which would keep the deleted data.
@@ -160,15 +159,14 @@ fn refuse_other_names(path: &Path, other_links: u64) -> Result<()> {
             "{shown} has {} (hard links), which would keep the deleted data",
             count(other_links, "other name")
         ),
-        format!(
-            "Nothing was written. Find them with `find / -samefile {shown}`, and remove them first."
-        ),
-    ))
+        Note::hint("find them, and remove them first").run(format!("find / -samefile {shown}")),
+    )
+    .with(nothing_written()))
 }
 
 fn read_failure(path: &Path, e: &Error) -> Failure {
     let what = format!("not all of {} can be read: {e}", path.maybe_quote());
-    Failure::new(what, "Nothing was written. Copy it to another disk first.")
+    Failure::new(what, "copy it to another disk first").with(nothing_written())
 }
 
 fn overwrite_failure(path: &Path, e: &Error) -> Failure {
@@ -177,8 +175,8 @@ fn overwrite_failure(path: &Path, e: &Error) -> Failure {
         Error::Io { source, .. } => space_advice(source),
         _ => None,
     };
-    Failure::new(
-        format!("{shown} has all of its content, but some deleted data remains: {e}"),
-        advice.map_or_else(|| format!("Try again: boltfs wipe {shown}"), str::to_owned),
-    )
+    let again = || Note::hint("try again").run(CommandLine::on("wipe", path));
+    Failure::of(format!("{shown} has all of its content, but some deleted data remains"))
+        .with(Note::detail(e.to_string()))
+        .with(advice.unwrap_or_else(again))
 }

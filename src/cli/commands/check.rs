@@ -13,6 +13,10 @@ use std::sync::Arc;
 use clap::Args;
 
 use super::args::{KeyFileArgs, LockArgs, SnapshotArgs, WalArgs};
+use crate::etcd::datadir::deleted;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::{Message, Note};
+use crate::host::terminal::logging;
 use crate::bolt::OpenOptions;
 use crate::bolt::check::Severity;
 use crate::etcd::datadir::key_files::read_keys_for;
@@ -20,8 +24,7 @@ use crate::etcd::datadir::path::directory_refusal;
 use crate::etcd::directory::{PathKind, classify};
 use crate::etcd::open;
 use crate::host::failure::{Failure, Result};
-use crate::host::file::deleted;
-use crate::host::terminal::stdout::print;
+use crate::host::terminal::stdout::{print, print_report};
 use crate::host::text::quote::Quotable;
 use crate::k8s::encryption::EncryptionKeys;
 use discover::Discovered;
@@ -35,8 +38,8 @@ const ERRORS: u8 = 1;
 /// Check a database for corruption
 ///
 /// Finds damaged and stale pages, and prints the command that repairs or salvages the database,
-/// with its cost in keys. Repeated findings are counted; -v lists each. With several files, or any
-/// other directory, prints one line for each bbolt file.
+/// with its cost in keys. Repeated findings are counted; -v lists each, and the page statistics.
+/// With several files, or any other directory, prints one line for each bbolt file.
 ///
 /// For an etcd data directory, also checks the WAL and the raft snapshots, and predicts whether
 /// etcd starts with the right keys. With several etcd data directories, compares the members of one
@@ -104,10 +107,7 @@ impl CheckArgs {
                         "{} is in use, and only stopped members can be compared",
                         running.maybe_quote()
                     ),
-                    format!(
-                        "Check each alone: {} --snapshot",
-                        options.wal.command("check", running)
-                    ),
+                    Note::hint("check each alone").run(CommandLine::on("check", running)),
                 ));
             }
             return members::run(&paths, &options, self.json);
@@ -126,7 +126,7 @@ impl CheckArgs {
             if databases.is_empty() {
                 return Err(directory_refusal(
                     path,
-                    "No bbolt file was found in it. Give a database file.",
+                    "no bbolt file was found in it; give a database file",
                 ));
             }
             // A single directory that holds only etcd data directories falls through, and is
@@ -141,8 +141,8 @@ impl CheckArgs {
         let status = self.check_one(&options, &keys)?;
         // The advice above is for a database that is not in use.
         if status == ERRORS && self.snapshot.snapshot && open::is_in_use(path) {
-            let advice = open::advice_for_damage_in_use(path, &options.wal);
-            log::warn!("{} is in use. {advice}", path.maybe_quote());
+            let warning = Message::warning(format!("{} is in use", path.maybe_quote()));
+            logging::log(&warning.with_all(open::advice_for_damage_in_use(path)));
         }
         Ok(status)
     }
@@ -165,10 +165,9 @@ impl CheckArgs {
                 && let Some(start) = &verdict.start
             {
                 check.advice.extend(start.conclude(&mut check.etcd));
-            } else if check.alteration.is_none()
-                && let Some(advice) = check.etcd.advice(path, &options.wal)
-            {
-                check.advice.push(advice);
+            } else if check.alteration.is_none() && check.etcd.errors + check.etcd.warnings > 0 {
+                let has_skipped = directory::has_skipped_entries(path, &check.state, options);
+                check.advice.extend(check.etcd.advice(path, has_skipped));
             }
         }
 
@@ -179,9 +178,9 @@ impl CheckArgs {
             }
             print(&format!("{result:#}\n"))?;
         } else if self.verbose > 0 {
-            print(&check.full_text(path))?;
+            print_report(&check.full_report(path))?;
         } else {
-            print(&check.text(path))?;
+            print_report(&check.report(path))?;
         }
         Ok(if check.error_count() == 0 { NO_ERRORS } else { ERRORS })
     }

@@ -7,16 +7,18 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::args::{LockArgs, WalArgs};
+use crate::host::command_line::CommandLine;
+use crate::ops::notes::{cost_of, nothing_written, split};
 use crate::cli::exit::SUCCESS;
 use crate::etcd::repair::{
     Repair, RepairCommit, RepairReport, RepairVerdict, Repaired, RepairedFile, Trust,
 };
-use crate::fs::database::lost_writes::{self, COPY_DATA_DIRECTORY};
+use crate::fs::database::lost_writes;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::signals;
-use crate::host::terminal::message::Message;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
-use crate::host::terminal::stdout::print;
+use crate::host::terminal::stdout::{print, print_report};
 use crate::host::text::plural::{count, subject};
 use crate::host::text::quote::Quotable;
 
@@ -117,8 +119,8 @@ impl RepairArgs {
         match &result {
             Ok(Repaired::File { file, .. }) => say(&describe_file_repair(file)),
             // Standard output is for the JSON alone.
-            Ok(Repaired::Done { report, .. }) if self.json => say(report.summary.join("\n")),
-            Ok(Repaired::Done { report, .. }) => print(&(report.summary.join("\n") + "\n"))?,
+            Ok(Repaired::Done { report, .. }) if self.json => say(&report.summary),
+            Ok(Repaired::Done { report, .. }) => print_report(&report.summary)?,
             Ok(Repaired::Stopped { .. }) | Err(_) => {}
         }
         if self.json {
@@ -165,61 +167,83 @@ fn to_json(repair: &Repair, result: &Result<Repaired>) -> Value {
 /// Describes the repair of a database file.
 pub fn describe_file_repair(repaired: &RepairedFile) -> Message {
     let Some(commit) = &repaired.commit else {
-        return describe_unchanged(repaired).into();
+        return describe_unchanged(repaired);
     };
     let path = repaired.database.maybe_quote();
     let action = if repaired.is_dry_run {
-        format!("dry run, nothing was written; would repair {path}")
+        format!("dry run: would repair {path}")
     } else if let Some(output) = &repaired.output {
         format!("{} is a repaired copy of {path}", output.maybe_quote())
     } else {
         format!("repaired {path}")
     };
-    let result = match &commit.rollback {
-        Some(rollback) => format!(
-            "rolled back to {}, with {}",
-            lost_writes::describe_state(rollback),
-            lost_writes::describe_cost(rollback)
-        ),
-        None => describe_structural_repair(commit, repaired.trust),
+    let (result, mut notes) = match &commit.rollback {
+        Some(rollback) => {
+            let loss = match rollback.cost.removed {
+                0 => String::new(),
+                keys => format!("; {} lost", subject(keys, "key")),
+            };
+            let state = lost_writes::describe_state(rollback);
+            (format!("rolled back to {state}{loss}"), cost_of(rollback))
+        }
+        None => (describe_content(commit, repaired.trust), describe_steps(commit)),
     };
-    let mut notes = commit.notes.clone();
+    notes.extend_from_slice(&commit.notes);
+    if repaired.is_dry_run {
+        notes.push(nothing_written());
+    }
     if repaired.trust != Trust::Verified {
-        let doubt = describe_doubt(commit, repaired.trust);
-        notes.push(format!("{doubt}. {COPY_DATA_DIRECTORY}"));
+        notes.extend(describe_doubt(commit, repaired.trust));
+        if !repaired.has_program {
+            notes.push(lost_writes::back_up_data_directory());
+        }
     }
     if let Some(doubt) = repaired.doubt {
-        notes.push(format!("the result {}: {}", doubt.effect(), doubt.cause()));
+        notes.extend(split(Note::warning(format!("the result {}: {}", doubt.effect(), doubt.cause()))));
     }
     Message::outcome(format!("{action}: {result}")).with_all(notes)
 }
 
-fn describe_unchanged(repaired: &RepairedFile) -> String {
-    let path = repaired.database.maybe_quote();
-    let mut text = format!("nothing to repair in {path}");
+fn describe_unchanged(repaired: &RepairedFile) -> Message {
+    let database = &repaired.database;
+    let mut message = Message::outcome(format!("nothing to repair in {}", database.maybe_quote()));
+    let check = CommandLine::on("check", database);
     if let Some(doubt) = repaired.doubt {
-        text.push_str(&format!(", but it {}: see `boltfs check {path}`", doubt.effect()));
+        message.text.push_str(&format!(", but it {}", doubt.effect()));
+        message.notes.push(Note::hint("see why").run(check));
     } else if repaired.trust != Trust::Verified {
-        text.push_str(&format!(", but its content is not verified: see `boltfs check {path}`"));
+        message.text.push_str(", but its content is not verified");
+        message.notes.push(Note::hint("see why").run(check));
     } else if repaired.has_warnings {
-        text.push_str(&format!(": the warnings of `boltfs check {path}` do not affect bbolt"));
+        message.notes.push(Note::hint("its warnings do not affect bbolt; to see them").run(check));
     }
     if repaired.may_need_freelist {
-        text.push_str(&format!(
-            ". The file has no freelist, which applications built with boltdb/bolt 1.3.1 need. To \
-             add one: boltfs compact --in-place {path}"
-        ));
+        let compact = CommandLine::new("compact").flag("--in-place").database(database);
+        message.notes.extend([
+            Note::fact("the file has no freelist, which applications built with boltdb/bolt 1.3.1 need"),
+            Note::hint("to add one").run(compact),
+        ]);
     }
     if let Some(output) = &repaired.output
         && !repaired.is_dry_run
     {
-        text.push_str(&format!("; {} is a copy of it", output.maybe_quote()));
+        message.text.push_str(&format!("; {} is a copy of it", output.maybe_quote()));
     }
-    text
+    message
 }
 
-/// Describes a repair that changes no content.
-fn describe_structural_repair(commit: &RepairCommit, trust: Trust) -> String {
+/// Describes the result of a repair that changes no content.
+fn describe_content(commit: &RepairCommit, trust: Trust) -> String {
+    let content = if trust == Trust::Verified {
+        "all content".to_owned()
+    } else {
+        format!("the {}", count(commit.keys, "readable key"))
+    };
+    format!("transaction {} has {content} of transaction {}", commit.new_txid, commit.old_txid)
+}
+
+/// Lists the changes to the structure of the file.
+fn describe_steps(commit: &RepairCommit) -> Vec<Note> {
     let plan = &commit.plan;
     let mut steps = Vec::new();
     if plan.go_back {
@@ -235,30 +259,21 @@ fn describe_structural_repair(commit: &RepairCommit, trust: Trust) -> String {
         let buckets = subject(plan.buckets.len() as u64, "bucket");
         steps.push(format!("{buckets} rewritten"));
     }
-    let content = if trust == Trust::Verified {
-        "all content".to_owned()
-    } else {
-        format!("the {}", count(commit.keys, "readable key"))
-    };
-    format!(
-        "transaction {} has {content} of transaction {}; {}",
-        commit.new_txid,
-        commit.old_txid,
-        steps.join(", ")
-    )
+    split(Note::detail(steps.join(", ")))
 }
 
 /// Says why the content of the result is not proved.
-fn describe_doubt(commit: &RepairCommit, trust: Trust) -> String {
+fn describe_doubt(commit: &RepairCommit, trust: Trust) -> Vec<Note> {
     match (&commit.rollback, trust) {
-        (_, Trust::Stale) => "the result has stale content".to_owned(),
-        (Some(rollback), _) => format!(
-            "this state {}. It is not proved: the disk has lost writes, and a stale page that fits \
-             its place cannot be seen",
-            lost_writes::describe_evidence(rollback)
-        ),
-        (None, _) => "the content is not verified: no freelist accounts for the tree, so any \
-                      bucket may have a stale page"
-            .to_owned(),
+        (_, Trust::Stale) => vec![Note::warning("the result has stale content")],
+        (Some(rollback), _) => vec![
+            Note::warning("the result is not proved: the disk has lost writes"),
+            Note::detail(format!("this state {}", lost_writes::describe_evidence(rollback))),
+            Note::detail("a stale page that fits its place cannot be seen"),
+        ],
+        (None, _) => vec![
+            Note::warning("the content is not verified: any bucket may have a stale page"),
+            Note::detail("no freelist accounts for the tree"),
+        ],
     }
 }

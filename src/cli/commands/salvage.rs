@@ -6,6 +6,10 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::args::{LockArgs, SnapshotArgs, WalArgs};
+use crate::host::terminal::message::{Message, Note};
+use crate::etcd::datadir::layer::state_of;
+use crate::etcd::is_etcd;
+use crate::ops::notes::split;
 use crate::bolt::check::show_path;
 use crate::bolt::salvage::{Doubt, Options, Start};
 use crate::etcd::datadir::path::find_file;
@@ -15,7 +19,7 @@ use crate::etcd::salvage::directory::{SalvagedDirectory, salvage_directory};
 use crate::fs::database::lost_writes;
 use crate::host::failure::Result;
 use crate::host::process::signals;
-use crate::host::terminal::stdout::print;
+use crate::host::terminal::stdout::print_report;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
@@ -87,70 +91,64 @@ impl SalvageArgs {
             state: Options { meta: self.meta, root: self.root, likely: self.likely },
         };
         let options = self.snapshot.applied_to(self.wal.open_options(&self.lock));
-        let (text, is_complete) = if let Some(directory) = salvage_directory(&request, &options)? {
+        let (report, is_complete) = if let Some(directory) = salvage_directory(&request, &options)? {
             (describe_directory(&directory), directory.plan.exactness() == Exactness::Exact)
         } else {
             let path = find_file(&request.database)?;
+            let mut is_of_etcd = false;
             let file = request.run(&path, |place, progress| {
-                open::salvage(&path, place, request.state, &options, progress)
+                let salvaged = open::salvage(&path, place, request.state, &options, progress)?;
+                is_of_etcd = state_of(&salvaged.new.file).is_ok_and(|state| is_etcd(&state));
+                Ok(salvaged)
             })?;
-            (describe_file(&file), file.lost.is_complete())
+            let is_complete = file.lost.is_complete();
+            let precaution = (!is_complete && !is_of_etcd).then(lost_writes::back_up_data_directory);
+            (describe_file(&file).with_all(precaution), is_complete)
         };
-        print(&text)?;
+        print_report(&report)?;
         Ok(if is_complete { COMPLETE } else { INCOMPLETE })
     }
 }
 
-/// Describes the plan for a damaged data directory, and the new file.
-fn describe_directory(salvaged: &SalvagedDirectory) -> String {
-    let mut lines = salvaged.plan.describe(usize::MAX);
-    let verdict = if salvaged.plan.exactness() == Exactness::Exact {
-        "nothing is lost"
-    } else {
-        "it is not provably exact"
-    };
-    lines.push(format!(
-        "{} has the state that a repair of {} would write: {verdict}\n",
-        salvaged.output.maybe_quote(),
-        salvaged.directory.maybe_quote(),
-    ));
-    lines.join("\n")
+/// Describes the new file, and the plan for the damaged data directory.
+fn describe_directory(salvaged: &SalvagedDirectory) -> Message {
+    let plan = &salvaged.plan;
+    let directory = salvaged.directory.maybe_quote();
+    let state = plan.describe(usize::MAX).into_iter().map(Note::detail).flat_map(split);
+    let doubt = (!plan.is_exact()).then(|| Note::warning("the state is not provably exact"));
+    Message::outcome(format!("{} has {}", salvaged.output.maybe_quote(), plan.outcome()))
+        .with(Note::detail(format!("this is the state that a repair of {directory} would write")))
+        .with_all(state)
+        .with_all(doubt)
+        .with_all(plan.losses())
 }
 
-/// Lists the losses, and describes the new file.
-fn describe_file(salvaged: &SalvagedFile) -> String {
+/// Describes the new file, and lists the losses.
+fn describe_file(salvaged: &SalvagedFile) -> Message {
     let losses = &salvaged.lost;
-    let mut lines = Vec::new();
-    add_capped(&mut lines, &losses.missing, ToString::to_string);
-    add_capped(&mut lines, &losses.older, String::clone);
-    let folder = show_path(std::slice::from_ref(&losses.lost_and_found));
-    add_capped(&mut lines, &losses.strays, |stray| format!("{folder}/{stray}"));
-    lines.extend(describe_candidates(&salvaged.start));
-    lines.push(format!(
-        "{}: {} of {}, transaction {}: {}",
-        salvaged.output.maybe_quote(),
+    let mut notes = split(Note::detail(format!("{}: {}", salvaged.output.maybe_quote(), losses.verdict())));
+    let verdict = notes.remove(0).text;
+    notes.push(Note::detail(format!(
+        "{} of {}, transaction {}",
         size(salvaged.size),
         salvaged.database.maybe_quote(),
         salvaged.txid,
-        losses.verdict()
-    ));
+    )));
+    add_capped(&mut notes, &losses.missing, |missing| Note::warning(missing.to_string()));
+    add_capped(&mut notes, &losses.older, |older| Note::warning(older));
+    let folder = show_path(std::slice::from_ref(&losses.lost_and_found));
+    add_capped(&mut notes, &losses.strays, |stray| Note::fact(format!("{folder}/{stray}")));
+    notes.extend(describe_candidates(&salvaged.start).into_iter().map(Note::fact).flat_map(split));
     if !losses.damaged_buckets.is_empty() {
         let buckets = &losses.damaged_buckets;
-        let total = losses.damaged_buckets.len();
-        lines.push(format!(
-            "Buckets that may be stale or incomplete: {}. A stale page in another bucket \
-             cannot be ruled out.",
-            lost_writes::list_buckets(buckets, total as u64)
-        ));
+        let buckets = lost_writes::list_buckets(buckets, buckets.len() as u64);
+        notes.extend(split(Note::warning(format!("buckets that may be stale or incomplete: {buckets}"))));
+        notes.push(Note::detail("a stale page in another bucket cannot be ruled out"));
     }
     if let Some(report) = &salvaged.report {
-        lines.push(format!("Full list as JSON: {}", report.maybe_quote()));
+        notes.push(Note::fact(format!("full list as JSON: {}", report.maybe_quote())));
     }
-    if !losses.is_complete() {
-        lines.push(lost_writes::COPY_DATA_DIRECTORY.to_owned());
-    }
-    lines.push(String::new());
-    lines.join("\n")
+    Message::outcome(verdict).with_all(notes)
 }
 
 /// Lists the candidate root pages, for a file without a usable meta page.
@@ -176,11 +174,11 @@ fn describe_candidates(start: &Start) -> Vec<String> {
         .collect()
 }
 
-/// Adds a line for each of the first [`MAX_SHOWN_LINES`] items, and one that counts the rest.
-fn add_capped<T>(lines: &mut Vec<String>, items: &[T], line: impl Fn(&T) -> String) {
-    lines.extend(items.iter().take(MAX_SHOWN_LINES).map(line));
+/// Adds a note for each of the first [`MAX_SHOWN_LINES`] items, and a line that counts the rest.
+fn add_capped<T>(notes: &mut Vec<Note>, items: &[T], note: impl Fn(&T) -> Note) {
+    notes.extend(items.iter().take(MAX_SHOWN_LINES).map(note).flat_map(split));
     if items.len() > MAX_SHOWN_LINES {
         let more = items.len() - MAX_SHOWN_LINES;
-        lines.push(format!("… and {more} more: --report FILE has all"));
+        notes.push(Note::detail(format!("… and {more} more: --report FILE has all")));
     }
 }

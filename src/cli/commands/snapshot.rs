@@ -7,6 +7,8 @@ use std::time::Duration;
 use clap::Args;
 
 use super::args::{WalArgs, parse_seconds};
+use crate::host::terminal::message::{Message, Note};
+use crate::ops::notes::split;
 use crate::cli::exit::finish_copy;
 use crate::etcd::open::{self, Idle};
 use crate::etcd::salvage::directory::save_opened;
@@ -75,22 +77,20 @@ impl SnapshotArgs {
         let doubt = verified.doubts.of_copy(is_inexact);
         let damage = verified.damage.clone();
         let copy = output.publish(&path, verified)?;
-        say(format!(
-            "{} is transaction {} of {} ({}): {}",
+        let text = format!(
+            "{} is transaction {} of {} ({})",
             target.maybe_quote(),
             copy.txid,
             path.maybe_quote(),
             size(copy.size),
-            copy.method,
-        ));
-        for note in wal_note.as_deref().into_iter().chain(copy.note) {
-            say(format!("note: {note}"));
-        }
+        );
+        let method = split(Note::detail(copy.method));
+        say(Message::outcome(text).with_all(method).with_all(wal_note).with_all(copy.notes));
         if let Some(damage) = damage {
-            return Err(Failure::new(
-                format!("{} is damaged, and so is its copy: {damage}", path.maybe_quote()),
-                open::advice_for_damage_in_use(&self.database, &options.wal),
-            ));
+            let what = format!("{} is damaged, and so is its copy", path.maybe_quote());
+            return Err(Failure::of(what)
+                .with_all(split(Note::detail(damage)))
+                .with_all(open::advice_for_damage_in_use(&self.database)));
         }
         Ok(finish_copy(doubt))
     }

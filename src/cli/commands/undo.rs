@@ -5,6 +5,9 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use super::args::SourceArgs;
+use crate::host::command_line::CommandLine;
+use crate::fs::database::lost_writes::list_buckets;
+use crate::bolt::lost_writes::Rollback;
 use crate::bolt::Snapshot;
 use crate::cli::exit::{SUCCESS, failure_if};
 use crate::cli::programs::program_of;
@@ -16,7 +19,7 @@ use crate::fs::commit::report::undo_command;
 use crate::fs::overlay::ViewOptions;
 use crate::fs::recovery::warn_of_edits;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::message::Message;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
@@ -72,11 +75,10 @@ impl UndoArgs {
             let point = database.maybe_quote();
             return Err(Failure::new(
                 format!("{point} is a mount point"),
-                format!("To discard the edits: boltfs discard {point}"),
+                Note::hint("to discard the edits").run(CommandLine::new("discard").path(database)),
             ));
         }
         let wal = self.source.view.wal.options();
-        open::require_database(database, &wal)?;
         let path = find_file(database)?;
         refuse_undo_in_data_dir(&path, &wal)?;
         match self.transaction {
@@ -100,8 +102,8 @@ impl UndoArgs {
             alone.into_store(view, Destination::DryRun, Path::new(""))
         };
         print_differences(&store_of(previous)?, &store_of(opened.snapshot.clone())?, &view, false)?;
-        let command = undo_command(database, txid, &view.wal);
-        say(format!("these are the changes of transaction {txid}. To undo them: {command}"));
+        let next = Note::hint("to undo them").run(undo_command(database, txid));
+        say(Message::outcome(format!("these are the changes of transaction {txid}")).with(next));
         Ok(())
     }
 
@@ -131,19 +133,29 @@ impl UndoArgs {
         };
         // The records in the buckets of an application such as etcd are not its keys.
         let result = match commit.rollback.filter(|_| program.is_none()) {
-            Some(rollback) => format!(
-                "{} restored, {} changed back, {} removed",
-                count(rollback.cost.added, "key"),
-                rollback.cost.changed,
-                rollback.cost.removed
-            ),
+            Some(rollback) => describe_changes(&rollback),
             None => format!("back to the content of transaction {}", commit.old_txid),
         };
         let text = format!("{done} transaction {txid} {place} {}: {result}", path.maybe_quote());
-        say(Message::outcome(text).with_all(commit.notes));
-        if !is_verified {
-            log::warn!("the result is not verified: it may have a stale page");
-        }
+        let doubt = Note::warning("the result is not verified: it may have a stale page");
+        say(Message::outcome(text).with_all(commit.notes).with_all((!is_verified).then_some(doubt)));
         Ok(failure_if(!is_verified))
     }
+}
+
+/// Counts the keys that an undo has changed: "1 key restored, 2 removed in users".
+fn describe_changes(rollback: &Rollback) -> String {
+    let cost = &rollback.cost;
+    let counts = [(cost.added, "restored"), (cost.changed, "changed back"), (cost.removed, "removed")];
+    let mut changes = counts.into_iter().filter(|&(keys, _)| keys > 0);
+    let Some((keys, change)) = changes.next() else {
+        return "no key changed".to_owned();
+    };
+    let mut parts = vec![format!("{} {change}", count(keys, "key"))];
+    parts.extend(changes.map(|(keys, change)| format!("{keys} {change}")));
+    let place = match cost.bucket_count {
+        1 => list_buckets(&cost.buckets, 1),
+        buckets => count(buckets, "bucket"),
+    };
+    format!("{} in {place}", parts.join(", "))
 }

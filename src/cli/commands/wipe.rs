@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use super::args::{ForceArgs, LockArgs, WalArgs};
+use crate::host::command_line::CommandLine;
 use crate::cli::exit::SUCCESS;
 use crate::cli::programs::program_of;
 use crate::etcd::compact::remaining_values::{self, Scope};
 use crate::etcd::open;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::message::Message;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
@@ -78,26 +79,19 @@ impl WipeArgs {
 
 fn print_report(wiped: &Wiped) {
     let path = wiped.database.maybe_quote();
-    match wiped.effect {
-        WipeEffect::NothingToDo => say(format!("nothing to wipe in {path}")),
-        WipeEffect::DryRun { bytes } => say(format!(
+    let message = match wiped.effect {
+        WipeEffect::NothingToDo => Message::outcome(format!("nothing to wipe in {path}")),
+        WipeEffect::DryRun { bytes } => Message::outcome(format!(
             "dry run, nothing was written; {} of {path} hold deleted or replaced data",
             size(bytes)
         )),
-        WipeEffect::Overwritten { bytes, old_txid, new_txid } => {
-            let text = format!(
-                "wiped {path}: {} of unused space overwritten with zeros; transaction {new_txid} \
-                 has all content of transaction {old_txid}",
-                size(bytes)
-            );
-            let notes = wiped.notes.clone();
-            say(Message::outcome(text).with_all(notes));
-            return;
-        }
-    }
-    for note in &wiped.notes {
-        say(format!("note: {note}"));
-    }
+        WipeEffect::Overwritten { bytes, old_txid, new_txid } => Message::outcome(format!(
+            "wiped {path}: {} of unused space overwritten with zeros",
+            size(bytes)
+        ))
+        .with(Note::detail(format!("transaction {new_txid} has all content of transaction {old_txid}"))),
+    };
+    say(message.with_all(wiped.notes.clone()));
 }
 
 /// Fails if pages in use have stale bytes after their content. Those bytes cannot be overwritten in
@@ -114,6 +108,6 @@ fn fail_on_slack(path: &Path, pages: u64) -> Result<()> {
     let pages = count(pages, "page");
     Err(Failure::new(
         format!("{pages} in use of {shown} still {hold} stale data after {their} content"),
-        format!("To rewrite all pages: boltfs compact --in-place {shown}"),
+        Note::hint("to rewrite all pages").run(CommandLine::new("compact").flag("--in-place").database(path)),
     ))
 }

@@ -5,12 +5,14 @@ use std::path::PathBuf;
 use super::plan::{Overrides, Plan, Refusal};
 use super::planner::{PlannerOptions, recover};
 use super::rebuild::report::Unproved;
+use crate::ops::notes::split;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
 use crate::etcd::membership::compare::{Choice, MemberComparison};
 use crate::etcd::open::{self, Options};
 use crate::host::failure::Result;
 use crate::host::terminal::progress::Progress;
-use crate::host::text::quote::Quotable;
 
 /// The command that creates a new cluster with the state of the chosen member.
 pub struct RepairCommand {
@@ -18,9 +20,9 @@ pub struct RepairCommand {
     /// WAL, and with it its member ID, this can be the directory of another member.
     pub directory: usize,
     /// The command line.
-    pub command: String,
-    /// Sentences to print before the command: its outcome, and any data loss or missing input.
-    pub caveat: Option<String>,
+    pub command: CommandLine,
+    /// The notes to print before the command: its outcome, and any data loss or missing input.
+    pub caveats: Vec<Note>,
 }
 
 /// The directories of the members, in the order of the command line.
@@ -81,14 +83,14 @@ impl RepairPlanner<'_> {
         };
         // Beside another side, not even an exact repair may say that nothing is lost.
         let outcome = |plan: &Plan| {
-            let is_plain_side = comparison.choices.len() > 1 && plan.is_complete();
-            let text = if is_plain_side { plan.describe_size() + "." } else { plan.outcome() };
-            format!("The repair gives {text}")
+            if comparison.choices.len() > 1 && plan.is_complete() {
+                return vec![Note::fact(format!("the repair gives {}", plan.describe_size()))];
+            }
+            plan.forecast("the repair gives")
         };
         let repair_from_plan = |member, from: &[usize], plan: &Plan| {
             let mut repair = self.build_command(member, from, &plan.refusals, &options);
-            let sentences: Vec<_> = [outcome(plan)].into_iter().chain(repair.caveat).collect();
-            repair.caveat = Some(sentences.join(" "));
+            repair.caveats.splice(0..0, outcome(plan));
             repair
         };
         if !plan.lacks_member_name() {
@@ -107,10 +109,8 @@ impl RepairPlanner<'_> {
             }
         }
         let mut repair = repair_from_plan(choice.member, &agreeing_members, plan);
-        repair.command = [vec![repair.command], plan.member_placeholders()].concat().join(" ");
-        let explanation = plan.explain_placeholders(&self.paths[choice.member]);
-        let sentences: Vec<_> = repair.caveat.into_iter().chain(explanation).collect();
-        repair.caveat = Some(sentences.join(" "));
+        repair.command = plan.add_placeholders(repair.command);
+        repair.caveats.extend(plan.explain_placeholders(&self.paths[choice.member]));
         Ok(repair)
     }
 
@@ -138,13 +138,11 @@ impl RepairPlanner<'_> {
         refusals: &[Refusal],
         options: &Options,
     ) -> RepairCommand {
-        let quoted_path = |number: usize| self.paths[number].maybe_quote();
-        let mut command = format!("boltfs repair {} --force-new-cluster", quoted_path(member));
-        if options.wal.include_uncommitted {
-            command.push_str(" --include-uncommitted");
-        }
+        let mut command = CommandLine::on("repair", &self.paths[member])
+            .flag("--force-new-cluster")
+            .flag_if(options.wal.include_uncommitted, "--include-uncommitted");
         for &other in from {
-            command.push_str(&format!(" --from {}", quoted_path(other)));
+            command = command.path_option("--from", &self.paths[other]);
         }
         let needs_backup =
             |refusal: &Refusal| matches!(refusal, Refusal::LostUsers | Refusal::LostDatabase);
@@ -152,15 +150,13 @@ impl RepairPlanner<'_> {
         let needs_force =
             |refusal: &Refusal| refusal.applies_despite(overrides) && !needs_backup(refusal);
         if refusals.iter().any(needs_backup) {
-            command.push_str(" --from SNAPSHOT");
+            command = command.placeholder_option("--from", "SNAPSHOT");
         }
-        if refusals.iter().any(needs_force) {
-            command.push_str(" --force");
-        }
+        let warning = refusals.iter().find_map(caveat).map(Note::warning);
         RepairCommand {
             directory: member,
-            command,
-            caveat: refusals.iter().find_map(caveat).map(str::to_owned),
+            command: command.flag_if(refusals.iter().any(needs_force), "--force"),
+            caveats: warning.map(split).unwrap_or_default(),
         }
     }
 
@@ -192,19 +188,19 @@ impl RepairPlanner<'_> {
 fn caveat(refusal: &Refusal) -> Option<&'static str> {
     match refusal {
         Refusal::LostUsers | Refusal::LostDatabase => {
-            Some("A backup is needed, in place of SNAPSHOT.")
+            Some("a backup is needed, in place of SNAPSHOT")
         }
         Refusal::DiscardedEntries(_) => Some(
-            "--force gives up the entries that etcd has cut from the WAL. Check that directory \
-             alone first: they can often be put back.",
+            "--force gives up the entries that etcd has cut from the WAL; check that directory \
+             alone first: they can often be put back",
         ),
-        Refusal::DivergedInput(_) => Some("--force leaves out a directory of another history."),
+        Refusal::DivergedInput(_) => Some("--force leaves out a directory of another history"),
         Refusal::UnprovedInput(_) => {
-            Some("--force uses a directory that no record ties to the chosen one.")
+            Some("--force uses a directory that no record ties to the chosen one")
         }
-        Refusal::UnknownPermissions => Some("--force may apply writes that etcd has denied."),
-        Refusal::MostKeysDropped => Some("--force drops most of the keys that were found."),
-        Refusal::V2Keys => Some("--force drops the keys of the v2 store."),
+        Refusal::UnknownPermissions => Some("--force may apply writes that etcd has denied"),
+        Refusal::MostKeysDropped => Some("--force drops most of the keys that were found"),
+        Refusal::V2Keys => Some("--force drops the keys of the v2 store"),
         Refusal::OtherMembers | Refusal::NoWalDirectory | Refusal::NoMemberName => None,
     }
 }

@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 
 use super::input::Input;
 use super::plan::not_repaired;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
 use crate::etcd::datadir::wal_files::WalFiles;
 use crate::etcd::membership::new_cluster::SEGMENT;
@@ -44,7 +46,7 @@ pub(crate) fn explain(
     files: &DirectoryFiles,
     inputs: &[Input],
     output: Option<&Path>,
-    command: &str,
+    command: CommandLine,
 ) -> Option<Failure> {
     let directory = &files.directory;
     // The state is about as large as its largest source. The WAL stands in for a lost database.
@@ -69,23 +71,24 @@ pub(crate) fn explain(
         _ => member_disk,
     };
 
-    let mut lines = vec![format!(
-        "No space is left on the disk of {}: the repair needs up to {} MiB, and {} are free.",
-        disk.directory.maybe_quote(),
+    let what = format!("no space is left on the disk of {}", disk.directory.maybe_quote());
+    let mut notes = vec![Note::fact(format!(
+        "the repair needs up to {} MiB, and {} are free",
         disk.needed_bytes.div_ceil(MIB),
         disk.free_bytes / MIB
-    )];
+    ))];
     let device_of = |path: &Path| fs::metadata(path).ok().map(|metadata| metadata.dev());
     if device_of(directory.wal()) == device_of(&disk.directory) {
-        let spare = spare_segment_note(directory.wal()).unwrap_or_default();
-        lines.push(format!("Do not delete *.wal files.{spare}"));
+        notes.push(Note::warning("do not delete *.wal files"));
+        notes.extend(spare_segment_note(directory.wal()));
     }
-    lines.push(format!("Make room, or use another disk: {command} --output /OTHER/DISK/etcd"));
-    Some(not_repaired(&lines))
+    let elsewhere = command.placeholder_option("--output", "/OTHER/DISK/etcd");
+    notes.push(Note::hint("make room, or use another disk").run(elsewhere));
+    Some(not_repaired(&what).with_all(notes))
 }
 
 /// Names the empty segment that etcd has allocated in advance, and creates anew at its start.
-fn spare_segment_note(wal: &Path) -> Option<String> {
+fn spare_segment_note(wal: &Path) -> Option<Note> {
     for name in ["0.tmp", "1.tmp"] {
         let path = wal.join(name);
         let Ok(metadata) = path.symlink_metadata() else {
@@ -93,7 +96,7 @@ fn spare_segment_note(wal: &Path) -> Option<String> {
         };
         let size_mib = metadata.blocks().saturating_mul(STAT_BLOCK) / MIB;
         if size_mib > 0 {
-            return Some(format!(" {} ({size_mib} MiB) is safe to delete.", path.maybe_quote()));
+            return Some(Note::hint(format!("{} ({size_mib} MiB) is safe to delete", path.maybe_quote())));
         }
     }
     None

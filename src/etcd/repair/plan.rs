@@ -18,7 +18,7 @@ use crate::etcd::meta::Member;
 use crate::etcd::startup::Fault;
 use crate::etcd::wal::continuity::Mismatch;
 use crate::host::text::visible::key;
-pub use next_step::{Backup, Invocation, not_continued, not_repaired};
+pub use next_step::{Backup, Invocation, MemberName, not_continued, not_repaired};
 pub use text::{MAX_LINES, fit};
 
 /// The origin of a recovered state. Except for `Pages` and `Input`, the WAL is replayed on top.
@@ -341,7 +341,7 @@ impl Plan {
             .map(|refusal| json!({"reason": refusal.name(), "flag": refusal.flag()}));
         json!({
             "is_exact": self.exactness() == Exactness::Exact,
-            "summary": self.outcome(),
+            "summary": self.summary(),
             "faults": self.faults.iter().map(|fault| &fault.cause).collect::<Vec<_>>(),
             "source": source,
             "input": input.map(|path| path.to_string_lossy()),

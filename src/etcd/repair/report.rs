@@ -7,6 +7,11 @@ use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
 use super::plan::{Invocation, MAX_LINES, Plan};
+use crate::ops::notes::nothing_written;
+use crate::host::command_line::CommandLine;
+use crate::host::invocation::{self, Reader};
+use crate::host::terminal::message::{Message, Note, NoteKind};
+use crate::host::terminal::printer::Style;
 use crate::etcd::datadir::notices;
 use crate::etcd::directory::DataDir;
 use crate::etcd::meta::Member;
@@ -20,8 +25,8 @@ use crate::host::text::visible::{line, visible};
 /// The report on a repair that was run, or would be without `--dry-run`.
 #[derive(Debug, Default)]
 pub struct RepairReport {
-    /// The lines for the terminal.
-    pub summary: Vec<String>,
+    /// The message for the terminal.
+    pub summary: Message,
     /// The identity of the new member, and all notes on it.
     pub notes: Vec<String>,
     /// The file with the whole report, if it was written.
@@ -44,15 +49,15 @@ pub(crate) struct Reporter<'a> {
 impl Reporter<'_> {
     /// Returns the report of `--dry-run`.
     pub fn dry_run_report(&self) -> RepairReport {
-        let outcome = self.plan.outcome();
-        let head = format!("Dry run; nothing was written. A repair gives {outcome}");
+        let head = format!("dry run: a repair gives {}", self.plan.outcome());
         let mut tail = self.installed.warnings.clone();
+        tail.push(nothing_written());
         let database = DataDir::at(self.invocation.directory).database();
         tail.extend(self.plan.offer_of_whole_state(&database, self.invocation));
         if self.plan.would_backup_help() {
-            tail.push(format!("{}: add --from SNAPSHOT.", self.plan.backup_advice()));
+            tail.push(self.plan.offer_of_backup());
         }
-        tail.push(format!("Run: {}", self.plan.command(self.invocation, |_| true)));
+        tail.push(Note::hint("to repair it").run(self.plan.command(self.invocation, |_| true)));
         RepairReport {
             summary: self.summary(head, tail, "--json"),
             notes: self.notes(),
@@ -65,23 +70,26 @@ impl Reporter<'_> {
     pub fn save(&self) -> RepairReport {
         let Installed { layout, kept, .. } = self.installed;
         let way_back = notices::way_back(layout, kept);
-        let head = format!("Repaired: {}", self.plan.outcome());
-        let steps = self.next_steps();
         let path = self.report_path();
-        let written = write_report_file(&path, &self.report_text(&head, &steps), &layout.member);
+        // The file is read later, and from any directory.
+        let reader = invocation::reader();
+        invocation::set_reader(Reader::Elsewhere);
+        let text = self.report_text();
+        invocation::set_reader(reader);
+        let written = write_report_file(&path, &text, &layout.member);
         let shown = path.maybe_quote();
         let mut tail = self.installed.warnings.clone();
-        tail.push(match (&written, &way_back) {
-            (Ok(()), Some(_)) => format!("The details, and how to go back: {shown}"),
-            (Ok(()), None) => format!("The details: {shown}"),
-            (Err(e), None) => format!("{shown} cannot be written ({}).", e.kind()),
-            (Err(e), Some(command)) => {
-                format!("{shown} cannot be written ({}). To go back: {command}", e.kind())
+        match (&written, &way_back) {
+            (Ok(()), Some(_)) => tail.push(Note::fact(format!("the details, and how to go back: {shown}"))),
+            (Ok(()), None) => tail.push(Note::fact(format!("the details: {shown}"))),
+            (Err(e), _) => {
+                tail.push(Note::warning(format!("{shown} cannot be written ({})", e.kind())));
+                tail.extend(way_back.iter().map(|command| Note::hint("to go back").run(command)));
             }
-        });
-        tail.extend(steps);
+        }
+        tail.extend(self.next_steps());
         RepairReport {
-            summary: self.summary(head, tail, "the details"),
+            summary: self.summary(self.head(), tail, "the details"),
             notes: self.notes(),
             file: written.ok().map(|()| path),
             old_member: kept.member.clone(),
@@ -89,13 +97,20 @@ impl Reporter<'_> {
         }
     }
 
-    /// Puts as many findings between `head` and `tail` as fit on the screen. `full_list` names
-    /// the place that has all of them.
-    fn summary(&self, head: String, tail: Vec<String>, full_list: &str) -> Vec<String> {
+    fn head(&self) -> String {
+        format!("Repaired: {}", self.plan.outcome())
+    }
+
+    /// Puts the losses, and as many findings as fit on the screen, between `head` and `tail`.
+    /// `full_list` names the place that has all findings.
+    fn summary(&self, head: String, tail: Vec<Note>, full_list: &str) -> Message {
         /// One line for `head`, and one for a warning that a lower module may have logged.
         const RESERVED_LINES: usize = 2;
-        let free_lines = MAX_LINES.saturating_sub(tail.len() + RESERVED_LINES);
-        [vec![head], self.plan.findings(free_lines, full_list), tail].concat()
+        // The warnings of `installed` name the writes of other members.
+        let losses = self.plan.own_losses();
+        let free_lines = MAX_LINES.saturating_sub(losses.len() + tail.len() + RESERVED_LINES);
+        let findings = self.plan.findings(free_lines, full_list);
+        Message::outcome(head).with_all(losses).with_all(findings).with_all(tail)
     }
 
     fn notes(&self) -> Vec<String> {
@@ -105,7 +120,7 @@ impl Reporter<'_> {
             .collect()
     }
 
-    fn next_steps(&self) -> Vec<String> {
+    fn next_steps(&self) -> Vec<Note> {
         let layout = &self.installed.layout;
         let flags = match (self.output, &self.invocation.wal.dir) {
             (Some(new), None) => format!("with --data-dir {}", new.maybe_quote()),
@@ -119,23 +134,25 @@ impl Reporter<'_> {
         };
         let mut steps = Vec::new();
         if self.plan.would_backup_help() {
-            let command = self.repeat_command("--from SNAPSHOT");
-            steps.push(format!("{}, before etcd starts: {command}", self.plan.backup_advice()));
+            let command = self.repeat_command(|c| c.placeholder_option("--from", "SNAPSHOT"));
+            steps.push(Note::hint(format!("{}, before etcd starts", self.plan.backup_advice())).run(command));
         }
         steps.extend(self.offer_of_whole_state());
-        steps.push(format!("Next: start etcd {flags}, then restart kube-apiserver."));
-        if let Some(step) = rejoin_step(&self.installed.left_out) {
-            steps.push(step);
+        steps.push(Note::hint(format!("start etcd {flags}, then restart kube-apiserver")));
+        let rejoin = rejoin_steps(&self.installed.left_out);
+        if rejoin.is_empty() {
+            return steps;
         }
-        steps
+        // Hints would be printed after the numbered steps, which is too late for these.
+        steps.into_iter().map(|hint| Note { kind: NoteKind::Step, ..hint }).chain(rejoin).collect()
     }
 
     /// Offers to replace the new `member` by a state that the cluster had.
-    fn offer_of_whole_state(&self) -> Option<String> {
+    fn offer_of_whole_state(&self) -> Option<Note> {
         let no_options = WalOptions::default();
         let (source, invocation) = match self.output {
             Some(new) => {
-                let member = self.invocation.member.clone();
+                let member = self.invocation.member;
                 (
                     self.invocation.directory,
                     Invocation { member, ..Invocation::new(new, &no_options) },
@@ -147,19 +164,15 @@ impl Reporter<'_> {
         self.plan.offer_of_whole_state(&database, &invocation)
     }
 
-    /// Returns the command that repairs the damaged files again, with `option`.
-    fn repeat_command(&self, option: &str) -> String {
+    /// Returns the command that repairs the damaged files again, after `add_option` has extended it.
+    fn repeat_command(&self, add_option: fn(CommandLine) -> CommandLine) -> CommandLine {
         let mut invocation = self.invocation.clone();
-        let mut wal = self.invocation.wal.clone();
+        // The old `member` links to its own WAL.
         if let Some(old_member) = &self.installed.kept.member {
-            // The old `member` links to its own WAL.
-            wal.dir = None;
             invocation.directory = old_member;
-            invocation.wal = &wal;
         }
         invocation.files.clear();
-        let command = self.plan.command(&invocation, |_| true);
-        format!("{command} {option} --output NEWDIR")
+        add_option(self.plan.command(&invocation, |_| true)).placeholder_option("--output", "NEWDIR")
     }
 
     /// Returns `repair-DATE.txt`, with the date of `member.old-DATE`. The name must not match
@@ -179,25 +192,26 @@ impl Reporter<'_> {
             .unwrap_or_default()
     }
 
-    fn report_text(&self, head: &str, steps: &[String]) -> String {
+    fn report_text(&self) -> String {
         let Installed { layout, kept, .. } = self.installed;
         let faults = self.plan.faults.iter().map(|fault| fault.cause.clone());
         let mut member = self.notes();
-        member.extend(notices::kept_state(layout, kept));
+        member.extend(notices::kept_state(layout, kept).iter().map(ToString::to_string));
         let mut state = self.plan.describe(usize::MAX);
-        state.extend(self.plan.advice_on_offered_keys());
+        state.extend(self.plan.advice_on_offered_keys().iter().map(ToString::to_string));
         let cut = self.plan.report.cut.as_ref();
         if cut.is_some_and(|cut| !cut.fragments.is_empty()) {
-            let command = self.repeat_command("--keep-later");
-            state.push(format!("To keep the later writes, in a mixture: {command}"));
+            let command = self.repeat_command(|command| command.flag("--keep-later"));
+            state.push(format!("to keep the later writes, in a mixture: {command}"));
         }
         let sections = [
-            ("Next steps", steps.to_vec()),
+            ("Next steps", self.next_steps().iter().map(ToString::to_string).collect()),
             ("The damage", faults.collect()),
             ("The new member, and how to go back", member),
             ("The state", state),
         ];
-        let mut text = format!("{head}\n");
+        let head = Message::outcome(self.head()).with_all(self.plan.losses());
+        let mut text = Style::PLAIN.render(None, &head);
         for (title, lines) in sections.iter().filter(|(_, lines)| !lines.is_empty()) {
             text.push_str(&format!("\n# {title}\n{}\n", lines.join("\n")));
         }
@@ -205,18 +219,22 @@ impl Reporter<'_> {
     }
 }
 
-/// Returns the step with which the `others` join the new cluster, if there are any.
-fn rejoin_step(others: &[Member]) -> Option<String> {
-    let first = others.first()?;
+/// Returns the steps with which the `others` join the new cluster, if there are any.
+fn rejoin_steps(others: &[Member]) -> Vec<Note> {
+    let Some(first) = others.first() else {
+        return Vec::new();
+    };
     let names: Vec<_> = others.iter().map(|member| line(&member.name)).collect();
-    Some(format!(
-        "This is now the only member. On each other one ({}), stop etcd and move the data \
-         directory and any --wal-dir away. Then add them one by one: etcdctl member add {} \
-         --peer-urls={}",
-        names.join(", "),
+    let add = format!(
+        "etcdctl member add {} --peer-urls={}",
         first.name.maybe_quote(),
         first.peer_urls.join(",").maybe_quote()
-    ))
+    );
+    vec![
+        Note::fact(format!("this is now the only member, without {}", names.join(", "))),
+        Note::step("on each other member, stop etcd and move the data directory and any --wal-dir away"),
+        Note::step("add them one by one").run(add),
+    ]
 }
 
 /// Writes a new file. The report names keys, so only the owner of `member` can read it.

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use crate::host::command_line::CommandLine;
 use crate::bolt::Snapshot;
 use crate::bolt::check::Kind;
 use crate::bolt::lost_writes::Examination;
@@ -10,7 +11,6 @@ use crate::bolt::salvage::{Options, Start};
 use crate::etcd::repair::rebuild;
 use crate::etcd::{is_etcd, open};
 use crate::host::terminal::progress::{Phase, Progress};
-use crate::host::text::quote::Quotable;
 
 /// The salvage that saves the most of a damaged database file.
 pub struct Forecast<'a> {
@@ -46,10 +46,12 @@ impl<'a> Forecast<'a> {
     }
 
     /// Returns the command, with `OUT` for the new file.
-    pub fn command(&self) -> String {
-        let likely = if self.probable_records > 0 { "--likely " } else { "" };
-        let meta = self.meta.map_or(String::new(), |slot| format!(" --meta {slot}"));
-        format!("boltfs salvage {likely}{} OUT{meta}", self.path.maybe_quote())
+    pub fn command(&self) -> CommandLine {
+        let command = CommandLine::new("salvage")
+            .flag_if(self.probable_records > 0, "--likely")
+            .database(self.path)
+            .placeholder("OUT");
+        self.meta.into_iter().fold(command, |command, slot| command.option("--meta", slot))
     }
 
     /// Returns the number of keys that the result has outside of `lost+found`; for a rebuilt etcd

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use crate::host::terminal::message::Note;
 use crate::bolt::DbFile;
 use crate::bolt::salvage::{self, Missing, Stray};
 use crate::fs::commit::errors::space_advice;
@@ -36,7 +37,7 @@ pub fn write(place: &Path, report: &Value, source: &DbFile, target: &Path) -> Re
                 target.maybe_quote(),
                 place.maybe_quote()
             ),
-            space_advice(&e).unwrap_or("Give another file."),
+            space_advice(&e).unwrap_or(Note::hint("give another file")),
         )
     })
 }

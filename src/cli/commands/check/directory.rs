@@ -1,12 +1,18 @@
 //! The part of `boltfs check` that examines a whole etcd data directory.
 
+use std::mem::discriminant;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use crate::bolt::Snapshot;
+use super::json::advice_json;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::{Message, Note};
+use crate::ops::notes::split;
+use crate::etcd::wal::read::Wal;
+use crate::bolt::{OpenOptions, Snapshot};
 use crate::bolt::check::Severity;
-use crate::cli::commands::etcd::check::{EtcdFinding, EtcdReport};
+use crate::cli::commands::etcd::check::{EtcdFinding, EtcdFindingKind, EtcdReport};
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
 use crate::etcd::datadir::outlook::{FullDisk, Inaccessible, Outlook};
 use crate::etcd::datadir::state::{ReplayOptions, committed_limit};
@@ -21,7 +27,7 @@ use crate::fs::database::OpenMode;
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::Progress;
-use crate::host::terminal::stdout::print;
+use crate::host::terminal::stdout::{print, print_report};
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
@@ -44,7 +50,7 @@ pub struct DirectoryVerdict {
     /// The database that etcd starts with, if it is undamaged.
     pub database: Option<Snapshot>,
     /// The next step, if there is a fault.
-    pub next_step: Vec<String>,
+    pub next_step: Vec<Note>,
     /// The conditions under which etcd serves, if there is no fault.
     pub start: Option<StartOutlook>,
 }
@@ -79,10 +85,7 @@ impl DirectoryVerdict {
         if diagnosis.faults.is_empty() {
             let start = database.as_ref().map(|database| {
                 let outlook = Outlook::of(&files.directory, database, &wal);
-                let limit = committed_limit(database, &wal, ReplayOptions::default()).entry;
-                let has_uncommitted =
-                    limit.zip(wal.last_entry()).is_some_and(|(limit, last)| last.index > limit);
-                StartOutlook::new(path, &options.wal, has_uncommitted, outlook)
+                StartOutlook::new(path, has_uncommitted(database, &wal), outlook)
             });
             return Ok(DirectoryVerdict { start, database, ..DirectoryVerdict::default() });
         }
@@ -97,7 +100,8 @@ impl DirectoryVerdict {
         let mut plan = plan_with(&options.wal)?;
         // The advised command may add --include-uncommitted. Plan again with its options, so that
         // the report describes what that command writes.
-        let repair_wal_options = plan.wal_options_with_uncommitted(&options.wal);
+        let mut repair_wal_options = options.wal.clone();
+        repair_wal_options.include_uncommitted |= plan.has_skipped_requests();
         if repair_wal_options != options.wal {
             plan = plan_with(&repair_wal_options)?;
         }
@@ -121,7 +125,7 @@ impl DirectoryVerdict {
     /// Standard output cannot be written.
     pub fn print(&self, path: &Path, options: &Options, as_json: bool) -> Result<()> {
         if !as_json {
-            return print(&self.text(path));
+            return print_report(&self.report(path));
         }
         let mut result = match open::to_check(path, options) {
             Ok(opened) => {
@@ -140,30 +144,28 @@ impl DirectoryVerdict {
         print(&format!("{result:#}\n"))
     }
 
-    /// Describes the behavior of etcd, if there is a fault.
-    fn prediction(&self, path: &Path) -> Option<String> {
-        let first = self.faults.first()?;
-        Some(first.symptom.describe(&path.maybe_quote()))
+    /// Describes the behavior of etcd and quotes its messages, if there is a fault.
+    fn prediction(&self, path: &Path) -> Vec<Note> {
+        let Some(Fault { symptom, .. }) = self.faults.first() else {
+            return Vec::new();
+        };
+        [vec![Note::detail(symptom.describe(&path.maybe_quote()))], symptom.notes()].concat()
     }
 
     /// Returns the outcome of a repair, the prediction, the gravest findings and the next step.
-    pub fn text(&self, path: &Path) -> String {
+    fn report(&self, path: &Path) -> Message {
         let Some(plan) = &self.plan else {
-            return String::new();
+            return Message::default();
         };
-        let shown = path.maybe_quote();
-        let outcome = plan.outcome();
-        let mut lines = vec![format!("{shown} is damaged. After a repair it has {outcome}")];
-        if let Some(prediction) = self.prediction(path) {
-            lines.push(prediction);
-        }
-        let causes = self.faults.iter().map(|fault| format!("error: {}", fault.cause));
-        lines.extend(fit(causes.collect(), SHOWN_FAULTS, "--json"));
-        let used_lines = lines.len() + self.next_step.len() + LOGGED_LINES;
-        let free_lines = MAX_LINES.saturating_sub(used_lines);
-        lines.extend(plan.findings(free_lines, "--json"));
-        lines.extend_from_slice(&self.next_step);
-        lines.join("\n") + "\n"
+        let verdict = format!("{} is damaged: a repair gives {}", path.maybe_quote(), plan.outcome());
+        let causes = self.faults.iter().map(|fault| Note::error(&fault.cause));
+        let report = Message::outcome(verdict)
+            .with_all(self.prediction(path))
+            .with_all(fit(causes.collect(), SHOWN_FAULTS, "--json"))
+            .with_all(plan.losses());
+        let used_lines = 1 + report.notes.len() + self.next_step.len() + LOGGED_LINES;
+        let findings = plan.findings(MAX_LINES.saturating_sub(used_lines), "--json");
+        report.with_all(findings).with_all(self.next_step.clone())
     }
 
     /// Adds the verdict to `result`, the JSON of the database file or an empty object.
@@ -178,11 +180,12 @@ impl DirectoryVerdict {
         result["errors"] = json!(errors);
         result["database"] = json!(path.to_string_lossy());
         if let Some(plan) = &self.plan {
-            result["advice"] = json!([plan.describe(SHOWN_KEYS), self.next_step.clone()].concat());
+            result["advice"] = json!([plan.describe(SHOWN_KEYS), advice_json(&self.next_step)].concat());
         }
+        let prediction: Vec<_> = self.prediction(path).into_iter().map(|note| note.text).collect();
         result["data_directory"] = json!({
             "is_sound": self.faults.is_empty(),
-            "prediction": self.prediction(path),
+            "prediction": (!prediction.is_empty()).then(|| prediction.join("; ")),
             "repair_is_exact": self.plan.as_ref().is_none_or(Plan::is_exact),
             "plan": self.plan.as_ref().map(Plan::json),
         });
@@ -192,13 +195,32 @@ impl DirectoryVerdict {
     }
 }
 
+/// Returns true if `wal` ends with entries that are not known to be committed.
+fn has_uncommitted(database: &Snapshot, wal: &Wal<'_>) -> bool {
+    let limit = committed_limit(database, wal, ReplayOptions::default()).entry;
+    limit.zip(wal.last_entry()).is_some_and(|(limit, last)| last.index > limit)
+}
+
+/// Returns true if an edit of `database`, the file at `path`, would skip entries of its WAL. An
+/// unreadable WAL has none: the edit reports that itself.
+pub fn has_skipped_entries(path: &Path, database: &Snapshot, options: &Options) -> bool {
+    // The edit starts from the current state, whichever one was checked.
+    let options = Options { state: OpenOptions::default(), ..options.clone() };
+    let root = open::directory_with_wal(path, &options);
+    let Some(directory) = open::whole_directory(root.as_deref().unwrap_or(path), &options) else {
+        return false;
+    };
+    open::directory_files(directory, OpenMode::Read, &options)
+        .and_then(|files| Ok(has_uncommitted(database, &files.read_wal()?)))
+        .unwrap_or(false)
+}
+
 // The verdict of `boltfs check` on a data directory whose data is undamaged: whether etcd starts,
 // and what it needs to serve requests.
 
 /// The outlook of a data directory, in words.
 pub struct StartOutlook {
     path: PathBuf,
-    wal: WalOptions,
     /// The WAL ends with entries that are not known to be committed.
     has_uncommitted: bool,
     outlook: Outlook,
@@ -207,60 +229,57 @@ pub struct StartOutlook {
 /// The reason why etcd cannot serve from a directory, and the remedy.
 struct Obstacle {
     prediction: String,
-    next_step: String,
+    next_step: Note,
 }
 
 impl StartOutlook {
-    /// Wraps `outlook`. The printed commands repeat `path` and `wal`, the arguments of `check`.
-    pub fn new(
-        path: &Path,
-        wal: &WalOptions,
-        has_uncommitted: bool,
-        outlook: Outlook,
-    ) -> StartOutlook {
-        StartOutlook { path: path.to_owned(), wal: wal.clone(), has_uncommitted, outlook }
+    /// Wraps `outlook`, which is that of the directory at `path`.
+    pub fn new(path: &Path, has_uncommitted: bool, outlook: Outlook) -> StartOutlook {
+        StartOutlook { path: path.to_owned(), has_uncommitted, outlook }
     }
 
     /// Adds the errors that keep etcd from serving to `report`. Returns the prediction and the next
     /// steps, including the advice on etcd's records.
-    pub fn conclude(&self, report: &mut EtcdReport) -> Vec<String> {
-        let record_advice =
-            report.advice(&self.path, &self.wal.keeping_skipped(self.has_uncommitted));
+    pub fn conclude(&self, report: &mut EtcdReport) -> Vec<Note> {
+        let mut advice = report.advice(&self.path, self.has_uncommitted);
         let has_bad_records = report.errors > 0;
-        for text in self.errors() {
-            report.errors += 1;
-            report.findings.push(EtcdFinding { severity: Severity::Error, place: None, text });
+        let errors = self.errors().into_iter().map(|error| (Severity::Error, error));
+        let warnings = self.warnings().into_iter().map(|warning| (Severity::Warning, warning));
+        for (severity, (kind, text)) in errors.chain(warnings) {
+            report.errors += u64::from(severity == Severity::Error);
+            report.warnings += u64::from(severity == Severity::Warning);
+            report.findings.push(EtcdFinding { kind, severity, place: None, text });
         }
-        for text in self.warnings() {
-            report.warnings += 1;
-            report.findings.push(EtcdFinding { severity: Severity::Warning, place: None, text });
-        }
+        let upgrade_warnings = self.upgrade_warnings();
+        let cures = upgrade_warnings.iter().map(UpgradeWarning::cure).flat_map(split);
 
-        let mut advice = Vec::new();
-        if let Some(obstacle) = self.obstacle() {
-            if has_bad_records && let Some(record_advice) = record_advice {
-                advice.push(record_advice);
+        if self.obstacle().is_some() {
+            if !has_bad_records {
+                advice.clear();
             }
-            advice.extend([obstacle.prediction, obstacle.next_step]);
+            advice.extend(cures);
+            advice.extend(self.describe_obstacle());
             return advice;
         }
         let shown = self.path.maybe_quote();
-        let mut prediction = record_advice.unwrap_or(if self.outlook.is_read_only {
-            format!("{shown} is on a read-only mount; etcd will start from a writable copy.")
+        let releases = match (self.outlook.oldest_release, self.outlook.newest_release()) {
+            (Some(oldest), Some(newest)) if oldest < newest => Some(format!("use release {oldest} or {newest}")),
+            (Some(only), _) => Some(format!("use release {only}")),
+            (None, _) => None,
+        };
+        if advice.is_empty() {
+            let start = if self.outlook.is_read_only {
+                format!("{shown} is on a read-only mount; etcd will start from a writable copy")
+            } else {
+                format!("etcd will start from {shown}")
+            };
+            let clauses: Vec<_> = std::iter::once(start).chain(releases).collect();
+            advice.push(Note::fact(clauses.join("; ")));
         } else {
-            format!("etcd will start from {shown}.")
-        });
-        match (self.outlook.oldest_release, self.outlook.newest_release()) {
-            (Some(oldest), Some(newest)) if oldest < newest => {
-                prediction.push_str(&format!(" Use release {oldest} or {newest}."));
-            }
-            (Some(only), _) => prediction.push_str(&format!(" Use release {only}.")),
-            (None, _) => {}
+            advice.extend(releases.map(Note::fact));
         }
-        advice.push(prediction);
-        if let Some(quorum) = self.describe_quorum() {
-            advice.push(quorum);
-        }
+        advice.extend(self.describe_quorum());
+        advice.extend(cures);
         advice.extend(self.describe_alarms());
         advice
     }
@@ -292,44 +311,49 @@ impl StartOutlook {
         }
     }
 
-    /// Returns the prediction and the next step in one line, if etcd cannot serve.
-    pub fn obstacle_line(&self) -> Option<String> {
-        let obstacle = self.obstacle()?;
-        Some(format!("{} {}", obstacle.prediction, obstacle.next_step))
+    /// Returns the prediction and the next step, if etcd cannot serve.
+    pub fn describe_obstacle(&self) -> Vec<Note> {
+        let Some(Obstacle { prediction, next_step }) = self.obstacle() else {
+            return Vec::new();
+        };
+        [Note::warning(prediction), next_step].into_iter().flat_map(split).collect()
     }
 
     fn upgrade_warnings(&self) -> Vec<UpgradeWarning<'_>> {
-        UpgradeWarning::all(&self.outlook, &self.path, &self.wal)
+        UpgradeWarning::all(&self.outlook, &self.path, self.has_uncommitted)
     }
 
-    fn warnings(&self) -> Vec<String> {
+    fn warnings(&self) -> Vec<(EtcdFindingKind, String)> {
         let mut warnings = Vec::new();
         if self.outlook.has_torn_end {
-            warnings.push(
-                "the last WAL record is torn, and etcd drops it. An interrupted write was never \
-                 acknowledged; but if the disk has lost writes, acknowledged ones may be missing"
-                    .to_owned(),
-            );
+            let text = "the last WAL record is torn, and etcd drops it; an interrupted write was \
+                        never acknowledged, but if the disk has lost writes, acknowledged ones may \
+                        be missing";
+            warnings.push((EtcdFindingKind::TornWal, text.to_owned()));
         }
-        warnings.extend(self.upgrade_warnings().iter().map(UpgradeWarning::text));
+        for warning in self.upgrade_warnings() {
+            let kind = EtcdFindingKind::Upgrade(discriminant(warning.blocker));
+            warnings.push((kind, warning.problem()));
+        }
         warnings
     }
 
-    fn errors(&self) -> Vec<String> {
+    fn errors(&self) -> Vec<(EtcdFindingKind, String)> {
         let mut errors = Vec::new();
         if let Some(Inaccessible { user, paths }) = &self.outlook.inaccessible {
             errors.extend(paths.iter().map(|path| {
                 let path = path.maybe_quote();
-                format!("the owner of the data directory (UID {}) cannot open {path}", user.uid)
+                let text = format!("the owner of the data directory (UID {}) cannot open {path}", user.uid);
+                (EtcdFindingKind::Inaccessible, text)
             }));
         }
         if self.outlook.is_removed {
-            errors.push("this member was removed from its cluster".to_owned());
+            errors.push((EtcdFindingKind::Removed, "this member was removed from its cluster".to_owned()));
         }
         if let Some(disk) = &self.outlook.full_disk {
             let free = disk.free.map_or("no inode".to_owned(), size);
             let shown = disk.directory.maybe_quote();
-            errors.push(format!("the disk of {shown} is full: {free} free"));
+            errors.push((EtcdFindingKind::FullDisk, format!("the disk of {shown} is full: {free} free")));
         }
         errors
     }
@@ -339,13 +363,11 @@ impl StartOutlook {
         let shown = self.path.maybe_quote();
         if self.outlook.is_removed {
             return Some(Obstacle {
-                prediction: format!(
-                    "etcd will not serve from {shown}: a removed member cannot rejoin."
+                prediction: format!("etcd will not serve from {shown}: a removed member cannot rejoin"),
+                next_step: Note::hint(
+                    "to join again, move the data directory and any --wal-dir away, and run \
+                     `etcdctl member add` on a current member",
                 ),
-                next_step:
-                    "To join again, move the data directory and any --wal-dir away, and run \
-                            etcdctl member add on a current member."
-                        .to_owned(),
             });
         }
         if let Some(FullDisk { directory, needed, free }) = &self.outlook.full_disk {
@@ -353,46 +375,44 @@ impl StartOutlook {
             let step = match free {
                 Some(_) => {
                     let mib = needed.div_ceil(1 << 20);
-                    format!("Make room until the disk of {directory} has {mib} MiB free")
+                    format!("make room until the disk of {directory} has {mib} MiB free")
                 }
-                None => format!("Delete some files on the disk of {directory}"),
+                None => format!("delete some files on the disk of {directory}"),
             };
             return Some(Obstacle {
                 prediction: format!(
-                    "etcd may not start from {shown}, or may exit soon: \"no space left on device\"."
+                    "etcd may not start from {shown}, or may exit soon: \"no space left on device\""
                 ),
-                next_step: format!("{step}, and keep the *.wal files. No data is damaged."),
+                next_step: Note::hint(format!("no data is damaged; {step}, and keep the *.wal files")),
             });
         }
         self.outlook.inaccessible.as_ref().map(|_| Obstacle {
             prediction: format!(
                 "etcd will not start from {shown}, unless it runs as root: \"permission \
-                 denied\" or \"error listing data dir\"."
+                 denied\" or \"error listing data dir\""
             ),
-            next_step: format!(
-                "No data is damaged. To correct owners and modes, run as root: {}",
-                self.wal.command("repair", &self.path)
-            ),
+            next_step: Note::hint("no data is damaged; to correct owners and modes, run as root")
+                .run(CommandLine::on("repair", &self.path)),
         })
     }
 
-    fn describe_quorum(&self) -> Option<String> {
+    fn describe_quorum(&self) -> Vec<Note> {
         let peers = &self.outlook.peers;
         let needed = peers.needed_for_quorum();
         let voters: Vec<_> = peers.voters().map(describe_member).collect();
         // A member that has just joined does not know the others yet.
         if needed == 0 || voters.is_empty() {
-            return None;
+            return Vec::new();
         }
-        Some(format!(
-            "It serves requests only with quorum, for which it needs {needed} of these peers: {}.",
-            voters.join(", ")
-        ))
+        let quorum = format!("etcd serves requests only with quorum, for which it needs {needed} of these peers:");
+        let mut notes = vec![Note::fact(quorum)];
+        notes.extend(split(Note::detail(voters.join(", "))));
+        notes
     }
 
     /// Lists the active alarms, and gives advice on one of them. Any other alarm takes precedence
     /// over NOSPACE, because `boltfs etcd compact` clears only that one.
-    fn describe_alarms(&self) -> Vec<String> {
+    fn describe_alarms(&self) -> Vec<Note> {
         let alarms = &self.outlook.alarms;
         let Some(first) = alarms.first() else {
             return Vec::new();
@@ -401,29 +421,30 @@ impl StartOutlook {
         kinds.sort_unstable();
         kinds.dedup();
         let worst = alarms.iter().find(|alarm| alarm.kind != AlarmKind::NoSpace);
-        vec![
-            format!("It refuses writes, because an alarm is active: {}.", kinds.join(", ")),
-            self.alarm_advice(worst.unwrap_or(first)),
-        ]
+        let kinds = kinds.join(", ");
+        let mut notes = vec![Note::warning(format!("etcd refuses writes, because an alarm is active: {kinds}"))];
+        notes.extend(self.alarm_advice(worst.unwrap_or(first)));
+        notes
     }
 
-    fn alarm_advice(&self, alarm: &Alarm) -> String {
+    fn alarm_advice(&self, alarm: &Alarm) -> Vec<Note> {
         const DISARM: &str = "etcdctl alarm disarm";
-        let compact = self.wal.command("etcd compact", &self.path);
+        let compact = CommandLine::on("etcd compact", &self.path);
         let is_alone = self.outlook.peers.others.is_empty();
         match alarm.kind {
             AlarmKind::NoSpace if is_alone => {
-                format!("To free space and clear the alarm: {compact}")
+                vec![Note::hint("to free space and clear the alarm").run(compact)]
             }
-            AlarmKind::NoSpace => format!(
-                "Free space on each member, start them, and run {DISARM}. On this member: {compact}"
-            ),
-            AlarmKind::Corrupt if !is_alone => format!(
-                "Replace the member whose data differs (the alarm names {:x}), and run {DISARM}. \
-                 To find that member: boltfs check DIR1 DIR2 …",
-                alarm.member
-            ),
-            _ => format!("If the keys are right, start etcd and run: {DISARM}"),
+            AlarmKind::NoSpace => vec![
+                Note::step("free space on each member; on this one").run(compact),
+                Note::step("start the members, and run").run(DISARM),
+            ],
+            AlarmKind::Corrupt if !is_alone => vec![
+                Note::step(format!("find the member whose data differs (the alarm names {:x})", alarm.member))
+                    .run(CommandLine::new("check").placeholder("DIR1").placeholder("DIR2")),
+                Note::step("replace that member, and run").run(DISARM),
+            ],
+            _ => vec![Note::hint("if the keys are right, start etcd and run").run(DISARM)],
         }
     }
 }
@@ -449,21 +470,19 @@ const TAKE_SNAPSHOT: &str = "restart each member once with --snapshot-count=1";
 pub struct UpgradeWarning<'a> {
     blocker: &'a Blocker,
     /// The command that cures it, unless that would end a cluster of several members.
-    command: Option<String>,
+    command: Option<CommandLine>,
 }
 
 impl<'a> UpgradeWarning<'a> {
-    /// Returns the warnings for `outlook`. `path` and `wal` are the arguments of `check`.
-    pub fn all(outlook: &'a Outlook, path: &Path, wal: &WalOptions) -> Vec<UpgradeWarning<'a>> {
+    /// Returns the warnings for `outlook`, which is that of the directory at `path`.
+    pub fn all(outlook: &'a Outlook, path: &Path, has_uncommitted: bool) -> Vec<UpgradeWarning<'a>> {
         let has_v2_keys = |blocker: &Blocker| matches!(blocker, Blocker::V2Content { keys: 1.. });
-        let mut restore = format!(
-            "boltfs etcd restore {0} {0} {1}--keep-revisions",
-            path.maybe_quote(),
-            wal.typed()
-        );
-        if outlook.blockers.iter().any(has_v2_keys) {
-            restore.push_str(" --force");
-        }
+        let restore = CommandLine::new("etcd restore")
+            .path(path)
+            .database(path)
+            .flag_if(has_uncommitted, "--include-uncommitted")
+            .flag("--keep-revisions")
+            .flag_if(outlook.blockers.iter().any(has_v2_keys), "--force");
         let to_warning = |blocker| {
             let keeps_cluster = match blocker {
                 &Blocker::Learners(_) => outlook.peers.needed_for_quorum() == 0,
@@ -472,11 +491,6 @@ impl<'a> UpgradeWarning<'a> {
             UpgradeWarning { blocker, command: keeps_cluster.then(|| restore.clone()) }
         };
         outlook.blockers.iter().map(to_warning).collect()
-    }
-
-    /// Returns the warning as one line, which ends in the cure.
-    pub fn text(&self) -> String {
-        format!("{}. {}", self.problem(), self.cure())
     }
 
     /// Returns the warning for `--json`.
@@ -491,8 +505,8 @@ impl<'a> UpgradeWarning<'a> {
             "kind": kind,
             "release": self.blocker.release().to_string(),
             "message": self.problem(),
-            "cure": self.cure(),
-            "command": self.command,
+            "cure": self.cure().to_string(),
+            "command": self.command.as_ref().map(ToString::to_string),
         })
     }
 
@@ -519,31 +533,31 @@ impl<'a> UpgradeWarning<'a> {
         format!("etcd {} {effect}", self.blocker.release())
     }
 
-    fn cure(&self) -> String {
+    fn cure(&self) -> Note {
         if let Some(command) = &self.command {
             let purpose = match self.blocker {
-                Blocker::V2Content { keys: 1.. } => "To drop the v2 keys",
-                Blocker::Learners(_) => "To drop the learners instead",
-                _ => "Before the upgrade",
+                Blocker::V2Content { keys: 1.. } => "to drop the v2 keys",
+                Blocker::Learners(_) => "to drop the learners instead",
+                _ => "before the upgrade",
             };
-            return format!("{purpose}: {command}");
+            return Note::hint(purpose).run(command);
         }
         match self.blocker {
             Blocker::Learners(_) => {
-                "To do without that flag, remove learners: etcdctl member remove ID".to_owned()
+                Note::hint("to do without --max-learners, remove learners").run("etcdctl member remove ID")
             }
-            Blocker::V2Content { .. } => format!(
-                "Before the upgrade, delete its content (ETCDCTL_API=2 etcdctl rm --recursive \
-                 PATH), and {TAKE_SNAPSHOT}"
-            ),
+            Blocker::V2Content { .. } => Note::hint(format!(
+                "before the upgrade, delete the v2 content (`ETCDCTL_API=2 etcdctl rm --recursive \
+                 PATH`), and {TAKE_SNAPSHOT}"
+            )),
             Blocker::V2ClientRequests(_) => {
-                format!("Before the upgrade, stop the v2 clients, and {TAKE_SNAPSHOT}")
+                Note::hint(format!("before the upgrade, stop the v2 clients, and {TAKE_SNAPSHOT}"))
             }
-            Blocker::V2MemberRequests(_) => format!("Before the upgrade, {TAKE_SNAPSHOT}"),
-            Blocker::FormerMembers(_) => String::from(
-                "Before the upgrade, restart each member with 3.5.26 or a later 3.5; on 3.6, run \
-                 etcdctl member remove ID",
-            ),
+            Blocker::V2MemberRequests(_) => Note::hint(format!("before the upgrade, {TAKE_SNAPSHOT}")),
+            Blocker::FormerMembers(_) => {
+                Note::hint("before the upgrade, restart each member with 3.5.26 or a later 3.5; on 3.6, run")
+                    .run("etcdctl member remove ID")
+            }
         }
     }
 }

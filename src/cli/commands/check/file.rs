@@ -4,18 +4,22 @@ use std::cmp::Reverse;
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::etcd::is_etcd;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::{Message, Note, NoteKind};
+use crate::ops::notes::{cost_of, split};
 use crate::bolt::Snapshot;
 use crate::bolt::check::{Finding, Kind, Place, Severity};
-use crate::bolt::lost_writes::{Cure, Examination, Rollback};
+use crate::bolt::lost_writes::{Cure, Examination, HintKind, Rollback};
 use crate::bolt::repair::Plan;
-use crate::cli::commands::etcd::check::EtcdReport;
+use crate::cli::commands::etcd::check::{EtcdFindingKind, EtcdReport};
 use crate::cli::programs::program_of;
 use crate::etcd::open::{self, Options};
 use crate::etcd::repair::plan::{MAX_LINES, fit};
 use crate::etcd::salvage::forecast::Forecast;
 use crate::fs::commit::lost_commit::damaged_newer_meta;
-use crate::fs::database::advice::{Alteration, COPY_AGAIN, read_only_mount_command};
-use crate::fs::database::lost_writes::{self, COPY_DATA_DIRECTORY};
+use crate::fs::database::advice::{Alteration, copy_again, read_only_mount_command};
+use crate::fs::database::lost_writes::{self, back_up_data_directory};
 use crate::fs::recovery::warn_of_edits;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
@@ -31,8 +35,8 @@ pub(super) struct FileCheck {
     pub etcd: EtcdReport,
     /// The change that the file has suffered in transit.
     pub alteration: Option<Alteration>,
-    /// The next steps, one per line.
-    pub advice: Vec<String>,
+    /// The state of the content, and the next steps.
+    pub advice: Vec<Note>,
     /// The file is checked as a part of its data directory.
     is_in_data_directory: bool,
 }
@@ -59,7 +63,7 @@ impl FileCheck {
             let shown = path.maybe_quote();
             return Err(Failure::new(
                 format!("{shown} was truncated by another program while it was checked"),
-                "Stop that program, and check again.",
+                "stop that program, and check again",
             ));
         }
         let situation = Situation {
@@ -112,6 +116,7 @@ impl FileCheck {
     pub fn alteration_line(&self) -> Option<Line> {
         let alteration = self.alteration?;
         Some(Line {
+            kind: LineKind::Alteration,
             severity: match alteration {
                 Alteration::BytesAfter { .. } => Severity::Warning,
                 _ => Severity::Error,
@@ -122,8 +127,8 @@ impl FileCheck {
         })
     }
 
-    /// Returns the verdict, one line for each kind of finding, and the advice.
-    pub fn text(&self, path: &Path) -> String {
+    /// Returns the verdict, one note for each kind of finding, and the advice.
+    pub fn report(&self, path: &Path) -> Message {
         /// One line for the verdict, and one for a warning that a lower module may have logged.
         const RESERVED_LINES: usize = 2;
         const MIN_FINDING_LINES: usize = 7;
@@ -133,61 +138,71 @@ impl FileCheck {
         if self.is_in_data_directory {
             findings.retain(|line| line.severity > Severity::Note);
         }
+        if self.error_count() + self.warning_count() == 0 {
+            findings.retain(|line| !matches!(line.kind, LineKind::Page(Kind::NoFreelist | Kind::MetaFlags)));
+        }
         // After a terminal, every other finding is a consequence.
         if self.altered(Severity::Error) > 0 {
             findings.truncate(1);
         }
-        let mut findings = summarize(&findings);
-        findings.extend(self.omission());
         let free_lines = MAX_LINES.saturating_sub(self.advice.len() + RESERVED_LINES);
         // The advice for a file can be long, and must not crowd out the cause.
         let min_lines = if self.is_in_data_directory { 1 } else { MIN_FINDING_LINES };
-        let findings = fit(findings, free_lines.max(min_lines), "-v");
-
-        let shown = path.maybe_quote();
-        let verdict = self.verdict();
-        let lines = if self.is_in_data_directory {
-            [findings, vec![format!("{shown}: {verdict}.")]]
-        } else if self.error_count() > 0 {
-            let content = self.content();
-            [vec![format!("{shown} is damaged: {verdict}. {content}.")], findings]
-        } else {
-            [vec![self.full_verdict(path)], findings]
-        };
-        [&lines.concat()[..], &self.advice].concat().join("\n") + "\n"
+        Message::outcome(self.first_line(path))
+            .with_all(fit(summarize(&findings), free_lines.max(min_lines), "-v"))
+            .with_all(self.omission())
+            .with_all(self.advice.clone())
     }
 
     /// Returns the verdict with all statistics, every finding, and the advice.
-    pub fn full_text(&self, path: &Path) -> String {
-        let mut lines = vec![self.full_verdict(path)];
-        lines.extend(self.findings().iter().map(Line::show));
-        lines.extend(self.omission());
-        lines.extend_from_slice(&self.advice);
-        lines.join("\n") + "\n"
+    pub fn full_report(&self, path: &Path) -> Message {
+        Message::outcome(self.first_line(path))
+            .with_all(self.statistics().map(Note::detail))
+            .with_all(self.findings().iter().map(Line::note).flat_map(split))
+            .with_all(self.omission())
+            .with_all(self.advice.clone())
     }
 
-    fn full_verdict(&self, path: &Path) -> String {
+    /// Returns the verdict, with the numbers of readable buckets and keys.
+    fn first_line(&self, path: &Path) -> String {
         let shown = path.maybe_quote();
-        let (content, pages) = (self.content(), self.pages());
-        format!("{shown}: {}. {content}; {pages}.", self.verdict())
+        let verdict = self.verdict();
+        // The numbers of the file lack the writes in the WAL.
+        if self.is_in_data_directory {
+            return format!("{shown}: {verdict}");
+        }
+        let counts = &self.examination.report.counts;
+        let buckets = count(counts.buckets + counts.inline_buckets, "bucket");
+        let keys = count(counts.keys, "key");
+        let content = format!("{buckets}, {keys}, transaction {}", self.state.meta().txid);
+        if self.error_count() == 0 {
+            return format!("{shown}: {verdict} ({content})");
+        }
+        // The alteration of a file in transit can be undone.
+        let has_loss = !matches!(self.cure, Cure::Keep) && self.altered(Severity::Error) == 0;
+        let loss = if has_loss { "; keys may be lost" } else { "" };
+        format!("{shown} is damaged: {verdict}{loss} ({content})")
     }
 
     /// Returns the findings that were kept, starting with the file's alteration.
     fn findings(&self) -> Vec<Line> {
         let examination = &self.examination;
         let of_pages = examination.report.findings.iter().map(|finding| Line {
+            kind: LineKind::Page(finding.kind),
             severity: severity_of(finding),
             place: Some(finding.place.to_string()),
             text: finding.text.clone(),
             is_consequence: finding.kind == Kind::Shared || finding.kind.condemns_freelist(),
         });
         let hints = examination.hints.iter().map(|hint| Line {
+            kind: LineKind::Hint(hint.kind),
             severity: Severity::Warning,
             place: Some(hint.place.to_string()),
             text: hint.text.clone(),
             is_consequence: false,
         });
         let of_records = self.etcd.findings.iter().map(|finding| Line {
+            kind: LineKind::Etcd(finding.kind),
             severity: finding.severity,
             place: finding.place.clone(),
             text: finding.text.clone(),
@@ -199,9 +214,9 @@ impl FileCheck {
     }
 
     /// Returns a line that counts the findings which were not kept.
-    fn omission(&self) -> Option<String> {
+    fn omission(&self) -> Option<Note> {
         let omitted = self.examination.report.findings.dropped() + self.etcd.omitted();
-        (omitted > 0).then(|| format!("… and {omitted} more"))
+        (omitted > 0).then(|| Note::detail(format!("… and {omitted} more")))
     }
 
     /// Returns "sound", or the numbers of errors and warnings.
@@ -212,37 +227,23 @@ impl FileCheck {
         if counts.is_empty() { "sound".into() } else { counts.join(", ") }
     }
 
-    /// Describes the state, with the numbers of its readable buckets and keys.
-    fn content(&self) -> String {
+    /// Describes the state and its pages.
+    fn statistics(&self) -> [String; 3] {
         let counts = &self.examination.report.counts;
-        let inline = match counts.inline_buckets {
-            0 => String::new(),
-            n => format!(" ({n} inline)"),
-        };
-        format!(
-            "Transaction {} (meta {}): {}{inline}, {}",
-            self.state.meta().txid,
-            self.state.slot(),
-            count(counts.buckets + counts.inline_buckets, "bucket"),
-            count(counts.keys, "key"),
-        )
-    }
-
-    fn pages(&self) -> String {
-        let counts = &self.examination.report.counts;
-        format!(
-            "{} pages of {} bytes: {} branch, {} leaf, {} overflow, {} freelist, {} free; at most \
-             {}, pages {} % full",
-            self.state.meta().hwm,
-            self.state.page_size(),
-            counts.branches,
-            counts.leaves,
-            counts.overflow,
-            counts.freelist,
-            counts.free,
-            count(u64::from(counts.height), "level"),
-            counts.fill(),
-        )
+        [
+            format!("meta {}; {}", self.state.slot(), count(counts.inline_buckets, "inline bucket")),
+            format!(
+                "{} pages of {} bytes: {} branch, {} leaf, {} overflow, {} freelist, {} free",
+                self.state.meta().hwm,
+                self.state.page_size(),
+                counts.branches,
+                counts.leaves,
+                counts.overflow,
+                counts.freelist,
+                counts.free,
+            ),
+            format!("at most {}, pages {} % full", count(u64::from(counts.height), "level"), counts.fill()),
+        ]
     }
 }
 
@@ -269,65 +270,59 @@ pub(super) struct Situation<'a> {
 }
 
 impl Situation<'_> {
-    /// Returns the advice, one item per line; none for a sound database.
-    pub fn advice(&self, cure: &Cure) -> Vec<String> {
-        let mut lines = Vec::new();
+    /// Returns the advice; none for a sound database.
+    pub fn advice(&self, cure: &Cure) -> Vec<Note> {
+        let mut notes = Vec::new();
         if self.examination.has(Kind::Truncated) {
-            lines.push(format!("If this file is a copy, it is torn. {COPY_AGAIN}"));
+            notes.push(copy_again());
         }
         match cure {
-            Cure::Keep => self.advise_keeping(&mut lines),
-            Cure::RollBack(rollback) => self.advise_rollback(rollback, &mut lines),
+            Cure::Keep => self.advise_keeping(&mut notes),
+            Cure::RollBack(rollback) => self.advise_rollback(rollback, &mut notes),
             Cure::Salvage(excessive_rollback) => {
-                self.advise_salvage(excessive_rollback.as_deref(), &mut lines)
+                self.advise_salvage(excessive_rollback.as_deref(), &mut notes)
             }
         }
-        lines
+        notes
     }
 
-    fn advise_keeping(&self, lines: &mut Vec<String>) {
-        if let Some(readability) = self.readability() {
-            lines.push(readability);
+    fn advise_keeping(&self, notes: &mut Vec<Note>) {
+        notes.extend(self.readability());
+        if self.examination.count(Severity::Error) > 0 {
+            let shown = self.path.maybe_quote();
+            notes.push(Note::warning(format!("let no other program write to {shown} before it is repaired")));
         }
         let plan = Plan::of(self.state, &self.examination.report);
+        let salvage = CommandLine::on("salvage", self.path).placeholder("OUT");
         // bbolt works with leaked pages, and a repair would free them for reuse.
         if self.examination.has_unexplained_leak && self.examination.count(Severity::Error) == 0 {
-            lines.push(format!(
-                "If the application lacks data, look for it in the bucket lost+found of: boltfs \
-                 salvage {} OUT{}",
-                self.path.maybe_quote(),
-                self.meta_option()
-            ));
+            let hint = "if the application lacks data, look for it in the bucket lost+found of";
+            notes.push(Note::hint(hint).run(self.with_meta(salvage)));
         } else if plan.is_some_and(|plan| !plan.is_empty()) {
+            let purpose = match self.state.newer() {
+                Some(newer) => format!("to give up the newer transaction {} for this state", newer.txid),
+                None => "repair it, with no change of content".to_owned(),
+            };
             if let Some(slot) = damaged_newer_meta(self.state) {
-                lines.push(format!(
-                    "Meta page {slot} may belong to a newer commit, which any write destroys. Save \
-                     its pages first: boltfs salvage {} OUT",
-                    self.path.maybe_quote()
-                ));
+                notes.extend([
+                    Note::warning(format!("meta page {slot} may belong to a newer commit, which any write destroys")),
+                    Note::step("save its pages first").run(salvage),
+                    Note::step(purpose).run(self.repair_command()),
+                ]);
+            } else {
+                notes.push(Note::hint(purpose).run(self.repair_command()));
             }
-            let command = self.repair_command();
-            lines.push(match self.state.newer() {
-                Some(newer) => format!(
-                    "To give up the newer transaction {} for this state: {command}",
-                    newer.txid
-                ),
-                None => format!("Repair it, with no change of content: {command}"),
-            });
         } else if self.examination.has(Kind::SnapshotHash) {
-            lines.push(format!(
-                "Prefer another backup. If there is none: boltfs etcd restore {} DIR \
-                 --skip-hash-check",
-                self.path.maybe_quote()
-            ));
+            let restore = CommandLine::on("etcd restore", self.path).placeholder("DIR").flag("--skip-hash-check");
+            notes.push(Note::hint("prefer another backup; if there is none").run(restore));
         } else if !self.examination.is_verified() {
             let command = read_only_mount_command(self.path, self.options.state.meta);
-            lines.push(format!("Compare it with what the application should have: {command}"));
+            notes.push(Note::hint("compare it with what the application should have").run(command));
         }
     }
 
     /// Describes how far the content of an undamaged tree can be trusted; `None` if it is sound.
-    fn readability(&self) -> Option<String> {
+    fn readability(&self) -> Option<Note> {
         let examination = self.examination;
         // If the other meta page is damaged, it may have had a later transaction.
         let scope = if examination.has(Kind::Meta) {
@@ -337,93 +332,87 @@ impl Situation<'_> {
         };
         let content = if !examination.is_verified() {
             let keys = count(examination.report.counts.keys, "key");
-            format!("{keys}{scope} can be read, but some may be stale or missing")
+            Note::warning(format!("{keys}{scope} can be read, but some may be stale or missing"))
         } else if examination.has(Kind::Gaps) {
-            format!(
-                "All keys{scope} can be read; only a comparison can show whether their values are \
-                 intact"
-            )
+            Note::fact(format!("all keys{scope} can be read; only a comparison can show whether their values are intact"))
         } else {
-            format!("All content{scope} can be read")
+            Note::fact(format!("all content{scope} can be read"))
         };
-        if examination.count(Severity::Error) > 0 {
-            let shown = self.path.maybe_quote();
-            Some(format!("{content}. Let no other program write to {shown} before it is repaired."))
-        } else if examination.has(Kind::SnapshotHash) {
-            Some("The B+tree is intact; only a comparison can show whether the values are.".into())
-        } else if examination.count(Severity::Warning) > 0 {
-            Some(format!("{content}."))
-        } else {
-            None
+        let has_errors = examination.count(Severity::Error) > 0;
+        if examination.has(Kind::SnapshotHash) && !has_errors {
+            return Some(Note::fact("the B+tree is intact; only a comparison can show whether the values are"));
         }
+        (has_errors || examination.count(Severity::Warning) > 0).then_some(content)
     }
 
-    fn advise_rollback(&self, rollback: &Rollback, lines: &mut Vec<String>) {
-        lines.push(format!(
-            "Writes were lost, but {} {}.",
+    fn advise_rollback(&self, rollback: &Rollback, notes: &mut Vec<Note>) {
+        notes.extend(split(Note::fact(format!(
+            "writes were lost, but {} {}",
             lost_writes::describe_state(rollback),
             lost_writes::describe_evidence(rollback)
-        ));
-        lines.push(format!("It has {}.", lost_writes::describe_cost(rollback)));
+        ))));
+        notes.extend(cost_of(rollback));
         if !self.examination.is_tree_damaged() {
-            lines.push(format!(
-                "If the application has deleted the restored keys, keep the current state with \
-                 --meta {}.",
+            notes.push(Note::hint(format!(
+                "if the application has deleted the restored keys, keep the current state with \
+                 --meta {}",
                 self.state.slot()
-            ));
+            )));
         }
         let salvage = Forecast::of(self.path, self.state, self.options);
         let salvaged_keys = salvage.keys(self.examination);
         if is_many_more(salvaged_keys, rollback.keys_after()) {
-            lines.push(format!(
-                "A salvage keeps {salvaged_keys} keys instead of {}, but as a mixture of states: {}",
-                rollback.keys_after(),
-                salvage.command()
-            ));
+            let offer = format!(
+                "a salvage keeps {salvaged_keys} keys instead of {}, but as a mixture of states",
+                rollback.keys_after()
+            );
+            notes.push(Note::hint(offer).run(salvage.command()));
         }
-        lines.push(COPY_DATA_DIRECTORY.to_owned());
-        lines.push(format!(
-            "Roll back to it, and keep the original next to it: {}",
-            self.repair_command()
-        ));
+        notes.extend(self.precaution());
+        notes.push(Note::hint("roll back, and keep the original next to it").run(self.repair_command()));
     }
 
-    fn advise_salvage(&self, excessive_rollback: Option<&Rollback>, lines: &mut Vec<String>) {
+    fn advise_salvage(&self, excessive_rollback: Option<&Rollback>, notes: &mut Vec<Note>) {
         let keys = count(self.examination.report.counts.keys, "key");
-        lines.push(match excessive_rollback {
+        notes.push(Note::fact(match excessive_rollback {
             Some(rollback) => format!(
-                "{keys} can be read. A rollback to {} would leave only {}.",
+                "{keys} can be read; a rollback to {} would leave only {}",
                 lost_writes::describe_state(rollback),
                 rollback.keys_after()
             ),
-            None if self.options.state.meta.is_some() => format!("{keys} can be read."),
-            None => format!("{keys} can be read, and no complete state was found in the file."),
-        });
+            None if self.options.state.meta.is_some() => format!("{keys} can be read"),
+            None => format!("{keys} can be read, and no complete state was found in the file"),
+        }));
         let salvage = Forecast::of(self.path, self.state, self.options);
         if salvage.probable_records > 0 {
-            lines.push(format!(
-                "Other pages have {} of etcd that --likely restores. A key that was deleted long \
-                 ago may be among them.",
-                count(salvage.probable_records, "probably live record")
-            ));
+            let records = count(salvage.probable_records, "probably live record");
+            notes.extend([
+                Note::fact(format!("other pages have {records} of etcd that --likely restores")),
+                Note::detail("a key that was deleted long ago may be among them"),
+            ]);
         }
-        lines.push(COPY_DATA_DIRECTORY.to_owned());
-        lines.push(format!(
-            "Keep this file as it is, and save what is left in a new database: {}",
-            salvage.command()
-        ));
+        notes.extend(self.precaution());
+        let hint = "keep this file as it is, and save what is left in a new database";
+        notes.push(Note::hint(hint).run(salvage.command()));
     }
 
-    fn repair_command(&self) -> String {
-        let force = if damaged_newer_meta(self.state).is_some() { " --force" } else { "" };
-        let shown = self.path.maybe_quote();
-        let meta = self.meta_option();
-        let output = if self.is_archived { " --output OUT" } else { "" };
-        format!("boltfs repair {shown}{meta}{force}{output}")
+    /// Returns the warning about an application's other files, which etcd does not have.
+    fn precaution(&self) -> Option<Note> {
+        (!is_etcd(self.state)).then(back_up_data_directory)
     }
 
-    fn meta_option(&self) -> String {
-        self.options.state.meta.map_or(String::new(), |slot| format!(" --meta {slot}"))
+    fn repair_command(&self) -> CommandLine {
+        let command = self
+            .with_meta(CommandLine::on("repair", self.path))
+            .flag_if(damaged_newer_meta(self.state).is_some(), "--force");
+        if self.is_archived { command.placeholder_option("--output", "OUT") } else { command }
+    }
+
+    fn with_meta(&self, command: CommandLine) -> CommandLine {
+        match self.options.state.meta {
+            Some(slot) => command.option("--meta", slot),
+            None => command,
+        }
     }
 }
 
@@ -434,8 +423,18 @@ fn is_many_more(keys: u64, others: u64) -> bool {
 
 // Reduces the findings of a check to one line for each kind.
 
+/// The kind of a finding, whichever test has made it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LineKind {
+    Alteration,
+    Page(Kind),
+    Hint(HintKind),
+    Etcd(EtcdFindingKind),
+}
+
 /// A finding as it is printed.
 pub(super) struct Line {
+    kind: LineKind,
     pub severity: Severity,
     /// The location, if there is one.
     pub place: Option<String>,
@@ -445,45 +444,44 @@ pub(super) struct Line {
 }
 
 impl Line {
-    /// Returns the line without its line feed.
-    pub fn show(&self) -> String {
-        match &self.place {
-            Some(place) => format!("{}: {place}: {}", self.severity, self.text),
-            None => format!("{}: {}", self.severity, self.text),
-        }
-    }
-
-    /// Returns the first clause of the text, without its numbers and keys.
-    fn wording(&self) -> String {
-        let clause = self.text.split([';', ',', '"']).next().unwrap_or_default();
-        let words = clause.split(' ');
-        words.filter(|word| !word.contains(|c: char| c.is_ascii_digit())).collect()
+    fn note(&self) -> Note {
+        let kind = match self.severity {
+            Severity::Error => NoteKind::Error,
+            Severity::Warning => NoteKind::Warning,
+            Severity::Note => NoteKind::Note,
+        };
+        let text = match &self.place {
+            Some(place) => format!("{place}: {}", self.text),
+            None => self.text.clone(),
+        };
+        Note { kind, text, command: None }
     }
 }
 
-/// Returns the first line of each wording, with the number of the others. Errors come first, and
+/// Returns the first finding of each kind, with the number of the others. Errors come first, and
 /// among them the causes.
-pub(super) fn summarize(lines: &[Line]) -> Vec<String> {
+fn summarize(lines: &[Line]) -> Vec<Note> {
     struct Group<'a> {
         first: &'a Line,
-        wording: String,
         others: u64,
     }
     let mut groups: Vec<Group<'_>> = Vec::new();
     for line in lines {
-        let wording = line.wording();
         let is_same = |group: &&mut Group<'_>| {
-            group.first.severity == line.severity && group.wording == wording
+            group.first.severity == line.severity && group.first.kind == line.kind
         };
         match groups.iter_mut().find(is_same) {
             Some(group) => group.others += 1,
-            None => groups.push(Group { first: line, wording, others: 0 }),
+            None => groups.push(Group { first: line, others: 0 }),
         }
     }
     groups.sort_by_key(|group| (Reverse(group.first.severity), group.first.is_consequence));
-    let show = |group: &Group<'_>| match group.others {
-        0 => group.first.show(),
-        others => format!("{} (and {others} more of this kind)", group.first.show()),
+    let to_note = |group: &Group<'_>| {
+        let mut note = group.first.note();
+        if group.others > 0 {
+            note.text.push_str(&format!(" (and {} more of this kind)", group.others));
+        }
+        note
     };
-    groups.iter().map(show).collect()
+    groups.iter().map(to_note).collect()
 }

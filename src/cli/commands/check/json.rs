@@ -5,6 +5,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::file::{FileCheck, severity_of};
+use crate::host::terminal::message::{Message, Note, NoteKind};
 use crate::bolt::Snapshot;
 use crate::bolt::check::{Place, Report, Severity};
 use crate::bolt::lost_writes::{Cure, Rollback};
@@ -42,7 +43,7 @@ pub(super) fn report_json(
     state: &Snapshot,
     report: &Report,
     etcd: &EtcdReport,
-    advice: &[String],
+    advice: &[Note],
 ) -> Value {
     let findings = &report.findings;
     let counts = &report.counts;
@@ -69,8 +70,24 @@ pub(super) fn report_json(
             "freelist": counts.freelist,
             "free": counts.free,
         },
-        "advice": advice.iter().flat_map(|advice| advice.lines()).collect::<Vec<_>>(),
+        "advice": advice_json(advice),
     })
+}
+
+/// Returns one string for each of the `notes`, in the order of the text output.
+pub(super) fn advice_json(notes: &[Note]) -> Vec<String> {
+    let message = Message::default().with_all(notes.to_vec());
+    let mut lines: Vec<String> = Vec::new();
+    let mut is_open = false;
+    for note in message.ordered_notes() {
+        match lines.last_mut() {
+            Some(line) if is_open && note.kind == NoteKind::Detail => line.push_str(&format!(" {note}")),
+            _ => lines.push(note.to_string()),
+        }
+        // A command ends its string.
+        is_open = note.command.is_none();
+    }
+    lines
 }
 
 fn rollback_json(rollback: &Rollback) -> Value {

@@ -10,6 +10,8 @@ use serde_json::{Value, json};
 
 use self::report::{MemberDirectory, MemberVerdict, MembersReport};
 use super::directory;
+use super::json::advice_json;
+use crate::host::terminal::message::{Message, Note};
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::cli::exit::{FAILURE, SUCCESS, TROUBLE};
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
@@ -24,7 +26,7 @@ use crate::etcd::repair::continuation::{RepairCommand, RepairPlanner};
 use crate::etcd::repair::plan::{MAX_LINES, Plan, fit};
 use crate::fs::database::OpenMode;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::stdout::print;
+use crate::host::terminal::stdout::{print, print_report};
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible;
@@ -38,7 +40,7 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
     if options.wal.dir.is_some() {
         return Err(Failure::new(
             "--wal-dir names the WAL of one member, but several directories were given",
-            "Copy each member's WAL to member/wal in its directory, or link it there.",
+            "copy each member's WAL to member/wal in its directory, or link it there",
         ));
     }
     let directories =
@@ -83,7 +85,11 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
     for wal in files.iter().flatten().flat_map(|files| &files.wal) {
         wal.verify()?;
     }
-    print(&if json { format!("{:#}\n", report_json(&report)) } else { report_text(&report) })?;
+    if json {
+        print(&format!("{:#}\n", report_json(&report)))?;
+    } else {
+        print_report(&report_message(&report))?;
+    }
     Ok(exit_status(&report))
 }
 
@@ -163,7 +169,7 @@ fn examine<'a>(
     let causes: Vec<_> = diagnosis.faults.iter().map(|fault| fault.cause.clone()).collect();
     let is_complete = diagnosis.plan.as_ref().is_none_or(|plan| plan.is_complete());
     let (health, verdict) = if causes.is_empty() {
-        let obstacle = diagnosis.start.and_then(|start| start.obstacle_line());
+        let obstacle = diagnosis.start.map(|start| start.describe_obstacle()).unwrap_or_default();
         (Health::Intact, MemberVerdict::Sound { obstacle })
     } else if is_complete {
         (Health::Repairable, MemberVerdict::Damaged(causes))
@@ -181,9 +187,13 @@ fn examine<'a>(
 
 // Verifies that data directories belong to different members of one cluster.
 
-const ONE_CLUSTER: &str = "Give the directories of one cluster. A repair, an edit or a restore \
-                           creates a new cluster, and keeps the old member in member.old-….";
-const EACH_MEMBER_ONCE: &str = "Give each member once: a copy would count twice towards a quorum.";
+const EACH_MEMBER_ONCE: &str = "give each member once: a copy would count twice towards a quorum";
+
+fn not_one_cluster(what: String) -> Failure {
+    Failure::new(what, "give the directories of one cluster").with(Note::fact(
+        "a repair, an edit or a restore creates a new cluster; the old member is in member.old-…",
+    ))
+}
 
 /// Refuses directories of different clusters, and the same member twice. `paths`, `directories` and
 /// `members` have the same order.
@@ -204,7 +214,7 @@ fn verify_one_cluster(
             && id != other_id
         {
             let what = format!("{both} have different cluster IDs, {id:x} and {other_id:x}");
-            return Err(Failure::new(what, ONE_CLUSTER));
+            return Err(not_one_cluster(what));
         }
         if let Some(id) = one.id()
             && other.id() == Some(id)
@@ -214,7 +224,7 @@ fn verify_one_cluster(
         // Without a WAL there is no cluster ID, but the database lists the members.
         if (one.id().is_none() || other.id().is_none()) && have_no_member_in_common(one, other) {
             let what = format!("{both} belong to clusters with no member in common");
-            return Err(Failure::new(what, ONE_CLUSTER));
+            return Err(not_one_cluster(what));
         }
     }
     Ok(())
@@ -232,9 +242,8 @@ fn have_no_member_in_common(one: &MemberState<'_>, other: &MemberState<'_>) -> b
 
 // The text output of `boltfs check DIR1 DIR2 DIR3`.
 
-/// The lines budgeted for the table: the headings and three members. With more members, the
-/// output can exceed [`MAX_LINES`].
-const TABLE_LINES: usize = 4;
+/// The lines budgeted for the verdict and the table, which has the headings and three members.
+const TABLE_LINES: usize = 5;
 
 const HEADINGS: [&str; 8] = [
     "DIRECTORY",
@@ -247,21 +256,38 @@ const HEADINGS: [&str; 8] = [
     "VERDICT",
 ];
 
-/// Returns a table of the members, the first findings, and the advice.
-fn report_text(report: &MembersReport<'_>) -> String {
+/// Returns the verdict, a table of the members, the first findings, and the advice.
+fn report_message(report: &MembersReport<'_>) -> Message {
     let comparison = &report.comparison;
-    let wals = comparison.wals.iter().map(|divergence| wal_line(report, divergence));
-    let records = comparison.records.iter().map(|divergence| records_line(report, divergence));
+    let records = comparison.records.iter().map(|divergence| Note::error(records_line(report, divergence)));
+    let wals = comparison.wals.iter().map(|divergence| {
+        let line = wal_line(report, divergence);
+        if divergence.is_split { Note::error(line) } else { Note::fact(line) }
+    });
     let mut findings: Vec<_> = records.chain(wals).collect();
     for (number, directory) in report.directories.iter().enumerate() {
-        if let Some(reason) = fit(directory.verdict.reasons(), 1, "--json").pop() {
-            findings.push(format!("{}: {reason}", report.quoted_path(number)));
-        }
+        let (first, others) = match &directory.verdict {
+            MemberVerdict::Damaged(causes) => match causes.split_first() {
+                Some((first, others)) => (first.as_str(), others.len()),
+                None => continue,
+            },
+            MemberVerdict::Unchecked(failure) => (failure.what(), 0),
+            MemberVerdict::Sound { .. } => continue,
+        };
+        let more = if others > 0 { format!(" ({others} more in --json)") } else { String::new() };
+        findings.push(Note::error(format!("{}: {first}{more}", report.quoted_path(number))));
     }
+    let unchecked = report.directories.iter().filter_map(|directory| match &directory.verdict {
+        MemberVerdict::Unchecked(failure) => Some(failure.notes().to_vec()),
+        MemberVerdict::Sound { .. } | MemberVerdict::Damaged(_) => None,
+    });
     let advice = report.advice();
-    let free_lines = MAX_LINES.saturating_sub(TABLE_LINES + advice.len()).max(1);
-    let lines = [format_table(report), fit(findings, free_lines, "--json"), advice];
-    lines.concat().join("\n") + "\n"
+    let free_lines = MAX_LINES.saturating_sub(TABLE_LINES + advice.notes.len()).max(1);
+    Message::outcome(advice.text)
+        .with_all(format_table(report).into_iter().map(Note::detail))
+        .with_all(fit(findings, free_lines, "--json"))
+        .with_all(unchecked.take(1).flatten())
+        .with_all(advice.notes)
 }
 
 fn format_cell(value: Option<impl Display>) -> String {
@@ -307,12 +333,12 @@ fn wal_line(report: &MembersReport<'_>, divergence: &WalDivergence) -> String {
             if newer == older { String::new() } else { format!(" (terms {newer} and {older})") };
         format!(
             "{ahead} and {behind} have diverged: their WALs have different entries at index \
-             {index}{terms}, which raft cannot reconcile."
+             {index}{terms}, which raft cannot reconcile"
         )
     } else {
         format!(
             "{behind} has uncommitted entries of term {older} from index {index} on, where {ahead} \
-             has term {newer}. Raft discards them."
+             has term {newer}; raft discards them"
         )
     }
 }
@@ -329,7 +355,7 @@ fn records_line(report: &MembersReport<'_>, divergence: &RecordDivergence) -> St
         }
     };
     format!(
-        "{one} and {other} have diverged in {}, first at revision {}: {detail}.",
+        "{one} and {other} have diverged in {}, first at revision {}: {detail}",
         count(divergence.count, "MVCC record"),
         divergence.revision
     )
@@ -368,7 +394,7 @@ fn report_json(report: &MembersReport<'_>) -> Value {
         json!({
             "directory": path_of(repair.directory),
             "state_of": path_of(choice.member),
-            "command": repair.command,
+            "command": repair.command.to_string(),
             "passed_over": passed_over,
             "missing_voters": missing_voters,
             "last_requests": {
@@ -379,6 +405,7 @@ fn report_json(report: &MembersReport<'_>) -> Value {
             },
         })
     };
+    let advice = report.advice();
     json!({
         "cluster_id": report.cluster_id.map(hex),
         "members": members,
@@ -387,7 +414,7 @@ fn report_json(report: &MembersReport<'_>) -> Value {
         "has_quorum": report.only_side().is_some_and(|(choice, _)| report.has_quorum(choice)),
         "continue_with": report.only_side().map(side_json),
         "sides": report.sides().map(side_json).collect::<Vec<_>>(),
-        "advice": report.advice(),
+        "advice": ([vec![advice.text], advice_json(&advice.notes)].concat()),
     })
 }
 

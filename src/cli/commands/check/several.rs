@@ -8,10 +8,12 @@ use serde_json::{Value, json};
 use super::discover::Discovered;
 use super::file::FileCheck;
 use super::json;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::{Message, Note};
 use crate::cli::exit::{FAILURE, SUCCESS, TROUBLE};
 use crate::etcd::open::Options;
-use crate::host::failure::{Failure, Result};
-use crate::host::terminal::stdout::print;
+use crate::host::failure::Result;
+use crate::host::terminal::stdout::{print, print_report};
 use crate::host::text::plural::{count, subject};
 use crate::host::text::quote::Quotable;
 use crate::k8s::encryption::EncryptionKeys;
@@ -71,7 +73,7 @@ pub(super) fn run(
         let files: Vec<_> = rows.iter().map(|row| &row.json).collect();
         print(&format!("{:#}\n", json!({ "files": files })))?;
     } else {
-        print(&summary(&rows, worst))?;
+        print_report(&summary(&rows, worst))?;
     }
     Ok(match worst.map(|row| row.health) {
         Some(Health::Damaged) => FAILURE,
@@ -80,7 +82,7 @@ pub(super) fn run(
     })
 }
 
-fn summary(rows: &[Row], worst: Option<&Row>) -> String {
+fn summary(rows: &[Row], worst: Option<&Row>) -> Message {
     let kinds = [Health::Damaged, Health::Unchecked, Health::Warnings, Health::Sound];
     let mut counts = Vec::new();
     for health in kinds {
@@ -90,10 +92,8 @@ fn summary(rows: &[Row], worst: Option<&Row>) -> String {
         }
     }
     let counts = counts.join(", ");
-    let next = worst.map_or(String::new(), |row| {
-        format!("See what to do: boltfs check {}\n", row.path.maybe_quote())
-    });
-    format!("{}: {counts}.\n{next}", count(rows.len() as u64, "path"))
+    let next = worst.map(|row| Note::hint("see what to do").run(CommandLine::on("check", &row.path)));
+    Message::outcome(format!("{}: {counts}", count(rows.len() as u64, "path"))).with_all(next)
 }
 
 impl Row {
@@ -101,19 +101,15 @@ impl Row {
         match database {
             Discovered::Database(path) => match FileCheck::run(path, options, keys) {
                 Ok(check) => Row::checked(path, &check),
-                Err(failure) => Row::failed(path, Health::Unchecked, &failure),
+                Err(failure) => Row::failed(path, Health::Unchecked, failure.what()),
             },
             Discovered::WithoutMetaPages(path) => {
-                let failure = Failure::new("both meta pages are lost", "");
-                Row::failed(path, Health::Damaged, &failure)
+                Row::failed(path, Health::Damaged, "both meta pages are lost")
             }
             Discovered::DataDirectory(path) => {
-                let failure = Failure::new("an etcd data directory has a check of its own", "");
-                Row::failed(path, Health::Unchecked, &failure)
+                Row::failed(path, Health::Unchecked, "an etcd data directory has a check of its own")
             }
-            Discovered::Unreadable(path, why) => {
-                Row::failed(path, Health::Unchecked, &Failure::new(why.to_string(), ""))
-            }
+            Discovered::Unreadable(path, why) => Row::failed(path, Health::Unchecked, &why.to_string()),
         }
     }
 
@@ -135,15 +131,15 @@ impl Row {
         Row { path: path.to_owned(), health, text, json }
     }
 
-    fn failed(path: &Path, health: Health, failure: &Failure) -> Row {
+    fn failed(path: &Path, health: Health, why: &str) -> Row {
         Row {
             path: path.to_owned(),
             health,
-            text: format!("{}: {}", health.word(), failure.what()),
+            text: format!("{}: {why}", health.word()),
             json: json!({
                 "database": path.to_string_lossy(),
                 "status": health.word(),
-                "message": failure.what(),
+                "message": why,
             }),
         }
     }

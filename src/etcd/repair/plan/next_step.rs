@@ -2,35 +2,59 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{NAME, NotReplayed, Plan, Refusal, StateSource};
+use super::{FORCE, FORCE_NEW_CLUSTER, NAME, NotReplayed, Plan, Refusal, StateSource};
 use crate::etcd::datadir::notices;
 use crate::etcd::directory::DataDir;
 use crate::etcd::repair::ownership::Ownership;
 use crate::etcd::repair::rebuild::report::{RevisionRange, Unproved, WholeState};
 use crate::fs::program::wal::WalOptions;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;
+use crate::host::invocation::{self, Reader};
+use crate::host::terminal::message::Note;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
+use crate::ops::notes::{nothing_written, split};
 
-const SEVERAL_MEMBERS: &str = "If the other members have quorum, replace this one: `etcdctl member \
-    remove`, then `etcdctl member add`. Otherwise compare them (boltfs check DIR1 DIR2 …), or \
-    continue with this one alone.";
+const REPLACE_MEMBER: &str =
+    "if the others have quorum, replace this one: `etcdctl member remove`, `etcdctl member add`";
 
-/// The arguments of a command, which the printed commands repeat.
+/// The arguments of a repair, which the printed commands repeat.
 #[derive(Debug, Clone)]
 pub struct Invocation<'a> {
     /// The data directory, as given.
     pub directory: &'a Path,
     /// The options about the WAL.
     pub wal: &'a WalOptions,
-    /// The options of `boltfs repair` that decide on the state, each as it is typed.
-    pub options: Vec<String>,
-    /// The options that name files to create, each as it is typed.
-    pub files: Vec<String>,
-    /// `--name` and `--peer-url`, each as it is typed.
-    pub member: Vec<String>,
+    /// The inputs.
+    pub from: Vec<&'a Path>,
+    /// `--force`
+    pub force: bool,
+    /// `--force-new-cluster`
+    pub force_new_cluster: bool,
+    /// The options that name files to create.
+    pub files: Vec<(&'static str, &'a Path)>,
+    /// The member, if the user has named it.
+    pub member: Option<MemberName<'a>>,
     /// The newest etcd snapshot among the inputs.
     pub backup: Option<Backup>,
+}
+
+/// The values of `--name` and `--peer-url`.
+#[derive(Debug, Clone, Copy)]
+pub struct MemberName<'a> {
+    /// The name.
+    pub name: &'a str,
+    /// The peer URLs, if any were given.
+    pub peer_urls: &'a [String],
+}
+
+impl MemberName<'_> {
+    /// Adds the options to `command`.
+    pub fn add_to(self, command: CommandLine) -> CommandLine {
+        let named = command.option(NAME, self.name);
+        self.peer_urls.iter().fold(named, |command, url| command.option("--peer-url", url))
+    }
 }
 
 /// An etcd snapshot that was given with `--from`.
@@ -48,100 +72,117 @@ impl<'a> Invocation<'a> {
         Invocation {
             directory,
             wal,
-            options: Vec::new(),
+            from: Vec::new(),
+            force: false,
+            force_new_cluster: false,
             files: Vec::new(),
-            member: Vec::new(),
+            member: None,
             backup: None,
         }
+    }
+
+    /// Returns the `boltfs repair` command. The flags that decide on the state are explicit,
+    /// because the directory can be an old `member`, which the user has not named.
+    pub fn command(&self) -> CommandLine {
+        let command = CommandLine::on("repair", for_reader(self.directory))
+            .flag_if(self.wal.include_uncommitted, "--include-uncommitted")
+            .flag_if(self.wal.keep_later, "--keep-later");
+        let from = self.from.iter().map(|&path| ("--from", path));
+        let command = from
+            .chain(self.files.iter().copied())
+            .fold(command, |command, (flag, path)| command.path_option(flag, for_reader(path)))
+            .flag_if(self.force, FORCE)
+            .flag_if(self.force_new_cluster, FORCE_NEW_CLUSTER);
+        self.member.into_iter().fold(command, |command, member| member.add_to(command))
+    }
+}
+
+/// Returns `path`, which the user may have typed, in a form that is valid for the reader.
+pub(super) fn for_reader(path: &Path) -> PathBuf {
+    match invocation::reader() {
+        Reader::Here => path.to_owned(),
+        Reader::Elsewhere => std::path::absolute(path).unwrap_or_else(|_| path.to_owned()),
     }
 }
 
 impl Plan {
-    /// Returns the lines with the next step. The last one ends in the command.
-    pub fn next_step(&self, invocation: &Invocation<'_>) -> Vec<String> {
-        let mut lines = Vec::new();
+    /// Returns the notes with the next step. The last hint has the command.
+    pub fn next_step(&self, invocation: &Invocation<'_>) -> Vec<Note> {
+        let mut notes = Vec::new();
         if self.other_members > 0 {
             let members = self.other_members + 1;
-            lines.push(format!("This is one of {members} members. {SEVERAL_MEMBERS}"));
+            let compare = CommandLine::new("check").placeholder("DIR1").placeholder("DIR2");
+            notes.extend([
+                Note::fact(format!("this is one of {members} members")),
+                Note::hint(REPLACE_MEMBER),
+                Note::hint("otherwise continue with this one alone, or compare all members").run(compare),
+            ]);
         }
-        if invocation.member.is_empty() {
-            lines.extend(self.explain_placeholders(invocation.directory));
+        if invocation.member.is_none() {
+            notes.extend(self.explain_placeholders(invocation.directory));
         }
         let database = DataDir::at(invocation.directory).database();
-        lines.extend(self.offer_of_whole_state(&database, invocation));
-        lines.push(self.own_step(invocation));
-        lines
+        notes.extend(self.offer_of_whole_state(&database, invocation));
+        notes.extend(self.own_step(invocation));
+        notes
     }
 
     /// Offers a state that the cluster had, in place of a mixture. `database` is the path that the
     /// damaged directory's database has now.
-    pub fn offer_of_whole_state(
-        &self,
-        database: &Path,
-        invocation: &Invocation<'_>,
-    ) -> Option<String> {
+    pub fn offer_of_whole_state(&self, database: &Path, invocation: &Invocation<'_>) -> Option<Note> {
         let WholeState { snapshot, revision } = self.report.whole_state.as_ref()?;
         let command = match snapshot {
             Some(snapshot) if self.is_unproved(snapshot) => return None,
             Some(snapshot) => self.restore_command(snapshot, invocation),
-            None => self.restore_command(database, invocation) + " --ignore-wal",
+            None => self.restore_command(database, invocation).flag("--ignore-wal"),
         };
-        Some(format!(
-            "For the whole state of revision {revision} instead, without any later write: {command}"
-        ))
+        let offer = format!("for the whole state of revision {revision} instead, without any later write");
+        Some(Note::hint(offer).run(command))
     }
 
     /// Returns the next step for this member alone.
-    fn own_step(&self, invocation: &Invocation<'_>) -> String {
+    fn own_step(&self, invocation: &Invocation<'_>) -> Vec<Note> {
         let command = self.command(invocation, |_| true);
         // The refusals are sorted, the gravest first. `next_step` covers those about members.
         let gravest = self
             .refusals
             .iter()
             .find(|refusal| !matches!(refusal, Refusal::OtherMembers | Refusal::NoMemberName));
-
-        // Data that can still be brought back comes first.
-        if let Some(Refusal::DiscardedEntries(discarded)) = gravest {
-            return discarded.advice();
-        }
-        if let Some(Refusal::LostUsers | Refusal::LostDatabase) = gravest {
-            return self.step_with_backup(invocation);
-        }
-        if gravest.is_none() && self.would_backup_help() {
-            return format!("{}: add --from SNAPSHOT. Run: {command}", self.backup_advice());
-        }
-
-        match gravest {
+        let purpose = match gravest {
+            // Data that can still be brought back comes first.
+            Some(Refusal::DiscardedEntries(discarded)) => return discarded.advice(),
+            Some(Refusal::LostUsers | Refusal::LostDatabase) => {
+                return vec![self.step_with_backup(invocation)];
+            }
+            None if self.would_backup_help() => {
+                return vec![self.offer_of_backup(), Note::hint("to repair it").run(command)];
+            }
             Some(Refusal::MostKeysDropped) => format!(
-                "A repair drops {} keys and keeps {}. To accept that, run: {command}",
+                "a repair drops {} keys and keeps {}; to accept that",
                 self.dropped_keys(),
                 self.keys
             ),
-            Some(Refusal::DivergedInput(path)) => {
-                format!("To repair without {}, run: {command}", path.maybe_quote())
+            Some(Refusal::DivergedInput(path)) => format!("to repair without {}", path.maybe_quote()),
+            Some(Refusal::UnprovedInput(path)) => {
+                format!("if {} is a state that this cluster went on from", path.maybe_quote())
             }
-            Some(Refusal::UnprovedInput(path)) => format!(
-                "If {} is a state that this cluster went on from, run: {command}",
-                path.maybe_quote()
-            ),
             Some(Refusal::UnknownPermissions) => {
-                format!("To judge the WAL's writes by the last known permissions, run: {command}")
+                "to judge the WAL's writes by the last known permissions".to_owned()
             }
-            Some(Refusal::NoWalDirectory) => format!("If the WAL is lost, run: {command}"),
-            Some(Refusal::V2Keys) => {
-                format!("A repair drops the keys of the v2 store. To accept that, run: {command}")
-            }
-            _ => format!("Run: {command}"),
-        }
+            Some(Refusal::NoWalDirectory) => "if the WAL is lost".to_owned(),
+            Some(Refusal::V2Keys) => "a repair drops the keys of the v2 store; to accept that".to_owned(),
+            Some(Refusal::OtherMembers | Refusal::NoMemberName) | None => "to repair it".to_owned(),
+        };
+        vec![Note::hint(purpose).run(command)]
     }
 
     /// Returns the step that asks for a backup, without which the plan is refused.
-    pub(super) fn step_with_backup(&self, invocation: &Invocation<'_>) -> String {
+    fn step_with_backup(&self, invocation: &Invocation<'_>) -> Note {
         // Omit the --force that would accept lost keys: the backup should supply them.
         let command = self.command(invocation, |refusal| {
             !matches!(refusal, Refusal::LostDatabase | Refusal::MostKeysDropped)
         });
-        format!("A backup is needed. Run: {command} --from SNAPSHOT")
+        Note::hint("a backup is needed").run(command.placeholder_option("--from", "SNAPSHOT"))
     }
 
     /// Returns true if a backup can improve the state, and no input of this history was given.
@@ -162,12 +203,15 @@ impl Plan {
     pub fn backup_advice(&self) -> String {
         match self.report.missing.first() {
             Some(RevisionRange { first, .. }) => {
-                format!(
-                    "A backup of revision {first} or later can fill the gaps up to its revision"
-                )
+                format!("a backup of revision {first} or later can fill the gaps up to its revision")
             }
-            None => "A backup can fill the gaps".to_owned(),
+            None => "a backup can fill the gaps".to_owned(),
         }
+    }
+
+    /// Returns the hint to give a backup to a repair that has not run yet.
+    pub fn offer_of_backup(&self) -> Note {
+        Note::hint(format!("{}: add --from SNAPSHOT", self.backup_advice()))
     }
 
     /// Returns true if `boltfs repair` cannot tell which member the directory is.
@@ -175,239 +219,212 @@ impl Plan {
         self.refusals.iter().any(|refusal| matches!(refusal, Refusal::NoMemberName))
     }
 
-    /// Returns the options that name the member, with placeholders, if its name is lost.
-    pub fn member_placeholders(&self) -> Vec<String> {
+    fn lacks_peer_url(&self) -> bool {
+        self.members.iter().all(|member| member.name.is_empty())
+    }
+
+    /// Adds the options that name the member, with placeholders, if its name is lost.
+    pub fn add_placeholders(&self, command: CommandLine) -> CommandLine {
         if !self.lacks_member_name() {
-            return Vec::new();
+            return command;
         }
-        let mut options = vec![format!("{NAME} NAME")];
-        if self.members.iter().all(|member| member.name.is_empty()) {
-            options.push("--peer-url URL".to_owned());
-        }
-        options
+        let named = command.placeholder_option(NAME, "NAME");
+        if self.lacks_peer_url() { named.placeholder_option("--peer-url", "URL") } else { named }
     }
 
-    /// Says how to fill in the [`member_placeholders`](Self::member_placeholders) of `directory`.
-    pub fn explain_placeholders(&self, directory: &Path) -> Option<String> {
-        let values = match self.member_placeholders().len() {
-            0 => return None,
-            1 => "NAME by the --name",
-            _ => "NAME and URL by the --name and peer URL",
-        };
-        Some(format!("Replace {values} of the etcd that ran on {}.", directory.maybe_quote()))
-    }
-
-    /// Returns the options that name the member: those of `invocation`, or else placeholders.
-    fn member_options(&self, invocation: &Invocation<'_>) -> Vec<String> {
-        if invocation.member.is_empty() {
-            self.member_placeholders()
+    /// Says how to fill in the [placeholders](Self::add_placeholders) of `directory`.
+    pub fn explain_placeholders(&self, directory: &Path) -> Option<Note> {
+        let values = if self.lacks_peer_url() {
+            "NAME and URL by the --name and peer URL"
         } else {
-            invocation.member.clone()
-        }
+            "NAME by the --name"
+        };
+        let text = format!("replace {values} of the etcd that ran on {}", directory.maybe_quote());
+        self.lacks_member_name().then(|| Note::hint(text))
     }
 
-    /// Returns `wal` with `--include-uncommitted` if the plan has skipped requests. Their clients
-    /// may have had an answer.
-    pub fn wal_options_with_uncommitted(&self, wal: &WalOptions) -> WalOptions {
-        let has_skipped =
-            self.report.unproved.iter().any(|doubt| matches!(doubt, Unproved::Uncommitted { .. }));
-        wal.keeping_skipped(has_skipped)
+    /// Returns true if the plan has skipped requests. Their clients may have had an answer, so an
+    /// advised command gets `--include-uncommitted`.
+    pub fn has_skipped_requests(&self) -> bool {
+        self.report.unproved.iter().any(|doubt| matches!(doubt, Unproved::Uncommitted { .. }))
     }
 
     /// Returns the `boltfs repair` command with the flags that override the accepted refusals.
-    pub fn command(
-        &self,
-        invocation: &Invocation<'_>,
-        is_accepted: fn(&Refusal) -> bool,
-    ) -> String {
-        let mut flags: Vec<_> = self
-            .refusals
-            .iter()
-            .filter(|refusal| is_accepted(refusal))
-            .filter_map(Refusal::flag)
-            .collect();
-        flags.sort_unstable();
-        flags.dedup();
-        flags
-            .retain(|&flag| flag != NAME && invocation.options.iter().all(|option| option != flag));
-        let member = self.member_options(invocation);
-        let options = invocation.options.iter().chain(&invocation.files).map(String::as_str);
-        let options = options.chain(flags).chain(member.iter().map(String::as_str));
-
-        let wal = self.wal_options_with_uncommitted(invocation.wal);
-        let mut command = wal.command("repair", invocation.directory);
-        for option in options {
-            command.push(' ');
-            command.push_str(option);
+    pub fn command(&self, invocation: &Invocation<'_>, is_accepted: fn(&Refusal) -> bool) -> CommandLine {
+        let needs = |flag| {
+            self.refusals.iter().any(|refusal| is_accepted(refusal) && refusal.flag() == Some(flag))
+        };
+        let command = Invocation {
+            force: invocation.force || needs(FORCE),
+            force_new_cluster: invocation.force_new_cluster || needs(FORCE_NEW_CLUSTER),
+            wal: &WalOptions {
+                include_uncommitted: invocation.wal.include_uncommitted || self.has_skipped_requests(),
+                ..invocation.wal.clone()
+            },
+            ..invocation.clone()
         }
-        command
+        .command();
+        if invocation.member.is_some() { command } else { self.add_placeholders(command) }
     }
 
     /// Returns the `boltfs etcd restore` command that replaces the directory by `source`.
-    pub(super) fn restore_command(&self, source: &Path, invocation: &Invocation<'_>) -> String {
-        let source = source.maybe_quote();
-        let shown = invocation.directory.maybe_quote();
-        let mut command = format!("boltfs etcd restore {source} {shown}");
-        if let Some(dir) = &invocation.wal.dir {
-            command.push_str(&format!(" --wal-dir {}", dir.maybe_quote()));
-        }
+    fn restore_command(&self, source: &Path, invocation: &Invocation<'_>) -> CommandLine {
         let needs_force = self
             .refusals
             .iter()
             .any(|refusal| matches!(refusal, Refusal::NoWalDirectory | Refusal::V2Keys));
-        if needs_force {
-            command.push_str(" --force");
-        }
-        let mut member = self.member_options(invocation);
+        let command = invocation.restore_from(source).flag_if(needs_force, FORCE);
         // A snapshot lists all members, and does not say which one the directory is.
         let own = self.members.iter().find(|own| own.id == self.member_id && !own.name.is_empty());
-        if let Some(own) = own.filter(|_| member.is_empty() && self.other_members > 0) {
-            member.push(format!("{NAME} {}", own.name.maybe_quote()));
+        match (invocation.member, own) {
+            (Some(member), _) => member.add_to(command),
+            (None, Some(own)) if self.other_members > 0 && !self.lacks_member_name() => {
+                command.option(NAME, &own.name)
+            }
+            (None, _) => self.add_placeholders(command),
         }
-        member.insert(0, command);
-        member.join(" ")
+    }
+}
+
+impl Invocation<'_> {
+    /// Starts the command that replaces the directory by `source`. The options about the entries
+    /// of the directory's WAL do not apply to that source.
+    pub fn restore_from(&self, source: &Path) -> CommandLine {
+        CommandLine::new("etcd restore")
+            .path(for_reader(source))
+            .database(for_reader(self.directory))
+            .without("--include-uncommitted")
+            .without("--keep-later")
     }
 }
 
 // The message for each refusal of a plan: the reason, then the next step.
 
-const RESTORED_BY_ETCDUTL: &str = "If etcdutl restored the cluster from this snapshot, repeat that \
-    command with --data-dir NEW, and repair with --from NEW/member/snap/db --force instead.";
-
-/// Returns the failure of a repair that has changed nothing, with one line for each of `lines`.
-pub fn not_repaired(lines: &[String]) -> Failure {
-    Failure::with_lines("not repaired. Nothing was written.", lines)
+/// Returns the failure of a repair that has changed nothing.
+pub fn not_repaired(reason: &str) -> Failure {
+    let mut lines = split(Note::detail(format!("not repaired: {reason}")));
+    Failure::of(lines.remove(0).text).with_all(lines).with(nothing_written())
 }
 
 /// Returns the failure of a restore whose WAL cannot be replayed over the snapshot at `path`.
 pub fn not_continued(path: &Path, reason: &NotReplayed) -> Failure {
     let shown = path.maybe_quote();
+    let why = split(Note::detail(reason.to_string()));
+    let alone = Note::hint("leave out --wal to restore the snapshot alone");
     let next = match reason {
         NotReplayed::OtherHistory(_) | NotReplayed::Mismatch { .. } => {
-            return Failure::new(
-                format!("the WAL does not continue {shown}: {reason}"),
-                "If the cluster was restored or edited since, give the directory that the snapshot \
-                 was taken from, perhaps a member.old-…. A salvaged database that lacks records \
-                 does not match its WAL: give an older, intact snapshot. Or leave out --wal.",
-            );
+            return Failure::of(format!("the WAL does not continue {shown}")).with_all(why).with_all([
+                Note::hint("after a restore or an edit, give the snapshot's own directory, perhaps a member.old-…"),
+                Note::hint("in place of a salvaged database that lacks records, give an older, intact snapshot"),
+                alone,
+            ]);
         }
-        NotReplayed::Failed { revision: Some(revision), .. } => format!(
-            "Stop before that entry with --revision {revision}, or give a directory whose database \
-             has applied the entry: its revision tells the outcome."
-        ),
-        _ => "Leave out --wal to restore the snapshot alone.".to_owned(),
+        NotReplayed::Failed { revision: Some(revision), .. } => vec![
+            Note::hint(format!("stop before that entry with --revision {revision}")),
+            Note::hint("or give a directory whose database has applied the entry"),
+        ],
+        _ => vec![alone],
     };
-    let what = format!("the WAL cannot be replayed over {shown}: {reason}");
-    Failure::new(what, next)
+    Failure::of(format!("the WAL cannot be replayed over {shown}")).with_all(why).with_all(next)
 }
 
 impl Plan {
     /// Explains one of the plan's refusals.
     pub fn failure(&self, refusal: &Refusal, invocation: &Invocation<'_>) -> Failure {
         let shown = invocation.directory.maybe_quote();
-        let reason = match refusal {
-            Refusal::LostUsers => return not_repaired(&self.explain_lost_users(invocation)),
-            Refusal::LostDatabase => return not_repaired(&self.explain_lost_database(invocation)),
-            Refusal::DiscardedEntries(discarded) => {
-                format!("{}. --force repairs without those entries.", discarded.describe())
+        let failure = match refusal {
+            Refusal::LostUsers => return self.explain_lost_users(invocation),
+            Refusal::LostDatabase => return self.explain_lost_database(invocation),
+            Refusal::DiscardedEntries(discarded) => not_repaired(&discarded.describe())
+                .with(Note::hint("--force repairs without those entries")),
+            Refusal::DivergedInput(path) => {
+                let input = path.maybe_quote();
+                let go_back = format!("to drop the writes of {shown}, and go back to {input}");
+                not_repaired(&format!("{input} and {shown} have different histories"))
+                    .with(Note::hint(go_back).run(self.restore_command(path, invocation)))
             }
-            Refusal::DivergedInput(path) => format!(
-                "To drop the writes of {shown}, and go back to {}: {}",
-                path.maybe_quote(),
-                self.restore_command(path, invocation)
-            ),
-            Refusal::UnprovedInput(path) => format!(
-                "{} may not belong to {shown}: {}. With it, a repair gives {}",
-                path.maybe_quote(),
-                Ownership::Unproved,
-                self.outcome()
-            ),
-            Refusal::UnknownPermissions => format!(
-                "etcd may have denied writes in the WAL of {shown}: the permissions of that time \
-                 are unknown. By the last known ones, a repair gives {}",
-                self.outcome()
-            ),
-            Refusal::MostKeysDropped => format!(
-                "A repair of {shown} would keep {}, and drop {} that no known request has \
-                 deleted. --dry-run --json lists them.",
+            Refusal::UnprovedInput(path) => {
+                not_repaired(&format!("{} may not belong to {shown}", path.maybe_quote()))
+                    .with_all(split(Note::fact(Ownership::Unproved.to_string())))
+                    .with_all(self.forecast("with it, a repair gives"))
+            }
+            Refusal::UnknownPermissions => {
+                not_repaired(&format!("etcd may have denied writes in the WAL of {shown}"))
+                    .with(Note::fact("the permissions of that time are unknown"))
+                    .with_all(self.forecast("by the last known ones, a repair gives"))
+            }
+            Refusal::MostKeysDropped => not_repaired(&format!(
+                "{shown} would keep {}, and drop {} that no known request has deleted",
                 count(self.keys, "key"),
                 self.dropped_keys()
-            ),
-            Refusal::OtherMembers => format!(
-                "--force-new-cluster makes {shown} the only member of a new cluster, with {}",
-                self.outcome()
-            ),
-            Refusal::NoWalDirectory => format!(
-                "{shown} has no WAL directory, and etcd's last writes may be only there. If etcd \
-                 runs with --wal-dir, give boltfs the same option; otherwise add --force."
-            ),
-            Refusal::NoMemberName => {
-                format!("No file in {shown} says which member this is, or has its peer URL.")
-            }
-            Refusal::V2Keys => format!(
-                "{}. {}",
-                notices::v2_keys(invocation.directory, self.v2_keys),
-                notices::SAVE_V2_KEYS
-            ),
+            ))
+            .with(Note::hint("--dry-run --json lists them")),
+            Refusal::OtherMembers => not_repaired(&format!("{shown} is one of several members"))
+                .with(Note::fact("--force-new-cluster makes it the only member of a new cluster"))
+                .with_all(self.forecast("that repair gives")),
+            Refusal::NoWalDirectory => not_repaired(&format!("{shown} has no WAL directory"))
+                .with(Note::warning("etcd's last writes may be only there"))
+                .with(Note::hint("if etcd runs with --wal-dir, give boltfs the same option")),
+            Refusal::NoMemberName => not_repaired(&format!(
+                "no file in {shown} says which member this is, or has its peer URL"
+            )),
+            Refusal::V2Keys => not_repaired(&notices::v2_keys(invocation.directory, self.v2_keys))
+                .with(notices::save_v2_keys()),
         };
-        let mut lines = vec![reason];
-        lines.extend(self.notes_on_inputs().into_iter().take(1));
-        if let Refusal::DivergedInput(_) = refusal {
-            lines.reverse();
-        }
-        lines.extend(self.next_step(invocation));
-        not_repaired(&lines)
+        failure.with_all(self.first_note_on_inputs()).with_all(self.next_step(invocation))
     }
 
-    fn explain_lost_users(&self, invocation: &Invocation<'_>) -> Vec<String> {
+    /// Describes the result of a repair that has not run, after the words `lead`.
+    pub fn forecast(&self, lead: &str) -> Vec<Note> {
+        let mut notes = self.losses();
+        notes.extend(split(Note::fact(format!("{lead} {}", self.outcome()))));
+        notes
+    }
+
+    fn first_note_on_inputs(&self) -> Vec<Note> {
+        self.notes_on_inputs().into_iter().take(1).map(Note::fact).flat_map(split).collect()
+    }
+
+    fn explain_lost_users(&self, invocation: &Invocation<'_>) -> Failure {
         let shown = invocation.directory.maybe_quote();
-        let reason = format!(
-            "The users and roles of {shown} are lost, and authentication may have been enabled. A \
-             repair never disables it."
-        );
+        let failure = not_repaired(&format!("the users and roles of {shown} are lost"))
+            .with(Note::fact("authentication may have been enabled, and a repair never disables it"));
         let Some(backup) = &invocation.backup else {
-            return vec![reason, self.step_with_backup(invocation)];
+            return failure.with(self.step_with_backup(invocation));
         };
-        let get_command = invocation.wal.command("etcd get", invocation.directory);
         let why = match self.why_not_replayed(&backup.path) {
             Some(why @ NotReplayed::OtherHistory(_)) => why.to_string(),
             _ => "only a snapshot with authentication enabled does".to_owned(),
         };
-        vec![
-            reason,
-            format!("{} does not supply them: {why}.", backup.path.maybe_quote()),
-            format!("Without one, save the {} left: {get_command}", count(self.keys, "key")),
-        ]
+        let unused = format!("{} does not supply them: {why}", backup.path.maybe_quote());
+        let save = format!("without one, save the {} left", count(self.keys, "key"));
+        failure
+            .with_all(split(Note::fact(unused)))
+            .with(Note::hint(save).run(CommandLine::on("etcd get", invocation.directory)))
     }
 
-    fn explain_lost_database(&self, invocation: &Invocation<'_>) -> Vec<String> {
-        let mut lines = vec![format!(
-            "The database of {} is lost, and the WAL does not begin with the cluster, so most \
-             keys would be missing. To start etcd with the {} left, add --force.",
-            invocation.directory.maybe_quote(),
-            count(self.keys, "key")
-        )];
+    fn explain_lost_database(&self, invocation: &Invocation<'_>) -> Failure {
+        let shown = invocation.directory.maybe_quote();
+        let keys = count(self.keys, "key");
+        let failure = not_repaired(&format!("the database of {shown} is lost, so most keys would be missing"))
+            .with(Note::background("the WAL does not begin with the cluster"))
+            .with(Note::hint(format!("to start etcd with the {keys} left, add --force")));
         let Some(backup) = &invocation.backup else {
-            lines.push(self.step_with_backup(invocation));
-            return lines;
+            return failure.with(self.step_with_backup(invocation));
         };
         if self.is_foreign(&backup.path) {
-            lines.extend(self.notes_on_inputs().into_iter().take(1));
-            lines.push(self.step_with_backup(invocation));
-            return lines;
+            return failure.with_all(self.first_note_on_inputs()).with(self.step_with_backup(invocation));
         }
-        lines.extend(self.explain_unused_backup(backup, invocation));
         let condition = if self.is_unproved(&backup.path) {
             "and if this one is the cluster's own, "
         } else {
             ""
         };
-        lines.push(format!(
-            "A later snapshot loses less. Without one, {condition}go back to revision {}: {}",
-            backup.revision,
-            self.restore_command(&backup.path, invocation)
-        ));
-        lines
+        let go_back = format!("without one, {condition}go back to revision {}", backup.revision);
+        failure
+            .with_all(self.explain_unused_backup(backup, invocation))
+            .with(Note::hint("a later snapshot loses less"))
+            .with(Note::hint(go_back).run(self.restore_command(&backup.path, invocation)))
     }
 
     /// Returns true if `input` belongs to another cluster. No printed command names such an input.
@@ -427,22 +444,25 @@ impl Plan {
     }
 
     /// Says why the WAL was not replayed over `backup`.
-    fn explain_unused_backup(&self, backup: &Backup, invocation: &Invocation<'_>) -> Vec<String> {
+    fn explain_unused_backup(&self, backup: &Backup, invocation: &Invocation<'_>) -> Vec<Note> {
         let Some(reason) = self.why_not_replayed(&backup.path) else {
             return Vec::new();
         };
         let shown = backup.path.maybe_quote();
         if !matches!(reason, NotReplayed::Mismatch { is_restored, .. } if *is_restored) {
-            return vec![format!("The WAL does not continue {shown}: {reason}.")];
+            return split(Note::fact(format!("the WAL does not continue {shown}: {reason}")));
         }
-        let mut lines = vec![format!(
-            "The WAL does not continue {shown}, which is from before the last repair or restore, \
-             or of another cluster."
-        )];
+        let mut notes = vec![
+            Note::fact(format!("the WAL does not continue {shown}")),
+            Note::detail("which is from before the last repair or restore, or of another cluster"),
+        ];
         // boltfs keeps the `member` that it replaces; etcdutl writes a new directory.
         if DataDir::at(invocation.directory).other_generations().is_empty() {
-            lines.push(RESTORED_BY_ETCDUTL.to_owned());
+            notes.extend([
+                Note::hint("if etcdutl restored the cluster from this snapshot, repeat that with --data-dir NEW,"),
+                Note::detail("and repair with --from NEW/member/snap/db --force instead"),
+            ]);
         }
-        lines
+        notes
     }
 }

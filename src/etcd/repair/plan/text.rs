@@ -4,7 +4,11 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
 
+use super::next_step::for_reader;
 use super::{Exactness, NotReplayed, Plan, StateSource};
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::{Note, NoteKind};
+use crate::ops::notes::split;
 use crate::etcd::repair::audit::{Lack, Loss, Witness};
 use crate::etcd::repair::rebuild::report::{KeyDoubt, RevisionRange, Unproved};
 use crate::host::text::plural::{self, count, subject};
@@ -185,21 +189,26 @@ impl Plan {
     }
 
     /// Says how to read the [`offered_keys`](Self::offered_keys), if there are any.
-    pub fn advice_on_offered_keys(&self) -> Option<String> {
-        if self.offered_keys().is_empty() {
-            return None;
-        }
-        let input = self.inputs.first()?;
-        Some(format!(
-            "The keys that only the snapshot has are not merged, because they may have been \
-             deleted. Read them with: boltfs etcd get {} KEY",
-            input.maybe_quote()
-        ))
+    pub fn advice_on_offered_keys(&self) -> Vec<Note> {
+        let Some(input) = self.inputs.first().filter(|_| !self.offered_keys().is_empty()) else {
+            return Vec::new();
+        };
+        let get = CommandLine::new("etcd get").path(for_reader(input)).placeholder("KEY");
+        vec![
+            Note::fact("the keys that only the snapshot has are not merged: they may have been deleted"),
+            Note::hint("to read them").run(get),
+        ]
     }
 
     /// Describes the doubts and losses that concern no single key.
     pub(super) fn doubts(&self) -> Vec<String> {
-        let mut doubts: Vec<_> = self.report.unproved.iter().map(ToString::to_string).collect();
+        let of_source = self.report.unproved.iter().map(ToString::to_string);
+        of_source.chain(self.doubts_of_audit()).collect()
+    }
+
+    /// Describes those doubts that are not an [`Unproved`] of the source.
+    fn doubts_of_audit(&self) -> Vec<String> {
+        let mut doubts = Vec::new();
         if self.report.has_lost_auth || self.audit.lacks_users {
             let doubt = "authentication may have been enabled, and its users and roles are lost";
             doubts.push(doubt.to_owned());
@@ -230,10 +239,10 @@ impl Plan {
         let note = |(path, why): &(PathBuf, NotReplayed)| {
             let path = path.maybe_quote();
             if let NotReplayed::OtherHistory(_) = why {
-                return Some(format!("{path} is not used for this directory: {why}."));
+                return Some(format!("{path} is not used for this directory: {why}"));
             }
             needs_replay
-                .then(|| format!("The snapshot was not replayed with the WAL ({path}): {why}."))
+                .then(|| format!("the snapshot was not replayed with the WAL ({path}): {why}"))
         };
         self.not_replayed.iter().filter_map(note).collect()
     }
@@ -262,8 +271,11 @@ impl Plan {
 
 // A plan in a few lines, for the terminal: the outcome with numbers, and the gravest findings.
 
-/// The number of lines that `check` and `repair` print about a data directory, at most.
+/// The number of lines that `check` and `repair` aim at for a data directory. Losses and next
+/// steps are never left out for it.
 pub const MAX_LINES: usize = 12;
+/// The number of findings that are shown even if they do not fit.
+const MIN_FINDINGS: usize = 2;
 /// The number of lines with findings, if they fit.
 const MAX_FINDINGS: usize = 5;
 /// The number of keys or ranges that a line names.
@@ -271,60 +283,118 @@ const SHOWN_ITEMS: usize = 3;
 /// The length in bytes from which a key is cut.
 const SHOWN_KEY_LEN: usize = 80;
 
-/// Keeps the first `max_lines` lines. The last one then counts the omitted lines, and refers to
-/// `full_report` for them.
-pub fn fit(mut lines: Vec<String>, max_lines: usize, full_report: &str) -> Vec<String> {
-    let omitted = lines.len().saturating_sub(max_lines);
-    lines.truncate(max_lines);
-    if let Some(last) = lines.last_mut()
+/// Keeps the first `max_notes` notes, and splits the long ones. The last one then counts the
+/// omitted notes, and refers to `full_report` for them.
+pub fn fit(mut notes: Vec<Note>, max_notes: usize, full_report: &str) -> Vec<Note> {
+    let omitted = notes.len().saturating_sub(max_notes);
+    notes.truncate(max_notes);
+    if let Some(last) = notes.last_mut()
         && omitted > 0
     {
-        last.push_str(&format!(" ({omitted} more in {full_report})"));
+        last.text.push_str(&format!(" ({omitted} more in {full_report})"));
     }
-    lines
+    notes.into_iter().flat_map(split).collect()
 }
 
 impl Plan {
-    /// Describes the state and its losses with numbers: "516 keys as of revision 1758; nothing is
-    /// lost."
+    /// Describes the state and its gravest loss: "516 keys as of revision 1758; nothing is lost".
+    /// [`losses`](Self::losses) has the other losses.
     pub fn outcome(&self) -> String {
         let keys = count(self.keys, "key");
-        let revision = self.describe_revision();
-        if self.report.lacks_database {
-            let missing = match self.missing_revisions() {
-                0 => String::new(),
-                missing => format!(", and {missing} revisions are missing"),
-            };
-            return format!("only {keys}; most keys are lost: the database is gone{missing}.");
+        let state = if self.report.lacks_database {
+            format!("only {keys}")
+        } else if self.exactness() == Exactness::Mixture {
+            format!("{keys}, a mixture")
+        } else {
+            self.describe_size()
+        };
+        match self.loss_clauses().first() {
+            Some(gravest) => format!("{state}; {gravest}"),
+            None => state,
         }
-        let mut losses = self.later_losses();
-        let mut doubts = self.loss_counts();
-        if self.exactness() == Exactness::Mixture {
+    }
+
+    /// Returns the warnings that must follow the [`outcome`](Self::outcome).
+    pub fn losses(&self) -> Vec<Note> {
+        let is_of_others = |doubt: &&Unproved| matches!(doubt, Unproved::OtherMembers { .. });
+        let of_others = self.report.unproved.iter().filter(is_of_others);
+        let mut notes = self.own_losses();
+        notes.extend(of_others.map(|doubt| Note::warning(doubt.to_string())));
+        notes
+    }
+
+    /// Returns the outcome with all losses as one string, for JSON.
+    pub(super) fn summary(&self) -> String {
+        let mut summary = self.outcome();
+        for note in self.losses() {
+            summary.push_str(if note.kind == NoteKind::Detail { " " } else { "; " });
+            summary.push_str(&note.text);
+        }
+        summary
+    }
+
+    /// Like [`losses`](Self::losses), without the writes that other members may have.
+    pub(crate) fn own_losses(&self) -> Vec<Note> {
+        let mut notes = Vec::new();
+        if self.exactness() == Exactness::Mixture && !self.report.lacks_database {
             let kind = match &self.report.base {
                 Some(base) => format!("{} with the newer values that survive", base.maybe_quote()),
                 None => "later writes without some earlier ones".to_owned(),
             };
-            if Exactness::of(&self.report) == Exactness::Mixture {
-                doubts.insert(0, "keys last written in a gap are lost or outdated".to_owned());
+            notes.push(Note::warning(format!("a mixture of {kind}, up to {}", self.name_revision())));
+        }
+        let others: Vec<_> = self.loss_clauses().into_iter().skip(1).collect();
+        if !others.is_empty() {
+            notes.extend(split(Note::warning(others.join("; "))));
+        }
+        if self.has_skipped_requests() {
+            notes.push(Note::fact("--include-uncommitted keeps the requests that are left out"));
+        }
+        notes
+    }
+
+    /// Describes the losses and doubts. If anything is known to be lost, the first clause says so.
+    fn loss_clauses(&self) -> Vec<String> {
+        let mut clauses = Vec::new();
+        if self.report.lacks_database {
+            clauses.push("most keys are lost: the database is gone".to_owned());
+            clauses.extend(describe_count(self.missing_revisions(), "revision", "missing"));
+            return clauses;
+        }
+        match self.exactness() {
+            Exactness::Exact => clauses.push("nothing is lost".to_owned()),
+            Exactness::LastOfMember if self.served.is_none() => {
+                clauses.push("no write of this member is lost".to_owned());
             }
-            let losses: String =
-                doubts.iter().chain(&losses).flat_map(|loss| ["; ", loss]).collect();
-            return format!("{keys} up to {revision}, a mixture of {kind}{losses}.");
+            Exactness::Mixture if Exactness::of(&self.report) == Exactness::Mixture => {
+                clauses.push("keys last written in a gap are lost or outdated".to_owned());
+            }
+            _ => {}
         }
-        if self.exactness() == Exactness::Exact {
-            losses.push("nothing is lost".to_owned());
-        } else if self.exactness() == Exactness::LastOfMember && self.served.is_none() {
-            losses.insert(0, "no write of this member is lost".to_owned());
-        } else if losses.is_empty() && doubts.is_empty() {
-            losses.push("no write is known to be lost, but that is not proved".to_owned());
+        clauses.extend(describe_count(self.dropped_keys(), "key", "lost"));
+        clauses.extend(self.later_losses());
+        clauses.extend(self.doubt_counts());
+        if self.served.is_some() {
+            if clauses.is_empty() {
+                clauses.push("later writes are left out".to_owned());
+            }
+            clauses.push("the writes since an earlier repair or restore are left out".to_owned());
         }
-        losses.extend(doubts);
-        format!("{}; {}.", self.describe_size(), losses.join("; "))
+        if clauses.is_empty() && self.exactness() != Exactness::Mixture {
+            clauses.push("no write is known to be lost (not proved)".to_owned());
+        }
+        clauses
     }
 
     /// Names the number of keys and the revision: "516 keys as of revision 1758".
     pub fn describe_size(&self) -> String {
-        format!("{} as of {}", count(self.keys, "key"), self.describe_revision())
+        format!("{} as of {}", count(self.keys, "key"), self.name_revision())
+    }
+
+    /// Like [`describe_revision`](Self::describe_revision), in fewer words.
+    fn name_revision(&self) -> String {
+        let bound = if self.report.min_revision.is_some() { " or later" } else { "" };
+        format!("revision {}{bound}", self.proved_revision())
     }
 
     /// Names the revision of the state, or its lower bound if a gap has left it unknown.
@@ -343,42 +413,29 @@ impl Plan {
         if lost_writes > 0 {
             losses.push(format!("at least {} lost", subject(lost_writes, "later write")));
         } else if has_doubt(|doubt| matches!(doubt, Unproved::LostWalEnd { .. })) {
-            losses.push("the end of the WAL is lost, and with it any later write".to_owned());
+            losses.extend(["the end of the WAL is lost", "any later write is lost"].map(String::from));
         } else if has_doubt(ends_state_early) {
             losses.push("any later write is lost".to_owned());
         }
         for doubt in &self.report.unproved {
-            match *doubt {
-                Unproved::Uncommitted { requests } => losses.push(format!(
-                    "{} left out (see --include-uncommitted)",
-                    subject(requests, "later request")
-                )),
-                Unproved::OtherMembers { .. } => losses.push(doubt.to_string()),
-                _ => {}
+            if let Unproved::Uncommitted { requests } = *doubt {
+                losses.push(format!("{} left out", subject(requests, "later request")));
             }
-        }
-        if self.served.is_some() {
-            losses.push("the writes since an earlier repair or restore are left out".to_owned());
         }
         losses
     }
 
-    /// Counts the keys and revisions of the state that are lost or in doubt.
-    fn loss_counts(&self) -> Vec<String> {
+    /// Counts the keys and revisions of the state that are in doubt.
+    fn doubt_counts(&self) -> impl Iterator<Item = String> {
         let outdated = self.audit.losses.values().filter(|loss| loss.lack != Lack::Key).count();
         let missing =
             if self.report.min_revision.is_some() { "missing at most" } else { "missing" };
         let counts = [
-            (self.dropped_keys(), "key", "lost"),
-            (outdated as u64, "key", "outdated"),
-            (self.missing_revisions(), "revision", missing),
-            (self.doubtful_kept_keys().len() as u64, "key", "doubtful"),
+            describe_count(outdated as u64, "key", "outdated"),
+            describe_count(self.missing_revisions(), "revision", missing),
+            describe_count(self.doubtful_kept_keys().len() as u64, "key", "doubtful"),
         ];
-        counts
-            .into_iter()
-            .filter(|&(number, ..)| number > 0)
-            .map(|(number, noun, state)| format!("{} {state}", subject(number, noun)))
-            .collect()
+        counts.into_iter().flatten()
     }
 
     /// Returns the doubtful keys that do not count as lost.
@@ -416,20 +473,21 @@ impl Plan {
     }
 
     /// Names the volumes that Kubernetes would release, and says how to keep their data.
-    fn warning_of_volumes(&self) -> Vec<String> {
-        const ADVICE: &str = "Kubernetes may delete their data: set their reclaim policy to Retain \
-                              before its controllers start.";
+    fn warning_of_volumes(&self) -> Vec<Note> {
         let names = self.unclaimed_volumes.iter().map(|name| shorten_key(name.as_bytes()));
-        list_first_items("volumes without their claim:", names)
-            .map_or(Vec::new(), |list| vec![list, ADVICE.to_owned()])
+        let Some(list) = list_first_items("volumes without their claim:", names) else {
+            return Vec::new();
+        };
+        let mut notes = split(Note::warning(format!("Kubernetes may delete the data of {list}")));
+        notes.push(Note::hint("set their reclaim policy to Retain before Kubernetes' controllers start"));
+        notes
     }
 
-    /// Returns the gravest findings in at most `max_lines` lines. `full_report` names the place
+    /// Returns the gravest findings, in about `max_lines` lines. `full_report` names the place
     /// that has all of them.
-    pub fn findings(&self, max_lines: usize, full_report: &str) -> Vec<String> {
+    pub fn findings(&self, max_lines: usize, full_report: &str) -> Vec<Note> {
         let report = &self.report;
-        let mut lines = self.warning_of_volumes();
-        lines.extend(self.loss_lists());
+        let mut lines = self.loss_lists();
         lines.extend(self.notes_on_inputs().into_iter().take(1));
         let fragments = report.cut.as_ref().map_or(0, |cut| cut.fragments.len());
         if fragments > 0 {
@@ -439,20 +497,27 @@ impl Plan {
             ));
         }
 
-        let doubt_texts = |test: fn(&Unproved) -> bool| -> Vec<String> {
-            report.unproved.iter().filter(|doubt| test(doubt)).map(ToString::to_string).collect()
+        let doubts = |test: fn(&Unproved) -> bool| {
+            report.unproved.iter().filter(move |doubt| test(doubt)).map(ToString::to_string)
         };
-        let minor = doubt_texts(is_minor);
-        let in_outcome = doubt_texts(is_in_outcome);
-        let mut major = self.doubts();
-        major.retain(|doubt| !minor.contains(doubt) && !in_outcome.contains(doubt));
-        let not_proved = |doubt: &String| format!("not proved: {doubt}");
-        lines.extend(major.iter().map(not_proved));
+        let not_proved = |doubt: String| format!("not proved: {doubt}");
+        let major = doubts(|doubt| !is_minor(doubt) && !is_in_outcome(doubt));
+        lines.extend(major.chain(self.doubts_of_audit()).map(not_proved));
         // Minor doubts get a line only if there is no other finding.
-        let wanted_lines = if lines.is_empty() { 1 } else { lines.len().min(MAX_FINDINGS) };
-        lines.extend(minor.iter().map(not_proved));
-        fit(lines, max_lines.min(wanted_lines), full_report)
+        let wanted_lines = lines.len().clamp(1, MAX_FINDINGS);
+        lines.extend(doubts(is_minor).map(not_proved));
+
+        let mut notes = self.warning_of_volumes();
+        let free_lines = max_lines.saturating_sub(notes.len()).max(MIN_FINDINGS);
+        let warnings = lines.into_iter().map(Note::warning).collect();
+        notes.extend(fit(warnings, free_lines.min(wanted_lines), full_report));
+        notes
     }
+}
+
+/// Returns "3 keys are lost", unless the number is 0.
+fn describe_count(number: u64, noun: &str, state: &str) -> Option<String> {
+    (number > 0).then(|| format!("{} {state}", subject(number, noun)))
 }
 
 fn ends_state_early(doubt: &Unproved) -> bool {

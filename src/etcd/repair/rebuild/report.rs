@@ -126,7 +126,7 @@ pub enum Unproved {
     },
     /// A root was passed over without proof that it is from before the cluster's restore.
     #[error(
-        "a free page has the raft index {index}, after the end of the WAL. It was taken to be \
+        "a free page has the raft index {index}, after the end of the WAL; it was taken to be \
          from before the cluster's restore; otherwise later writes are lost"
     )]
     LaterRoot {
@@ -253,7 +253,7 @@ pub enum Unproved {
     #[error("users, roles and the authentication setting are those of the snapshot")]
     AuthFromSnapshot,
     /// An entry that etcd may have applied was left out.
-    #[error("{0}. It was left out")]
+    #[error("{0}; it was left out")]
     Ambiguous(Ambiguity),
     /// The WAL has lost its end.
     #[error("the end of the WAL is lost, and with it any write after raft index {last}")]
@@ -297,7 +297,7 @@ pub enum Unproved {
     /// No write shows that the WAL continues the snapshot.
     #[error(
         "the WAL has no write from before the snapshot, so only the member IDs show that it \
-         continues the snapshot. If the cluster was restored from another snapshot, keys are wrong"
+         continues the snapshot; if the cluster was restored from another snapshot, keys are wrong"
     )]
     OnlyMemberIdsMatch,
     /// The cluster has voting members that were not compared.
@@ -308,7 +308,7 @@ pub enum Unproved {
     },
     /// The WAL begins at entry 1, and the database has keys or revisions that it did not write.
     #[error(
-        "the database does not match the WAL. If etcd has started a new WAL beside it, or it was \
+        "the database does not match the WAL; if etcd has started a new WAL beside it, or it was \
          copied from elsewhere, writes of either may be lost"
     )]
     OtherHistory,

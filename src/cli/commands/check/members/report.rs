@@ -2,6 +2,9 @@
 
 use std::path::Path;
 
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::{Message, Note, NoteKind};
+use crate::ops::notes::split;
 use crate::etcd::membership::compare::{Choice, MemberComparison, MemberState};
 use crate::etcd::membership::quorum::Reach;
 use crate::etcd::mvcc::append::last_revision;
@@ -16,7 +19,7 @@ pub enum MemberVerdict {
     /// The directory has all its data.
     Sound {
         /// The reason why etcd cannot serve from it all the same, with the next step.
-        obstacle: Option<String>,
+        obstacle: Vec<Note>,
     },
     /// The directory is damaged. Holds the causes, as sentences.
     Damaged(Vec<String>),
@@ -130,95 +133,80 @@ impl MembersReport<'_> {
     }
 
     /// Shows each side with the outcome of its repair and the command.
-    fn describe_sides(&self) -> Vec<String> {
-        let mut lines = vec![
-            "The members have different data, and boltfs cannot tell which is right.".to_owned(),
-        ];
+    fn describe_sides(&self) -> Message {
+        let mut message =
+            Message::outcome("the members have different data, and boltfs cannot tell which is right");
         for (choice, repair) in self.sides() {
             let paths: Vec<_> = choice.side.iter().map(|&n| self.quoted_path(n)).collect();
-            let outcome = repair.caveat.as_deref().unwrap_or_default();
-            lines.push(format!("Side of {}. {outcome}", paths.join(", ")));
-            lines.push(format!("  To keep only this side: {}", repair.command));
+            let purpose = format!("to keep only the side of {}", paths.join(", "));
+            message.notes.push(Note::hint(purpose).run(&repair.command));
+            // As details, the caveats stay with their side.
+            let caveats = Message::default().with_all(repair.caveats.clone());
+            let details = caveats.ordered_notes().map(|note| Note { kind: NoteKind::Detail, ..note.clone() });
+            message.notes.extend(details);
         }
         let is_kept = |&member: &usize| !self.comparison.is_outvoted(member);
         let pair = self.comparison.diverged_pairs().find(|pair| pair.iter().all(is_kept));
-        let [one, other] = pair.unwrap_or_default().map(|n| self.quoted_path(n));
-        lines.push(format!(
-            "Stop all members, keep all directories, and compare first: boltfs diff {one} {other}"
-        ));
-        lines
+        let [one, other] = pair.unwrap_or_default().map(|n| self.directories[n].path);
+        let diff = CommandLine::on("diff", one).database(other);
+        message.with(Note::hint("stop all members, keep all directories, and compare first").run(diff))
     }
 
-    /// Returns the next steps, one per line.
-    pub fn advice(&self) -> Vec<String> {
+    /// Returns the verdict on the members, with the next steps.
+    pub fn advice(&self) -> Message {
         if self.repairs.len() > 1 {
             return self.describe_sides();
         }
         let Some((choice, repair)) = self.only_side() else {
-            let none = "No directory has a readable raft index. Run boltfs check on each alone.";
-            return vec![none.to_owned()];
+            return Message::outcome("no directory has a readable raft index")
+                .with(Note::hint("run `boltfs check` on each alone"));
         };
-        let can_start = self.has_quorum(choice);
-        let obstacles = self.directories.iter().filter_map(|directory| match &directory.verdict {
-            MemberVerdict::Sound { obstacle } if can_start => obstacle.clone(),
-            _ => None,
-        });
-        let mut lines: Vec<_> = obstacles.collect();
-        if can_start && (0..self.directories.len()).all(|number| self.is_healthy(number)) {
-            let action = if lines.is_empty() {
-                "Start the members; no repair is needed."
-            } else {
-                "Then start the members; their data needs no repair."
-            };
-            lines.insert(
-                0,
-                format!("{} {}.", self.quoted_path(choice.member), self.describe_lead(choice)),
-            );
-            lines.push(action.to_owned());
-            return lines;
-        }
-        lines.push(self.explain_choice(choice));
-        lines.extend(self.explain_reach(choice));
-        lines.extend(self.doubts(choice));
-        if let Some(tail) = self.describe_tail(choice) {
-            lines.push(tail);
-        }
-        if repair.directory != choice.member {
-            lines.push(format!(
-                "{} has lost its member ID with its WAL, so the command writes its state to {1}. \
-                 Start the member of {1} afterwards.",
-                self.quoted_path(choice.member),
-                self.quoted_path(repair.directory)
-            ));
-        }
-        if let Some(caveat) = &repair.caveat {
-            lines.push(caveat.clone());
-        }
-        let command = &repair.command;
-        if can_start {
-            lines.push(
-                "The sound members are a quorum. If they can reach each other, start them, and \
-                 replace the others with etcdctl member remove and member add."
-                    .to_owned(),
-            );
-            lines.push(format!("Otherwise stop all members, and run: {command}"));
-        } else {
-            lines.push(format!("Stop all members, and run: {command}"));
-        }
-        lines
-    }
-
-    fn explain_choice(&self, choice: &Choice) -> String {
         let shown = self.quoted_path(choice.member);
-        if !choice.passed_over.is_empty() {
-            let others: Vec<_> = choice.passed_over.iter().map(|&n| self.quoted_path(n)).collect();
-            return format!(
-                "Continue with {shown}. Further ahead, but too damaged or different from the \
-                 majority: {}. The latest writes may be only there.",
-                others.join(", ")
-            );
+        let can_start = self.has_quorum(choice);
+        let obstacles = self.directories.iter().flat_map(|directory| match &directory.verdict {
+            MemberVerdict::Sound { obstacle } if can_start => obstacle.as_slice(),
+            _ => &[],
+        });
+        let mut notes: Vec<_> = obstacles.cloned().collect();
+        if can_start && (0..self.directories.len()).all(|number| self.is_healthy(number)) {
+            let action = if notes.is_empty() {
+                "start the members; no repair is needed"
+            } else {
+                "then start the members; their data needs no repair"
+            };
+            let verdict = format!("the members are sound; {shown} {}", self.describe_lead(choice));
+            return Message::outcome(verdict).with_all(notes).with(Note::hint(action));
         }
-        format!("Continue with {shown}: it {}.", self.describe_lead(choice))
+        let verdict = if choice.passed_over.is_empty() {
+            format!("continue with {shown}: it {}", self.describe_lead(choice))
+        } else {
+            let others: Vec<_> = choice.passed_over.iter().map(|&n| self.quoted_path(n)).collect();
+            notes.extend([
+                Note::warning(format!("further ahead, but too damaged or different from the majority: {}", others.join(", "))),
+                Note::detail("the latest writes may be only there"),
+            ]);
+            format!("continue with {shown}")
+        };
+        let warnings = self.explain_reach(choice).into_iter().chain(self.doubts(choice)).chain(self.describe_tail(choice));
+        notes.extend(warnings.map(Note::warning).flat_map(split));
+        if repair.directory != choice.member {
+            let host = self.quoted_path(repair.directory);
+            notes.extend([
+                Note::fact(format!("{shown} has lost its member ID with its WAL, so the command writes its state to {host}")),
+                Note::detail(format!("start the member of {host} afterwards")),
+            ]);
+        }
+        notes.extend_from_slice(&repair.caveats);
+        if can_start {
+            notes.extend([
+                Note::hint("the sound members are a quorum; if they can reach each other, start them,"),
+                Note::detail("and replace the others with `etcdctl member remove` and `etcdctl member add`"),
+                Note::hint("otherwise stop all members, and run").run(&repair.command),
+            ]);
+        } else {
+            notes.push(Note::hint("stop all members, and run").run(&repair.command));
+        }
+        Message::outcome(verdict).with_all(notes)
     }
 
     fn describe_lead(&self, choice: &Choice) -> String {
@@ -238,14 +226,14 @@ impl MembersReport<'_> {
     fn explain_reach(&self, choice: &Choice) -> Option<String> {
         let behind: Vec<_> = choice.behind.iter().map(|&n| self.quoted_path(n)).collect();
         let consequence = match choice.reach {
-            Reach::Minority => "These are older copies, and starting them would lose writes",
+            Reach::Minority => "these are older copies, and starting them would lose writes",
             Reach::Unknown if !behind.is_empty() => {
-                "If other members are behind too, starting them would lose writes"
+                "if other members are behind too, starting them would lose writes"
             }
             Reach::Unknown | Reach::Quorum => return None,
         };
         Some(format!(
-            "No quorum of these WALs has the committed raft index {}; behind it: {}. {consequence}.",
+            "no quorum of these WALs has the committed raft index {}; behind it: {}; {consequence}",
             choice.commit_index,
             behind.join(", ")
         ))
@@ -258,7 +246,7 @@ impl MembersReport<'_> {
             if self.comparison.is_outvoted(number) {
                 let shown = self.quoted_path(number);
                 lines.push(format!(
-                    "{shown} differs from the other members, which agree: do not start it."
+                    "{shown} differs from the other members, which agree: do not start it"
                 ));
             }
         }
@@ -272,7 +260,7 @@ impl MembersReport<'_> {
             .collect();
         if !paths_without_term.is_empty() {
             lines.push(format!(
-                "Ranked by the committed index, because the last term is unknown: {}.",
+                "ranked by the committed index, because the last term is unknown: {}",
                 paths_without_term.join(", ")
             ));
         }
@@ -281,7 +269,7 @@ impl MembersReport<'_> {
         let largest_minority = choice.voters.len().saturating_sub(1) / 2;
         if missing > largest_minority {
             lines.push(format!(
-                "No WAL was read of {missing} of the {}. Those may have acknowledged later writes.",
+                "no WAL was read of {missing} of the {}; those may have acknowledged later writes",
                 count(choice.voters.len() as u64, "voting member")
             ));
         }
@@ -305,8 +293,8 @@ impl MembersReport<'_> {
         }
         let shown = self.quoted_path(choice.member);
         Some(format!(
-            "After the committed index of {shown}, {}. Without --include-uncommitted, \
-             acknowledged writes can be lost.",
+            "after the committed index of {shown}, {}; without --include-uncommitted, \
+             acknowledged writes can be lost",
             parts.join("; ")
         ))
     }
