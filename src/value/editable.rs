@@ -42,7 +42,7 @@ pub use pattern::Values;
 
 /// The refusal of JSON that stands for a binary value, but has no pattern.
 const NO_PATTERN: &str =
-    "no stored value shows how to encode this JSON: commit a copy of one here, or omit --values";
+    "no stored value shows how to encode it: commit a copy of one here, or omit --values";
 
 /// Renders a binary `value` as indented JSON. Returns `None` for any other value, and past 4 MiB
 /// or 250,000 fields.

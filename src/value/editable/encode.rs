@@ -202,7 +202,7 @@ fn encode_content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
             let bytes = encode_content(rest, at)?;
             if bytes.len() != rest.raw.len() && may_hold_length(prefix, rest.raw.len()) {
                 return Err(at.refuse(Reason::Form(
-                    "this data may have a length prefix: keep the length, or edit without --values",
+                    "the bytes before it may be a length prefix: keep the length, or omit --values",
                 )));
             }
             out = [prefix, &bytes].concat();

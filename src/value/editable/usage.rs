@@ -12,12 +12,13 @@ use crate::value::codec::protobuf::{Fields, Payload};
 use crate::value::object::Node;
 
 const NEW_NUMBER: &str =
-    "a new field's type is unknown (--force stores an int64: int, uint, enum only)";
+    "the stored value lacks this field (--force stores an int64: int, uint, enum only)";
 const OTHER_TYPE: &str = "this field has another type elsewhere (--force stores the JSON's type)";
-const NEGATIVE: &str = "this field may be unsigned or zigzag (--force stores an int64)";
+const NEGATIVE: &str = "a negative number, but maybe unsigned or zigzag (--force stores an int64)";
 const INNER_LENGTH: &str =
     "the stored bytes may be a nested message (--force stores it as a string)";
-const HEX_OR_TEXT: &str = "this string could be text or bytes in hex (--force stores it as text)";
+const HEX_OR_TEXT: &str =
+    "the stored field is shown as text, but this may be hex (--force stores text)";
 
 /// The deepest nesting in a text whose lengths are compared.
 const MAX_DEPTH: usize = 16;
