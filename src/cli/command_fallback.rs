@@ -11,7 +11,9 @@ use crate::etcd::datadir::path::find_file;
 use crate::fs::commit::request::CommitPolicy;
 use crate::fs::overlay::{Owner, ViewOptions};
 use crate::fs::recovery::refusals::Decision;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::say;
 use crate::ops::direct::DatabaseSource;
 use crate::ops::export::apply::ApplyRequest;
@@ -117,11 +119,13 @@ fn export_and_run(request: &CommandRequest) -> Result<CommandOutcome> {
     let path = find_file(&request.source.database)?;
     let view = &request.source.view;
     if view.keys_only && !read_keys_for(&path, &view.key_files)?.is_empty() {
-        return Err(Failure::new(
+        let export = CommandLine::on("export", &path).placeholder("DIR").flag("--etcd");
+        let apply = CommandLine::new("apply").placeholder("DIR");
+        return Err(Failure::of(
             "nothing can be mounted here, and encrypted objects are not written to temporary files",
-            "Export them yourself, and apply what you have edited: boltfs export --etcd, boltfs \
-             apply",
-        ));
+        )
+        .with(Note::step("export them yourself").run(export))
+        .with(Note::step("apply what you have edited").run(apply)));
     }
     run_command(request, &path)
 }

@@ -5,6 +5,7 @@ use clap::error::{ContextKind, ErrorKind};
 use crate::fs::commit::report::CommitReport;
 use crate::fs::database::doubt::Doubt;
 use crate::host::failure::Failure;
+use crate::host::terminal::message::Message;
 use crate::host::terminal::printer::say;
 
 /// The command succeeded, and any edits are committed.
@@ -62,6 +63,6 @@ pub fn finish_copy(doubt: Option<Doubt>) -> u8 {
     let Some(doubt) = doubt else {
         return SUCCESS;
     };
-    log::warn!("{}", doubt.describe_copy());
+    say(Message::error(doubt.describe_copy()));
     FAILURE
 }

@@ -27,6 +27,7 @@ use crate::host::mount::syscall::{self, Allow, MountPlan, UnmountMode};
 use crate::host::mount::{mountinfo, mountpoint, stuck};
 use crate::host::process::timeout::SlowNotice;
 use crate::host::process::{background, root_fs, signals};
+use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::say;
 use crate::host::text::quote::Quotable;
 use crate::mount::serve::{Ended, ServeMode, serve};
@@ -82,7 +83,7 @@ fn build_request(cli: Cli, mode: ServeMode) -> Result<MountRequest> {
     Ok(MountRequest {
         database: cli
             .database
-            .ok_or_else(|| Failure::new("no database given", "See boltfs --help"))?,
+            .ok_or_else(|| Failure::new("no database given", Note::hint("see the usage").run("boltfs --help")))?,
         point: cli.point,
         meta: cli.meta,
         view,
@@ -210,7 +211,6 @@ fn find_source(request: &MountRequest) -> Result<PathBuf> {
         // The database may be missing.
         return Ok(directory.database());
     }
-    open::require_database(&request.database, &request.view.wal)?;
     let edits_in_place = !request.view.read_only
         && request.meta.is_none()
         && request.destination == Destination::Database { backup: None };

@@ -14,6 +14,7 @@ use crate::host::failure::Failure;
 use crate::host::process::background;
 use crate::host::process::procfs::LEARN;
 use crate::host::terminal::logging::{self};
+use crate::host::terminal::message::Message;
 use crate::host::terminal::printer::say;
 use crate::mount::control::identity;
 use crate::mount::ready;
@@ -38,7 +39,7 @@ pub fn run_special(name: &OsStr, args: &[OsString]) -> Option<u8> {
 /// Runs as the helper of mount(8) or umount(8). Returns the exit status.
 fn run_helper(helper: Helper, args: Vec<OsString>) -> u8 {
     let report_usage_error = |message: String| {
-        say(message);
+        say(Message::error(message));
         mount_helper::USAGE
     };
     match helper {

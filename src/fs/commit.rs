@@ -1,6 +1,8 @@
 //! Commits: their destination, the steps of writing, dry runs, and the report.
 
 pub mod destination;
+pub mod disks;
+mod edit_notes;
 pub mod errors;
 pub mod finish;
 pub mod lost_commit;
@@ -9,5 +11,6 @@ pub mod proof;
 mod refusal;
 pub mod report;
 pub mod request;
+mod rescue;
 mod staged;
 pub mod write;

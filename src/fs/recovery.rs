@@ -22,11 +22,14 @@ use super::journal::path_of;
 use super::store::Store;
 use super::vfs::{JournalBase, JournalStorage, Resumed};
 use crate::bolt::{DbFile, Map};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
 use journal_file::{JournalOpenError, abandoned_output};
 use journal_state::{JournalDamage, JournalRelation, relation_of};
-use refusals::{Decision, ask_about_edits};
+use refusals::{Decision, RECOVER, ask_about_edits, journal_advice, nothing_changed, recover_command};
 use resume::{DAMAGED, LeftoverJournal, journal_file, keep_journal_copy, recover, recover_partial};
 use uncommitted::{Relation, Uncommitted, warn_of_hidden, warn_of_orphan, warn_of_orphan_recovery};
 pub use uncommitted::{refuse_if_journal_exists, warn_of_edits};
@@ -142,7 +145,7 @@ fn recover_or_drop(
         JournalRelation::Pending(reader) => {
             let decision = match decision {
                 Some(decision) => decision,
-                None => ask_about_edits(path, &bytes, damage, store.vfs().options().view.names)?,
+                None => ask_about_edits(store, path, &bytes, damage)?,
             };
             match decision {
                 Decision::Recover | Decision::RecoverPartial => {
@@ -158,11 +161,10 @@ fn recover_or_drop(
         JournalRelation::OtherMeta(_) | JournalRelation::Outdated(_)
             if leftover.is_read_only && decision.is_none() =>
         {
-            log::warn!(
-                "{0} has edits of an earlier mount that start from another state of the database; \
-                 they are not in this mount, and stay there. See them with: boltfs journal {0}",
-                path.maybe_quote()
-            );
+            let shown = path.maybe_quote();
+            let what = format!("{shown} has edits of an earlier mount that start from another state");
+            let stay = Note::detail("they are not in this mount, and stay there");
+            logging::log(&Message::warning(what).with(stay).with(journal_advice(path)));
             return Ok(None);
         }
         JournalRelation::OtherMeta(origin) => {
@@ -176,7 +178,7 @@ fn recover_or_drop(
 fn map_journal(path: &Path, file: &DbFile) -> Result<Map> {
     Map::of(file.file()).map_err(|e| {
         let what = format!("cannot read {}: {e}", path.maybe_quote());
-        Failure::new(what, "Nothing was changed. Check its disk.")
+        Failure::new(what, "check its disk").with(nothing_changed())
     })
 }
 
@@ -187,7 +189,7 @@ fn remove_journal(store: &Store, leftover: &LeftoverJournal) -> Result<()> {
     }
     journal_file(store, leftover.path.clone()).remove().map_err(|e| {
         let what = format!("cannot remove {}: {e}", leftover.path.maybe_quote());
-        Failure::new(what, "Remove it yourself.")
+        Failure::new(what, "remove it yourself")
     })
 }
 
@@ -199,15 +201,15 @@ fn open_journal(path: &Path, store: &Store) -> Result<Option<DbFile>> {
         JournalOpenError::NotOurs => refusals::foreign(path),
         JournalOpenError::InUse => Failure::new(
             format!("{shown} is being written by another mount"),
-            "See what is mounted: boltfs status",
+            Note::hint("see what is mounted").run(CommandLine::new("status")),
         ),
         JournalOpenError::Open(e) => Failure::new(
             format!("{shown}, which may hold edits of an earlier mount, cannot be opened: {e}"),
-            "Mount as the user who made them, or move it away.",
+            "mount as the user who made them, or move it away",
         ),
         JournalOpenError::Lock(e) => Failure::new(
             format!("{shown}, which may hold edits of an earlier mount, cannot be locked: {e}"),
-            "Copy the database and this journal to a file system with locks, and mount there.",
+            "copy the database and this journal to a file system with locks, and mount there",
         ),
     })?;
     Ok(opened.map(|file| DbFile::from_file(file, path)))
@@ -227,12 +229,10 @@ fn note_committed(
         && !leftover.is_read_only
     {
         let kept = keep_journal_copy(&leftover.path, file, DAMAGED)?;
-        log::warn!(
-            "its journal was damaged at byte {}, and is kept as {1}. Remove that when you have \
-             seen that nothing is missing: boltfs journal {1}",
-            damage.at,
-            kept.maybe_quote()
-        );
+        let what = format!("the journal was {damage}, and is kept as {}", kept.maybe_quote());
+        let remove = Note::hint("remove it when you have seen that nothing is missing")
+            .run(CommandLine::new("journal").path(&kept));
+        logging::log(&Message::warning(what).with(remove));
     }
     Ok(())
 }
@@ -241,12 +241,12 @@ fn note_committed(
 fn note_discarded(leftover: &LeftoverJournal, damage: Option<&JournalDamage>) {
     let path = leftover.path.maybe_quote();
     if leftover.is_read_only {
-        log::warn!(
-            "the edits in {path} are left out. They stay there, because they belong to the \
-             database, which this mount does not change"
-        );
+        let why = "they stay there: they belong to the database, which this mount does not change";
+        let warning = Message::warning(format!("the edits in {path} are left out"));
+        logging::log(&warning.with(Note::detail(why)));
     } else if let Some(damage) = damage {
-        log::warn!("dropped the edits in {path}, which was {damage}");
+        let warning = Message::warning(format!("dropped the edits in {path}, which was {damage}"));
+        logging::log(&warning.with(damage.rest()));
     } else {
         log::warn!("dropped the edits in {path}");
     }
@@ -256,24 +256,20 @@ fn note_discarded(leftover: &LeftoverJournal, damage: Option<&JournalDamage>) {
 fn warn_of_no_journal(store: &Store, own_path: &Path) {
     let directories = [store.path().parent(), own_path.parent()];
     let directories: Vec<_> = directories.into_iter().flatten().collect();
-    let other = abandoned_output(store.path(), &directories).map_or(String::new(), |output| {
-        format!(
-            ". {} holds edits of an earlier mount: recover them with --output {} --recover",
-            path_of(&output).maybe_quote(),
-            output.maybe_quote()
-        )
+    let what = format!("nothing to recover: {} does not exist", own_path.maybe_quote());
+    let other = abandoned_output(store.path(), &directories).map(|output| {
+        let journal = path_of(&output);
+        Note::hint(format!("{} holds edits of an earlier mount; to recover them", journal.maybe_quote()))
+            .run(recover_command(RECOVER, store.path(), &journal).path_option("--output", output))
     });
-    let own_path = own_path.maybe_quote();
-    log::warn!("nothing to recover: {own_path} does not exist{other}");
+    logging::log(&Message::warning(what).with_all(other));
 }
 
 fn warn_if_not_writable(journal: &Path) {
     let parent = journal.parent().unwrap_or(Path::new("/"));
     if let Err(e) = verify_access(parent, Access::WRITE_OK) {
-        log::warn!(
-            "no journal can be kept in {} ({e}): edits are lost if boltfs is killed before the \
-             unmount",
-            parent.maybe_quote()
-        );
+        let what = format!("no journal can be kept in {}: {e}", parent.maybe_quote());
+        let risk = Note::detail("edits are lost if boltfs is killed before the unmount");
+        logging::log(&Message::warning(what).with(risk));
     }
 }

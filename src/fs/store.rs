@@ -20,11 +20,16 @@ use super::database::doubt::Doubts;
 use super::database::{OpenDatabase, OpenMode};
 use super::overlay::{Owner, ViewOptions};
 use super::program::OpenError;
+use super::recovery::refusals::{RECOVER, recover_command_for};
 use super::vfs::options::{Mode, MountInfo};
 use super::vfs::{self, Committing, StagedSnapshot, Vfs};
 use crate::bolt::{CommitError, Committed, DbFile, Disk, Meta, Metas, check};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::{new_file, permissions};
+use crate::host::invocation;
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::Progress;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
@@ -77,11 +82,11 @@ pub trait CommitTarget: Send + Sync {
     ) -> Result<(Committed, DbFile), CommitError>;
 
     /// Returns the notes for the commit report.
-    fn notes(&self) -> Vec<String>;
+    fn notes(&self) -> Vec<Note>;
 
     /// Returns the note, among those of [`notes`](Self::notes), with the command that undoes the
     /// commit.
-    fn undo(&self) -> Option<String>;
+    fn undo(&self) -> Option<Note>;
 }
 
 /// The state that the commits of this mount have left.
@@ -124,7 +129,7 @@ impl Store {
         let OpenDatabase { file, snapshot } = database;
         let read_failure = |e: io::Error| {
             let what = format!("{}: {e}", file.path().maybe_quote());
-            Failure::new(what, "Check the file's disk.")
+            Failure::new(what, "check the file's disk")
         };
         let metadata = file.file().metadata().map_err(read_failure)?;
         let mode = permissions::mode(file.file()).map_err(read_failure)?;
@@ -191,11 +196,11 @@ impl Store {
         self.vfs.open_keys().map_err(|e| match e {
             OpenError::None => Failure::new(
                 format!("{shown} is not an etcd database, so it has no {lacking}"),
-                format!("Leave {options} out."),
+                format!("leave {options} out"),
             ),
             e => Failure::new(
                 format!("{shown}: etcd's keys cannot be read: {e}"),
-                format!("Look for damage: boltfs check {shown}"),
+                Note::hint("look for damage").run(CommandLine::on("check", self.path())),
             ),
         })
     }
@@ -239,25 +244,22 @@ impl Store {
             return Ok(());
         }
         let shown = database.maybe_quote();
+        let replaced = format!("{shown} is an etcd snapshot, which a commit replaces by a new file");
         if let Some(directory) = database.parent()
             && let Err(e) = verify_writable(directory)
         {
-            return Err(Failure::new(
-                format!(
-                    "{shown} is an etcd snapshot, which a commit replaces by a new file, and none \
-                     can be created in {}: {e}",
-                    directory.maybe_quote(),
-                ),
-                "To browse it, mount it with -r; to edit it, work on a copy, or add --output FILE.",
-            ));
+            let directory = directory.maybe_quote();
+            let mount = CommandLine::mount().flag("-r").database(database);
+            return Err(Failure::of(replaced)
+                .with(Note::detail(format!("none can be created in {directory}: {e}")))
+                .with(Note::hint("to edit it, work on a copy, or add --output FILE"))
+                .with(Note::hint("to browse it").run(mount.placeholder("MOUNTPOINT"))));
         }
         let other_links = new_file::count_other_links(self.base.file());
         if other_links > 0 {
-            log::warn!(
-                "{shown} is an etcd snapshot, which a commit replaces by a new file: its current \
-                 content stays under {} (hard links)",
-                plural::count(other_links, "other name")
-            );
+            let names = plural::count(other_links, "other name");
+            let stays = format!("its current content stays under {names} (hard links)");
+            logging::log(&Message::warning(replaced).with(Note::detail(stays)));
         }
         if let Err(e) = new_file::remove_stale(database) {
             log::warn!("cannot remove the leftovers of an interrupted commit to {shown}: {e}");
@@ -320,37 +322,49 @@ impl Store {
             || metas.is_none_or(|metas| [0, 1].iter().any(|&slot| metas.get(slot) == base))
     }
 
-    /// Returns a clause on how to recover the journal of this mount.
-    pub fn how_to_recover(&self) -> String {
-        let wal = self.vfs.options().view.wal.typed();
+    /// Returns the steps that recover the journal of this mount.
+    pub fn how_to_recover(&self) -> Vec<Note> {
+        let mount_again = |command| Note::step("to get the edits back, mount again").run(command);
         if self.vfs.committed_txid().is_some() {
             // The journal starts from the last commit, which is the current state of the target.
-            return match self.destination.output() {
-                Some(file) => format!("mount {} with --recover", file.maybe_quote()),
-                None => format!("mount again with {wal}--recover"),
-            };
+            return vec![mount_again(self.recover_command(self.target()))];
         }
+        let mut notes = Vec::new();
+        let mut command = self.recover_command(self.path());
         if !self.has_base() {
-            return format!(
-                "they fit only the database as it was mounted: put that back as {}, and mount it \
-                 with --recover",
+            notes.push(Note::step(format!(
+                "the edits fit only the database as it was mounted: put that back as {}",
                 self.path().maybe_quote()
-            );
+            )));
         }
-        let mut first_step = String::new();
-        let mut options = String::new();
         if let Some(file) = self.destination.output() {
-            let shown = file.maybe_quote();
-            options = format!("--output {shown} ");
+            command = command.path_option("--output", file);
             if file.symlink_metadata().is_ok() {
-                first_step = format!("move {shown} away first, then ");
+                notes.push(Note::step(format!("move {} away", file.maybe_quote())));
             }
         }
         let base = self.vfs.snapshot();
         if base.newer().is_some() {
-            options.push_str(&format!("--meta {} ", base.slot()));
+            command = command.option("--meta", base.slot());
         }
-        format!("{first_step}mount again with {options}{wal}--recover")
+        notes.push(mount_again(command));
+        notes
+    }
+
+    /// Returns the mount of `database` that shows values as this one does, and recovers its edits.
+    pub(super) fn recover_command(&self, database: &Path) -> CommandLine {
+        let view = &self.vfs.options().view;
+        let origin = self.vfs.origin(self.vfs.snapshot().meta());
+        let mut command = recover_command_for(RECOVER, database, Some(origin));
+        // The file of `--output` was not opened with options, so it brings none.
+        if database != self.path() {
+            for file in &view.key_files {
+                let absolute = invocation::current().and_then(|typed| typed.absolute(file));
+                let file = absolute.as_ref().unwrap_or(file);
+                command = command.path_option("--encryption-config", file);
+            }
+        }
+        command.flag_if(view.keys_only, "--etcd")
     }
 
     /// Returns the mount point, unless there is none or the mount is ending.

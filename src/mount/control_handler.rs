@@ -21,13 +21,15 @@ use crate::fs::overlay::diff::pending;
 use crate::fs::overlay::{Change, Selection};
 use crate::fs::store::Store;
 use crate::fs::vfs::{Error, Vfs};
+use crate::host::command_line::CommandLine;
 use crate::host::mount::busy::users;
 use crate::host::mount::mountinfo::Mount;
 use crate::host::mount::own_mount::OwnMount;
 use crate::host::mount::syscall::Refused;
 use crate::host::process::timeout::{self, NOTICE_DELAY};
 use crate::host::terminal::logging;
-use crate::host::terminal::message::Message;
+use crate::host::terminal::message::{Message, Note};
+use crate::host::terminal::printer::say;
 use crate::host::terminal::progress::Listener;
 use crate::host::text::quote::Quotable;
 use crate::mount::watch::Event;
@@ -117,18 +119,17 @@ impl Respond for ControlHandler {
         Some(UnmountAnswer::Command { pid })
     }
 
-    fn refusal(&self, policy: CommitPolicy) -> Option<UnmountRefusal> {
+    fn refusal(&self, policy: CommitPolicy) -> Option<Message> {
         // An unmount without edits writes nothing, so it cannot overwrite a lost commit.
         if self.store.staged_count() == Some(0)
             && self.store.refuse_overwriting_lost_commit().is_err()
         {
             return None;
         }
-        let refusal = self.store.refusal(&self.vfs.staged_snapshot(), policy)?;
-        Some(UnmountRefusal::Strict(refusal.to_string()))
+        self.store.refusal(&self.vfs.staged_snapshot(), policy).map(Message::from)
     }
 
-    fn unsafe_edits_to_confirm(&self) -> Option<String> {
+    fn unsafe_edits_to_confirm(&self) -> Option<Message> {
         self.write_back_mappings();
         self.store.unsafe_edits_to_confirm()
     }
@@ -275,8 +276,8 @@ impl CommitDiscardHandler {
         *self.has_ended.lock() = true;
     }
 
-    /// Returns a sentence on where the edits are after a failed commit.
-    fn describe_pending_edits(&self) -> String {
+    /// Says where the edits are after a failed commit, and how to continue.
+    fn describe_pending_edits(&self) -> [Note; 2] {
         let journal = match self.store.journal() {
             Some(path) if self.store.vfs().has_safe_journal() => {
                 format!(", and kept in {}", path.maybe_quote())
@@ -284,11 +285,17 @@ impl CommitDiscardHandler {
             _ => String::new(),
         };
         if self.store.vfs().are_edits_stopped() {
-            return format!(
-                " Your edits are still visible{journal}. No more edits are accepted: unmount."
-            );
+            let point = self.store.vfs().options().about.mountpoint.clone();
+            return [
+                Note::fact(format!("your edits are still visible{journal}")),
+                Note::hint("no more edits are accepted; unmount")
+                    .run(CommandLine::new("umount").path(point)),
+            ];
         }
-        format!(" Your edits are still pending{journal}; fix the cause, then commit again.")
+        [
+            Note::fact(format!("your edits are still pending{journal}")),
+            Note::hint("fix the cause, then commit again"),
+        ]
     }
 
     /// Runs a request from the control socket, and reports progress to `listener`.
@@ -309,13 +316,14 @@ impl CommitDiscardHandler {
         if *has_ended {
             return Err(RequestFailure {
                 error: Error::EditsStopped,
-                message: "the mount has ended".to_owned().into(),
+                message: Message::error("the mount has ended"),
             });
         }
         let work = || match request {
             ControlRequest::Commit(policy) => self.commit(policy),
             ControlRequest::Discard => self.discard().map(Message::from).map_err(|error| {
-                RequestFailure { message: format!("nothing was discarded: {error}").into(), error }
+                let message = Message::error(format!("nothing was discarded: {error}"));
+                RequestFailure { error, message }
             }),
         };
         let result = match listener {
@@ -337,14 +345,14 @@ impl CommitDiscardHandler {
             fuse::forget(notifier, &self.store.vfs().take_removed_by_commit());
         }
         if report.failed {
-            report.message.text.push_str(&self.describe_pending_edits());
-            log::error!("{}", report.message);
+            report.message.notes.extend(self.describe_pending_edits());
+            logging::log(&report.message);
             return Err(RequestFailure { error: Error::NotCommitted, message: report.message });
         }
-        if !log::log_enabled!(log::Level::Info) {
-            logging::record_end(report.failed, &report.message);
+        logging::record_end(report.failed, &report.message);
+        if log::log_enabled!(log::Level::Info) {
+            say(&report.message);
         }
-        log::info!("{}", report.message);
         Ok(report.message)
     }
 

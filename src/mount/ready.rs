@@ -22,6 +22,8 @@ use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::mountpoint;
 use crate::host::mount::syscall::{self, Refused, UnmountMode};
 use crate::host::process::procfs;
+use crate::host::terminal::message::Note;
+use crate::host::text::os_error::plain;
 use crate::host::text::quote::Quotable;
 use crate::mount::watch::{Event, SessionEnd};
 
@@ -161,12 +163,15 @@ fn send_probes(point: &Path, mount_id: &str) -> io::Result<()> {
     })
 }
 
-/// Removes a mount that failed to start, and verifies that it is gone. Returns the advice for the
+/// The state after a mount has failed to start.
+pub const NOTHING_MOUNTED: &str = "nothing is mounted; the database is unchanged";
+
+/// Removes a mount that failed to start, and verifies that it is gone. Returns the notes for the
 /// error message.
 ///
 /// The mount stays if not even `fusermount3` can be started. With `in_background`, the parent
 /// process removes it after the daemon has exited, and reports that.
-pub fn undo_mount(mount: &Mount, in_background: bool) -> String {
+pub fn undo_mount(mount: &Mount, in_background: bool) -> Vec<Note> {
     let result = match mountpoint::open_place(&mount.point) {
         Ok(place) => match procfs::mount_of(&place) {
             Some(id) if id != mount.id => Err(Refused::Covered(None)),
@@ -176,18 +181,16 @@ pub fn undo_mount(mount: &Mount, in_background: bool) -> String {
         Err(_) => syscall::unmount(&mount.point, UnmountMode::Lazy),
     };
     if !mountinfo::is_there(mount) {
-        return "Nothing is mounted; the database is unchanged.".to_owned();
+        return vec![Note::fact(NOTHING_MOUNTED)];
     }
-    if in_background {
-        return "The database is unchanged.".to_owned();
+    let mut notes = vec![Note::fact("the database is unchanged")];
+    if !in_background {
+        let point = mount.point.maybe_quote();
+        notes.push(Note::warning(format!("{point} stays mounted without a mount daemon")));
+        notes.extend(result.err().map(|why| Note::detail(why.to_string())));
+        notes.push(Note::hint("unmount it").run(mountpoint::unmount_command(&mount.point)));
     }
-    let why = result.map_or_else(|why| format!(" ({why})"), |()| String::new());
-    format!(
-        "{} stays mounted{why} without a mount daemon: unmount it with {}. The \
-         database is unchanged.",
-        mount.point.maybe_quote(),
-        mountpoint::unmount_command(&mount.point)
-    )
+    notes
 }
 
 /// Returns true if the process or the system has run out of file descriptors.
@@ -201,10 +204,7 @@ pub fn describe_error(e: &io::Error) -> String {
         return "no more open files are allowed (ulimit -n)".to_owned();
     }
     if Errno::from_io_error(e) == Some(Errno::AGAIN) {
-        return "no more processes or threads are allowed (ulimit -u, or the pids limit of a cgroup)"
-            .to_owned();
+        return "no more processes or threads are allowed (ulimit -u, cgroup)".to_owned();
     }
-    let text = e.to_string();
-    let end = text.find(" (os error ").unwrap_or(text.len());
-    text.get(..end).unwrap_or_default().to_owned()
+    plain(&e.to_string()).into_owned()
 }

@@ -17,7 +17,9 @@ use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::CommitPolicy;
 use crate::fs::damage;
 use crate::fs::store::Store;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::invocation::{self, Reader};
 use crate::host::mount::mountpoint;
 use crate::host::mount::own_mount::OwnMount;
 use crate::host::mount::syscall::MountPlan;
@@ -26,6 +28,7 @@ use crate::host::process::command::{self, Exit, Running};
 use crate::host::process::signals::{self, Blocked};
 use crate::host::process::timeout::{self, SlowNotice};
 use crate::host::terminal::logging::{self};
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::terminal::progress::Listener;
 use crate::host::terminal::prompt;
@@ -73,7 +76,7 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
     let command_has_terminal = matches!(mode, ServeMode::Command(_)) && io::stdin().is_terminal();
     let can_prompt = !in_background && prompt::is_possible();
     let blocked_signals = signals::block().map_err(|e| {
-        let next = "Nothing is mounted; the database is unchanged.";
+        let next = Note::fact(ready::NOTHING_MOUNTED);
         Failure::new(format!("cannot block signals: {}", e.desc()), next)
     })?;
     let (mount, session) = session::begin(plan, store, in_background)?;
@@ -84,6 +87,10 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
     let MountEnd { session, exit, interrupted } =
         wait_for_end(&live.event_rx, &mount, &live.own_mount, store, live.command.take());
     drop(background_check);
+    // The report on a command is for the user who typed it. Any other may go to a client or a log.
+    if exit.is_some() {
+        invocation::set_reader(Reader::Here);
+    }
     // A shell whose terminal was closed can exit as if the user had typed `exit`.
     let terminal_closed = command_has_terminal && !io::stdin().is_terminal();
     let exit = exit.map(|exit| Exit { hung_up: exit.hung_up || terminal_closed, ..exit });
@@ -125,13 +132,16 @@ fn announce_and_start(
         no_prefetch,
         events: events.clone(),
     };
+    let greeting = greeting(mode, plan, store);
+    // From now on, texts go to clients in other directories, to syslog and to `.boltfs/`.
+    invocation::set_reader(Reader::Elsewhere);
     let server = listen(plan, socket, handler).map_err(undo.on_error("cannot serve the mount"))?;
     forward_signals(blocked_signals, events.clone())
         .map_err(undo.on_error("cannot start a thread"))?;
 
+    greeting.into_iter().for_each(say);
     let command = match mode {
         ServeMode::Background => {
-            print_keys_location(plan, store);
             // The user's next command can cause a message as soon as the parent has the report.
             logging::start_syslog();
             background::detach_and_report()
@@ -139,14 +149,7 @@ fn announce_and_start(
             logging::record_event(&mounted_message(plan));
             None
         }
-        ServeMode::Foreground => {
-            if io::stderr().is_terminal() {
-                let mounted = mounted_message(plan);
-                say(format!("{mounted}; Ctrl-C unmounts and commits"));
-            }
-            print_keys_location(plan, store);
-            None
-        }
+        ServeMode::Foreground => None,
         ServeMode::Command(command) => {
             let running = start_command(command, plan, events)
                 .map_err(undo.on_error("cannot start a process"))?;
@@ -177,20 +180,24 @@ fn start_command(
     })
 }
 
-/// Prints the directory of etcd's keys, if the database has them and stderr is a terminal.
-fn print_keys_location(plan: &MountPlan, store: &Store) {
-    if !io::stderr().is_terminal() {
-        return;
+/// Returns the lines that a terminal gets when the mount is ready.
+fn greeting(mode: &ServeMode, plan: &MountPlan, store: &Store) -> Vec<String> {
+    if !io::stderr().is_terminal() || matches!(mode, ServeMode::Command(_)) {
+        return Vec::new();
     }
-    let Some(summary) = store.vfs().key_tree_summary() else {
-        return;
-    };
-    let keys = summary.keys.map_or(String::new(), |keys| format!(", {keys} keys"));
-    say(format!(
-        "etcd's keys are in {} (revision {}{keys})",
-        plan.point.path().join(summary.name).join("").maybe_quote(),
-        summary.revision
-    ));
+    let mut lines = Vec::new();
+    if matches!(mode, ServeMode::Foreground) {
+        lines.push(format!("{}; Ctrl-C unmounts and commits", mounted_message(plan)));
+    }
+    if let Some(summary) = store.vfs().key_tree_summary() {
+        let keys = summary.keys.map_or(String::new(), |keys| format!(", {keys} keys"));
+        lines.push(format!(
+            "etcd's keys are in {} (revision {}{keys})",
+            plan.point.path().join(summary.name).join("").maybe_quote(),
+            summary.revision
+        ));
+    }
+    lines
 }
 
 fn mounted_message(plan: &MountPlan) -> String {
@@ -210,11 +217,10 @@ fn listen(
         Ok(server) => Ok(Some(server)),
         Err(e) if ready::is_out_of_files(&e) => Err(e),
         Err(e) => {
-            log::warn!(
-                "`boltfs umount` will not work for {} ({e}); `{}` commits as well",
-                plan.point.path().maybe_quote(),
-                mountpoint::unmount_command(plan.point.path())
-            );
+            let point = plan.point.path();
+            let what = format!("`boltfs umount` will not work for {}: {e}", point.maybe_quote());
+            let other_way = Note::hint("this commits as well").run(mountpoint::unmount_command(point));
+            logging::log(&Message::warning(what).with(other_way));
             Ok(None)
         }
     }
@@ -227,14 +233,14 @@ fn mentions_mount_variable(command: &[OsString]) -> bool {
 
 /// Returns the note for a command that never accessed the mount. Users expect the command to run
 /// inside the mount, as the shell of `--shell` does.
-fn not_accessed_note(store: &Store) -> String {
+fn not_accessed_note(store: &Store) -> Message {
     let database = store.path().maybe_quote();
-    let mount = format!("boltfs {database} {}", store.vfs().options().view.wal.typed());
-    format!(
-        "note: the command has not looked into {database}. It ran in your directory, and the \
-         database was in $BOLTFS_MOUNT: {mount}-- sh -c 'ls \"$BOLTFS_MOUNT\"'; or open a shell \
-         there: {mount}--shell"
-    )
+    let shell = CommandLine::mount().database(store.path()).flag("--shell");
+    Message::warning(format!("the command has not looked into {database}")).with_all([
+        Note::detail("it ran in your directory, and the database was in $BOLTFS_MOUNT"),
+        Note::hint("use that path, as in `sh -c 'ls \"$BOLTFS_MOUNT\"'`, or open a shell there")
+            .run(shell),
+    ])
 }
 
 /// Runs the final action on the edits, and reports the outcome to the user and to waiting commands.
@@ -323,13 +329,10 @@ pub fn decide_on_command_exit(
         Some(n) => format!("{n} changes to {target} are pending"),
         None => format!("changes to {target} are pending"),
     };
-    let mut situation = format!(
-        "the command ended with exit status {}, and {pending}: {}.",
-        exit.status,
-        finish::list_pending(store)
-    );
+    let ended = format!("the command ended with exit status {}, and {pending}", exit.status);
+    let mut situation = Message::warning(ended).with(Note::detail(finish::list_pending(store)));
     if let Some(edits) = store.unsafe_edits_to_confirm_at_end() {
-        situation.push_str(&format!("\n{edits}"));
+        situation = situation.with(Note::warning(edits.text)).with_all(edits.notes);
     }
     Some(prompt_for_action(&situation, FinalAction::CommandFailed, event_rx))
 }
@@ -343,7 +346,7 @@ pub fn confirm_unsafe_edits(store: &Store, event_rx: &Receiver<Event>) -> Option
 /// Describes the `situation` on the terminal, and prompts. Returns `on_discard` if the user
 /// chooses to discard. Without an answer the edits are kept.
 fn prompt_for_action(
-    situation: &str,
+    situation: &Message,
     on_discard: FinalAction,
     event_rx: &Receiver<Event>,
 ) -> FinalAction {
@@ -354,5 +357,5 @@ fn prompt_for_action(
         ("keep", FinalAction::Keep),
     ];
     let is_interrupted = || event_rx.try_iter().any(|event| matches!(event, Event::Signal(_)));
-    prompt::choose(situation, question, choices, is_interrupted).unwrap_or(FinalAction::Keep)
+    prompt::choose(&situation.to_string(), question, choices, is_interrupted).unwrap_or(FinalAction::Keep)
 }

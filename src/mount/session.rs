@@ -16,11 +16,13 @@ use super::fuse::{BusyPoll, EVENT_LOOPS, Fuse, Guarded, MAX_TRANSFER, Prefetch, 
 use super::ready;
 use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
+use crate::host::invocation::{self, Reader};
 use crate::host::mount::mountinfo::Mount;
 use crate::host::mount::own_mount::OwnMount;
 use crate::host::mount::stuck;
 use crate::host::mount::syscall::{self, Allow, MountPlan};
 use crate::host::process::limits;
+use crate::host::terminal::message::Note;
 use crate::mount::watch::{Event, SessionEnd};
 
 /// A session whose threads have all answered a request.
@@ -50,8 +52,9 @@ impl Undo<'_> {
     /// names the step that failed.
     pub fn on_error(&self, what: &str) -> impl Fn(io::Error) -> Failure {
         move |e| {
+            invocation::set_reader(Reader::Here);
             let what = format!("{what}: {}", ready::describe_error(&e));
-            Failure::new(what, ready::undo_mount(self.mount, self.in_background))
+            Failure::of(what).with_all(ready::undo_mount(self.mount, self.in_background))
         }
     }
 }
@@ -83,7 +86,7 @@ pub fn begin(
     // Without spare descriptors the mount could succeed, but could not be inspected or removed.
     drop(ready::reserve_descriptors().map_err(|e| {
         let what = format!("cannot mount: {}", ready::describe_error(&e));
-        Failure::new(what, "Raise the limit: ulimit -n 1024")
+        Failure::new(what, Note::hint("raise the limit").run("ulimit -n 1024"))
     })?);
     let mut clone_device = syscall::can_open_device();
     loop {

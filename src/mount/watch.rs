@@ -13,6 +13,8 @@ use crate::host::mount::mountinfo::Mount;
 use crate::host::mount::own_mount::OwnMount;
 use crate::host::mount::syscall::Refused;
 use crate::host::process::command::{Exit, Running};
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
 
 /// Time limit for the kernel to end the session after an unmount. It takes longer only if another
@@ -119,19 +121,18 @@ pub fn wait_for_end(
 
 /// Warns that the mount has ended while its command runs.
 fn warn_of_early_unmount(mount: &Mount) {
-    log::warn!(
-        "{} was unmounted while the command runs: its later writes there do not reach the \
-         database. Its exit status decides about the earlier edits",
-        mount.point.maybe_quote()
-    );
+    let what = format!("{} was unmounted while the command runs", mount.point.maybe_quote());
+    logging::log(&Message::warning(what).with_all([
+        Note::detail("its later writes there do not reach the database"),
+        Note::detail("its exit status decides about the earlier edits"),
+    ]));
 }
 
 /// Warns that the kernel has not ended the session after an unmount.
 fn warn_of_lingering_mount(mount: &Mount) {
-    log::warn!(
-        "{} is still used, or mounted in another mount namespace; no more changes are accepted",
-        mount.point.maybe_quote()
-    );
+    let point = mount.point.maybe_quote();
+    let what = format!("{point} is still used, or mounted in another mount namespace");
+    logging::log(&Message::warning(what).with(Note::fact("no more changes are accepted")));
 }
 
 /// Unmounts every mount point of this mount. A busy one is detached lazily after its dirty pages

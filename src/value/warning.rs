@@ -1,13 +1,16 @@
 //! Warnings on an edit: why it is unsafe, or a note on how its value is stored.
 //!
 //! Each has a [`Class`] and two forms: a few words for `.boltfs/pending`, and a sentence for the
-//! report of a commit that also says what to do.
+//! report of a commit, which may be followed by its effect and by a hint.
 
 use std::borrow::Cow;
+use std::mem::discriminant;
 
 use super::binary_number::{self, NumberLayout};
 use super::text::{Note, is_text};
 use super::{broken, encoding, escapes, json, number};
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message;
 use crate::host::text::quote::Quotable;
 
 /// A warning on one edit.
@@ -122,7 +125,7 @@ pub enum Class {
     Unsafe,
     /// The edit is valid, but has an effect that the user may not expect. The report lists it.
     Caution,
-    /// The warning says how a value is stored. All such warnings share one line of the report.
+    /// The warning says how a value is stored.
     Note,
 }
 
@@ -215,150 +218,145 @@ impl Warning {
         }
     }
 
-    /// Returns the long form, for the report of a commit: what happened and what to do.
-    pub fn advice(&self) -> Cow<'static, str> {
+    /// Returns true if a report may count both warnings as one, and show only the first.
+    pub fn is_like(&self, other: &Warning) -> bool {
         match self {
-            Warning::Leftover => {
-                "looks like an editor's leftover; delete it if you did not mean it".into()
-            }
-            Warning::ToolFile => {
-                "looks like a tool's leftover; delete it if you did not mean it".into()
-            }
+            // Each reason is a kind of its own.
+            Warning::Refused(_) | Warning::Misread(_) | Warning::Doubtful(_) => self == other,
+            _ => discriminant(self) == discriminant(other),
+        }
+    }
+
+    /// Returns the long form, for the report of a commit. It follows the path of the change.
+    pub fn problem(&self) -> Cow<'static, str> {
+        match self {
+            Warning::Leftover | Warning::ToolFile => self.short(),
             Warning::NoLongerJson => "was JSON and is not any more".into(),
-            Warning::BrokenJson(why) => {
-                format!("was JSON and is not any more: {why}; correct that").into()
+            Warning::BrokenJson(why) => format!("was JSON and is not any more: {why}").into(),
+            Warning::NoLonger { format, place, .. } => {
+                format!("is no longer valid {format}: the error is at {place}").into()
             }
-            Warning::NoLonger { format, place, lengths } => {
-                broken_format_advice(format, place, *lengths).into()
-            }
-            Warning::JsonAmongGob => {
-                "is JSON among gob values; write it with their fields and --values all".into()
-            }
+            Warning::JsonAmongGob => "is JSON among gob values".into(),
             Warning::Emptied(len) => format!(
                 "had {}, and is empty now, as after a failed command before > or |",
                 byte_count(*len)
             )
             .into(),
-            Warning::EncodingKept => Cow::Borrowed(
-                "was saved as UTF-16 or with a byte order mark; it is stored as plain UTF-8, as \
-                 before",
-            ),
+            Warning::EncodingKept => {
+                "was saved as UTF-16 or with a byte order mark; stored as plain UTF-8".into()
+            }
             Warning::LineEndsKept => {
                 "was saved with CRLF line endings; it is stored with LF, as before".into()
             }
-            Warning::OtherEncoding => Cow::Borrowed(
-                "is not plain UTF-8, which programs expect: save it as UTF-8 without a byte order \
-                 mark",
-            ),
+            Warning::OtherEncoding => "is not plain UTF-8, which programs expect".into(),
             Warning::NewlineLeftOff => {
                 "its final newline is not stored, since the previous value had none".into()
             }
-            Warning::EndsInNewline => {
-                "ends in a newline; if you did not mean it, write the value with printf".into()
-            }
+            Warning::EndsInNewline => "ends in a newline".into(),
             Warning::StoredCompact => "indented JSON under a new key is stored compact".into(),
             Warning::EncodedAlike => {
                 "is stored in the binary format of values with the same fields".into()
             }
             Warning::EmptyJsonTrimmed => "empty JSON is stored without its final newline".into(),
-            Warning::LeaseLeftOff => {
-                "is stored without its lease, so it does not expire; `cp -a` keeps the lease".into()
+            Warning::LeaseLeftOff => "is stored without its lease, so it does not expire".into(),
+            Warning::LeaseEnded => {
+                "had a lease that no longer exists: it is stored without one, and does not expire"
+                    .into()
             }
-            Warning::LeaseEnded => Cow::Borrowed(
-                "had a lease that no longer exists: it is stored without one, and does not expire",
-            ),
-            Warning::OnlyLineEnds | Warning::BinaryLineEnds => Cow::Borrowed(
-                "only its line endings differ, which nano normalizes in any file; restore the old \
-                 value if you changed nothing else",
-            ),
-            Warning::OnlyEscapes => Cow::Borrowed(
-                "only escapes in its JSON strings differ, as jq rewrites \\u003c; restore the old \
-                 value if you changed nothing else",
-            ),
-            Warning::Rounded(number) => rounded_advice(number).into(),
-            Warning::SequenceLost(was) => sequence_lost_advice(*was).into(),
-            Warning::SequenceMissing(id) => sequence_missing_advice(*id).into(),
-            Warning::AboveSequence { id, sequence } => above_sequence_advice(*id, *sequence).into(),
-            Warning::UnlikeIds { width, intended } => {
-                unlike_ids_advice(*width, intended.as_ref()).into()
+            Warning::OnlyLineEnds | Warning::BinaryLineEnds => {
+                "only its line endings differ, which nano normalizes in any file".into()
             }
-            Warning::NoLongerNumber { layout, typed } => {
-                number_advice(*layout, typed.as_deref()).into()
+            Warning::OnlyEscapes => {
+                "only escapes in its JSON strings differ, as jq rewrites \\u003c".into()
+            }
+            Warning::Rounded(number) => {
+                format!("number {number} was rounded, as jq before 1.7 and JavaScript do").into()
+            }
+            Warning::SequenceLost(was) => format!("has lost its sequence, {was}").into(),
+            Warning::SequenceMissing(id) => format!(
+                "has IDs up to {id} but the sequence 0, as after a copy without extended attributes"
+            )
+            .into(),
+            Warning::AboveSequence { id, sequence } => {
+                format!("ID {id} is above the bucket's sequence, {sequence}").into()
+            }
+            Warning::UnlikeIds { width, .. } => {
+                format!("the other keys in this bucket are binary numbers of {width} bytes").into()
+            }
+            Warning::NoLongerNumber { layout, .. } => {
+                let size = byte_count(layout.width);
+                format!("was a binary number of {size} and is not any more").into()
             }
             Warning::Refused(why) | Warning::Misread(why) | Warning::Doubtful(why) => {
                 why.clone().into()
             }
         }
     }
+
+    /// Returns the line that follows [`problem`](Self::problem): its effect or its cause.
+    pub fn explanation(&self) -> Option<String> {
+        Some(match self {
+            Warning::NoLonger { lengths: Some(Lengths { prefix, actual }), .. } => {
+                format!("that field is {actual} bytes long, but its length prefix says {prefix}")
+            }
+            Warning::SequenceLost(_) | Warning::SequenceMissing(_) => {
+                "the application may assign IDs twice and overwrite records".to_owned()
+            }
+            Warning::AboveSequence { .. } => {
+                "the application may assign this ID again and overwrite the record".to_owned()
+            }
+            Warning::UnlikeIds { .. } => "the application may crash on this one".to_owned(),
+            _ => return None,
+        })
+    }
+
+    /// Returns the hint on how to correct the edit. It names its subject, because a report may have
+    /// several warnings.
+    pub fn fix(&self) -> Option<message::Note> {
+        let text = match self {
+            Warning::Leftover | Warning::ToolFile => "delete the leftover if you did not mean it",
+            Warning::NoLonger { lengths: Some(_), .. } => {
+                "keep the length, or edit the value with --values all"
+            }
+            Warning::NoLonger { lengths: None, .. } => "edit the value with --values all",
+            Warning::JsonAmongGob => "write it with the fields of the gob values and --values all",
+            Warning::OtherEncoding => "save the text as UTF-8 without a byte order mark",
+            Warning::EndsInNewline => {
+                "if you did not mean the newline, write the value with printf"
+            }
+            Warning::LeaseLeftOff => "`cp -a` keeps the lease",
+            Warning::OnlyLineEnds | Warning::BinaryLineEnds | Warning::OnlyEscapes => {
+                "restore the old value if you changed nothing else"
+            }
+            Warning::Rounded(_) => "restore the rounded numbers",
+            Warning::UnlikeIds { intended: None, .. } => "give the key the form of the others",
+            Warning::UnlikeIds { intended: Some(key), .. } => return Some(key.fix()),
+            Warning::NoLongerNumber { layout, typed } => {
+                let command = layout.command(typed.as_deref().unwrap_or("NUMBER"));
+                return Some(message::Note::hint("write the output of").run(command));
+            }
+            _ => return None,
+        };
+        Some(message::Note::hint(text))
+    }
+}
+
+impl IntendedKey {
+    fn fix(&self) -> message::Note {
+        let id = self.id;
+        let path = self.path.maybe_quote();
+        if self.exists {
+            return message::Note::hint(format!(
+                "ID {id} exists already as {path}: delete the new key, or give it an unused ID"
+            ));
+        }
+        message::Note::hint(format!("rename it to {path}, the name from"))
+            .run(CommandLine::new("name").option("--int", id))
+    }
 }
 
 fn byte_count(width: usize) -> String {
     crate::host::text::plural::count(width as u64, "byte")
-}
-
-fn broken_format_advice(format: &str, place: &str, lengths: Option<Lengths>) -> String {
-    let why = lengths.map_or(";".to_owned(), |Lengths { prefix, actual }| {
-        format!(
-            ", which is {actual} bytes long, but its length prefix says {prefix}; keep the \
-             length, or"
-        )
-    });
-    format!(
-        "is no longer valid {format}: the error is at {place}{why} edit the value with --values all"
-    )
-}
-
-fn rounded_advice(number: &str) -> String {
-    format!("number {number} was rounded, as jq before 1.7 and JavaScript do; restore it")
-}
-
-fn sequence_lost_advice(was: u64) -> String {
-    format!(
-        "has lost its sequence, {was}: the application may assign IDs twice and overwrite records"
-    )
-}
-
-fn sequence_missing_advice(id: u64) -> String {
-    format!(
-        "has IDs up to {id} but the sequence 0, as after a copy without extended attributes: the \
-         application may assign these IDs again and overwrite the records"
-    )
-}
-
-fn above_sequence_advice(id: u64, sequence: u64) -> String {
-    format!(
-        "ID {id} is above the bucket's sequence, {sequence}: the application may assign this ID \
-         again and overwrite the record"
-    )
-}
-
-fn unlike_ids_advice(width: usize, intended: Option<&IntendedKey>) -> String {
-    let next = match intended {
-        Some(IntendedKey { id, path, exists }) => {
-            let path = path.maybe_quote();
-            if *exists {
-                format!(
-                    "ID {id} exists already as {path}, and a rename would overwrite that record: \
-                     delete this key, or give it an unused ID"
-                )
-            } else {
-                format!("rename it to {path} (boltfs name --int {id})")
-            }
-        }
-        None => "give it a key of the same form".to_owned(),
-    };
-    format!(
-        "the other keys in this bucket are binary numbers of {width} bytes, and the application \
-         may crash on this one; {next}"
-    )
-}
-
-fn number_advice(layout: NumberLayout, typed: Option<&str>) -> String {
-    format!(
-        "was a binary number of {} and is not any more; write the output of: {}",
-        byte_count(layout.width),
-        layout.command(typed.unwrap_or("NUMBER"))
-    )
 }
 
 /// Returns a warning if a value that had content is empty now, whatever its format.

@@ -17,7 +17,9 @@ use crate::fs::recovery::content::{self, PARTIAL, SavedCounts};
 use crate::fs::recovery::operations::OperationPrinter;
 use crate::fs::recovery::{refusals, uncommitted};
 use crate::fs::vfs::ENCRYPTS;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::printed;
 use crate::host::text::plural;
@@ -58,7 +60,7 @@ impl JournalArgs {
         let path = &*self.journal;
         let map = File::open(path).and_then(|file| Map::of(&file)).map_err(|e| {
             let what = format!("cannot read {}: {e}", path.maybe_quote());
-            Failure::new(what, "Check the path, and that you may read it.")
+            Failure::new(what, "check the path, and that you may read it")
         })?;
         let mut printer = Printer {
             out: io::stdout().lock(),
@@ -75,7 +77,7 @@ impl JournalArgs {
         if map.has_lost_any() {
             return Err(Failure::new(
                 format!("not all of {shown} can be read: it was truncated, or its disk is failing"),
-                "The output is incomplete.",
+                Note::warning("the output is incomplete"),
             ));
         }
         status.ok_or_else(|| {
@@ -97,33 +99,38 @@ impl JournalArgs {
         if keys.as_ref().is_some_and(|keys| !keys.can_encrypt()) {
             return Err(Failure::new(
                 format!("the edits in {} are encrypted", self.journal.maybe_quote()),
-                "Give the cluster's key file with --encryption-config FILE.",
+                "give the cluster's key file with --encryption-config FILE",
             ));
         }
         let keyring = keys.as_deref().map(|keys| keys as &dyn Keyring);
         let SavedCounts { whole, partial } = content::save(reader.again(), keyring, directory)?;
         let count_files = |files| plural::count(files, "file");
-        say(format!("saved {} in {}", count_files(whole), directory.maybe_quote()));
+        let shown = directory.maybe_quote();
+        let mut saved = Message::outcome(format!("saved {} in {shown}", count_files(whole)));
         let values = reader.origin().values;
         if values != Values::Binary {
-            let form = values.name();
-            say(format!(
-                "binary values are saved as JSON: store them with boltfs put --values {form}"
-            ));
+            let put = CommandLine::new("put").placeholder("DB").placeholder("PATH");
+            let put = format!("{} < FILE", put.option("--values", values.name()));
+            saved = saved.with(Note::hint("binary values are saved as JSON; to store one").run(put));
         }
         if partial > 0 {
-            log::warn!(
-                "the journal has only the changed bytes of {}: they are saved in {}, with zeros in \
-                 place of the others",
-                count_files(partial),
-                directory.join(PARTIAL).maybe_quote()
-            );
+            let files = count_files(partial);
+            saved = saved.with_all([
+                Note::warning(format!("the journal has only the changed bytes of {files}")),
+                Note::detail(format!(
+                    "they are saved in {}, with zeros in place of the others",
+                    directory.join(PARTIAL).maybe_quote()
+                )),
+            ]);
         }
+        say(saved);
         // The reader finds damage only when it reaches it.
         reader.by_ref().for_each(drop);
         if reader.is_damaged() {
             let at = reader.valid_len();
-            log::warn!("the journal is damaged at byte {at}: later edits were not saved");
+            say(Message::error(format!(
+                "the journal is damaged at byte {at}: later edits were not saved"
+            )));
             return Ok(Some(FAILURE));
         }
         Ok(Some(SUCCESS))
@@ -131,16 +138,16 @@ impl JournalArgs {
 }
 
 /// Names the journal of `path`, for a user who passed the database instead.
-fn journal_advice(path: &Path) -> String {
+fn journal_advice(path: &Path) -> Note {
     if let Some(found) = uncommitted::find(path) {
-        return format!("Its journal is {}.", found.journal.maybe_quote());
+        return Note::hint("give its journal").run(CommandLine::new("journal").path(found.journal));
     }
-    if is_database(path) {
+    Note::fact(if is_database(path) {
         let journal = journal::path_of(path);
-        format!("Its journal would be {}, and there is none.", journal.maybe_quote())
+        format!("its journal would be {}, and there is none", journal.maybe_quote())
     } else {
-        format!("The journal of a database DB is DB{}.", journal::SUFFIX)
-    }
+        format!("the journal of a database DB is DB{}", journal::SUFFIX)
+    })
 }
 
 fn is_database(path: &Path) -> bool {

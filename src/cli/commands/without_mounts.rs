@@ -49,12 +49,14 @@ pub fn cannot_mount() -> Failure {
     } else {
         "boltfs can only mount on Linux"
     };
-    Failure::new(why, "Use boltfs ls, cat, put, mv and rm, or boltfs export and apply.")
+    Failure::new(why, "use `boltfs ls`, cat, put, mv and rm, or `boltfs export` and apply")
 }
 
 fn no_mount_at(path: &Path) -> Failure {
     match status::export_advice(path) {
-        Some(next) => Failure::new(format!("nothing is mounted on {}", path.maybe_quote()), next),
+        Some(notes) => {
+            Failure::of(format!("nothing is mounted on {}", path.maybe_quote())).with_all(notes)
+        }
         None => cannot_mount(),
     }
 }

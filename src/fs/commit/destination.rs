@@ -8,7 +8,10 @@ use crate::fs::database::directory::verify_writable;
 use crate::fs::journal;
 use crate::fs::recovery::journal_file::is_in_use;
 use crate::fs::recovery::journal_state;
+use crate::fs::recovery::refusals::{RECOVER, recover_command};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 /// The destination of a commit.
@@ -56,7 +59,7 @@ impl Destination {
                 let backup = resolve_backup(backup)?;
                 if backup.as_ref() == Some(&file) {
                     let what = format!("{} is the output and the backup", file.maybe_quote());
-                    return Err(Failure::new(what, "Give two names."));
+                    return Err(Failure::new(what, "give two names"));
                 }
                 Destination::Output { file, backup }
             }
@@ -117,10 +120,10 @@ pub fn resolve_new(
 ) -> Result<PathBuf> {
     let shown = user_path.maybe_quote();
     let absolute = std::path::absolute(user_path)
-        .map_err(|e| Failure::new(format!("the {option} file {shown}: {e}"), "Give a file."))?;
+        .map_err(|e| Failure::new(format!("the {option} file {shown}: {e}"), "give a file"))?;
     let (Some(parent), Some(name)) = (absolute.parent(), absolute.file_name()) else {
         let what = format!("the {option} file {shown} is not a file name");
-        return Err(Failure::new(what, "Give a file."));
+        return Err(Failure::new(what, "give a file"));
     };
     let cannot_create = |e: &dyn std::fmt::Display, next| {
         let parent = parent.maybe_quote();
@@ -129,27 +132,26 @@ pub fn resolve_new(
     };
     let directory = parent
         .canonicalize()
-        .map_err(|e| cannot_create(&e, "Give a file in a directory that exists."))?;
+        .map_err(|e| cannot_create(&e, "give a file in a directory that exists"))?;
     let path = directory.join(name);
 
     if point.is_some_and(|point| path.starts_with(point)) {
         return Err(Failure::new(
             format!("the {option} file {shown} would be inside the mount"),
-            "Give a file elsewhere.",
+            "give a file elsewhere",
         ));
     }
     if path.symlink_metadata().is_ok() || path == journal::path_of(database) {
-        let next = match option {
-            NewFileOption::Output => advice_for_output_with_journal(&path, user_path, database),
+        let advice = match option {
+            NewFileOption::Output => advice_for_output_with_journal(&path, database),
             NewFileOption::Backup | NewFileOption::Report => None,
         };
-        return Err(Failure::new(
-            format!("the {option} file {shown} exists already, and is never replaced"),
-            next.unwrap_or("Move it away, or give another name.".to_owned()),
-        ));
+        let what = format!("the {option} file {shown} exists already, and is never replaced");
+        let move_away = || vec![Note::hint("move it away, or give another name")];
+        return Err(Failure::of(what).with_all(advice.unwrap_or_else(move_away)));
     }
     verify_writable(&directory).map_err(|e| {
-        let next = "Give a file in a directory that you can write to.";
+        let next = "give a file in a directory that you can write to";
         cannot_create(&e, next)
     })?;
     if option != NewFileOption::Report && has_archive_name(user_path) {
@@ -159,31 +161,24 @@ pub fn resolve_new(
 }
 
 /// Returns the advice for an existing output file that has a journal.
-fn advice_for_output_with_journal(
-    output: &Path,
-    user_path: &Path,
-    database: &Path,
-) -> Option<String> {
+fn advice_for_output_with_journal(output: &Path, database: &Path) -> Option<Vec<Note>> {
     let journal = journal::path_of(output);
-    let shown = user_path.maybe_quote();
+    let shown = output.maybe_quote();
     if journal.symlink_metadata().is_err() {
         return None;
     }
     if is_in_use(&journal) {
-        return Some(
-            "A mount commits to it now (see boltfs status): give another name.".to_owned(),
-        );
+        let hint = Note::hint("a mount commits to it now: give another name, or see the mounts");
+        return Some(vec![hint.run(CommandLine::new("status"))]);
     }
-    let holds = format!("{} holds edits of an earlier mount.", journal.maybe_quote());
+    let holds = Note::fact(format!("{} holds edits of an earlier mount", journal.maybe_quote()));
     if journal_state::fits(&journal, output) {
         // The earlier mount created the file by a commit, and was edited after that.
-        return Some(format!(
-            "{holds} They belong to {shown} as it is: boltfs --recover {shown} MOUNTPOINT"
-        ));
+        let hint = Note::hint(format!("they belong to {shown} as it is; to recover them"));
+        return Some(vec![holds, hint.run(recover_command(RECOVER, output, &journal))]);
     }
     journal_state::fits(&journal, database).then(|| {
-        format!(
-            "{holds} Move {shown} away first, then mount again with --output {shown} --recover."
-        )
+        let recover = recover_command(RECOVER, database, &journal).path_option("--output", output);
+        vec![holds, Note::step(format!("move {shown} away")), Note::step("mount again").run(recover)]
     })
 }

@@ -5,7 +5,9 @@ use std::path::Path;
 
 use crate::bolt::{CommitError, Error};
 use crate::fs::store::Store;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind};
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 impl Store {
@@ -14,17 +16,16 @@ impl Store {
         let target = self.target().maybe_quote();
         match e {
             CommitError::NotCommitted(why) => self.explain_unchanged(why),
-            CommitError::Changed { what } => Failure::new(
-                format!(
-                    "another program wrote to {target} while it was mounted, without taking the \
-                     lock ({what})"
-                ),
-                format!(
-                    "Nothing was written to it. See what it holds now: boltfs check {target} (your \
-                     edits fit the database as it was mounted, transaction {}).",
-                    self.vfs.snapshot().meta().txid
-                ),
-            ),
+            CommitError::Changed { what } => {
+                let txid = self.vfs.snapshot().meta().txid;
+                Failure::of(format!("another program wrote to {target} without taking the lock"))
+                    .with(Note::detail(what))
+                    .with(Note::fact(format!(
+                        "nothing was written to it; your edits fit the database as it was \
+                         mounted, transaction {txid}"
+                    )))
+                    .with(check_advice(self.target()))
+            }
             CommitError::Unknown { .. } => may_be_written(self.target(), e),
         }
     }
@@ -36,29 +37,31 @@ impl Store {
             Error::Page { pgid, .. } => self.damaged_bucket_prefix(*pgid),
             _ => String::new(),
         };
-        let next = match why {
-            Error::LostEdit { .. } => WRITE_AGAIN.to_owned(),
+        let mut notes = match why {
+            Error::LostEdit { .. } => vec![Note::hint(WRITE_AGAIN)],
             Error::Io { source, .. } if self.needs_other_disk(source) => self.full_disk_advice(),
-            Error::Io { source, .. } => space_advice(source).unwrap_or_default().to_owned(),
-            Error::Page { .. } => AVOID_DAMAGE.to_owned(),
-            _ => String::new(),
+            Error::Io { source, .. } => space_advice(source).into_iter().collect(),
+            Error::Page { .. } => avoid_damage(),
+            _ => Vec::new(),
         };
-        Failure::new(format!("{bucket}{why}. {shown} is as it was"), next)
+        // The report of a command without a mount says that nothing was changed.
+        if !self.vfs.options().about.mountpoint.is_empty() {
+            notes.push(Note::fact(format!("{shown} is as it was")));
+        }
+        Failure::of(format!("{bucket}{why}")).with_all(notes)
     }
 
-    fn full_disk_advice(&self) -> String {
+    fn full_disk_advice(&self) -> Vec<Note> {
+        let mut hints = vec![Note::hint(MAKE_ROOM)];
         if self.vfs.journal_path().is_some() {
-            let shown = self.path().maybe_quote();
-            format!(
-                "Make room on its disk. Or, once it is unmounted, put the edits into a copy on \
-                 another disk: boltfs --recover --output FILE {shown} MOUNTPOINT."
-            )
+            let recover = self.recover_command(self.path()).placeholder_option("--output", "FILE");
+            let text = "or, once it is unmounted, put the edits into a copy on another disk";
+            hints.push(Note::hint(text).run(recover));
         } else if self.vfs.options().about.mountpoint.is_empty() {
             // A command without a mount has no journal, and can be run again with another option.
-            "Make room on its disk, or write a copy to another one: --output FILE.".to_owned()
-        } else {
-            "Make room on its disk.".to_owned()
+            hints.push(Note::hint("or write a copy to another disk, with --output FILE"));
         }
+        hints
     }
 
     /// Names the bucket in which page `pgid` is damaged, for the start of a message.
@@ -78,45 +81,63 @@ impl Store {
     }
 }
 
+const MAKE_ROOM: &str = "make room on its disk";
+
 /// Advice if the journal has lost the content of a key.
-const WRITE_AGAIN: &str = "Write that key again, or restore its old value (see .boltfs/base), \
-                           and commit again.";
+const WRITE_AGAIN: &str = "write that key again, or restore its old value from .boltfs/base";
 
-/// Advice if an edit cannot be written because its bucket is damaged. `cp -r BUCKET` would stop at
-/// the damage and copy nothing.
-const AVOID_DAMAGE: &str = "That bucket is damaged, and it or a nested bucket was edited. Copy its \
-                            readable keys to a new bucket (cp -r BUCKET/* NEW/) and remove it \
-                            (rm -r, then rmdir), or undo the edits in it (see .boltfs/base). Then \
-                            commit again.";
+/// Returns the advice if an edit cannot be written because its bucket is damaged. `cp -r BUCKET`
+/// would stop at the damage and copy nothing.
+fn avoid_damage() -> Vec<Note> {
+    vec![
+        Note::fact("that bucket is damaged, and it or a nested bucket was edited"),
+        Note::hint("copy its readable keys (cp -r BUCKET/* NEW/) and remove it (rm -r, then rmdir)"),
+        Note::hint("or undo the edits in it (see .boltfs/base)"),
+    ]
+}
 
-/// The operation that the error for a panic names: "cannot finish the write: internal error …".
-pub(in crate::fs) const FINISH_WRITE: &str = "finish the write";
+/// The description of a panic during a write. It is the source of an [`Error::Io`].
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct Panicked(pub String);
 
 /// The first words of the message about a commit that may or may not be in the database.
 pub(super) const OUTCOME_UNKNOWN: &str = "OUTCOME UNKNOWN";
 
+/// Returns the hint for a database whose content is in doubt.
+pub(super) fn check_advice(path: &Path) -> Note {
+    Note::hint("see what it holds now").run(CommandLine::on("check", path))
+}
+
 /// Explains `e`, after which the file at `path` has the transaction, or may have it.
 pub fn may_be_written(path: &Path, e: &CommitError) -> Failure {
     let shown = path.maybe_quote();
-    let (is_panic, space) = match e {
-        CommitError::Unknown { why: Error::Io { doing, source }, .. } => {
-            (doing == FINISH_WRITE, space_advice(source))
-        }
-        _ => (false, None),
+    let failure = match e {
+        CommitError::Unknown { why, txid, .. } if e.is_committed() => Failure::of(format!(
+            "{shown}: transaction {txid} is committed, but a later step failed"
+        ))
+        .with(Note::detail(why.to_string())),
+        CommitError::Unknown { why, shows, txid } => Failure::of(format!(
+            "{OUTCOME_UNKNOWN}: {shown}: it is not known whether transaction {txid} is durable"
+        ))
+        .with(Note::detail(why.to_string()))
+        .with(Note::fact(match shows {
+            Some(shows) => format!("the file shows transaction {shows}"),
+            None => "the meta pages cannot be read back".to_owned(),
+        }))
+        .with(Note::fact("the state before is intact on every page but the meta")),
+        _ => Failure::of(format!("{OUTCOME_UNKNOWN}: {shown}")).with(Note::detail(e.to_string())),
     };
-    let first = if e.is_committed() || is_panic {
-        space
-    } else {
-        space.or(Some("Its disk fails: copy the file to another one."))
+    let source = match e {
+        CommitError::Unknown { why: Error::Io { source, .. }, .. } => Some(source),
+        _ => None,
     };
-    let first = first.map_or(String::new(), |advice| format!("{advice} "));
-    let next = format!("{first}See what it holds now: `boltfs check {shown}`.");
-    let what = if e.is_committed() {
-        format!("{shown}: {e}")
-    } else {
-        format!("{OUTCOME_UNKNOWN}: {shown}: {e}")
-    };
-    Failure::new(what, next).with_kind(FailureKind::AfterCommit)
+    let is_panic = source.and_then(io::Error::get_ref).is_some_and(|why| why.is::<Panicked>());
+    let disk_fails = !e.is_committed() && !is_panic;
+    let first = source
+        .and_then(space_advice)
+        .or_else(|| disk_fails.then(|| Note::hint("its disk fails: copy the file to another one")));
+    failure.with_all(first).with(check_advice(path)).with_kind(FailureKind::AfterCommit)
 }
 
 /// Returns the error for a database that is no longer at its path.
@@ -126,14 +147,14 @@ pub(in crate::fs) fn replaced_failure(path: &Path) -> Failure {
         Ok(_) => format!("another file was put in the place of {shown} while it was mounted"),
         Err(_) => format!("{shown} was moved or deleted while it was mounted"),
     };
-    Failure::new(what, "Nothing was written to it.")
+    Failure::new(what, Note::fact("nothing was written to it"))
 }
 
 /// Returns the advice for a file that could not grow; `None` for any other error.
-pub fn space_advice(e: &io::Error) -> Option<&'static str> {
+pub fn space_advice(e: &io::Error) -> Option<Note> {
     match e.kind() {
-        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Some("Make room on its disk."),
-        ErrorKind::FileTooLarge => Some("Try again with a higher limit (ulimit -f)."),
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Some(Note::hint(MAKE_ROOM)),
+        ErrorKind::FileTooLarge => Some(Note::hint("try again with a higher limit (ulimit -f)")),
         _ => None,
     }
 }

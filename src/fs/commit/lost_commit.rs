@@ -8,7 +8,9 @@ use std::path::Path;
 use crate::bolt::Snapshot;
 use crate::bolt::meta::{META_LEN, fnv1a};
 use crate::bolt::page::{HEADER, u64_at};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 /// The offset of the transaction ID in a meta record.
@@ -23,12 +25,9 @@ const CHECKSUM_OFFSET: usize = 56;
 /// # Errors
 /// The other meta page is damaged, and may have been the newer one.
 pub fn refuse_overwriting(path: &Path, base: &Snapshot) -> Result<()> {
-    let shown = path.maybe_quote();
-    let next = format!(
-        "Save them first: boltfs salvage {shown} OUT (see its bucket lost+found). Then give up \
-         that commit by adding --force."
-    );
-    refuse_with_advice(path, base, next)
+    let salvage = CommandLine::on("salvage", path).placeholder("OUT");
+    let give_up = Note::step("give up that commit by adding --force");
+    refuse_with_advice(path, base, [Note::step(SAVE_FIRST).run(salvage), give_up])
 }
 
 /// Like [`refuse_overwriting`], for a mount. The mount holds the lock that `salvage` needs, so the
@@ -37,26 +36,23 @@ pub fn refuse_overwriting(path: &Path, base: &Snapshot) -> Result<()> {
 /// # Errors
 /// The other meta page is damaged, and may have been the newer one.
 pub fn refuse_overwriting_mounted(path: &Path, base: &Snapshot, point: &str) -> Result<()> {
-    let shown = path.maybe_quote();
-    let point = point.maybe_quote();
-    let next = format!(
-        "Save them first: cp {shown} COPY; boltfs salvage COPY OUT (see its bucket lost+found). \
-         Then give up that commit: boltfs umount --force {point}"
-    );
-    refuse_with_advice(path, base, next)
+    let salvage = CommandLine::new("salvage").placeholder("COPY").placeholder("OUT");
+    let save = Note::step(SAVE_FIRST).run(format!("cp {} COPY; {salvage}", path.maybe_quote()));
+    let unmount = CommandLine::new("umount").flag("--force").path(point);
+    refuse_with_advice(path, base, [save, Note::step("give up that commit").run(unmount)])
 }
 
-fn refuse_with_advice(path: &Path, base: &Snapshot, next: String) -> Result<()> {
+const SAVE_FIRST: &str = "save its keys first (see the bucket lost+found of OUT)";
+
+fn refuse_with_advice(path: &Path, base: &Snapshot, steps: [Note; 2]) -> Result<()> {
     let Some(slot) = damaged_newer_meta(base) else {
         return Ok(());
     };
-    let what = format!(
-        "meta page {slot} of {} is damaged and may belong to a commit after transaction {}; a \
-         write would destroy the pages of that commit",
-        path.maybe_quote(),
-        base.meta().txid
-    );
-    Err(Failure::new(what, next))
+    let shown = path.maybe_quote();
+    let txid = base.meta().txid;
+    Err(Failure::of(format!("meta page {slot} of {shown} is damaged: a write may destroy a commit"))
+        .with(Note::detail(format!("that page may belong to a commit after transaction {txid}")))
+        .with_all(steps))
 }
 
 /// Returns the slot of the other meta page if that page is damaged and is not known to be older

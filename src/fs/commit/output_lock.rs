@@ -14,7 +14,9 @@ use std::time::Duration;
 
 use sha2::{Digest, Sha256};
 
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 /// A claimed output path. Containers that share a directory but not a network namespace do not see
@@ -59,14 +61,16 @@ pub fn claim(path: &Path) -> Result<Option<OutputLock>> {
     }
     let shown = path.maybe_quote();
     let holder = HOLDER_LOOKUP.get().and_then(|lookup| lookup(path));
-    Err(match holder.as_ref().map(|point| point.maybe_quote()) {
+    Err(match holder {
         Some(point) => Failure::new(
-            format!("{shown} is already the output of the mount on {point}"),
-            format!("Give another name, or unmount that first: boltfs umount {point}"),
+            format!("{shown} is already the output of the mount on {}", point.maybe_quote()),
+            Note::hint("give another name, or unmount that first")
+                .run(CommandLine::new("umount").path(&point)),
         ),
         None => Failure::new(
             format!("{shown} is already the output of another mount"),
-            "Give another name, or unmount that first. See what is mounted: boltfs status",
+            Note::hint("give another name, or find that mount and unmount it")
+                .run(CommandLine::new("status")),
         ),
     })
 }

@@ -74,15 +74,27 @@ pub fn require_sound(report: &Report) -> Result<(), Error> {
 /// The operation that an error of this module names: "cannot rely on the new pages: CAUSE".
 const RELY: &str = "rely on the new pages";
 
+/// The reason why a new state cannot be relied on. It is the source of an [`Error::Io`].
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct Unproved(String);
+
 fn unproved(why: String) -> Error {
-    Error::io(RELY, io::Error::other(why))
+    Error::io(RELY, io::Error::other(Unproved(why)))
+}
+
+/// Returns the error for a new state that cannot be read back.
+fn unreadable(e: io::Error) -> Error {
+    Error::io(RELY, io::Error::new(e.kind(), Unproved(e.to_string())))
 }
 
 /// Returns the text of `e` without the prefix that [`unproved`] adds, so that it can be wrapped
 /// again.
 pub fn cause_of(e: &Error) -> String {
     match e {
-        Error::Io { doing, source } if doing == RELY => source.to_string(),
+        Error::Io { source, .. } if source.get_ref().is_some_and(|why| why.is::<Unproved>()) => {
+            source.to_string()
+        }
         e => e.to_string(),
     }
 }
@@ -225,11 +237,10 @@ impl<'a> VerifyingDisk<'a> {
     /// # Errors
     /// The new state is damaged or cannot be read.
     pub fn new_bytes(&self, meta: &Meta) -> Result<Vec<(u64, u64)>, Error> {
-        let io_error = |e| Error::io(RELY, e);
         let mut state = self.state.lock();
         // Transactions alternate between the two meta pages.
         let slot = (meta.txid % 2) as u8;
-        self.verify_next(&mut state, meta, slot).map_err(io_error)?;
+        self.verify_next(&mut state, meta, slot).map_err(unreadable)?;
         let next = state.next.as_ref().or(state.protected.last());
         let (Some(mounted), Some(next)) = (self.mounted, next) else {
             return Ok(Vec::new());
@@ -238,7 +249,7 @@ impl<'a> VerifyingDisk<'a> {
         for (first, count) in mounted.report.reachable.runs() {
             new_pages.remove_run(first, count);
         }
-        let map = self.disk.map().map_err(io_error)?;
+        let map = self.disk.map().map_err(unreadable)?;
         let page_size = u64::from(meta.page_size);
         let mut marks = Vec::new();
         for (first, count) in new_pages.runs() {

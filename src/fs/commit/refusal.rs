@@ -10,13 +10,15 @@
 use std::sync::atomic::Ordering;
 
 use super::destination::Destination;
-use super::report::{EditOrigin, NoteCollector};
+use super::edit_notes::{EditOrigin, NoteCollector};
 use super::request::CommitPolicy;
 use crate::bolt;
 use crate::fs::overlay::Selection;
 use crate::fs::store::Store;
 use crate::fs::vfs::StagedSnapshot;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 use crate::value::warning::Warning;
@@ -41,16 +43,16 @@ impl Store {
 
     /// Describes the unsafe edits that a user at a terminal must confirm. Returns `None` if there
     /// are none, if an option of the mount decides, or if nothing would be written anyway.
-    pub fn unsafe_edits_to_confirm(&self) -> Option<String> {
+    pub fn unsafe_edits_to_confirm(&self) -> Option<Message> {
         self.describe_unsafe(self.live_mount_point())
     }
 
     /// Like [`Self::unsafe_edits_to_confirm`], for a mount that ends after any answer.
-    pub fn unsafe_edits_to_confirm_at_end(&self) -> Option<String> {
+    pub fn unsafe_edits_to_confirm_at_end(&self) -> Option<Message> {
         self.describe_unsafe(None)
     }
 
-    fn describe_unsafe(&self, mount_point: Option<&str>) -> Option<String> {
+    fn describe_unsafe(&self, mount_point: Option<&str>) -> Option<Message> {
         if !self.policy.needs_confirmation() || self.destination == Destination::DryRun {
             return None;
         }
@@ -60,12 +62,9 @@ impl Store {
         if collected.unsafe_count() == 0 || self.refusal(&staged, self.policy).is_some() {
             return None;
         }
-        Some(format!(
-            "{} to {}:{}",
-            plural::count(collected.unsafe_count(), "unsafe edit"),
-            self.target().maybe_quote(),
-            self.unsafe_list(&collected, mount_point)
-        ))
+        let edits = plural::count(collected.unsafe_count(), "unsafe edit");
+        let warning = Message::warning(format!("{edits} to {}", self.target().maybe_quote()));
+        Some(warning.with_all(self.unsafe_list(&collected, mount_point)))
     }
 
     /// Records that the edits are the input of `boltfs load`, so that advice refers to its lines.
@@ -73,7 +72,7 @@ impl Store {
         self.is_load.store(true, Ordering::Relaxed);
     }
 
-    fn unsafe_list(&self, collected: &NoteCollector, mount_point: Option<&str>) -> String {
+    fn unsafe_list(&self, collected: &NoteCollector, mount_point: Option<&str>) -> Vec<Note> {
         let info = &self.vfs.options().about;
         let origin = if self.is_load.load(Ordering::Relaxed) {
             EditOrigin::Load
@@ -84,7 +83,7 @@ impl Store {
         } else {
             EditOrigin::EndingMount
         };
-        collected.unsafe_list(info, origin)
+        collected.unsafe_list(self.target(), origin)
     }
 
     fn refusal_without_force(&self, staged: &StagedSnapshot) -> Option<Failure> {
@@ -110,34 +109,32 @@ impl Store {
         if collected.unsafe_count() == 0 {
             return None;
         }
-        let list = self.unsafe_list(&collected, self.live_mount_point());
-        Some(Failure::with_lines(
-            format!("the application could not use these edits:{list}"),
-            ["Fix them.", "Or store them anyway with --force."],
-        ))
+        Some(
+            Failure::of("the application could not use these edits")
+                .with_all(self.unsafe_list(&collected, self.live_mount_point()))
+                .with(Note::hint("fix them, or store them anyway with --force")),
+        )
     }
 
     fn strict_refusal(&self, staged: &StagedSnapshot) -> Option<Failure> {
-        let database = &self.vfs.options().about.database;
         let place = if self.policy.strict { " in a mount" } else { "" };
         let way = format!("{place} without --strict or BOLTFS_STRICT");
         match self.collect_unsafe(staged) {
             Ok(collected) if collected.unsafe_count() == 0 => None,
-            Ok(collected) => Some(Failure::with_lines(
-                format!(
-                    "--strict refuses {}:{}",
-                    plural::count(collected.unsafe_count(), "unsafe edit"),
-                    self.unsafe_list(&collected, self.live_mount_point())
-                ),
-                ["Fix the edits.".to_owned(), format!("Or commit them{way}.")],
-            )),
-            Err(e) => Some(Failure::new(
-                format!("--strict commits nothing that cannot be inspected: {e}"),
-                format!(
-                    "Find the cause with: boltfs check {}. Or commit{way}.",
-                    database.maybe_quote()
-                ),
-            )),
+            Ok(collected) => {
+                let edits = plural::count(collected.unsafe_count(), "unsafe edit");
+                Some(
+                    Failure::of(format!("--strict refuses {edits}"))
+                        .with_all(self.unsafe_list(&collected, self.live_mount_point()))
+                        .with(Note::hint(format!("fix the edits, or commit them{way}"))),
+                )
+            }
+            Err(e) => Some(
+                Failure::of("--strict commits nothing that cannot be inspected")
+                    .with(Note::detail(e.to_string()))
+                    .with(Note::hint("find the cause").run(CommandLine::on("check", self.path())))
+                    .with(Note::hint(format!("or commit{way}"))),
+            ),
         }
     }
 

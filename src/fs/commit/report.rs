@@ -1,23 +1,20 @@
-//! The report of a commit or a discard: the outcome, the warnings and the notes.
+//! The report of a commit or a discard: the outcome, and the notes on the transaction.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::bolt::writer::Stats;
+use super::staged::CommitOutcome;
 use crate::bolt::{Committed, Disk, OpenOptions, Snapshot};
-use crate::fs::copy::HASH_LEFT_OUT;
+use crate::fs::copy::hash_left_out;
 use crate::fs::copy::snapshot_hash::SnapshotHash;
-use crate::fs::overlay::Pending;
-use crate::fs::program::wal::WalOptions;
+use crate::fs::program::tree::KeyStats;
 use crate::fs::program::{Program, StartupError};
 use crate::fs::store::{CommitState, Store};
-use crate::fs::vfs::StagedSnapshot;
-use crate::fs::vfs::options::MountInfo;
-use crate::host::terminal::message::Message;
+use crate::host::command_line::CommandLine;
+use crate::host::failure::{Failure, FailureKind};
+use crate::host::terminal::message::{Level, Message, Note};
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
-use crate::value::warning::{Class, Warning};
-use crate::value::{dump, name};
+use crate::value::name;
 
 /// The outcome of the edits. Every command that waits for the end of the mount gets it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,7 +35,14 @@ impl CommitReport {
 
     /// Reports a failed commit.
     pub fn failed(message: impl Into<Message>) -> CommitReport {
-        CommitReport { failed: true, is_doubtful_copy: false, message: message.into() }
+        let message = Message { level: Level::Error, ..message.into() };
+        CommitReport { failed: true, is_doubtful_copy: false, message }
+    }
+
+    /// Reports that a command without a mount has changed nothing, because of `refusal`.
+    pub fn not_committed(refusal: &Failure) -> CommitReport {
+        let failure = with_outcome(NOT_COMMITTED, refusal);
+        CommitReport::failed(failure.with(Note::fact(NOTHING_CHANGED)))
     }
 
     /// Returns the exit status for this report.
@@ -47,290 +51,125 @@ impl CommitReport {
     }
 }
 
-// The warnings and notes of a commit report.
+/// The first words of the report of a commit that has not happened.
+pub(super) const NOT_COMMITTED: &str = "NOT COMMITTED";
 
-/// Number of lines that one list of a report has at most.
-const MAX_SHOWN: usize = 10;
+/// The assurance that a command can be run again.
+pub(super) const NOTHING_CHANGED: &str = "nothing was changed";
 
-/// The origin of uncommitted edits, which decides how the user can still correct them.
-#[derive(Clone, Copy)]
-pub enum EditOrigin<'a> {
-    /// A mount that continues at this mount point.
-    LiveMount(&'a str),
-    /// A mount that is ending.
-    EndingMount,
-    /// The input of `boltfs load`.
-    Load,
-    /// Any other command without a mount.
-    Command,
+/// Puts `outcome` before the cause that `failure` gives, unless the file may be written.
+pub(super) fn with_outcome(outcome: &str, failure: &Failure) -> Failure {
+    if failure.kind() == FailureKind::AfterCommit {
+        return failure.clone();
+    }
+    Failure::of(format!("{outcome}: {}", failure.what()))
+        .with_all(failure.notes().iter().cloned())
+        .with_kind(failure.kind())
 }
 
-/// Collects the warnings on staged changes.
-#[derive(Default)]
-pub struct NoteCollector {
-    unsafe_edits: CappedList,
-    /// Leftovers are unsafe too. They are listed last, so that they hide no broken value.
-    leftovers: CappedList,
-    cautions: CappedList,
-    notes: CappedList,
-    /// The notes by their short form.
-    kinds: BTreeMap<String, NoteKind>,
-    /// The sequence that a bucket needs, by its path.
-    sequences: BTreeMap<Vec<Vec<u8>>, u64>,
+/// Lists the counts that are not zero: "2 keys added, 1 deleted". Only the first has the `noun`.
+fn list_counts(noun: Option<&str>, counts: [(u64, &str); 3]) -> Option<String> {
+    let mut parts = Vec::new();
+    for (count, verb) in counts {
+        if count == 0 {
+            continue;
+        }
+        let amount = match noun {
+            Some(noun) if parts.is_empty() => plural::count(count, noun),
+            _ => count.to_string(),
+        };
+        parts.push(format!("{amount} {verb}"));
+    }
+    (!parts.is_empty()).then(|| parts.join(", "))
 }
 
-/// The first lines of a list of changes, and the total number of changes.
-#[derive(Default)]
-struct CappedList {
-    lines: Vec<String>,
-    count: u64,
-}
-
-impl CappedList {
-    fn add(&mut self, pending: &Pending<'_>) {
-        self.count += 1;
-        if self.lines.len() < MAX_SHOWN {
-            self.lines.push(pending.advice());
-        }
-    }
-}
-
-/// The changes that share the same note.
-struct NoteKind {
-    first_path: String,
-    count: u64,
-}
-
-/// The result of inspecting the changes of a commit.
-pub struct CommitNotes {
-    /// The lines for the user.
-    pub notes: Vec<String>,
-    /// The application would misread an edit.
-    pub has_unsafe_edit: bool,
-    /// The counts since the previous commit of this mount, which the writer does not know.
-    pub stats_since_last_commit: Option<Stats>,
-}
-
-impl NoteCollector {
-    /// Starts with `warnings`, each about one unsafe edit.
-    pub fn with_unsafe(warnings: &[String]) -> NoteCollector {
-        NoteCollector {
-            unsafe_edits: CappedList {
-                lines: warnings.iter().take(MAX_SHOWN).cloned().collect(),
-                count: warnings.len() as u64,
-            },
-            ..NoteCollector::default()
-        }
-    }
-
-    /// Adds one change.
-    pub fn add(&mut self, pending: &Pending<'_>) {
-        match pending.class() {
-            None => {}
-            Some(Class::Unsafe) if pending.warnings.iter().any(Warning::is_leftover) => {
-                self.leftovers.add(pending);
-            }
-            Some(Class::Unsafe) => {
-                self.unsafe_edits.add(pending);
-                self.add_sequences(pending);
-            }
-            Some(Class::Caution) => self.cautions.add(pending),
-            Some(Class::Note) => {
-                self.notes.add(pending);
-                for short in pending.short_warnings() {
-                    let kind = self
-                        .kinds
-                        .entry(short)
-                        .or_insert_with(|| NoteKind { first_path: pending.shown_path(), count: 0 });
-                    kind.count += 1;
-                }
-            }
-        }
-    }
-
-    fn add_sequences(&mut self, pending: &Pending<'_>) {
-        for warning in &pending.warnings {
-            let (bucket, needed_sequence) = match (warning, &*pending.path) {
-                (Warning::AboveSequence { id, .. }, [bucket @ .., _]) => (bucket, *id),
-                (Warning::SequenceLost(id) | Warning::SequenceMissing(id), bucket) => (bucket, *id),
-                _ => continue,
-            };
-            let sequence = self.sequences.entry(bucket.to_vec()).or_default();
-            *sequence = (*sequence).max(needed_sequence);
-        }
-    }
-
-    /// Returns the number of unsafe edits.
-    pub fn unsafe_count(&self) -> u64 {
-        self.unsafe_edits.count + self.leftovers.count
-    }
-
-    /// Returns the unsafe edits of a commit that has not happened yet, as an indented list. Each of
-    /// its lines starts with a line feed.
-    pub fn unsafe_list(&self, info: &MountInfo, origin: EditOrigin<'_>) -> String {
-        let mut lines = self.warnings();
-        lines.extend(
-            self.sequence_advice(|bucket, id| sequence_fix_before_commit(info, origin, bucket, id)),
-        );
-        lines.iter().flat_map(|line| ["\n  ", line]).collect()
-    }
-
-    /// Returns the notes for a commit to the database that `info` describes. `mount_point` is
-    /// given if the mount continues.
-    pub fn finish(self, info: &MountInfo, mount_point: Option<&str>) -> CommitNotes {
-        let mut notes: Vec<_> =
-            self.warnings().into_iter().map(|line| format!("warning: {line}")).collect();
-        notes.extend(self.sequence_advice(|bucket, id| {
-            sequence_fix_after_commit(info, mount_point, bucket, id)
-        }));
-        let cautions = self.cautions.lines.clone();
-        notes.extend(append_omitted_count(cautions, self.cautions.count, "a note"));
-        if let Some(note) = self.storage_note() {
-            notes.push(note);
-        }
-        CommitNotes {
-            notes,
-            has_unsafe_edit: self.unsafe_count() > 0,
-            stats_since_last_commit: None,
-        }
-    }
-
-    fn warnings(&self) -> Vec<String> {
-        let lines = self.unsafe_edits.lines.iter().chain(&self.leftovers.lines);
-        let shown = lines.take(MAX_SHOWN).cloned().collect();
-        append_omitted_count(shown, self.unsafe_count(), "a warning")
-    }
-
-    /// Returns one line for each bucket whose sequence is too low. `command_for` gives the
-    /// commands.
-    fn sequence_advice(&self, command_for: impl Fn(&str, u64) -> String) -> Vec<String> {
-        let mut lines = Vec::new();
-        for (bucket, &id) in self.sequences.iter().take(MAX_SHOWN) {
-            let bucket = name::path(bucket.iter().map(Vec::as_slice));
-            lines.push(format!("raise the sequence: {}", command_for(&bucket, id)));
-        }
-        if self.sequences.len() > MAX_SHOWN {
-            let more = plural::count((self.sequences.len() - MAX_SHOWN) as u64, "more bucket");
-            lines.push(format!(
-                "and that of {more}; cp -a, rsync -aX and tar --xattrs copy sequences"
-            ));
-        }
-        lines
-    }
-
-    /// Returns the one line on how values are stored.
-    fn storage_note(&self) -> Option<String> {
-        if self.notes.count <= 1 {
-            return self.notes.lines.first().cloned();
-        }
-        let kinds = self.kinds.iter().map(|(short, kind)| match kind.count - 1 {
-            0 => format!("{short} ({})", kind.first_path),
-            more => format!("{short} ({} and {more} more)", kind.first_path),
-        });
-        let kinds = kinds.collect::<Vec<_>>().join("; ");
-        Some(format!("how {} values are stored: {kinds}", self.notes.count))
-    }
-}
-
-/// Appends a line that counts the changes which `lines` leaves out. Each of them has `warning`.
-fn append_omitted_count(mut lines: Vec<String>, count: u64, warning: &str) -> Vec<String> {
-    let more = count.saturating_sub(lines.len() as u64);
-    if more > 0 {
-        let more = plural::count(more, "more change");
-        lines.push(format!("and {more} with {warning}"));
-    }
-    lines
-}
-
-/// Says how to raise the sequence of `bucket` to `id` while the edits are not committed.
-fn sequence_fix_before_commit(
-    info: &MountInfo,
-    origin: EditOrigin<'_>,
-    bucket: &str,
-    id: u64,
-) -> String {
-    match origin {
-        EditOrigin::LiveMount(point) => setfattr_command(&Path::new(point).join(bucket), id),
-        EditOrigin::EndingMount => format!(
-            "mount again with --recover, and run in the mount point: {}",
-            setfattr_command(Path::new(bucket), id)
-        ),
-        EditOrigin::Load => dump::write::sequence_advice(bucket, id),
-        EditOrigin::Command => format!(
-            "{}; or, in an exported directory: {}",
-            sequence_command(info, bucket, id),
-            setfattr_command(Path::new(bucket), id)
-        ),
-    }
-}
-
-/// Says how to raise the sequence of `bucket` to `id` after the commit.
-fn sequence_fix_after_commit(
-    info: &MountInfo,
-    mount_point: Option<&str>,
-    bucket: &str,
-    id: u64,
-) -> String {
-    let command = sequence_command(info, bucket, id);
-    let Some(point) = mount_point else {
-        return command;
+/// Describes the changes to an application's own key space.
+fn describe_key_space(keys: &KeyStats) -> String {
+    let program = keys.program;
+    let first = keys.first_revision;
+    let last = keys.last_revision;
+    let revisions = if first == last {
+        format!("revision {first}")
+    } else {
+        format!("revisions {first} to {last}")
     };
-    let setfattr = setfattr_command(&Path::new(point).join(bucket), id);
-    format!("{command}; or, while mounted: {setfattr}")
+    let compacts = if keys.compacts {
+        format!("; {program} compacts up to there when it starts")
+    } else {
+        String::new()
+    };
+    let changes = [(keys.added, "added"), (keys.changed, "changed"), (keys.deleted, "deleted")];
+    let changes = list_counts(None, changes).unwrap_or_else(|| "unchanged".to_owned());
+    format!("{program} keys: {changes}, {revisions}{compacts}")
 }
 
-fn sequence_command(info: &MountInfo, bucket: &str, id: u64) -> String {
-    let database = info.output.as_ref().unwrap_or(&info.database).maybe_quote();
-    format!("boltfs sequence {database} {} {id}", bucket.maybe_quote())
+/// Returns the first line of the report of a commit to `target`.
+pub(super) fn describe_outcome(outcome: &CommitOutcome, target: &Path, database: &Path) -> String {
+    let CommitOutcome { txid, stats, keys, .. } = outcome;
+    let done = if outcome.dry { "dry run: would commit" } else { "committed" };
+    let copy = if target == database {
+        String::new()
+    } else {
+        format!(", a copy of {}", database.maybe_quote())
+    };
+    let in_buckets = [
+        (stats.keys_added, "added"),
+        (stats.keys_changed, "changed"),
+        (stats.keys_deleted, "deleted"),
+    ];
+    let buckets = [
+        (stats.buckets_added, "added"),
+        (stats.buckets_moved, "moved"),
+        (stats.buckets_deleted, "deleted"),
+    ];
+    let parts = [
+        list_counts(Some("key"), in_buckets),
+        keys.as_ref().map(describe_key_space),
+        list_counts(Some("bucket"), buckets),
+    ];
+    let parts: Vec<_> = parts.into_iter().flatten().collect();
+    let changes = if parts.is_empty() { "no key changed".to_owned() } else { parts.join("; ") };
+    format!("{done} transaction {txid} to {}{copy}: {changes}", target.maybe_quote())
 }
 
-fn setfattr_command(directory: &Path, id: u64) -> String {
-    let directory = directory.maybe_quote();
-    format!("setfattr -n user.bbolt.sequence -v {id} {directory}")
-}
-
-/// Returns the note for a commit that succeeded although its changes could not be inspected.
-pub fn inspection_failed(why: &str) -> CommitNotes {
-    let note = format!("the check for unsafe edits failed ({why})");
-    CommitNotes { notes: vec![note], has_unsafe_edit: false, stats_since_last_commit: None }
-}
-
-/// Returns the note for edits to the key space of a cluster with several `members`. Some of them
+/// Returns the notes for edits to the key space of a cluster with several `members`. Some of them
 /// may be former members that a restore has left in the database.
-pub fn several_members(members: usize) -> Option<String> {
-    (members > 1).then(|| {
-        format!(
-            "the database names {members} members that have started: restore each that is still in \
-             the cluster from this file, or they serve different data"
-        )
-    })
+pub(super) fn several_members(members: usize) -> Vec<Note> {
+    if members <= 1 {
+        return Vec::new();
+    }
+    vec![
+        Note::warning(format!("the database names {members} members that have started")),
+        Note::hint(
+            "restore each that is still in the cluster from this file, or they serve different data",
+        ),
+    ]
 }
 
-/// Returns a note if `program` could start from the state `before` but cannot from `now`.
-pub fn startup_error(program: &dyn Program, before: &Snapshot, now: &Snapshot) -> Option<String> {
+/// Returns a warning if `program` could start from the state `before` but cannot from `now`.
+fn startup_error(program: &dyn Program, before: &Snapshot, now: &Snapshot) -> Vec<Note> {
     if program.find_startup_error(before).is_some() {
-        return None;
+        return Vec::new();
     }
-    let StartupError { path, why } = program.find_startup_error(now)?;
+    let Some(StartupError { path, why }) = program.find_startup_error(now) else {
+        return Vec::new();
+    };
     let place = name::path(path.iter().map(Vec::as_slice));
-    let title = program.title();
-    Some(format!("{title} can no longer start from this database: {place}: {why}"))
+    vec![
+        Note::warning(format!("{} can no longer start from this database", program.title())),
+        Note::detail(format!("{place}: {why}")),
+    ]
 }
 
 /// Returns the note on `count` pages that damage keeps out of the freelist; `None` for 0.
-pub fn unlisted_pages(count: u64) -> Option<String> {
-    if count == 0 {
-        return None;
-    }
+pub fn unlisted_pages(count: u64) -> Option<Note> {
     let pages = plural::subject(count, "page");
-    Some(format!(
-        "{pages} neither in use nor in the freelist, because they may belong to the damaged part: \
-         `bbolt check` counts them as \"unreachable unfreed\". bbolt ignores them; once the damage \
-         is gone, `boltfs repair` adds them to the freelist"
-    ))
+    (count > 0).then(|| {
+        Note::fact(format!(
+            "{pages} kept out of the freelist (\"unreachable unfreed\") until the damage is repaired"
+        ))
+    })
 }
-
-// The notes that a commit adds to its report: on its edits, its transaction, and how to undo it.
 
 impl Store {
     /// Returns the notes on a transaction that do not concern its edits.
@@ -338,90 +177,90 @@ impl Store {
         &self,
         written: &CommitState,
         committed: &Committed,
-    ) -> Vec<String> {
+    ) -> Vec<Note> {
         let mut notes = Vec::new();
         let base = self.vfs.snapshot();
         let is_first_commit = written.prior.is_none();
         if is_first_commit && let Some(newer) = base.newer() {
-            notes.push(format!(
-                "the commit starts from transaction {} (meta page {}), and gives up transaction \
-                 {}, which was newer",
+            notes.push(Note::warning(format!(
+                "the commit starts from transaction {} (meta page {}), and gives up transaction {}",
                 base.meta().txid,
                 base.slot(),
                 newer.txid
-            ));
+            )));
         }
         // The freelist of an older state is never used, so errors in it do not matter.
         if committed.freelist_abandoned && base.newer().is_none() {
-            notes.push(
+            notes.push(Note::fact(
                 "the stored freelist was wrong and was dropped; bbolt rebuilds it when it opens \
-                 the database"
-                    .to_owned(),
-            );
+                 the database",
+            ));
         }
-        if let Some(note) = unlisted_pages(committed.pages_unlisted) {
-            notes.push(note);
-        }
+        notes.extend(unlisted_pages(committed.pages_unlisted));
         if self.writes_new_file() && self.trailer() == SnapshotHash::Wrong {
-            notes.push(HASH_LEFT_OUT.to_owned());
+            notes.extend(hash_left_out());
         }
         notes
     }
 
-    /// Returns a note if the commit has left the database empty, or unusable for its application.
-    pub(super) fn note_on_result(
-        &self,
-        written: &CommitState,
-        committed: &Committed,
-    ) -> Option<String> {
-        let map = written.file_or(&self.base).map().ok()?;
-        let now = Snapshot::open(map, OpenOptions::default()).ok()?;
+    /// Returns a warning if the commit has left the database empty, or unusable for its application.
+    pub(super) fn notes_on_result(&self, written: &CommitState, committed: &Committed) -> Vec<Note> {
+        let map = written.file_or(&self.base).map().ok();
+        let Some(now) = map.and_then(|map| Snapshot::open(map, OpenOptions::default()).ok()) else {
+            return Vec::new();
+        };
         let before = self.vfs.snapshot();
         let is_empty = |snapshot: &Snapshot| snapshot.root().iter().next().is_none();
         if self.destination.writes_database() && is_empty(&now) && !is_empty(before) {
-            let how = self.rollback_advice(committed.meta.txid);
-            return Some(format!("the database is now empty. To undo that, {how}"));
+            let undo = self.rollback_advice(committed.meta.txid);
+            return vec![Note::warning("the database is now empty"), undo];
         }
-        startup_error(self.vfs.program()?, before, &now)
+        self.vfs.program().map_or_else(Vec::new, |program| startup_error(program, before, &now))
     }
 
-    /// Collects the warnings for the report. After the first commit of a mount, also counts the
-    /// changes since the last one.
-    pub(super) fn survey(&self, staged: &StagedSnapshot) -> CommitNotes {
-        let mut collector = NoteCollector::with_unsafe(&self.known_unsafe.lock());
-        let survey_result =
-            self.vfs.survey_at(staged, &mut |change| collector.add(&change.pending));
-        let mut commit_notes = collector.finish(&self.vfs.options().about, self.live_mount_point());
-        match survey_result {
-            Ok(stats) => commit_notes.stats_since_last_commit = stats,
-            Err(e) => commit_notes.notes.extend(inspection_failed(&e.to_string()).notes),
-        }
-        commit_notes
-    }
-
-    /// Returns the note on how to undo the last commit; `None` after a dry run.
-    pub(super) fn how_to_undo(&self) -> Option<String> {
+    /// Returns the hint on how to undo the last commit; `None` after a dry run.
+    pub(super) fn how_to_undo(&self) -> Option<Note> {
         if let Some(commit_target) = &self.commit_target {
             return commit_target.undo();
         }
         let txid = self.written.lock().prior.as_ref()?.meta.txid;
-        let how = self.rollback_advice(txid);
-        Some(format!("to undo this commit, {how}"))
+        Some(self.rollback_advice(txid))
     }
 
-    /// Returns the end of a sentence with the command that undoes transaction `txid`.
-    fn rollback_advice(&self, txid: u64) -> String {
+    /// Returns the hint with the command that undoes transaction `txid`.
+    fn rollback_advice(&self, txid: u64) -> Note {
         // A mount holds the lock. Its later edits must not be committed over the previous state.
         let unmount = self.live_mount_point().map_or(String::new(), |point| {
-            format!("boltfs umount --discard {}; ", point.maybe_quote())
+            format!("{}; ", CommandLine::new("umount").flag("--discard").path(point))
         });
-        let undo = undo_command(self.target(), txid, &self.vfs.options().view.wal);
-        format!("before anything else is committed: {unmount}{undo}")
+        Note::hint("to undo this commit, before anything else is committed")
+            .run(format!("{unmount}{}", undo_command(self.target(), txid)))
     }
 }
 
-/// Returns the command that undoes transaction `txid` of `database`, which was opened with `wal`.
-pub fn undo_command(database: &Path, txid: u64, wal: &WalOptions) -> String {
-    let option = if wal.ignore { " --ignore-wal" } else { "" };
-    format!("boltfs undo {} {txid}{option}", database.maybe_quote())
+/// Returns the command that undoes transaction `txid` of `database`.
+pub fn undo_command(database: &Path, txid: u64) -> CommandLine {
+    CommandLine::on("undo", database).arg(txid.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::bolt::writer::Stats;
+
+    #[test]
+    fn the_report_leaves_out_counts_of_zero() {
+        let stats = Stats { keys_changed: 1, keys_deleted: 2, ..Stats::default() };
+        let outcome = CommitOutcome { txid: 1234, stats, keys: None, ..CommitOutcome::default() };
+        assert_eq!(
+            describe_outcome(&outcome, Path::new("/db"), Path::new("/db")),
+            "committed transaction 1234 to /db: 1 key changed, 2 deleted"
+        );
+        let stats = Stats { keys_added: 1, buckets_added: 1, ..Stats::default() };
+        let outcome = CommitOutcome { txid: 1, stats, keys: None, ..CommitOutcome::default() };
+        assert_eq!(
+            describe_outcome(&outcome, Path::new("/db"), Path::new("/db")),
+            "committed transaction 1 to /db: 1 key added; 1 bucket added"
+        );
+    }
 }

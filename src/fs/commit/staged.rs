@@ -28,12 +28,13 @@ use std::path::Path;
 use std::{io, thread};
 
 use super::destination::{Destination, NewFileOption};
-use super::errors::OUTCOME_UNKNOWN;
-use super::errors::replaced_failure;
+use super::disks::DryRunDisk;
+use super::edit_notes::{CommitNotes, inspection_failed};
+use super::errors::{OUTCOME_UNKNOWN, check_advice, replaced_failure};
 use super::proof::VerifyingDisk;
-use super::report::{self, CommitNotes};
+use super::report;
 use super::request::CommitPolicy;
-use super::write::{DryRunDisk, Target, catch_panic, write};
+use super::write::{Target, catch_panic, write};
 use crate::bolt::writer::{self, Stats};
 use crate::bolt::{CommitError, CommitOptions, Committed, DbFile, Error, Meta, check};
 use crate::fs::copy::{self, Model, Placement};
@@ -45,6 +46,7 @@ use crate::fs::store::{CommitState, FileStamp, Store};
 use crate::fs::vfs::Committing;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::process::panic_message;
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 /// The result of a commit.
@@ -57,9 +59,9 @@ pub struct CommitOutcome {
     /// Changes to an application's own key space. Their records are not counted in `stats`.
     pub keys: Option<KeyStats>,
     /// Warnings and notes for the user, such as leftovers of editors.
-    pub notes: Vec<String>,
+    pub notes: Vec<Note>,
     /// The note with the command that undoes the commit, if the commit has an unsafe edit.
-    pub undo: Option<String>,
+    pub undo: Option<Note>,
     /// True for a dry run: nothing was written.
     pub dry: bool,
 }
@@ -80,11 +82,9 @@ impl Store {
     /// The commit was refused or could not be written. The error has the cause and the next step.
     pub fn commit(&self, policy: CommitPolicy) -> Result<Option<CommitOutcome>> {
         if self.vfs.is_broken() {
-            return Err(Failure::new(
-                "internal error in boltfs while it served a request: the pending edits may be \
-                 incomplete; please report this",
-                "Nothing was written.",
-            ));
+            return Err(Failure::of("internal error in boltfs while it served a request")
+                .with(Note::warning("the pending edits may be incomplete; please report this"))
+                .with(Note::fact("nothing was written")));
         }
         // An error means damage, which the writer reports with its location.
         if self.vfs.settle().is_ok_and(|settled| settled)
@@ -108,14 +108,13 @@ impl Store {
     /// Explains a panic that may have come after the meta page, and stops all further edits.
     fn handle_panic(&self, panic: &str, committing: &Committing<'_>) -> Failure {
         if self.destination == Destination::DryRun {
-            return Failure::new(panic, "Nothing was written.");
+            return Failure::new(panic, Note::fact("nothing was written"));
         }
         let shown = self.target().maybe_quote();
-        let failure = Failure::new(
-            format!("{OUTCOME_UNKNOWN}: it is not known whether {shown} has the commit: {panic}"),
-            format!("See what it holds now: `boltfs check {shown}`."),
-        )
-        .with_kind(FailureKind::AfterCommit);
+        let what = format!("{OUTCOME_UNKNOWN}: it is not known whether {shown} has the commit");
+        let failure = Failure::new(what, Note::detail(panic))
+            .with(check_advice(self.target()))
+            .with_kind(FailureKind::AfterCommit);
         committing.stop_edits();
         self.written.lock().unknown = Some(failure.clone());
         failure
@@ -130,7 +129,7 @@ impl Store {
             let CommitNotes { notes, has_unsafe_edit, stats_since_last_commit } = match surveyor {
                 Ok(surveyor) => surveyor
                     .join()
-                    .unwrap_or_else(|panic| report::inspection_failed(panic_message::of(&*panic))),
+                    .unwrap_or_else(|panic| inspection_failed(panic_message::of(&*panic))),
                 Err(_) => survey(),
             };
 
@@ -177,9 +176,7 @@ impl Store {
         notes.extend(self.notes_on_transaction(&written, &committed));
         let dry = self.destination == Destination::DryRun;
         if !dry {
-            if let Some(note) = self.note_on_result(&written, &committed) {
-                notes.push(note);
-            }
+            notes.extend(self.notes_on_result(&written, &committed));
             if let Some(commit_target) = &self.commit_target {
                 notes.extend(commit_target.notes());
             }
@@ -191,12 +188,8 @@ impl Store {
             stats.keys_added = stats.keys_added.saturating_sub(keys.elements_added);
             stats.keys_changed = stats.keys_changed.saturating_sub(keys.elements_changed);
         }
-        if written.prior.is_none()
-            && keys.is_some()
-            && self.commit_target.is_none()
-            && let Some(note) = report::several_members(self.vfs.member_count())
-        {
-            notes.push(note);
+        if written.prior.is_none() && keys.is_some() && self.commit_target.is_none() {
+            notes.extend(report::several_members(self.vfs.member_count()));
         }
 
         let outcome =
@@ -405,7 +398,7 @@ impl Store {
         let file_at_path = self.file_at_path(written);
         let access_failure = |e: io::Error| {
             let what = format!("{} is no longer accessible: {e}", file.path().maybe_quote());
-            Failure::new(what, "Its disk fails. Nothing was written.")
+            Failure::new(what, Note::fact("its disk fails; nothing was written"))
         };
         let must_stay = self.destination.writes_database() || written.file.is_some();
         if must_stay && !file_at_path.is_in_place().map_err(access_failure)? {
@@ -440,6 +433,7 @@ mod tests {
     use crate::fs::overlay::{Ino, ViewOptions};
     use crate::fs::store::CommitTarget;
     use crate::fs::vfs::{StagedSnapshot, Vfs};
+    use crate::host::terminal::message::Level;
 
     /// Commits in place, and then panics.
     struct PanicsAfterCommit;
@@ -459,11 +453,11 @@ mod tests {
             panic!("after the meta page")
         }
 
-        fn notes(&self) -> Vec<String> {
+        fn notes(&self) -> Vec<Note> {
             Vec::new()
         }
 
-        fn undo(&self) -> Option<String> {
+        fn undo(&self) -> Option<Note> {
             None
         }
     }
@@ -487,9 +481,10 @@ mod tests {
 
         let report = finish(&store, FinalAction::Once(CommitPolicy::default()));
         assert!(open().snapshot.root().get(b"new").unwrap().is_some());
-        let text = report.message.text;
+        assert_eq!(report.message.level, Level::Error);
+        let text = report.message.to_string();
         assert!(report.failed, "{text}");
         assert!(text.starts_with("OUTCOME UNKNOWN: "), "{text}");
-        assert!(!text.contains("Nothing was changed"), "{text}");
+        assert!(!text.contains("nothing was changed"), "{text}");
     }
 }

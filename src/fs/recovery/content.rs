@@ -13,6 +13,7 @@ use crate::fs::journal::{DirKey, Op, Reader};
 use crate::fs::overlay::naming;
 use crate::fs::program::{self, Keyring, step};
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::value::name::NameStyle;
 
@@ -55,7 +56,7 @@ pub fn save(journal: Reader<'_>, keyring: Option<&dyn Keyring>, to: &Path) -> Re
     }
     DirBuilder::new().mode(0o700).create(to).map_err(|e| {
         let what = format!("cannot create the directory {}: {e}", to.maybe_quote());
-        Failure::new(what, "Give the name of a new directory.")
+        Failure::new(what, "give the name of a new directory")
     })?;
     let mut saved = SavedCounts::default();
     for ((dir, key), edits) in files {
@@ -66,8 +67,8 @@ pub fn save(journal: Reader<'_>, keyring: Option<&dyn Keyring>, to: &Path) -> Re
         let keyring = if is_in_key_tree(&keys) { keyring } else { None };
         write_file(&path, &edits, keyring).map_err(|e| {
             let what = format!("cannot save {}: {e}", path.maybe_quote());
-            let next = "The journal is unchanged. Fix that, and save to a new directory.";
-            Failure::new(what, next)
+            Failure::new(what, "fix that, and save to a new directory")
+                .with(Note::fact("the journal is unchanged"))
         })?;
         if edits.is_whole {
             saved.whole += 1;

@@ -10,14 +10,15 @@ use std::path::Path;
 use super::journal_file::{self, JournalFile, JournalOpenError};
 use super::journal_state::{self, JournalRelation, relation_of};
 use super::journal_xattr::{self, RecordedJournal};
-use super::operations::summary;
-use super::refusals::{self, discard_advice};
+use super::operations::{Summary, summary};
+use super::refusals::{self, discard_advice, journal_advice};
 use super::uncommitted::{self, Relation, Uncommitted, current_state};
 use crate::bolt::{DbFile, Map};
 use crate::fs::journal::{self, Reader};
 use crate::fs::vfs::JournalStorage;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::lock;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
 use crate::value::name::NameStyle;
 
@@ -27,15 +28,15 @@ const IN_USE: &str = "is being written by another mount, or by boltfs edit";
 ///
 /// # Errors
 /// The journal is in use, or may belong to another user or database. It is then left unchanged.
-pub fn discard(database: &Path) -> Result<String> {
+pub fn discard(database: &Path) -> Result<Message> {
     let Some(Uncommitted { journal, relation }) = uncommitted::find(database) else {
         return without_journal(database);
     };
     let shown = journal.maybe_quote();
     if relation != Relation::Own {
-        return Err(Failure::with_lines(
-            format!("nothing was discarded: the edits in {shown} are for a file of another name."),
-            [discard_advice(&journal)],
+        return Err(Failure::new(
+            format!("nothing was discarded: the edits in {shown} are for a file of another name"),
+            discard_advice(&journal),
         ));
     }
     let Some(file) = lock_journal(database, &journal)? else {
@@ -53,14 +54,20 @@ pub fn discard(database: &Path) -> Result<String> {
         return Err(left_alone(&journal, IN_USE));
     }
     let outcome = match current_state(database).map(|state| relation_of(&bytes, &state)) {
-        Some((JournalRelation::Committed(txid), _)) => {
-            format!("nothing was discarded: the edits are already committed, as transaction {txid}")
+        Some((JournalRelation::Committed(txid), _)) => Message::outcome(format!(
+            "nothing was discarded: the edits are already committed, as transaction {txid}"
+        )),
+        Some((_, Some(damage))) => {
+            Message::outcome(format!("discarded all edits of a journal that was {damage}"))
+                .with(damage.rest())
         }
-        Some((_, Some(damage))) => format!("discarded all edits of a journal that was {damage}"),
-        _ => format!("discarded {}", summary(&bytes, NameStyle::default())),
+        _ => {
+            let Summary { count, paths } = summary(&bytes, NameStyle::default());
+            Message::outcome(format!("discarded {count} of an earlier mount")).with_all(paths)
+        }
     };
     remove(database, &journal)?;
-    Ok(format!("{outcome}.\nRemoved {shown}; the database is unchanged."))
+    Ok(outcome.with(Note::fact(format!("removed {shown}; the database is unchanged"))))
 }
 
 /// Removes the journal that a dead mount of `database` has left. Returns true if there was one.
@@ -79,10 +86,10 @@ pub fn discard_of_dead_mount(database: &Path, journal: &Path) -> Result<bool> {
 }
 
 /// Returns the report for a file that has no journal, if that is a database.
-fn without_journal(path: &Path) -> Result<String> {
+fn without_journal(path: &Path) -> Result<Message> {
     let shown = path.maybe_quote();
     if current_state(path).is_some() {
-        return Ok(format!("nothing to discard: {shown} has no journal"));
+        return Ok(Message::outcome(format!("nothing to discard: {shown} has no journal")));
     }
     Err(match journal::database_of(path) {
         Some(_) => {
@@ -90,7 +97,7 @@ fn without_journal(path: &Path) -> Result<String> {
         }
         None => Failure::new(
             format!("{shown} has no journal, and cannot be read as a database"),
-            "Give a mount point or a database.",
+            "give a mount point or a database",
         ),
     })
 }
@@ -128,6 +135,6 @@ fn remove(database: &Path, journal: &Path) -> Result<()> {
 
 fn left_alone(journal: &Path, why: &str) -> Failure {
     let shown = journal.maybe_quote();
-    let next = format!("It was left as it is. See what it holds: boltfs journal {shown}");
-    Failure::new(format!("{shown} {why}"), next)
+    Failure::new(format!("{shown} {why}"), journal_advice(journal))
+        .with(Note::fact("it was left as it is"))
 }

@@ -19,6 +19,8 @@ use crate::fs::journal::database_of;
 use crate::fs::vfs::{JournalStorage, ReplacedJournal};
 use crate::host::file::new_file::{NewFile, PutError, Replace};
 use crate::host::file::{lock, side_file};
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
 
 /// The file that a mount writes its journal to.
@@ -47,11 +49,11 @@ impl JournalFile {
         if let Err(e) = journal_xattr::write(database, &self.path)
             && is_linked()
         {
-            log::warn!(
-                "cannot record the journal in an extended attribute of the database ({e}): after a \
-                 crash, a mount through a hard link in another directory will not find {}",
+            let what = format!("cannot record the journal in an extended attribute: {e}");
+            logging::log(&Message::warning(what).with(Note::detail(format!(
+                "after a crash, a mount through a hard link in another directory will not find {}",
                 self.path.maybe_quote()
-            );
+            ))));
         }
     }
 }

@@ -10,6 +10,7 @@ use rustix::fs::OFlags;
 use crate::bolt::{Disk, Map, Metas, OpenOptions, Snapshot};
 use crate::fs::database::OpenMode;
 use crate::fs::journal::{self, Op, Origin, Reader};
+use crate::host::terminal::message::Note;
 use crate::host::text::plural;
 
 /// The relation of a journal to a database.
@@ -40,17 +41,20 @@ pub struct JournalDamage {
     edits: u64,
 }
 
-impl fmt::Display for JournalDamage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl JournalDamage {
+    /// Describes the rest of the journal, which is not recovered.
+    pub fn rest(&self) -> Note {
         let edits = match self.edits {
             0 => "no edit".to_owned(),
             n => plural::count(n, "edit"),
         };
-        write!(
-            f,
-            "damaged at byte {}; in the {} bytes from there on {edits} can still be seen",
-            self.at, self.bytes
-        )
+        Note::detail(format!("in the {} bytes from there on {edits} can still be seen", self.bytes))
+    }
+}
+
+impl fmt::Display for JournalDamage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "damaged at byte {}", self.at)
     }
 }
 

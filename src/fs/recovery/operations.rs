@@ -5,22 +5,94 @@ use std::collections::HashMap;
 use crate::fs::journal::{DirKey, Op, ROOT, Reader};
 use crate::fs::overlay::naming;
 use crate::fs::program;
+use crate::host::terminal::message::Note;
 use crate::host::text::plural;
 use crate::value::name::NameStyle;
 
-/// Counts the edits in a journal, and describes the last few. `names` is the style of key names.
-pub fn summary(journal: &[u8], names: NameStyle) -> String {
+/// The changes in a journal, as the user sees them: a tool's temporary files are not among them.
+pub struct Summary {
+    /// Their number, with its noun: "1 change".
+    pub count: String,
+    /// The first changed paths, as details.
+    pub paths: Vec<Note>,
+}
+
+/// Summarizes a journal, without its database. `names` is the style of key names.
+pub fn summary(journal: &[u8], names: NameStyle) -> Summary {
     const SHOWN: usize = 5;
     let mut printer = OperationPrinter::new(names);
-    let lines: Vec<String> =
-        Reader::new(journal).into_iter().flatten().filter_map(|op| printer.describe(&op)).collect();
-    if lines.is_empty() {
-        return "no edit".to_owned();
+    let mut touched = TouchedEntries::default();
+    for op in Reader::new(journal).into_iter().flatten() {
+        printer.track_dirs(&op);
+        touched.apply(&op);
     }
-    let count = plural::count(lines.len() as u64, "edit");
-    let last_lines = &lines[lines.len().saturating_sub(SHOWN)..];
-    let ellipsis = if last_lines.len() < lines.len() { "…; " } else { "" };
-    format!("{count} of an earlier mount ({ellipsis}{})", last_lines.join("; "))
+    let changed = touched.entries.into_iter().filter(|(_, entry)| entry.is_changed());
+    let mut paths: Vec<_> =
+        changed.map(|((dir, key), _)| printer.path(&DirKey { dir, key: key.into() })).collect();
+    paths.sort_unstable();
+    let count = match (paths.len(), touched.operations) {
+        (0, 0) => "no edit".to_owned(),
+        // A journal of format 1 does not show whether a rename has replaced a value.
+        (0, operations) => plural::count(operations, "operation"),
+        (changes, _) => plural::count(changes as u64, "change"),
+    };
+    if paths.len() > SHOWN {
+        let more = paths.drain(SHOWN..).count();
+        paths.push(format!("and {more} more"));
+    }
+    Summary { count, paths: paths.into_iter().map(Note::detail).collect() }
+}
+
+/// The entries that the operations of a journal touch, by the number of their directory and their
+/// key.
+#[derive(Default)]
+struct TouchedEntries {
+    entries: HashMap<(u64, Vec<u8>), Touched>,
+    operations: u64,
+}
+
+#[derive(Clone, Copy)]
+struct Touched {
+    existed: bool,
+    exists: bool,
+}
+
+impl Touched {
+    const ADDED: Touched = Touched { existed: false, exists: true };
+    const EDITED: Touched = Touched { existed: true, exists: true };
+    const REMOVED: Touched = Touched { existed: true, exists: false };
+
+    fn is_changed(self) -> bool {
+        self.existed || self.exists
+    }
+}
+
+impl TouchedEntries {
+    fn apply(&mut self, op: &Op<'_>) {
+        match op {
+            Op::Directory { .. } | Op::Commit { .. } | Op::Bytes { .. } => return,
+            Op::Stored { at, .. } => return self.touch(at, Touched::EDITED),
+            Op::Create { at } | Op::Mkdir { at } => self.touch(at, Touched::ADDED),
+            Op::Write { at, .. } | Op::Resize { at, .. } | Op::Sequence { at, .. } => {
+                self.touch(at, Touched::EDITED);
+            }
+            Op::Unlink { at } | Op::Rmdir { at } => self.touch(at, Touched::REMOVED),
+            Op::Rename { from, to, exchange: true } => {
+                self.touch(from, Touched::EDITED);
+                self.touch(to, Touched::EDITED);
+            }
+            Op::Rename { from, to, exchange: false } => {
+                self.touch(from, Touched::REMOVED);
+                self.touch(to, Touched::ADDED);
+            }
+        }
+        self.operations += 1;
+    }
+
+    /// Records `how` an operation has left `at`. Only the first one tells whether it existed.
+    fn touch(&mut self, at: &DirKey<'_>, how: Touched) {
+        self.entries.entry((at.dir, at.key.to_vec())).or_insert(how).exists = how.exists;
+    }
 }
 
 /// Returns the path of the stored value that operation `number` (from 1) of a journal refers to.
@@ -133,5 +205,37 @@ impl OperationPrinter {
                 *path = [&from, rest].concat();
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn temporary_files_are_no_changes() {
+        let at = |key: &'static str| DirKey { dir: ROOT, key: key.as_bytes().into() };
+        let rename = |from, to| Op::Rename { from: at(from), to: at(to), exchange: false };
+        let mut touched = TouchedEntries::default();
+        for op in [
+            // sed -i
+            Op::Create { at: at("sed1") },
+            rename("sed1", "a"),
+            // An editor that keeps a backup while it saves.
+            rename("b", "b~"),
+            Op::Create { at: at("b") },
+            Op::Unlink { at: at("b~") },
+            // A value that is replaced, and then removed.
+            Op::Create { at: at("new") },
+            Op::Stored { at: at("c"), mark: 0 },
+            rename("new", "c"),
+            Op::Unlink { at: at("c") },
+        ] {
+            touched.apply(&op);
+        }
+        touched.entries.retain(|_, entry| entry.is_changed());
+        let mut keys: Vec<_> = touched.entries.into_keys().map(|(_, key)| key).collect();
+        keys.sort();
+        assert_eq!(keys, [b"a", b"b", b"c"]);
     }
 }

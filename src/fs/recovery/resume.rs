@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use super::journal_file::{JournalFile, keep_copy};
 use super::journal_state::JournalDamage;
-use super::{operations, refusals};
+use super::operations;
+use super::refusals::{self, discard_advice, journal_advice, nothing_changed};
 use crate::bolt::{DbFile, Disk, Map};
 use crate::fs::journal::{Journal, Origin, Reader};
 use crate::fs::overlay::three_way::Conflict;
@@ -17,9 +18,12 @@ use crate::fs::vfs::{
     self, ENCRYPTS, JournalBase, JournalStorage, MergedJournal, ReplayedJournal, Resumed,
     SkipReason, Skipped, SkippedEdit,
 };
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file::{NewFile, PutError};
 use crate::host::file::side_file;
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
@@ -67,7 +71,7 @@ pub fn recover(
     let disk: Box<dyn Disk> = if leftover.is_read_only {
         copy_journal(own_path, &file, valid_len).map_err(|e| {
             let what = format!("cannot copy {journal} to {}: {e}", own_path.maybe_quote());
-            Failure::new(what, "Nothing was changed. Give a place with more room.")
+            Failure::new(what, "give a place with more room").with(nothing_changed())
         })?
     } else {
         Box::new(file)
@@ -100,7 +104,7 @@ pub fn recover_partial(
     let kept = kept_path.maybe_quote();
     let write_failure = |e: io::Error| {
         let what = format!("cannot write {}: {e}", own_path.maybe_quote());
-        Failure::new(what, format!("All edits are in {kept}. Check the disk."))
+        Failure::new(what, "check the disk").with(Note::fact(format!("all edits are in {kept}")))
     };
 
     let origin = vfs.origin(vfs.snapshot().meta());
@@ -121,37 +125,40 @@ pub fn recover_partial(
     let mut reader = Reader::new(&new_bytes).ok_or_else(|| refusals::unreadable(own_path))?;
     let replayed = replay(store, own_path, &mut reader)?;
     let changes = count_pending(store, path)?;
-    log::warn!("recovered {} of an earlier mount", plural::count(changes, "change"));
-    report_skipped(store, &merged, &kept_path, damage);
+    let outcome = format!("recovered {} of an earlier mount", plural::count(changes, "change"));
+    let notes = describe_skipped(store, &merged, &kept_path, damage);
+    logging::log(&Message::outcome(outcome).with_all(notes));
     resume_journal(own_path, disk, reader.valid_len(), replayed)
 }
 
-/// Reports all that a partial recovery of the journal `kept` leaves out.
-fn report_skipped(
+/// Describes all that a partial recovery of the journal `kept` leaves out.
+fn describe_skipped(
     store: &Store,
     merged: &MergedJournal<'_>,
     kept: &Path,
     damage: Option<&JournalDamage>,
-) {
+) -> Vec<Note> {
     let view = Arc::clone(&store.vfs().options().view);
     warn_of_moves(&merged.moved_buckets, &view);
-    list_skipped(&merged.skipped, &view, kept);
+    let mut notes = vec![match merged.skipped.len() as u64 + merged.invalid {
+        0 => Note::fact("the database has changed since, but the edits still fit"),
+        n => Note::warning(format!("{} left out", plural::subject(n, "edit"))),
+    }];
+    notes.extend(list_skipped(&merged.skipped, &view, kept));
     if merged.invalid > 0 {
         let invalid = plural::count(merged.invalid, "operation");
-        log::warn!("not recovered: {invalid} on entries that the journal does not have");
+        notes.push(Note::detail(format!(
+            "not recovered: {invalid} on entries that the journal does not have"
+        )));
     }
     if let Some(damage) = damage {
-        log::warn!("not recovered: the end of the journal, which is {damage}");
+        let end = format!("not recovered: the end of the journal, which is {damage}");
+        notes.extend([Note::warning(end), damage.rest()]);
     }
-    let left_out = match merged.skipped.len() as u64 + merged.invalid {
-        0 => "the database has changed since, but the edits still fit".to_owned(),
-        n => format!("{} left out", plural::subject(n, "edit")),
-    };
-    let kept = kept.maybe_quote();
-    log::warn!(
-        "{left_out}. The whole journal is kept as {kept}. To save its content as files: boltfs \
-         journal {kept} --save DIR"
-    );
+    let save = CommandLine::new("journal").path(kept).placeholder_option("--save", "DIR");
+    notes.push(Note::fact(format!("the whole journal is kept as {}", kept.maybe_quote())));
+    notes.push(Note::hint("to save its content as files").run(save));
+    notes
 }
 
 /// Verifies that this mount presents values as the earlier one did, and adopts its
@@ -160,32 +167,31 @@ fn adopt_origin(store: &Store, path: &Path, origin: Origin) -> Result<()> {
     let vfs = store.vfs();
     let journal = path.maybe_quote();
     if origin.raw != vfs.options().view.raw {
-        return Err(refusals::option_differs(path, "--raw", origin.raw));
+        return Err(refusals::option_differs(path, store, "--raw", origin.raw));
     }
     let values = vfs.options().view.shown_values();
     if origin.values != values {
-        return Err(refusals::values_differ(path, origin.values, values));
+        return Err(refusals::values_differ(path, store, origin.values, values));
     }
     // `origin.objects` holds the number of the format, and the flag `ENCRYPTS`.
     let encryption_flag = origin.objects & ENCRYPTS;
     if encryption_flag != vfs.encryption_flag() {
-        return Err(refusals::encryption_differs(path, encryption_flag != 0));
+        return Err(refusals::encryption_differs(path, store, encryption_flag != 0));
     }
     let objects = ObjectFormat::of_number(origin.objects & !ENCRYPTS);
     if objects != Some(vfs.options().view.objects) {
-        return Err(refusals::format_differs(path, objects));
+        return Err(refusals::format_differs(path, store, objects));
     }
 
     let bump = i64::try_from(origin.bump).unwrap_or(i64::MAX);
     let raises_revision = vfs.recover_bump(bump).map_err(|e| {
         let what = format!("the edits in {journal} raise etcd's revision: {e}");
-        Failure::new(what, "Nothing was changed. --discard drops the edits.")
+        Failure::new(what, discard_advice(path)).with(nothing_changed())
     })?;
     if raises_revision {
-        log::warn!(
-            "the commit raises etcd's revision by {bump} and marks all older ones as compacted, as \
-             requested for the earlier mount"
-        );
+        let what = format!("the commit raises etcd's revision by {bump}, as the earlier mount asked");
+        let effect = Note::detail("it marks all older ones as compacted");
+        logging::log(&Message::warning(what).with(effect));
     }
     Ok(())
 }
@@ -199,17 +205,17 @@ fn replay(store: &Store, path: &Path, reader: &mut Reader<'_>) -> Result<Replaye
             let place = operations::value_path(reader.again(), number, names);
             refusals::restored(path, store, &place)
         }
-        e => refusals::not_replayed(path, number, &e),
+        e => refusals::not_replayed(path, store, number, &e),
     })
 }
 
 /// Reports how much was recovered from the journal at `path`.
 fn report_recovered(store: &Store, path: &Path, replayed: &ReplayedJournal) -> Result<()> {
-    log::warn!(
+    logging::log(&Message::outcome(format!(
         "recovered {} of an earlier mount: {} pending",
         plural::count(replayed.count, "operation"),
         plural::subject(count_pending(store, path)?, "change")
-    );
+    )));
     Ok(())
 }
 
@@ -217,10 +223,9 @@ fn report_recovered(store: &Store, path: &Path, replayed: &ReplayedJournal) -> R
 fn count_pending(store: &Store, path: &Path) -> Result<u64> {
     store.vfs().pending_count().map_err(|e| {
         let journal = path.maybe_quote();
-        let database = store.path().maybe_quote();
         Failure::new(
             format!("cannot list the edits in {journal}: {e}"),
-            format!("Find the damage with: boltfs check {database}"),
+            Note::hint("find the damage").run(CommandLine::on("check", store.path())),
         )
     })
 }
@@ -235,7 +240,7 @@ fn resume_journal(
     let shown = path.maybe_quote();
     let journal = Journal::resume(disk, valid_len).map_err(|e| {
         let what = format!("cannot continue {shown}: {e}");
-        Failure::new(what, "The edits are still in it. Check its disk.")
+        Failure::new(what, "check its disk").with(Note::fact("the edits are still in it"))
     })?;
     Ok(Resumed { journal, replayed })
 }
@@ -249,23 +254,18 @@ fn warn_of_lost_end(
 ) -> Result<()> {
     let journal = leftover.path.maybe_quote();
     let torn_len = reader.rest();
-    match damage {
-        Some(damage) if leftover.is_read_only => {
-            log::warn!("{journal} is {damage}. Only the edits before the damage were recovered")
-        }
-        Some(damage) => {
+    if let Some(damage) = damage {
+        let mut warning = Message::warning(format!("{journal} is {damage}"))
+            .with(damage.rest())
+            .with(Note::detail("only the edits before the damage were recovered"));
+        if !leftover.is_read_only {
             let kept = keep_journal_copy(&leftover.path, file, DAMAGED)?;
-            log::warn!(
-                "{journal} is {damage}. Only the edits before the damage were recovered; the whole \
-                 journal is kept as {0}. See what it holds: boltfs journal {0}",
-                kept.maybe_quote()
-            );
+            let place = Note::fact(format!("the whole journal is kept as {}", kept.maybe_quote()));
+            warning = warning.with(place).with(journal_advice(&kept));
         }
-        None if torn_len > 0 => log::warn!(
-            "the last {torn_len} bytes of {journal} were not complete, as when the machine stops \
-             while an operation is written"
-        ),
-        None => {}
+        logging::log(&warning);
+    } else if torn_len > 0 {
+        log::warn!("the last {torn_len} bytes of {journal} were not complete, as after a power cut");
     }
     Ok(())
 }
@@ -290,10 +290,12 @@ pub fn keep_journal_copy(path: &Path, file: &DbFile, suffix: &str) -> Result<Pat
             DAMAGED => "is damaged",
             _ => "can be recovered only in part",
         };
-        Failure::new(
-            format!("{} {why}, and no copy of it can be kept next to it: {e}", path.maybe_quote()),
-            "Nothing was changed. Make room for a copy of it there.",
-        )
+        let shown = path.maybe_quote();
+        Failure::of(format!("{shown} {why}, and no copy of it can be kept next to it")).with_all([
+            Note::detail(e.to_string()),
+            nothing_changed(),
+            Note::hint("make room for a copy of it there"),
+        ])
     })
 }
 
@@ -304,19 +306,16 @@ const SHOWN: usize = 50;
 
 /// Lists the `skipped` changes. A long list goes to a file named after the `kept` journal, with the
 /// same owner and permissions.
-fn list_skipped(skipped: &[Skipped], view: &ViewOptions, kept: &Path) {
+fn list_skipped(skipped: &[Skipped], view: &ViewOptions, kept: &Path) -> Vec<Note> {
     let lines: Vec<_> = skipped.iter().map(|change| describe(change, view)).collect();
     // Without the file, the terminal gets the whole list.
     let file = if lines.len() > SHOWN { save_list(&lines, kept).ok() } else { None };
     let shown_count = if file.is_some() { SHOWN } else { lines.len() };
-    for text in lines.iter().take(shown_count) {
-        log::warn!("not recovered: {text}");
-    }
-    if let Some(file) = file {
-        let more = lines.len() - shown_count;
-        let file = file.maybe_quote();
-        log::warn!("not recovered: {more} more; the whole list is in {file}");
-    }
+    let more = file.map(|file| {
+        format!("{} more; the whole list is in {}", lines.len() - shown_count, file.maybe_quote())
+    });
+    let shown = lines.into_iter().take(shown_count).chain(more);
+    shown.map(|text| Note::detail(format!("not recovered: {text}"))).collect()
 }
 
 /// Warns that the buckets which were moved to `paths` were not compared with their earlier state.
@@ -355,10 +354,10 @@ fn describe(skipped: &Skipped, view: &ViewOptions) -> String {
         SkipReason::Conflict(Conflict::BucketGone) => "its bucket was deleted in the database",
         SkipReason::Conflict(Conflict::SourceChanged) => "the source was changed in the database",
         SkipReason::Unproved => {
-            "the journal cannot prove that the value is the one that was edited"
+            "the journal cannot prove that this value was the edited one"
         }
         SkipReason::NotEmpty if skipped.edit == SkippedEdit::RemoveBucket => {
-            "the bucket has keys that stay; any removal in it that is not listed is still recovered"
+            "the bucket has keys that stay; unlisted removals are recovered"
         }
         SkipReason::NotEmpty => "it would replace a bucket with keys that stay",
         SkipReason::HigherSequence => "the database has a higher one",

@@ -5,12 +5,18 @@ use std::path::{Path, PathBuf};
 use super::journal_file::{find_other_journals, is_in_use};
 use super::journal_state::{JournalRelation, open_to_read, relation_of};
 use super::journal_xattr::{self, RecordedJournal};
-use super::refusals::discard_advice;
+use super::refusals::{
+    RECOVER, RECOVER_PARTIAL, discard_advice, journal_advice, recover_command, uncommitted_edits,
+};
 use crate::bolt::{Map, OpenOptions, Snapshot};
 use crate::fs::database::OpenMode;
-use crate::fs::journal::{database_of, path_of};
+use crate::fs::journal::{Reader, database_of, path_of};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
+use crate::value::name::NameStyle;
 
 /// A journal of a database.
 #[derive(Debug, PartialEq, Eq)]
@@ -42,11 +48,11 @@ pub fn find(database: &Path) -> Option<Uncommitted> {
     }
     let others = find_other_journals(database);
     if others.has_links_elsewhere {
-        log::warn!(
-            "{} has hard links in other directories, and its file system keeps no extended \
-             attributes: edits that a mount by one of those left behind are not seen here",
-            database.maybe_quote()
-        );
+        let what = format!("{} has hard links in other directories", database.maybe_quote());
+        logging::log(&Message::warning(what).with_all([
+            Note::detail("edits that a mount by one of those left behind are not seen here"),
+            Note::background("the file system keeps no extended attributes, which would show them"),
+        ]));
     }
     if let Some(journal) = others.of_link {
         return Some(Uncommitted { journal, relation: Relation::Own });
@@ -110,66 +116,66 @@ fn needed_recovery(journal: &Path, snapshot: Option<&Snapshot>) -> Recovery {
 
 /// Warns of a journal that fits `database` and is named after a file that does not exist.
 pub(super) fn warn_of_orphan(database: &Path, journal: &Path) {
-    log::warn!(
-        "{0} holds edits of an earlier mount that fit {1}. {2}. See them with: boltfs journal {0}",
+    let what = format!(
+        "{} holds edits of an earlier mount that fit {}",
         journal.maybe_quote(),
-        database.maybe_quote(),
-        describe_both_recoveries(database, journal)
+        database.maybe_quote()
     );
+    let warning = Message::warning(what).with(journal_advice(journal));
+    logging::log(&warning.with_all(both_recoveries(database, journal)));
 }
 
 /// Warns that `--recover` treats an orphaned journal as the journal of `database` itself.
 pub(super) fn warn_of_orphan_recovery(database: &Path, journal: &Path) {
     let other = database_of(journal).unwrap_or_default();
-    let database = database.maybe_quote();
+    let unmount = CommandLine::new("umount").flag("--discard").placeholder("MOUNTPOINT");
+    let to_copy = recover_command(RECOVER, database, journal).path_option("--output", &other);
+    let (database, journal) = (database.maybe_quote(), journal.maybe_quote());
     let other = other.maybe_quote();
-    log::warn!(
-        "the edits in {0} will be committed to {database} itself, which is right if {other} was \
-         renamed to {database}. If they were meant for a copy, run: cp {0} SAVED; boltfs umount \
-         --discard MOUNTPOINT; mv SAVED {0}; boltfs --output {other} --recover {database} \
-         MOUNTPOINT",
-        journal.maybe_quote()
-    );
+    let what = format!("the edits in {journal} will be committed to {database} itself");
+    logging::log(&Message::warning(what).with_all([
+        Note::detail(format!("that is right if {other} was renamed to {database}")),
+        Note::hint("if they were meant for a copy")
+            .run(format!("cp {journal} SAVED; {unmount}; mv SAVED {journal}; {to_copy}")),
+    ]));
 }
 
 /// Returns both ways to recover a journal that is named after a missing file. Only the user
 /// knows whether that file is the old name of `database` or an output that was never created.
-fn describe_both_recoveries(database: &Path, journal: &Path) -> String {
+fn both_recoveries(database: &Path, journal: &Path) -> [Note; 2] {
     let other = database_of(journal).unwrap_or_default();
-    let database = database.maybe_quote();
-    let other = other.maybe_quote();
-    format!(
-        "If they were meant for a copy: boltfs --output {other} --recover {database} MOUNTPOINT. \
-         If {other} was renamed to {database}: boltfs --recover {database} MOUNTPOINT"
-    )
+    let recover = recover_command(RECOVER, database, journal);
+    let renamed = format!("if {} was renamed to {}", other.maybe_quote(), database.maybe_quote());
+    [
+        Note::hint("if they were meant for a copy")
+            .run(recover.clone().path_option("--output", &other)),
+        Note::hint(renamed).run(recover),
+    ]
 }
 
 /// Warns that the edits in `journal` are not shown, unless `snapshot` has all of them.
 pub(super) fn warn_of_hidden(database: &Path, journal: &Path, snapshot: Option<&Snapshot>) {
-    let shown = database.maybe_quote();
     if is_in_use(journal) {
-        log::warn!(
-            "{shown} is mounted for editing now. The uncommitted edits of that mount are left out \
-             here: see them with boltfs status"
-        );
-        return;
+        let shown = database.maybe_quote();
+        let what = format!("{shown} is mounted for editing now; its uncommitted edits are left out here");
+        let see = Note::hint("to see them").run(CommandLine::new("status"));
+        return logging::log(&Message::warning(what).with(see));
     }
-    let path = journal.maybe_quote();
-    let next = match needed_recovery(journal, snapshot) {
+    let notes = match needed_recovery(journal, snapshot) {
         Recovery::NotNeeded => return,
-        Recovery::Whole => format!("To recover them: boltfs --recover {shown} MOUNTPOINT"),
-        Recovery::Partial => format!(
-            "They start from another state of the database. To recover those that still fit: \
-             boltfs --recover-partial {shown} MOUNTPOINT"
-        ),
-        Recovery::Impossible => {
-            format!("The file is damaged. See them with: boltfs journal {path}")
+        Recovery::Whole => {
+            vec![Note::hint("to recover them").run(recover_command(RECOVER, database, journal))]
         }
+        Recovery::Partial => vec![
+            Note::detail("they start from another state of the database"),
+            Note::hint("to recover those that still fit")
+                .run(recover_command(RECOVER_PARTIAL, database, journal)),
+        ],
+        Recovery::Impossible => vec![Note::detail("the file is damaged"), journal_advice(journal)],
     };
-    log::warn!(
-        "{path} has edits of an earlier mount that were never committed; they are left out here. \
-         {next}"
-    );
+    let path = journal.maybe_quote();
+    let what = format!("{path} has uncommitted edits of an earlier mount; they are left out here");
+    logging::log(&Message::warning(what).with_all(notes));
 }
 
 /// Refuses to change a database that has a journal: its edits would no longer fit.
@@ -180,33 +186,35 @@ pub fn refuse_if_journal_exists(database: &Path) -> Result<()> {
     let Some(Uncommitted { journal, relation }) = find(database) else {
         return Ok(());
     };
-    let target = database.maybe_quote();
-    let next = match relation {
+    let keep = match relation {
         Relation::Own if is_in_use(&journal) => {
             return Err(Failure::new(
-                format!("{target} is the output of a mount that is in use"),
-                "Give another name, or unmount that first. See what is mounted: boltfs status",
+                format!("{} is the output of a mount that is in use", database.maybe_quote()),
+                Note::hint("give another name, or find that mount and unmount it")
+                    .run(CommandLine::new("status")),
             ));
         }
         Relation::Own => {
-            let option = match needed_recovery(&journal, current_state(database).as_ref()) {
-                Recovery::Partial => "--recover-partial",
-                _ => "--recover",
+            let how = match needed_recovery(&journal, current_state(database).as_ref()) {
+                Recovery::Partial => RECOVER_PARTIAL,
+                _ => RECOVER,
             };
-            format!("Commit them first: mount {target} with {option}, and unmount it.")
+            let recover = recover_command(how, database, &journal);
+            vec![Note::hint("to commit them first, mount and unmount").run(recover)]
         }
-        Relation::Renamed => format!(
-            "Commit them first, or move the journal to another directory. {}",
-            describe_both_recoveries(database, &journal)
-        ),
+        Relation::Renamed => {
+            let first = Note::hint("commit them first, or move the journal to another directory");
+            [first].into_iter().chain(both_recoveries(database, &journal)).collect()
+        }
         Relation::Unsure => {
             warn_of_orphan(database, &journal);
             return Ok(());
         }
     };
-    let or_discard = discard_advice(&journal);
-    let journal = journal.maybe_quote();
-    let what =
-        format!("{journal} holds edits of an earlier mount, which fit {target} only as it is");
-    Err(Failure::new(what, next).with_alternative_line(or_discard))
+    let bytes = open_to_read(&journal).and_then(|file| Map::of(&file)).ok();
+    let failure = match bytes.filter(|bytes| Reader::new(bytes).is_some()) {
+        Some(bytes) => uncommitted_edits(database, &bytes, NameStyle::default()),
+        None => Failure::of(format!("{} may hold edits of an earlier mount", journal.maybe_quote())),
+    };
+    Err(failure.with(journal_advice(&journal)).with_all(keep).with(discard_advice(&journal)))
 }

@@ -13,6 +13,9 @@ use crate::fs::overlay::{
 };
 use crate::fs::program::OpenError;
 use crate::fs::program::tree::KeyStats;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 
 /// A consistent snapshot of the staged tree and the last commit.
 pub struct StagedSnapshot {
@@ -61,9 +64,11 @@ impl Committing<'_> {
         vfs.end_journal(Some(&committed.meta), staged);
         let new_commit = LastCommit::new(Arc::clone(staged), appended, &committed, disk)
             .unwrap_or_else(|e| {
-                log::error!(
-                    "cannot read back the committed data ({e}), so no more edits are accepted. \
-                 Unmount and run `boltfs check`"
+                let check = CommandLine::on("check", &vfs.options.about.database);
+                logging::log(
+                    &Message::error(format!("cannot read back the committed data: {e}"))
+                        .with(Note::fact("no more edits are accepted"))
+                        .with(Note::hint("unmount, and run").run(check)),
                 );
                 self.stop_edits();
                 LastCommit::unreadable(Arc::clone(staged))

@@ -7,6 +7,9 @@ use super::{Error, Vfs};
 use crate::bolt::{self, Damage};
 use crate::fs::overlay::{Ino, Staged, StagedNode, naming};
 use crate::fs::program::Program;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::visible;
 
 /// Maximum number of findings that are reported individually as requests run into them.
@@ -44,10 +47,8 @@ impl Vfs {
         let findings = self.findings.lock();
         let lines = findings.lines.iter().map(|(_, line)| visible::line(line));
         let mut text: String = lines.map(|line| line.into_owned() + "\n").collect();
-        let check_command = format!(
-            "boltfs check {}, after the unmount",
-            visible::line(&self.options.about.database)
-        );
+        let command = self.check_command().to_string();
+        let check_command = format!("{}, after the unmount", visible::line(&command));
         if findings.unlisted_count > 0 {
             text.push_str(&format!("{} more places: {check_command}\n", findings.unlisted_count));
         }
@@ -108,7 +109,8 @@ impl Vfs {
             }
             Error::Lost => self.note_loss(),
             Error::TooManyDirectories if self.mark_reported(DIRECTORY_LIMIT) => {
-                log::warn!("{e}, and further ones cannot be opened. Unmount, and mount again");
+                let warning = Message::warning(format!("{e}, and further ones cannot be opened"));
+                logging::log(&warning.with(Note::hint("unmount, and mount again")));
             }
             _ => {}
         }
@@ -123,20 +125,23 @@ impl Vfs {
         let Some(path) = self.merged(&staged).path(node) else {
             return;
         };
-        let line = format!(
-            "{}: a write through a memory mapping was rejected ({why}). Check the content and \
-             repeat the change",
-            self.shown_path(&path)
-        );
+        let path = self.shown_path(&path);
+        let line = format!("{path}: a write through a memory mapping was rejected ({why})");
         let mut findings = self.findings.lock();
         if findings.refused_mappings.len() < MAX_REPORTED {
             findings.refused_mappings.insert(line);
         }
     }
 
-    /// Returns the messages [recorded](Self::note_refused_mapping) since the last call.
-    pub fn take_refused_mappings(&self) -> BTreeSet<String> {
-        std::mem::take(&mut self.findings.lock().refused_mappings)
+    /// Returns the warnings [recorded](Self::note_refused_mapping) since the last call.
+    pub fn take_refused_mappings(&self) -> Vec<Note> {
+        let lines = std::mem::take(&mut self.findings.lock().refused_mappings);
+        let hint = (!lines.is_empty()).then(|| Note::hint("check the content and repeat the change"));
+        lines.into_iter().map(Note::warning).chain(hint).collect()
+    }
+
+    fn check_command(&self) -> CommandLine {
+        CommandLine::on("check", &self.options.about.database)
     }
 
     /// Like [`note`](Self::note), for callers that read the staged tree.
@@ -157,15 +162,14 @@ impl Vfs {
             return;
         }
         let line = format!("{}: {e}", self.describe_node(staged, at));
-        let database = &self.options.about.database;
-        log::warn!(
-            "damage in {line}. Reading that part gives an input/output error; everything else can \
-             be read. Full list: boltfs check {database}"
-        );
+        let full_list = Note::hint("full list").run(self.check_command());
+        let effect = "reading that part gives an input/output error; everything else can be read";
+        let warning = Message::warning(format!("damage in {line}"));
+        logging::log(&warning.with(Note::fact(effect)).with(full_list.clone()));
         let mut findings = self.findings.lock();
         findings.add(Some(page), line);
         if findings.reported_by_requests == MAX_REPORTED {
-            log::warn!("further damage is not logged. Full list: boltfs check {database}");
+            logging::log(&Message::warning("further damage is not logged").with(full_list));
         }
     }
 
@@ -180,11 +184,11 @@ impl Vfs {
             None => (
                 UNREADABLE,
                 "the disk fails to read a part of the database",
-                "that part reads as an input/output error. Copy what can be read to another disk",
+                "that part reads as an input/output error; copy what can be read to another disk",
             ),
         };
         if self.mark_reported(page) {
-            log::error!("{line}: {effect}");
+            logging::log(&Message::error(line).with(Note::fact(effect)));
             self.findings.lock().add(Some(page), line.to_owned());
         }
     }
@@ -193,11 +197,9 @@ impl Vfs {
     pub(super) fn note_damaged_records(&self) {
         if self.mark_reported(RECORDS) {
             let title = self.base.program().map_or("a program", Program::title);
-            log::warn!(
-                "records of {title} are damaged: keys may be missing or show an older value. \
-                 Details: boltfs check {}",
-                self.options.about.database
-            );
+            let what =
+                format!("records of {title} are damaged: keys may be missing or show an older value");
+            logging::log(&Message::warning(what).with(Note::hint("details").run(self.check_command())));
         }
     }
 
@@ -220,11 +222,12 @@ impl Vfs {
             };
             if is_new {
                 let path = self.shown_path(&path);
-                log::error!(
-                    "the data written to {path} cannot be read back from the journal ({why}). \
-                     Reading the file gives an input/output error. Nothing is committed until you \
-                     rewrite it, remove it, or restore its old value from .boltfs/base"
-                );
+                let what = format!("the data written to {path} cannot be read back from the journal");
+                logging::log(&Message::error(what).with_all([
+                    Note::detail(why.to_string()),
+                    Note::fact("reading the file gives an input/output error, and nothing is committed"),
+                    Note::hint("rewrite it, remove it, or restore its old value from .boltfs/base"),
+                ]));
             }
         }
     }

@@ -6,6 +6,8 @@ use super::{Error, Result, Vfs, control_nodes};
 use crate::fs::overlay::merged::ListEntry;
 use crate::fs::overlay::{FoundNode, Ino, Key, NodeKind, Position, Staged};
 use crate::fs::program::{self, HistorySource, ObjectFormat, OpenError, TREE, step};
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::value::name::MAX_NAME;
 
 /// Returns true if a lookup of `name` in `dir` may open a key tree, which can take a second.
@@ -163,10 +165,11 @@ impl Vfs {
         if self.base.latest_tree().is_none() || !is_edited {
             return Ok(());
         }
-        log::warn!(
-            "{key}/ is read-only in this mount because {other}/, another view of the same data, \
-             was edited: unmount or discard first"
+        let what = format!(
+            "{key}/ is read-only in this mount because {other}/, another view of its data, \
+             was edited"
         );
+        logging::log(&Message::warning(what).with(Note::hint("unmount or discard first")));
         Err(Error::ReadOnly)
     }
 

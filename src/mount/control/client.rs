@@ -16,13 +16,14 @@ use serde_json::{Value, json};
 
 use super::identity::{self, Secret, Unreachable};
 use super::protocol::{
-    MAX_ANSWER_LEN, MountPhase, Reply, Request, UnmountAnswer, UnmountFields, receive, send,
+    MAX_ANSWER_LEN, MountPhase, Reply, Request, Text, UnmountAnswer, UnmountFields, receive, send,
 };
 use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::{CommitPolicy, ControlRequest};
 use crate::fs::overlay::diff::pending::ChangeValue;
 use crate::host::mount::mountinfo::{self, Mount};
-use crate::host::text::visible::{line, visible};
+use crate::host::terminal::message::{Level, Message, Note};
+use crate::host::text::visible::line;
 use crate::value::codec::hex;
 
 /// Takes one change as JSON, with its old and its new value.
@@ -144,6 +145,7 @@ impl Client {
             discard: options.discard,
             lazy: options.lazy,
             force: options.policy.force,
+            structured: true,
         };
         self.send(&if options.policy.strict {
             Request::StrictUnmount(fields)
@@ -172,14 +174,15 @@ impl Client {
         loop {
             match self.read_answer()? {
                 Reply::Phase(phase) => each(phase),
-                Reply::Report { failed, message, discarded } => {
-                    let message = visible(&message);
+                Reply::Report { failed, message, discarded, structured } => {
+                    let level = if failed { Level::Error } else { Level::Outcome };
+                    let message =
+                        structured.unwrap_or_else(|| Text::Plain(message).into_message(level));
                     if self.discard && discarded == Some(false) {
-                        return Ok(CommitReport::failed(format!(
-                            "NOT DISCARDED, because another process had unmounted first: {message}"
-                        )));
+                        let error = "NOT DISCARDED, because another process had unmounted first";
+                        let error = Message::error(error).with(Note::detail(message.text));
+                        return Ok(CommitReport::failed(error.with_all(message.notes)));
                     }
-                    let message = message.into_owned().into();
                     return Ok(CommitReport { failed, is_doubtful_copy: false, message });
                 }
                 other => return Err(unexpected(other)),
@@ -203,10 +206,10 @@ impl Client {
     ///
     /// # Errors
     /// The connection, or the mount, has ended; or the daemon is too old for this request.
-    pub fn unsafe_edits_to_confirm(&mut self) -> io::Result<Option<String>> {
-        self.send(&Request::UnsafeEdits)?;
+    pub fn unsafe_edits_to_confirm(&mut self) -> io::Result<Option<Message>> {
+        self.send(&Request::UnsafeEdits { structured: true })?;
         match self.read_answer()? {
-            Reply::UnsafeEdits(edits) => Ok(edits),
+            Reply::UnsafeEdits(edits) => Ok(edits.map(|text| text.into_message(Level::Warning))),
             _ => Ok(None),
         }
     }

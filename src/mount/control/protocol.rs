@@ -26,6 +26,10 @@
 //! end. The bytes of a change's values follow its line, and `"sent"` is their number; a long value
 //! is replaced by its hash.
 //!
+//! A report has its lines as one string, `"message"`, and as a [`Message`], `"structured"`. The
+//! unsafe edits and the refusal of a commit have no room for a second field. They are a string,
+//! unless the request has `"structured": true`.
+//!
 //! The other side may be another release: a field that is added needs a default.
 
 use std::io::{self, BufRead, Read, Write};
@@ -38,6 +42,7 @@ use serde_json::Value;
 
 use crate::fs::commit::report::CommitReport;
 use crate::fs::overlay::diff::pending::ValueHeader;
+use crate::host::terminal::message::{Level, Message};
 use crate::host::terminal::progress::Phase;
 
 /// Longest request, in bytes.
@@ -59,7 +64,10 @@ pub(crate) enum Request {
         itself: bool,
     },
     #[serde(rename = "damage")]
-    UnsafeEdits,
+    UnsafeEdits {
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        structured: bool,
+    },
     Status {
         most: usize,
     },
@@ -79,6 +87,33 @@ pub(crate) struct UnmountFields {
     pub discard: bool,
     pub lazy: bool,
     pub force: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub structured: bool,
+}
+
+/// A message for the user, in the form that both sides understand.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum Text {
+    /// The lines as one string, for or from an earlier release.
+    Plain(String),
+    /// The message, which the client colours and wraps.
+    Structured(Message),
+}
+
+impl Text {
+    /// Returns `message` in the form that the client has asked for.
+    pub fn new(message: Message, structured: bool) -> Text {
+        if structured { Text::Structured(message) } else { Text::Plain(message.to_string()) }
+    }
+
+    /// Returns the message. A string gets `level`.
+    pub fn into_message(self, level: Level) -> Message {
+        match self {
+            Text::Plain(text) => Message { level, text, notes: Vec::new() },
+            Text::Structured(message) => message,
+        }
+    }
 }
 
 /// A reply of the daemon.
@@ -86,13 +121,16 @@ pub(crate) struct UnmountFields {
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Reply {
     #[serde(rename = "damage")]
-    UnsafeEdits(Option<String>),
+    UnsafeEdits(Option<Text>),
     Report {
         /// The client exits with 1.
         failed: bool,
         message: String,
         /// The report is that of an unmount that was to drop the edits.
         discarded: Option<bool>,
+        /// `message` with its level and notes. The daemon of an earlier release does not send it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        structured: Option<Message>,
     },
     Status(Value),
     End {},
@@ -115,6 +153,7 @@ impl Reply {
             failed: report.exit_status() != 0,
             message: report.message.to_string(),
             discarded: Some(discarded),
+            structured: Some(report.message.clone()),
         }
     }
 }
@@ -153,7 +192,7 @@ pub enum UnmountRefusal {
     /// The mount at this path covers it.
     Covered(Option<String>),
     /// The edits would not be committed, for this reason.
-    Strict(String),
+    Strict(Text),
     /// Another reason.
     Failed(String),
 }

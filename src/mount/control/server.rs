@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 
 use super::identity::{self, Secret};
 use super::protocol::{
-    MAX_REQUEST_LEN, MountPhase, Reply, Request, UnmountAnswer, UnmountFields, UnmountRefusal,
+    MAX_REQUEST_LEN, MountPhase, Reply, Request, Text, UnmountAnswer, UnmountFields, UnmountRefusal,
     receive, send, try_send,
 };
 use crate::fs::commit::report::CommitReport;
@@ -27,6 +27,7 @@ use crate::fs::commit::request::{CommitPolicy, ControlRequest};
 use crate::fs::overlay::diff::pending::ChangeValue;
 use crate::host::process::fd_reserve::Reserve;
 use crate::host::process::procfs::is_connected;
+use crate::host::terminal::message::Message;
 use crate::host::terminal::progress::Listener;
 use crate::value::codec::hex;
 
@@ -45,10 +46,10 @@ pub trait Respond: Send + Sync {
     fn is_alive(&self) -> bool;
 
     /// Returns the reason why a commit would be refused, if known in advance.
-    fn refusal(&self, policy: CommitPolicy) -> Option<UnmountRefusal>;
+    fn refusal(&self, policy: CommitPolicy) -> Option<Message>;
 
     /// Returns the unsafe edits that a user at a terminal must confirm before a commit, if any.
-    fn unsafe_edits_to_confirm(&self) -> Option<String>;
+    fn unsafe_edits_to_confirm(&self) -> Option<Message>;
 
     /// Unmounts; `point` is the mount point in the client's namespace. With `lazy` a busy mount is
     /// detached.
@@ -270,8 +271,9 @@ impl Connection<'_> {
             }
             // The other requests need a live mount.
             _ if !respond.is_alive() => self.reply(&Reply::Error("it was unmounted".to_owned())),
-            Request::UnsafeEdits => {
-                self.reply(&Reply::UnsafeEdits(respond.unsafe_edits_to_confirm()))
+            Request::UnsafeEdits { structured } => {
+                let edits = respond.unsafe_edits_to_confirm();
+                self.reply(&Reply::UnsafeEdits(edits.map(|edits| Text::new(edits, structured))))
             }
             Request::Status { most } => {
                 self.reply(&respond.status(most).map_or_else(Reply::Error, Reply::Status))
@@ -342,6 +344,7 @@ impl Connection<'_> {
         if !intent.discard
             && let Some(refusal) = respond.refusal(intent.policy)
         {
+            let refusal = UnmountRefusal::Strict(Text::new(refusal, request.structured));
             return self.reply(&UnmountAnswer::Refused(refusal));
         }
 

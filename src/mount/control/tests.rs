@@ -18,6 +18,7 @@ use super::server::{
 };
 use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::{CommitPolicy, ControlRequest};
+use crate::host::terminal::message::{Level, Message, Note};
 use crate::host::terminal::progress::{Listener, Phase};
 use crate::value::codec::hex;
 
@@ -40,10 +41,10 @@ impl Respond for Arc<FakeMount> {
     fn is_alive(&self) -> bool {
         !self.unmounted.load(Ordering::SeqCst)
     }
-    fn refusal(&self, _policy: CommitPolicy) -> Option<UnmountRefusal> {
+    fn refusal(&self, _policy: CommitPolicy) -> Option<Message> {
         None
     }
-    fn unsafe_edits_to_confirm(&self) -> Option<String> {
+    fn unsafe_edits_to_confirm(&self) -> Option<Message> {
         None
     }
     fn unmount(&self, _point: &str, _lazy: bool) -> UnmountAttempt {
@@ -418,4 +419,18 @@ fn the_messages_are_those_of_earlier_releases() {
         let reply: Reply = serde_json::from_str(line).unwrap();
         assert_eq!(serde_json::to_string(&reply).unwrap(), line);
     }
+}
+
+#[test]
+fn a_text_is_a_string_unless_the_client_asks_for_more() {
+    use super::protocol::Text;
+
+    let message = Message::warning("1 unsafe edit").with(Note::detail("b/k: emptied"));
+    let received = |structured| {
+        let line = json!(Reply::UnsafeEdits(Some(Text::new(message.clone(), structured))));
+        let Ok(Reply::UnsafeEdits(Some(text))) = serde_json::from_value(line) else { panic!() };
+        text.into_message(Level::Warning)
+    };
+    assert_eq!(received(true), message);
+    assert_eq!(received(false), Message::warning("1 unsafe edit\n  b/k: emptied"));
 }

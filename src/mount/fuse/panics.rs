@@ -4,7 +4,10 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crate::fs::vfs::Vfs;
+use crate::host::command_line::CommandLine;
 use crate::host::process::panic_message;
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 
 /// Runs `answer`, which answers a request to `vfs`. A panic drops the reply, so that the request
 /// fails with EIO.
@@ -14,11 +17,13 @@ pub(super) fn guarded(vfs: &Vfs, answer: impl FnOnce()) {
         return;
     };
     if vfs.mark_broken() {
-        log::error!(
-            "boltfs failed in its own code ({}); please report this. Further edits and commits are \
-             refused, because an edit may be half done; the journal has all acknowledged edits. \
-             Unmount, and mount again with --recover",
-            panic_message::of(&*panic)
-        );
+        let cause = panic_message::of(&*panic);
+        let what = format!("boltfs failed in its own code ({cause}); please report this");
+        let unmount = CommandLine::new("umount").path(&vfs.options().about.mountpoint);
+        logging::log(&Message::error(what).with_all([
+            Note::warning("further edits and commits are refused, because an edit may be half done"),
+            Note::fact("the journal has all acknowledged edits"),
+            Note::hint("unmount; its report says how to recover them").run(unmount),
+        ]));
     }
 }

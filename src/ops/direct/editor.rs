@@ -260,8 +260,8 @@ impl<'a> Editor<'a> {
                 .push(format!("the editor ended with exit status {status}, after it had saved."));
         }
         reasons.extend(match &refusal {
-            Some(refusal) => Some(refusal.what().to_owned()),
-            None => store.unsafe_edits_to_confirm_at_end(),
+            Some(refusal) => Some(refusal.to_string()),
+            None => store.unsafe_edits_to_confirm_at_end().map(|edits| edits.to_string()),
         });
         if reasons.is_empty() {
             return Next::Finish(Ending::Commit);

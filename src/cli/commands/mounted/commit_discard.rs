@@ -7,8 +7,10 @@ use std::path::Path;
 use super::{confirm, connect};
 use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::ControlRequest;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::timeout::{self, SlowNotice};
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::mount::control::protocol::MountPhase;
 
@@ -19,12 +21,12 @@ use crate::mount::control::protocol::MountPhase;
 pub fn send_request(path: &Path, request: ControlRequest) -> Result<CommitReport> {
     let mount = connect::mount_at(path, request.word())?;
     if request == ControlRequest::Discard {
-        connect::require_mount_point(path, &mount, "discard")?;
+        connect::require_mount_point(path, &mount, CommandLine::new("discard"))?;
     }
     let point = mount.point.maybe_quote();
     let fallback_advice = || {
         let control = mount.point.join(".boltfs/control");
-        format!("Try: echo {request} > {}", control.maybe_quote())
+        Note::hint("try").run(format!("echo {request} > {}", control.maybe_quote()))
     };
     let mut client = connect::connect(&mount, &fallback_advice)?;
     if let ControlRequest::Commit(policy) = request {
@@ -48,15 +50,16 @@ pub fn send_request(path: &Path, request: ControlRequest) -> Result<CommitReport
             format!(
                 "the process that serves {point} ended without saying what became of the edits"
             ),
-            "The database holds all of them or none: look with boltfs status, or mount it again.",
-        ),
+            Note::hint("look, or mount it again").run(CommandLine::new("status")),
+        )
+        .with(Note::fact("the database holds all of them or none")),
         _ => Failure::new(
             format!(
                 "the process that serves {point} did not {}: {}",
                 request.word(),
                 connect::describe_error(&e)
             ),
-            "See what is pending: boltfs status",
+            Note::hint("see what is pending").run(CommandLine::new("status")),
         ),
     })
 }

@@ -1,9 +1,11 @@
 //! Asks the user at a terminal before a mount commits unsafe edits.
 
 use crate::fs::commit::request::CommitPolicy;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::Mount;
 use crate::host::process::timeout::{SlowNotice, unanswered};
+use crate::host::terminal::message::Note;
 use crate::host::terminal::prompt;
 use crate::host::text::quote::Quotable;
 use crate::mount::control::client::Client;
@@ -25,12 +27,12 @@ pub fn ask_if_unsafe(client: &mut Client, mount: &Mount, policy: CommitPolicy) -
     // The next request reports a connection or a mount that has ended.
     let edits = client.unsafe_edits_to_confirm().unwrap_or_default();
     drop(slow_notice);
-    if edits.is_none_or(|edits| prompt::confirm_unsafe_edits(&edits)) {
+    if edits.is_none_or(|edits| prompt::confirm_unsafe_edits(&edits.to_string())) {
         return Ok(());
     }
     let point = mount.point.maybe_quote();
     Err(Failure::new(
         format!("NOT COMMITTED: {point} stays mounted, and the edits are still pending"),
-        format!("See them: boltfs diff {point}"),
+        Note::hint("see them").run(CommandLine::new("diff").path(&mount.point)),
     ))
 }

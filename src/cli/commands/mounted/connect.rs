@@ -6,12 +6,15 @@ use std::time::Duration;
 
 use crate::fs::journal;
 use crate::fs::recovery::journal_file::abandoned_output;
+use crate::fs::recovery::refusals::{RECOVER, recover_command};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount, PathLocation};
 use crate::host::mount::mountpoint::no_table;
 use crate::host::mount::own_mount;
 use crate::host::process::procfs;
 use crate::host::process::timeout::{SlowNotice, unanswered};
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::mount::control::client::Client;
 use crate::mount::control::identity::Unreachable;
@@ -22,13 +25,13 @@ use crate::ops::export::status;
 ///
 /// # Errors
 /// There is no such mount.
-pub fn mount_at(path: &Path, command: &str) -> Result<Mount> {
+pub fn mount_at(path: &Path, command: &'static str) -> Result<Mount> {
     let shown = path.maybe_quote();
     let table = mountinfo::table().map_err(|e| no_table(&e))?;
     let place = mountinfo::locate(path, &table).map_err(|e| {
         Failure::new(
             format!("{shown}: {}", describe_error(&e)),
-            "Give the directory it is mounted on.",
+            "give the directory it is mounted on",
         )
     })?;
     let point = match place {
@@ -39,19 +42,20 @@ pub fn mount_at(path: &Path, command: &str) -> Result<Mount> {
         Some(mount) => Err(Failure::new(
             format!("the file system mounted on {shown} is not boltfs (type {})", mount.fstype),
             match command {
-                "umount" => format!("Unmount it with: umount {}", point.maybe_quote()),
-                _ => "Give the directory that a database is mounted on.".to_owned(),
+                "umount" => Note::hint("unmount it").run(format!("umount {}", point.maybe_quote())),
+                _ => Note::hint("give the directory that a database is mounted on"),
             },
         )),
         None => Err(not_mounted(path, command, &point, &table)),
     }
 }
 
-/// Refuses to discard all edits of `mount` if the user named only a path inside it.
+/// Refuses to discard all edits of `mount` if the user named only a path inside it. `command`
+/// drops them, and lacks its operand.
 ///
 /// # Errors
 /// `path` is not the mount point.
-pub fn require_mount_point(path: &Path, mount: &Mount, command: &str) -> Result<()> {
+pub fn require_mount_point(path: &Path, mount: &Mount, command: CommandLine) -> Result<()> {
     let part = mountinfo::resolve(path).unwrap_or_else(|_| path.to_owned());
     let point = mount.point.maybe_quote();
     let base = mount.point.join(".boltfs/base");
@@ -59,25 +63,24 @@ pub fn require_mount_point(path: &Path, mount: &Mount, command: &str) -> Result<
         Ok(below) if below.as_os_str().is_empty() => return Ok(()),
         Ok(below) => {
             let original = base.join(below);
-            let part = part.maybe_quote();
+            // Absolute, because the command may remove the working directory.
+            let part = part.as_os_str().maybe_quote();
             // Without its extended attributes, a bucket would lose its sequence.
             let options = if original.is_dir() { "-r --preserve=xattr" } else { "-r" };
             let copy = if original.exists() {
-                format!("; cp {options} {} {part}", original.maybe_quote())
+                format!("; cp {options} {} {part}", original.as_os_str().maybe_quote())
             } else {
                 String::new()
             };
-            format!("To undo this alone: rm -rf {part}{copy}")
+            Note::hint("to undo this alone").run(format!("rm -rf {part}{copy}"))
         }
-        Err(_) => format!("The original content is in {}.", base.maybe_quote()),
+        Err(_) => Note::fact(format!("the original content is in {}", base.maybe_quote())),
     };
-    Err(Failure::new(
-        format!(
-            "boltfs {command} drops every edit in {point}, not only those in {}",
-            path.maybe_quote()
-        ),
-        format!("Nothing was dropped. {undo}\nTo drop all: boltfs {command} {point}"),
-    ))
+    let shown = path.maybe_quote();
+    Err(Failure::of(format!("this command drops every edit in {point}, not only those in {shown}"))
+        .with(Note::fact("nothing was dropped"))
+        .with(undo)
+        .with(Note::hint("to drop all").run(command.path(&mount.point))))
 }
 
 /// Formats an OS error without the "(os error N)" suffix, in the same words with every C library.
@@ -88,27 +91,22 @@ pub fn describe_error(e: &io::Error) -> String {
     }
 }
 
-fn not_mounted(path: &Path, command: &str, point: &Path, table: &[Mount]) -> Failure {
+fn not_mounted(path: &Path, command: &'static str, point: &Path, table: &[Mount]) -> Failure {
     let what = format!("nothing is mounted on {}", path.maybe_quote());
     // Users often pass the database instead of the mount point.
     let mount_of_database = table.iter().rfind(|m| m.is_ours() && m.source == point);
     if let Some(mount) = mount_of_database {
         let source = mount.source.maybe_quote();
         let point = mount.point.maybe_quote();
-        return Failure::new(
-            what,
-            format!("{source} is mounted on {point}: boltfs {command} {point}"),
-        );
+        let hint = Note::hint(format!("{source} is mounted on {point}"));
+        return Failure::new(what, hint.run(CommandLine::new(command).path(&mount.point)));
     }
-    if let Some(next) = status::export_advice(path) {
-        return Failure::new(what, next);
+    if let Some(notes) = status::export_advice(path) {
+        return Failure::of(what).with_all(notes);
     }
     if command == "diff" && path.is_file() {
-        let path = path.maybe_quote();
-        return Failure::new(
-            what,
-            format!("To compare it with another database: boltfs diff {path} OTHER"),
-        );
+        let diff = CommandLine::on("diff", path).placeholder("OTHER");
+        return Failure::new(what, Note::hint("to compare it with another database").run(diff));
     }
     let mount_points: Vec<_> = table
         .iter()
@@ -116,19 +114,19 @@ fn not_mounted(path: &Path, command: &str, point: &Path, table: &[Mount]) -> Fai
         .map(|mount| mount.point.maybe_quote().to_string())
         .collect();
     let next = if mount_points.is_empty() {
-        "No database is mounted by boltfs at the moment.".to_owned()
+        "no database is mounted by boltfs at the moment".to_owned()
     } else {
-        format!("Mounted by boltfs: {}", mount_points.join(", "))
+        format!("mounted by boltfs: {}", mount_points.join(", "))
     };
-    Failure::new(what, next)
+    Failure::new(what, Note::fact(next))
 }
 
 /// The description of a mount whose daemon has died.
 pub struct DeadMount {
     /// The state of the mount and of its database.
     pub what: String,
-    /// The way to recover the edits.
-    pub next: String,
+    /// The place of the edits, and the last step: the one that recovers them.
+    pub next: [Note; 2],
 }
 
 /// Describes a mount whose daemon has died, and how to recover its edits.
@@ -137,23 +135,23 @@ pub fn describe_dead_mount(mount: &Mount) -> DeadMount {
     let source = mount.source.maybe_quote();
     let what =
         format!("the process that served {point} has died; {source} is as its last commit left it");
-    let journal = journal::path_of(&mount.source);
+    let output = output_of(mount).filter(|_| !journal::path_of(&mount.source).exists());
+    let journal = journal::path_of(output.as_ref().unwrap_or(&mount.source));
     let next = if journal.exists() {
-        format!(
-            "The uncommitted edits are in {}: mount {source} again with --recover.",
-            journal.maybe_quote()
-        )
-    } else if let Some(output) = output_of(mount) {
-        format!(
-            "The uncommitted edits are in {}: mount {source} again with --output {} --recover.",
-            journal::path_of(&output).maybe_quote(),
-            output.maybe_quote()
-        )
+        let mut recover = recover_command(RECOVER, &mount.source, &journal);
+        if let Some(output) = output {
+            recover = recover.path_option("--output", output);
+        }
+        [
+            Note::fact(format!("the uncommitted edits are in {}", journal.maybe_quote())),
+            Note::step("to get them back, mount again").run(recover),
+        ]
     } else {
-        format!(
-            "Mount it again. (A mount with --output FILE keeps its edits in FILE{}.)",
-            journal::SUFFIX
-        )
+        let suffix = journal::SUFFIX;
+        [
+            Note::fact(format!("a mount with --output FILE keeps its edits in FILE{suffix}")),
+            Note::step("mount it again"),
+        ]
     };
     DeadMount { what, next }
 }
@@ -175,15 +173,15 @@ pub fn failure_if_unmounted(mount: &Mount) -> Option<Failure> {
             "nothing is mounted on {} any more: somebody else has just unmounted it",
             mount.point.maybe_quote()
         );
-        Failure::new(what, "That command reported the outcome of the edits.")
+        Failure::new(what, Note::fact("that command reported the outcome of the edits"))
     })
 }
 
 /// Returns the failure for a stale mount, whose daemon has died.
 fn stale_mount(mount: &Mount) -> Failure {
     let DeadMount { what, next } = describe_dead_mount(mount);
-    let point = mount.point.maybe_quote();
-    Failure::new(what, format!("Remove it: boltfs umount {point}. {next}"))
+    let remove = Note::step("remove the mount").run(CommandLine::new("umount").path(&mount.point));
+    Failure::new(what, remove).with_all(next)
 }
 
 /// The owner of a mount whose daemon this user may not contact.
@@ -253,9 +251,9 @@ pub enum NoAnswer {
 pub fn try_connect(
     mount: &Mount,
     timeout: Option<Duration>,
-    fallback_advice: &dyn Fn() -> String,
+    fallback_advice: &dyn Fn() -> Note,
 ) -> std::result::Result<Client, NoAnswer> {
-    let other_failure = |what: String, next: String| NoAnswer::Other(Failure::new(what, next));
+    let other_failure = |what: String, next: Note| NoAnswer::Other(Failure::new(what, next));
     let point = mount.point.maybe_quote();
     if let Some(owner) = foreign_owner(mount) {
         return Err(NoAnswer::Foreign(owner));
@@ -273,10 +271,7 @@ pub fn try_connect(
         Unreachable::Silent => NoAnswer::Silent,
         Unreachable::Covered(by) => match failure_if_unmounted(mount) {
             Some(failure) => NoAnswer::Other(failure),
-            None => {
-                let (what, next) = own_mount::covered(&mount.point, by.as_deref());
-                other_failure(what, next)
-            }
+            None => NoAnswer::Other(own_mount::covered(&mount.point, by.as_deref())),
         },
         Unreachable::Nobody => NoAnswer::Other(failure_if_unmounted(mount).unwrap_or_else(|| {
             let what = format!("the process that serves {point} does not answer");
@@ -303,7 +298,7 @@ pub fn try_connect(
 ///
 /// # Errors
 /// As [`try_connect`].
-pub fn connect(mount: &Mount, fallback_advice: &dyn Fn() -> String) -> Result<Client> {
+pub fn connect(mount: &Mount, fallback_advice: &dyn Fn() -> Note) -> Result<Client> {
     try_connect(mount, None, fallback_advice).map_err(|e| e.into_failure(mount))
 }
 
@@ -316,8 +311,8 @@ impl NoAnswer {
             NoAnswer::Foreign(owner) => {
                 let point = mount.point.maybe_quote();
                 let what = format!("{point} {}", owner.describe());
-                let next = "Nothing was done. Do this as that user, or as root (sudo).";
-                Failure::new(what, next)
+                Failure::new(what, "do this as that user, or as root (sudo)")
+                    .with(Note::fact("nothing was done"))
             }
             NoAnswer::Other(failure) => failure,
         }
@@ -330,17 +325,17 @@ pub fn no_answer_failure(mount: &Mount) -> Failure {
     match procfs::serving(mount) {
         Some(daemon) if daemon.stopped => Failure::new(
             format!("the process that serves {point}, boltfs (pid {}), is stopped", daemon.pid),
-            format!("Resume it: kill -CONT {}.", daemon.pid),
+            Note::hint("resume it").run(format!("kill -CONT {}", daemon.pid)),
         ),
         Some(daemon) => Failure::new(
             format!(
                 "the process that serves {point}, boltfs (pid {}), does not answer",
                 daemon.pid
             ),
-            "Try again.",
+            "try again",
         ),
         None => {
-            Failure::new(format!("the process that serves {point} does not answer"), "Try again.")
+            Failure::new(format!("the process that serves {point} does not answer"), "try again")
         }
     }
 }

@@ -8,6 +8,7 @@ use super::connect;
 use crate::fs::overlay::diff::pending;
 use crate::fs::overlay::{Values, ViewOptions};
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::ops::diff::Printer;
 
@@ -22,7 +23,8 @@ pub fn run_diff(path: &Path, values: Option<Values>, stat: bool) -> Result<u8> {
     let fallback_advice = || {
         let old = mount.point.join(".boltfs/base/BUCKET");
         let new = mount.point.join("BUCKET");
-        format!("Compare the trees: diff -r {} {}", old.maybe_quote(), new.maybe_quote())
+        Note::hint("compare the trees")
+            .run(format!("diff -r {} {}", old.maybe_quote(), new.maybe_quote()))
     };
     let mut client = connect::connect(&mount, &fallback_advice)?;
     let to_failure = |e: io::Error| {

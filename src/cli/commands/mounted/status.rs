@@ -10,10 +10,13 @@ use serde_json::{Value, json};
 use super::connect::{self, ForeignMount, NoAnswer};
 use crate::cli::exit::{FAILURE, SUCCESS};
 use crate::fs::overlay::diff::pending::{self, ShownChange};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::mountpoint::no_table;
 use crate::host::process::timeout::NOTICE_DELAY;
+use crate::host::terminal::message::Note;
+use crate::host::terminal::printer::Style;
 use crate::host::terminal::stdout::{self, printed};
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
@@ -85,6 +88,7 @@ pub fn run_status(path: Option<&Path>, as_json: bool) -> Result<u8> {
     if mounts.is_empty() {
         let _ = writeln!(out, "No database is mounted by boltfs.");
     }
+    let style = Style::of(&io::stdout());
     let mut status = SUCCESS;
     // In a list of all mounts, a daemon that hangs must not hide the others.
     let lists_all = path.is_none();
@@ -95,7 +99,7 @@ pub fn run_status(path: Option<&Path>, as_json: bool) -> Result<u8> {
         }
         match request_status(mount, timeout) {
             Ok(answer) => {
-                let _ = print_status(&mut out, mount, &answer);
+                let _ = print_status(&mut out, style, mount, &answer);
             }
             Err(NoAnswer::Foreign(owner)) if lists_all => {
                 let _ = print_foreign(&mut out, mount, owner);
@@ -103,7 +107,7 @@ pub fn run_status(path: Option<&Path>, as_json: bool) -> Result<u8> {
             Err(e) if !lists_all => return Err(e.into_failure(mount)),
             // Continue with the other mounts.
             Err(e) => {
-                let _ = writeln!(out, "{}", line(&e.into_failure(mount).to_string()));
+                out.extend(style.render(Some(""), &e.into_failure(mount).into()).into_bytes());
                 status = FAILURE;
             }
         }
@@ -144,7 +148,7 @@ fn request(
     timeout: Option<Duration>,
     send: impl FnOnce(&mut Client) -> io::Result<Value>,
 ) -> std::result::Result<Value, NoAnswer> {
-    let fallback_advice = || format!("See {}.", mount.point.join(PENDING).maybe_quote());
+    let fallback_advice = || Note::hint(format!("see {}", mount.point.join(PENDING).maybe_quote()));
     let mut client = connect::try_connect(mount, timeout, &fallback_advice)?;
     client.give_up_after(timeout).and_then(|()| send(&mut client)).map_err(|e| match e.kind() {
         io::ErrorKind::WouldBlock => NoAnswer::Silent,
@@ -167,7 +171,7 @@ fn print_foreign(out: &mut dyn Write, mount: &Mount, owner: ForeignMount) -> io:
 }
 
 /// Prints the status that the daemon of `mount` has sent.
-fn print_status(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Result<()> {
+fn print_status(out: &mut dyn Write, style: Style, mount: &Mount, status: &Value) -> io::Result<()> {
     let point = mount.point.maybe_quote();
     let database = mount.source.maybe_quote();
     writeln!(out, "{database} is mounted on {point}")?;
@@ -177,17 +181,14 @@ fn print_status(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Resul
         && is_writable
         && free < MIN_FREE_SPACE
     {
-        writeln!(
-            out,
-            "  the disk is full, {} free: new content is refused until there is space; rm and \
-             rmdir work, and a commit uses free pages of the database",
-            size(free)
-        )?;
+        let free = size(free);
+        writeln!(out, "  the disk is full, {free} free: new content is refused until there is space")?;
+        writeln!(out, "  rm and rmdir work, and a commit uses free pages of the database")?;
     }
     if let Some(why) = status["no_prefetch"].as_str() {
         writeln!(
             out,
-            "  many small files take longer, since they are not read ahead: {}",
+            "  small files are slower, as they are not read ahead: {}",
             line(why)
         )?;
     }
@@ -206,7 +207,7 @@ fn print_status(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Resul
     if !lost_keys.is_empty() {
         writeln!(out, "  commits are refused until that is written again or removed")?;
     }
-    print_pending(out, mount, status)
+    print_pending(out, style, mount, status)
 }
 
 /// Returns the first strings of a JSON array, escaped for a terminal.
@@ -293,8 +294,7 @@ fn summarize_etcd(info: &Value) -> Option<String> {
 }
 
 /// Prints the pending changes, and the commands that apply to them.
-fn print_pending(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Result<()> {
-    let point = mount.point.maybe_quote();
+fn print_pending(out: &mut dyn Write, style: Style, mount: &Mount, status: &Value) -> io::Result<()> {
     let info = &status["info"];
     let pending_count = info["pending"].as_u64().unwrap_or(0);
     if pending_count == 0 {
@@ -308,17 +308,16 @@ fn print_pending(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Resu
     if info["journal"].is_null() && will_commit {
         writeln!(out, "No journal could be written: these changes are lost if boltfs is killed.")?;
     }
+    let command = |name| CommandLine::new(name).path(&mount.point);
+    let mut hints = vec![Note::hint("to look closer").run(command("diff"))];
     if info["mode"] == "dry-run" {
-        return writeln!(
-            out,
-            "Look closer: boltfs diff {point}; show what would be committed: boltfs umount {point}"
-        );
+        hints.push(Note::hint("to show what would be committed").run(command("umount")));
+    } else {
+        let discard = CommandLine::new("umount").flag("--discard").path(&mount.point);
+        hints.push(Note::hint("to commit").run(command("umount")));
+        hints.push(Note::hint("to drop").run(discard));
     }
-    writeln!(
-        out,
-        "Look closer: boltfs diff {point}; commit: boltfs umount {point}; drop: boltfs umount \
-         --discard {point}"
-    )
+    out.write_all(style.render_notes(&hints).as_bytes())
 }
 
 /// Formats the mount time in the local time zone, with the time elapsed since.
@@ -377,7 +376,7 @@ mod tests {
             super_options: String::new(),
         };
         let mut out = Vec::new();
-        print_status(&mut out, &mount, status).unwrap();
+        print_status(&mut out, Style::PLAIN, &mount, status).unwrap();
         String::from_utf8(out).unwrap()
     }
 
@@ -410,8 +409,8 @@ mod tests {
              since: up to transaction 9\n12 changes are pending:\n  deleted  b/k       1 byte\n  \
              changed  b/longer  5 → 1 byte\n  added    {x}  0 bytes               looks like an \
              editor's leftover\n  moved    new/                            from old/, sequence 0 → \
-             5\n  … and 8 more: see /mnt/.boltfs/pending\nLook closer: boltfs diff /mnt; commit: \
-             boltfs umount /mnt; drop: boltfs umount --discard /mnt\n"
+             5\n  … and 8 more: see /mnt/.boltfs/pending\nhint: to look closer: boltfs diff /mnt\n\
+             hint: to commit: boltfs umount /mnt\nhint: to drop: boltfs umount --discard /mnt\n"
         );
         assert_eq!(text, expected);
     }

@@ -12,14 +12,15 @@ use super::connect::{self, DeadMount, NoAnswer};
 use crate::fs::commit::report::CommitReport;
 use crate::fs::journal;
 use crate::fs::recovery::discard::discard_of_dead_mount;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::mountpoint::unmount_command;
 use crate::host::mount::syscall::{self, Refused, UnmountMode};
 use crate::host::mount::{busy, own_mount, stuck};
 use crate::host::process::timeout::{self, SlowNotice, unanswered};
+use crate::host::terminal::message::{Level, Message, Note};
 use crate::host::text::quote::Quotable;
-use crate::host::text::visible::visible;
 use crate::mount::control::client::{Client, Unmount};
 use crate::mount::control::protocol::{MountPhase, UnmountAnswer, UnmountRefusal};
 use crate::mount::control::server::namespace;
@@ -40,20 +41,17 @@ const RETRY_AFTER: Duration = Duration::from_millis(20);
 pub fn umount(path: &Path, how: Unmount) -> Result<CommitReport> {
     let mount = connect::mount_at(path, "umount")?;
     if how.discard {
-        connect::require_mount_point(path, &mount, "umount --discard")?;
+        connect::require_mount_point(path, &mount, CommandLine::new("umount").flag("--discard"))?;
     }
     // Our own working directory may be inside, which would keep the mount busy.
     std::env::set_current_dir("/").map_err(|e| {
         let what = format!("cannot change to /: {}", connect::describe_error(&e));
-        Failure::new(what, "Unmount as a user with access to /.")
+        Failure::new(what, "unmount as a user with access to /")
     })?;
     let fallback_advice = || {
-        format!(
-            "Unmount with `{}`, which commits as well; the commit is done when `flock {} true` \
-             returns.",
-            unmount_command(&mount.point),
-            mount.source.maybe_quote()
-        )
+        let unmount = unmount_command(&mount.point);
+        Note::hint("this commits as well, and waits for the commit")
+            .run(format!("{unmount} && {}", wait_command(&mount)))
     };
     let timeout = how.force.then_some(ANSWER_TIMEOUT);
     let mut client = match connect::try_connect(&mount, timeout, &fallback_advice) {
@@ -69,8 +67,7 @@ pub fn umount(path: &Path, how: Unmount) -> Result<CommitReport> {
     let notice = SlowNotice::new();
     let owned_mount = mount.clone();
     notice.wait_for(move || {
-        let hint = "Ctrl-C gives up: then nothing is committed and nothing is discarded. If it \
-                    is being unmounted already, the edits wait in the journal";
+        let hint = "Ctrl-C gives up: nothing is committed or discarded, and the journal stays";
         Some(unanswered(&owned_mount, hint))
     });
     let point = mount.point.display().to_string();
@@ -84,7 +81,7 @@ pub fn umount(path: &Path, how: Unmount) -> Result<CommitReport> {
         }
         Ok(answer) => answer,
     };
-    notice.wait_for(|| None);
+    notice.wait_for(|| None::<Message>);
     match answer {
         UnmountAnswer::Unmounted { namespace: daemon_namespace } => {
             if daemon_namespace.is_some() && daemon_namespace != namespace() {
@@ -118,13 +115,12 @@ fn wait_for_report(
             MountPhase::Progress { doing, percent } => listener(doing, percent),
             MountPhase::InUse => notice.wait_for(move || {
                 Some(format!(
-                    "{} is unmounted here, but another mount namespace or a process still has it; \
-                      edits from there will be refused in a few seconds",
+                    "{} is still in use elsewhere; edits from there will be refused in a few seconds",
                     mount.point.maybe_quote()
                 ))
             }),
             // Nothing will be committed.
-            MountPhase::Committing { .. } if discard => notice.wait_for(|| None),
+            MountPhase::Committing { .. } if discard => notice.wait_for(|| None::<Message>),
             MountPhase::Committing { reads_all } => {
                 notice
                     .wait_for(move || Some(timeout::slow_commit_notice(&mount.source, reads_all)));
@@ -150,7 +146,7 @@ fn unmount_copy(mount: &Mount) -> Result<bool> {
 fn unmount_failure(mount: &Mount, reason: &str) -> Failure {
     Failure::new(
         format!("cannot unmount {}: {reason}", mount.point.maybe_quote()),
-        "It stays mounted, and the edits are still pending.",
+        Note::fact("it stays mounted, and the edits are still pending"),
     )
 }
 
@@ -158,8 +154,7 @@ fn explain_refusal(mount: &Mount, refusal: UnmountRefusal) -> Failure {
     match refusal {
         UnmountRefusal::Busy(users) => busy_failure(mount, &users),
         UnmountRefusal::Covered(by) => {
-            let (what, next) = own_mount::covered(&mount.point, by.as_deref().map(Path::new));
-            Failure::new(what, next)
+            own_mount::covered(&mount.point, by.as_deref().map(Path::new))
         }
         // The same file system mounted at two places (mount --bind) ends only with the last of
         // them.
@@ -168,10 +163,10 @@ fn explain_refusal(mount: &Mount, refusal: UnmountRefusal) -> Failure {
             let other = other.maybe_quote();
             Failure::new(
                 format!("{source} is mounted on {other} as well"),
-                format!("Unmount that first: umount {other}"),
+                Note::hint("unmount that first").run(format!("umount {other}")),
             )
         }
-        UnmountRefusal::Strict(why) => commit_refusal(mount, &visible(&why)),
+        UnmountRefusal::Strict(why) => commit_refusal(mount, why.into_message(Level::Error)),
         UnmountRefusal::Failed(reason) => unmount_failure(mount, &reason),
     }
 }
@@ -179,19 +174,18 @@ fn explain_refusal(mount: &Mount, refusal: UnmountRefusal) -> Failure {
 /// Returns the failure for a commit that the daemon refuses in advance, for example because of
 /// an unsafe edit under `--strict`. A plain `umount` cannot be refused, and keeps the edits in the
 /// journal.
-fn commit_refusal(mount: &Mount, why: &str) -> Failure {
-    let point = mount.point.maybe_quote();
-    Failure::with_lines(
-        format!("NOT UNMOUNTED: {why}"),
-        [
-            format!("Or keep the edits in the journal: `{}`.", unmount_command(&mount.point)),
-            format!(
-                "Or drop them: `boltfs umount --discard \
-             {point}`."
-            ),
-            format!("{point} stays mounted."),
-        ],
-    )
+fn commit_refusal(mount: &Mount, why: Message) -> Failure {
+    let discard = CommandLine::new("umount").flag("--discard").path(&mount.point);
+    Failure::of(format!("NOT UNMOUNTED: {}", why.text)).with_all(why.notes).with_all([
+        Note::fact(format!("{} stays mounted", mount.point.maybe_quote())),
+        Note::hint("to keep the edits in the journal").run(unmount_command(&mount.point)),
+        Note::hint("to drop them").run(discard),
+    ])
+}
+
+/// Returns the command that waits until the daemon of `mount` has released the database.
+fn wait_command(mount: &Mount) -> String {
+    format!("flock {} true", mount.source.maybe_quote())
 }
 
 /// Returns the failure for a mount that ends with its `-- COMMAND`. If that command itself waited
@@ -199,13 +193,9 @@ fn commit_refusal(mount: &Mount, why: &str) -> Failure {
 fn ends_with_command(mount: &Mount, pid: Option<u64>) -> Failure {
     let point = mount.point.maybe_quote();
     let pid = pid.map_or(String::new(), |pid| format!(" (pid {pid})"));
-    Failure::new(
-        format!("{point} belongs to a running command{pid} and ends with it"),
-        format!(
-            "To commit now: boltfs commit {point}; to drop the edits: let the command exit with a \
-             status other than 0."
-        ),
-    )
+    Failure::of(format!("{point} belongs to a running command{pid} and ends with it"))
+        .with(Note::hint("to commit now").run(CommandLine::new("commit").path(&mount.point)))
+        .with(Note::hint("to drop the edits, let the command exit with a status other than 0"))
 }
 
 fn busy_failure(mount: &Mount, reported_users: &[String]) -> Failure {
@@ -217,13 +207,13 @@ fn busy_failure(mount: &Mount, reported_users: &[String]) -> Failure {
         let point = mount.point.maybe_quote();
         let inside = inner.point.maybe_quote();
         let next = if inner.is_ours() {
-            format!("boltfs umount {inside}")
+            CommandLine::new("umount").path(&inner.point).to_string()
         } else {
             unmount_command(&inner.point)
         };
         return Failure::new(
             format!("{point} stays mounted, because {inside} is mounted inside it"),
-            format!("Unmount that first: {next}"),
+            Note::hint("unmount that first").run(next),
         );
     }
     Failure::new(
@@ -232,9 +222,9 @@ fn busy_failure(mount: &Mount, reported_users: &[String]) -> Failure {
             mount.point.maybe_quote(),
             describe_users(mount, reported_users)
         ),
-        "Leave the directory or stop that process, and try again. It is still mounted, and nothing \
-         is lost.",
+        "leave the directory or stop that process, and try again",
     )
+    .with(Note::fact("it is still mounted, and nothing is lost"))
 }
 
 /// Lists the processes that use the mount: those visible from here, or else the daemon's
@@ -255,12 +245,13 @@ fn format_users(users: &[String]) -> String {
 /// Returns the report of a lazy unmount of a busy mount.
 fn detached_report(mount: &Mount, users: &[String]) -> CommitReport {
     let users = format_users(users);
-    CommitReport::done(format!(
-        "{} was taken out of the directory tree, and is still in use: {users}. The edits are \
-         committed when that has ended; `flock {} true` waits for it",
-        mount.point.maybe_quote(),
-        mount.source.maybe_quote()
-    ))
+    let point = mount.point.maybe_quote();
+    let outcome = format!("{point} was taken out of the directory tree, and is still in use");
+    CommitReport::done(Message::outcome(outcome).with_all([
+        Note::detail(users),
+        Note::fact("the edits are committed when that has ended"),
+        Note::hint("to wait for the commit").run(wait_command(mount)),
+    ]))
 }
 
 /// Aborts the FUSE connection of a hung daemon and unmounts. Blocked processes get an error.
@@ -277,17 +268,15 @@ fn abort_connection(mount: &Mount) -> Failure {
         result = syscall::unmount(&mount.point, UnmountMode::Force);
     }
     match result {
-        Ok(()) | Err(Refused::NotMounted) => Failure::new(
-            format!("{what}, and was cut off"),
-            format!(
-                "If it resumes, it commits the edits; if it is killed, mounting {source} again \
-                 finds them in the journal."
-            ),
-        ),
+        Ok(()) | Err(Refused::NotMounted) => Failure::of(format!("{what}, and was cut off")).with_all([
+            Note::fact("if it resumes, it commits the edits"),
+            Note::fact(format!("if it is killed, mounting {source} again finds them in the journal")),
+        ]),
         Err(refused) => Failure::new(
-            format!("{what}, and {point} cannot be unmounted: {refused}"),
-            "It stays mounted.",
-        ),
+            format!("{what}, and {point} cannot be unmounted"),
+            Note::detail(refused.to_string()),
+        )
+        .with(Note::fact("it stays mounted")),
     }
 }
 
@@ -297,16 +286,10 @@ fn remove_dead(mount: &Mount, discard: bool) -> Result<CommitReport> {
     let freed = stuck::free(mount);
     let DeadMount { what, next } = connect::describe_dead_mount(mount);
     if let Err(e) = freed {
-        return Err(Failure::with_lines(
-            what,
-            [
-                format!("The FUSE connection cannot be aborted: {}.", connect::describe_error(&e)),
-                format!(
-                    "To unlock the database, run as root: umount -f {}",
-                    mount.point.maybe_quote()
-                ),
-            ],
-        ));
+        let why = format!("the FUSE connection cannot be aborted: {}", connect::describe_error(&e));
+        let unlock = Note::hint("to unlock the database, run as root")
+            .run(format!("umount -f {}", mount.point.maybe_quote()));
+        return Err(Failure::new(what, unlock).with(Note::fact(why)));
     }
     let journal_to_discard = discard.then(|| {
         let default_journal = journal::path_of(&mount.source);
@@ -316,13 +299,11 @@ fn remove_dead(mount: &Mount, discard: bool) -> Result<CommitReport> {
         }
     });
     if syscall::unmount(&mount.point, UnmountMode::Lazy).is_err() {
-        return Err(Failure::new(
-            what,
-            format!("Remove the dead mount: {}. {next}", unmount_command(&mount.point)),
-        ));
+        let remove = Note::step("remove the dead mount").run(unmount_command(&mount.point));
+        return Err(Failure::new(what, remove).with_all(next));
     }
     match journal_to_discard {
-        None => Err(Failure::new(what, format!("The dead mount was removed. {next}"))),
+        None => Err(Failure::new(what, Note::fact("the dead mount was removed")).with_all(next)),
         Some(journal) => discard_journal(&what, &mount.source, &journal),
     }
 }
@@ -330,11 +311,12 @@ fn remove_dead(mount: &Mount, discard: bool) -> Result<CommitReport> {
 /// Removes the journal of a dead mount. `what` describes that mount.
 fn discard_journal(what: &str, source: &Path, journal: &Path) -> Result<CommitReport> {
     let outcome = if discard_of_dead_mount(source, journal)? {
-        format!("Its uncommitted edits are discarded: {} was removed", journal.maybe_quote())
+        format!("its uncommitted edits are discarded: {} was removed", journal.maybe_quote())
     } else {
-        "It left no edits".to_owned()
+        "it left no edits".to_owned()
     };
-    Ok(CommitReport::done(format!("{what}. The dead mount was removed. {outcome}")))
+    let removed = Message::outcome("the dead mount was removed");
+    Ok(CommitReport::done(removed.with_all([Note::fact(what), Note::fact(outcome)])))
 }
 
 /// Returns the failure for a connection that broke before the report arrived.
@@ -349,11 +331,7 @@ fn connection_lost(mount: &Mount, e: &io::Error) -> Failure {
             connect::describe_error(e)
         ),
     };
-    Failure::new(
-        what,
-        format!(
-            "The database holds all of the edits or none of them: look with `boltfs -r {source} \
-             MOUNTPOINT` before you go on."
-        ),
-    )
+    let look = CommandLine::mount().flag("-r").database(&mount.source).placeholder("MOUNTPOINT");
+    Failure::new(what, Note::hint("look before you go on").run(look))
+        .with(Note::fact("the database holds all of the edits or none of them"))
 }

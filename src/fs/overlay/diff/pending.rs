@@ -100,15 +100,6 @@ impl Pending<'_> {
         // The gravest class sorts first.
         self.warnings.iter().map(Warning::class).min()
     }
-
-    /// Returns the line for the commit report. Notes are left out if there is a graver warning.
-    pub fn advice(&self) -> String {
-        let has_only_notes = self.class() == Some(Class::Note);
-        let is_shown = |warning: &&Warning| has_only_notes || warning.class() != Class::Note;
-        let shown = self.warnings.iter().filter(is_shown);
-        let advice: Vec<_> = shown.map(Warning::advice).collect();
-        format!("{}: {}", self.shown_path(), advice.join("; "))
-    }
 }
 
 impl fmt::Display for Pending<'_> {

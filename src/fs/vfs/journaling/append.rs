@@ -210,11 +210,13 @@ impl Vfs {
         };
         let warn = || {
             if let Some(reason) = tree.undecryptable(self.snapshot()) {
-                log::warn!("{reason}");
+                reason.warn("Secrets are shown as stored:");
             }
         };
         let has_keys = view.keyring.as_ref().is_some_and(|keys| !keys.is_empty());
-        if !has_keys && !view.raw {
+        // A command without a mount warns of the values that it reads.
+        let is_mounted = !self.options.about.mountpoint.is_empty();
+        if is_mounted && !has_keys && !view.raw {
             WARNED.call_once(warn);
         }
     }

@@ -9,6 +9,8 @@ use crate::bolt::Disk;
 use crate::fs::journal::{Journal, Mover, NewName, Op, Origin};
 use crate::fs::overlay::Ino;
 use crate::host::sync::Mutex;
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
 
 /// Storage for a mount's journal file, which exists only while edits are staged.
@@ -149,11 +151,11 @@ impl ActiveJournal {
     /// Logs once that there is no journal on the disk, and why.
     pub fn warn_in_memory(&mut self, e: &io::Error) {
         if !std::mem::replace(&mut self.warned_in_memory, true) {
-            log::warn!(
-                "no journal can be written next to the database ({e}): edits are kept only in \
-                 memory and are lost if boltfs is killed before they are committed. fsync fails \
-                 until a journal can be written"
-            );
+            let what = format!("no journal can be written next to the database: {e}");
+            logging::log(&Message::warning(what).with_all([
+                Note::detail("edits are kept only in memory, and are lost if boltfs is killed"),
+                Note::detail("fsync fails until a journal can be written"),
+            ]));
         }
     }
 

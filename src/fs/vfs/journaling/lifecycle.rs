@@ -168,8 +168,7 @@ impl Vfs {
         };
         file.renew(mover)?;
         log::warn!(
-            "the disk failed to sync {}; the journal was rewritten to a new file, which took its \
-             place",
+            "the disk failed to sync {}; the journal was rewritten to a new file",
             file.path.maybe_quote()
         );
         Ok(())

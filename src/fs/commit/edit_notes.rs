@@ -1,0 +1,317 @@
+//! The warnings and notes on the edits of a commit. A repeated warning is one example and a count.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use crate::bolt::writer::Stats;
+use crate::fs::overlay::Pending;
+use crate::fs::store::Store;
+use crate::fs::vfs::StagedSnapshot;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
+use crate::host::text::plural;
+use crate::host::text::quote::Quotable;
+use crate::value::warning::{Class, Warning};
+use crate::value::{dump, name};
+
+/// Number of examples that one list of a report has at most.
+const MAX_SHOWN: usize = 10;
+
+/// The origin of uncommitted edits, which decides how the user can still correct them.
+#[derive(Clone, Copy)]
+pub enum EditOrigin<'a> {
+    /// A mount that continues at this mount point.
+    LiveMount(&'a str),
+    /// A mount that is ending.
+    EndingMount,
+    /// The input of `boltfs load`.
+    Load,
+    /// Any other command without a mount.
+    Command,
+}
+
+/// Collects the warnings on staged changes.
+#[derive(Default)]
+pub struct NoteCollector {
+    /// The unsafe edits that only their origin reveals, one line each.
+    known_unsafe: Vec<String>,
+    unsafe_edits: Examples,
+    /// Leftovers are unsafe too. They have a list of their own, so that they hide no broken value.
+    leftovers: Examples,
+    cautions: Examples,
+    storage: Examples,
+    /// The sequence that a bucket needs, by its path.
+    sequences: BTreeMap<Vec<Vec<u8>>, u64>,
+}
+
+/// The first change with each kind of warning, and the total number of changes.
+#[derive(Default)]
+struct Examples {
+    shown: Vec<Example>,
+    count: u64,
+    /// The number of changes with a warning that has no room in `shown`.
+    omitted: u64,
+}
+
+struct Example {
+    path: String,
+    warning: Warning,
+    /// The number of later changes with such a warning.
+    repeats: u64,
+}
+
+impl Examples {
+    /// Adds the warnings on `pending`. Its notes are left out if it has a graver warning.
+    fn add(&mut self, pending: &Pending<'_>) {
+        self.count += 1;
+        let has_only_notes = pending.class() == Some(Class::Note);
+        let mut is_omitted = false;
+        for (index, warning) in pending.warnings.iter().enumerate() {
+            let is_counted = pending.warnings.iter().take(index).any(|w| w.is_like(warning));
+            if is_counted || (warning.class() == Class::Note && !has_only_notes) {
+                continue;
+            }
+            if let Some(example) = self.shown.iter_mut().find(|e| e.warning.is_like(warning)) {
+                example.repeats += 1;
+            } else if self.shown.len() < MAX_SHOWN {
+                let path = pending.shown_path();
+                self.shown.push(Example { path, warning: warning.clone(), repeats: 0 });
+            } else {
+                is_omitted = true;
+            }
+        }
+        self.omitted += u64::from(is_omitted);
+    }
+
+    /// Returns the lines of the list. `line` makes the first one of each example.
+    fn lines(&self, line: fn(String) -> Note) -> Vec<Note> {
+        let mut lines = Vec::new();
+        for Example { path, warning, repeats } in &self.shown {
+            lines.push(line(format!("{path}: {}", warning.problem())));
+            lines.extend(warning.explanation().map(Note::detail));
+            if *repeats > 0 {
+                let more = plural::count(*repeats, "more change");
+                lines.push(Note::detail(format!("and {more} like it")));
+            }
+        }
+        lines.extend(count_omitted(self.omitted).map(line));
+        lines
+    }
+}
+
+fn count_omitted(count: u64) -> Option<String> {
+    (count > 0).then(|| format!("and {} with a warning", plural::count(count, "more change")))
+}
+
+/// Returns the hints for the examples of `lists`, each once.
+fn fixes(lists: &[&Examples]) -> Vec<Note> {
+    let examples = lists.iter().flat_map(|list| &list.shown);
+    let mut hints = Vec::new();
+    for hint in examples.filter_map(|example| example.warning.fix()) {
+        if !hints.contains(&hint) {
+            hints.push(hint);
+        }
+    }
+    hints
+}
+
+/// The result of inspecting the changes of a commit.
+pub struct CommitNotes {
+    /// The lines for the user.
+    pub notes: Vec<Note>,
+    /// The application would misread an edit.
+    pub has_unsafe_edit: bool,
+    /// The counts since the previous commit of this mount, which the writer does not know.
+    pub stats_since_last_commit: Option<Stats>,
+}
+
+impl NoteCollector {
+    /// Starts with `warnings`, each about one unsafe edit.
+    pub fn with_unsafe(warnings: &[String]) -> NoteCollector {
+        NoteCollector { known_unsafe: warnings.to_vec(), ..NoteCollector::default() }
+    }
+
+    /// Adds one change.
+    pub fn add(&mut self, pending: &Pending<'_>) {
+        match pending.class() {
+            None => {}
+            Some(Class::Unsafe) if pending.warnings.iter().any(Warning::is_leftover) => {
+                self.leftovers.add(pending);
+            }
+            Some(Class::Unsafe) => {
+                self.unsafe_edits.add(pending);
+                self.add_sequences(pending);
+            }
+            Some(Class::Caution) => self.cautions.add(pending),
+            Some(Class::Note) => self.storage.add(pending),
+        }
+    }
+
+    fn add_sequences(&mut self, pending: &Pending<'_>) {
+        for warning in &pending.warnings {
+            let (bucket, needed_sequence) = match (warning, &*pending.path) {
+                (Warning::AboveSequence { id, .. }, [bucket @ .., _]) => (bucket, *id),
+                (Warning::SequenceLost(id) | Warning::SequenceMissing(id), bucket) => (bucket, *id),
+                _ => continue,
+            };
+            let sequence = self.sequences.entry(bucket.to_vec()).or_default();
+            *sequence = (*sequence).max(needed_sequence);
+        }
+    }
+
+    /// Returns the number of unsafe edits.
+    pub fn unsafe_count(&self) -> u64 {
+        self.known_unsafe.len() as u64 + self.unsafe_edits.count + self.leftovers.count
+    }
+
+    /// Returns the unsafe edits of a commit to `target` that has not happened yet, as details and
+    /// hints.
+    pub fn unsafe_list(&self, target: &Path, origin: EditOrigin<'_>) -> Vec<Note> {
+        let mut notes = self.unsafe_lines(Note::detail);
+        notes.extend(fixes(&[&self.unsafe_edits, &self.leftovers]));
+        notes.extend(
+            self.sequence_advice(|bucket, id| {
+                sequence_fix_before_commit(target, origin, bucket, id)
+            }),
+        );
+        notes
+    }
+
+    /// Returns the notes for a commit to `target`. `mount_point` is given if the mount continues.
+    fn finish(self, target: &Path, mount_point: Option<&str>) -> CommitNotes {
+        let mut notes = self.unsafe_lines(Note::warning);
+        notes.extend(self.cautions.lines(Note::fact));
+        notes.extend(self.storage.lines(Note::fact));
+        notes.extend(fixes(&[&self.unsafe_edits, &self.leftovers, &self.cautions, &self.storage]));
+        notes.extend(self.sequence_advice(|bucket, id| {
+            sequence_fix_after_commit(target, mount_point, bucket, id)
+        }));
+        CommitNotes {
+            notes,
+            has_unsafe_edit: self.unsafe_count() > 0,
+            stats_since_last_commit: None,
+        }
+    }
+
+    fn unsafe_lines(&self, line: fn(String) -> Note) -> Vec<Note> {
+        let known = self.known_unsafe.iter().take(MAX_SHOWN).cloned();
+        let omitted = self.known_unsafe.len().saturating_sub(MAX_SHOWN) as u64;
+        let mut lines: Vec<_> = known.chain(count_omitted(omitted)).map(line).collect();
+        lines.extend(self.unsafe_edits.lines(line));
+        lines.extend(self.leftovers.lines(line));
+        lines
+    }
+
+    /// Returns the hints of `fix` for each bucket whose sequence is too low.
+    fn sequence_advice(&self, fix: impl Fn(&str, u64) -> Vec<Note>) -> Vec<Note> {
+        let mut hints = Vec::new();
+        for (bucket, &id) in self.sequences.iter().take(MAX_SHOWN) {
+            hints.extend(fix(&name::path(bucket.iter().map(Vec::as_slice)), id));
+        }
+        if self.sequences.len() > MAX_SHOWN {
+            let more = plural::count((self.sequences.len() - MAX_SHOWN) as u64, "more bucket");
+            hints.push(Note::hint(format!(
+                "and that of {more}; cp -a, rsync -aX and tar --xattrs copy sequences"
+            )));
+        }
+        hints
+    }
+}
+
+const RAISE: &str = "raise the sequence";
+
+/// Says how to raise the sequence of `bucket` to `id` while the edits are not committed.
+fn sequence_fix_before_commit(
+    target: &Path,
+    origin: EditOrigin<'_>,
+    bucket: &str,
+    id: u64,
+) -> Vec<Note> {
+    let setfattr = |point: &str| setfattr_command(point, bucket, id);
+    match origin {
+        EditOrigin::LiveMount(point) => vec![Note::hint(RAISE).run(setfattr(point))],
+        EditOrigin::EndingMount => {
+            vec![Note::hint(format!("in the mount of --recover, {RAISE}")).run(setfattr(""))]
+        }
+        EditOrigin::Load => {
+            vec![Note::hint(format!("{RAISE}: {}", dump::write::sequence_advice(bucket, id)))]
+        }
+        EditOrigin::Command => vec![
+            Note::hint(RAISE).run(sequence_command(target, bucket, id)),
+            Note::hint("or, in an exported directory").run(setfattr("")),
+        ],
+    }
+}
+
+/// Says how to raise the sequence of `bucket` to `id` after the commit.
+fn sequence_fix_after_commit(
+    target: &Path,
+    mount_point: Option<&str>,
+    bucket: &str,
+    id: u64,
+) -> Vec<Note> {
+    let mut hints = vec![Note::hint(RAISE).run(sequence_command(target, bucket, id))];
+    if let Some(point) = mount_point {
+        hints.push(Note::hint("or, while mounted").run(setfattr_command(point, bucket, id)));
+    }
+    hints
+}
+
+fn sequence_command(target: &Path, bucket: &str, id: u64) -> CommandLine {
+    CommandLine::on("sequence", target).arg(bucket).arg(id.to_string())
+}
+
+fn setfattr_command(point: &str, bucket: &str, id: u64) -> String {
+    let directory = Path::new(point).join(bucket);
+    format!("setfattr -n user.bbolt.sequence -v {id} {}", directory.maybe_quote())
+}
+
+/// Returns the note for a commit that succeeded although its changes could not be inspected.
+pub fn inspection_failed(why: &str) -> CommitNotes {
+    let note = Note::warning(format!("the check for unsafe edits failed ({why})"));
+    CommitNotes { notes: vec![note], has_unsafe_edit: false, stats_since_last_commit: None }
+}
+
+impl Store {
+    /// Collects the warnings for the report. After the first commit of a mount, also counts the
+    /// changes since the last one.
+    pub(super) fn survey(&self, staged: &StagedSnapshot) -> CommitNotes {
+        let mut collector = NoteCollector::with_unsafe(&self.known_unsafe.lock());
+        let survey_result =
+            self.vfs.survey_at(staged, &mut |change| collector.add(&change.pending));
+        let mut commit_notes = collector.finish(self.target(), self.live_mount_point());
+        match survey_result {
+            Ok(stats) => commit_notes.stats_since_last_commit = stats,
+            Err(e) => commit_notes.notes.extend(inspection_failed(&e.to_string()).notes),
+        }
+        commit_notes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fs::commit::destination::Destination;
+    use crate::fs::database;
+    use crate::fs::database::doubt::Doubts;
+    use crate::fs::overlay::{Ino, ViewOptions};
+
+    #[test]
+    fn a_repeated_warning_is_one_example_and_a_count() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("db");
+        let opened = database::create(&path).unwrap().open(&path, Default::default()).unwrap();
+        let (view, doubts) = (ViewOptions::default(), Doubts::about(&path));
+        let store =
+            Store::new(view, Destination::DryRun, Path::new(""), opened, doubts, None).unwrap();
+        for name in ["a~", "b~", "c~"] {
+            store.vfs().bucket_by_key(Ino::ROOT, name.as_bytes()).unwrap();
+        }
+        let expected = [
+            Note::warning("a~/: looks like an editor's leftover"),
+            Note::detail("and 2 more changes like it"),
+            Note::hint("delete the leftover if you did not mean it"),
+        ];
+        assert_eq!(store.survey(&store.vfs().staged_snapshot()).notes, expected);
+    }
+}
