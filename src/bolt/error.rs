@@ -277,10 +277,9 @@ impl fmt::Display for OpenError {
                 "starts with {data} zero bytes: its meta pages are lost, or it is no bbolt database"
             ),
             OpenError::NotBolt => write!(f, "not a bbolt database"),
-            OpenError::BigEndian => write!(
-                f,
-                "a bbolt database written on a big-endian machine (such as s390x)"
-            ),
+            OpenError::BigEndian => {
+                write!(f, "a bbolt database written on a big-endian machine (such as s390x)")
+            }
             OpenError::Version(v) => {
                 write!(f, "version mismatch: the file has format version {v}, bbolt's is 2")
             }

@@ -8,10 +8,10 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use super::programs::program_of;
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::Note;
 use crate::bolt::meta::MAGIC;
 use crate::etcd::open;
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::path::find_one;
 use crate::value::dump::parse::verify_start;

@@ -81,9 +81,9 @@ fn build_request(cli: Cli, mode: ServeMode) -> Result<MountRequest> {
     };
     let earlier_edits = command_fallback::earlier_edits(&cli);
     Ok(MountRequest {
-        database: cli
-            .database
-            .ok_or_else(|| Failure::new("no database given", Note::hint("see the usage").run("boltfs --help")))?,
+        database: cli.database.ok_or_else(|| {
+            Failure::new("no database given", Note::hint("see the usage").run("boltfs --help"))
+        })?,
         point: cli.point,
         meta: cli.meta,
         view,

@@ -8,9 +8,9 @@ use clap::{Arg, Command};
 
 use super::aliases::{self, is_certainly_database, is_database, is_text_file, see_help};
 use super::help::definition;
+use crate::fs::program::TREE;
 use crate::host::command_line::CommandLine;
 use crate::host::terminal::message::{Message, Note};
-use crate::fs::program::TREE;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::path::requires_bucket;
 
@@ -96,7 +96,8 @@ fn detect_missing_operand(args: &[OsString], operands: &[usize]) -> Option<Meani
     }
     let shown = operand.maybe_quote();
     if is_database(path) {
-        let mount = format!("mkdir -p mnt && {}", CommandLine::of_args(args.to_owned()).path("mnt"));
+        let mount =
+            format!("mkdir -p mnt && {}", CommandLine::of_args(args.to_owned()).path("mnt"));
         let shell = CommandLine::mount().path(path).flag("--shell");
         return Some(mistake(
             "the mount point is missing",
@@ -144,7 +145,8 @@ fn detect_joined_path(command: &Command, rest: &[OsString]) -> Option<Meaning> {
         }
     }
     corrected.insert(first, database.into());
-    let what = format!("{} is a file; put a space before the path inside it", database.maybe_quote());
+    let what =
+        format!("{} is a file; put a space before the path inside it", database.maybe_quote());
     Some(mistake(what, [suggest_line_or_help("try", command, &corrected)]))
 }
 
@@ -407,7 +409,8 @@ fn interpret_unknown_word(
         return Some(interpret(&args, boltfs));
     }
     let correct_typo = || {
-        closest_command(word, boltfs).map(|command| suggest_line_or_help("try", command, &other_args))
+        closest_command(word, boltfs)
+            .map(|command| suggest_line_or_help("try", command, &other_args))
     };
     // A database is no mount point, so the word was meant as a command.
     let precedes_database = || {

@@ -35,24 +35,26 @@ use super::open::{self, Options};
 use super::program::Etcd;
 use super::restore::{Bump, MemberOptions, Purpose, Restore};
 use super::salvage::forecast::Forecast;
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::logging;
-use crate::host::terminal::message::{Message, Note};
-use crate::ops::notes::split;
 use crate::fs::commit::destination::NewFileOption;
 use crate::fs::copy;
 use crate::fs::database::{OpenDatabase, OpenMode};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::terminal::progress::Progress;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::ops::job::{Job, TransactionRequest};
+use crate::ops::notes::split;
 use crate::ops::repair;
 pub use crate::ops::repair::{RepairCommit, RepairedFile, Trust};
 use input::Input;
 use ownership::Ownership;
-use plan::{Backup, Exactness, Invocation, MemberName, Overrides, Plan, Refusal, StateSource, not_repaired};
+use plan::{
+    Backup, Exactness, Invocation, MemberName, Overrides, Plan, Refusal, StateSource, not_repaired,
+};
 use planner::{PlannerOptions, recover};
 pub use report::RepairReport;
 use report::Reporter;
@@ -287,7 +289,10 @@ impl Repair {
             from: self.from.iter().map(PathBuf::as_path).collect(),
             force: self.force,
             force_new_cluster: self.force_new_cluster,
-            member: self.name.as_deref().map(|name| MemberName { name, peer_urls: &self.peer_urls }),
+            member: self
+                .name
+                .as_deref()
+                .map(|name| MemberName { name, peer_urls: &self.peer_urls }),
             ..Invocation::new(&self.database, &self.options.wal)
         }
     }
@@ -437,7 +442,8 @@ impl Repair {
         let revisions_behind = plan.highest_revision.saturating_sub(plan_without_inputs.revision);
         if revisions_behind > 0 {
             let revisions = count(revisions_behind.unsigned_abs(), "revision");
-            let what = format!("{shown} is not damaged, but lacks writes: {input} is {revisions} ahead");
+            let what =
+                format!("{shown} is not damaged, but lacks writes: {input} is {revisions} ahead");
             return not_repaired(&what).with(self.hint_to_keep()).with(continuation.run(restore));
         }
         let next = match plan.source {

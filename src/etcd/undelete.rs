@@ -342,7 +342,9 @@ impl Undelete<'_> {
                 "for older values, add --from with a backup, or with the old member: --from {}",
                 old.maybe_quote()
             )),
-            _ => Note::hint("a backup from before the deletion can supply older values: --from SNAPSHOT"),
+            _ => Note::hint(
+                "a backup from before the deletion can supply older values: --from SNAPSHOT",
+            ),
         }
     }
 
@@ -453,10 +455,14 @@ impl Undelete<'_> {
             }
             PlanError::NoNamespace(_, name) => {
                 let name = visible::line(name);
-                vec![Note::hint(format!("undelete namespace/{name}, or create that namespace first"))]
+                vec![Note::hint(format!(
+                    "undelete namespace/{name}, or create that namespace first"
+                ))]
             }
             PlanError::EncryptedMark(_) => vec![
-                Note::hint("add --encryption-config FILE, or a --revision from before the deletion"),
+                Note::hint(
+                    "add --encryption-config FILE, or a --revision from before the deletion",
+                ),
                 changes,
             ],
             PlanError::Undecryptable(..) => vec![

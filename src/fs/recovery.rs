@@ -29,7 +29,9 @@ use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
 use journal_file::{JournalOpenError, abandoned_output};
 use journal_state::{JournalDamage, JournalRelation, relation_of};
-use refusals::{Decision, RECOVER, ask_about_edits, journal_advice, nothing_changed, recover_command};
+use refusals::{
+    Decision, RECOVER, ask_about_edits, journal_advice, nothing_changed, recover_command,
+};
 use resume::{DAMAGED, LeftoverJournal, journal_file, keep_journal_copy, recover, recover_partial};
 use uncommitted::{Relation, Uncommitted, warn_of_hidden, warn_of_orphan, warn_of_orphan_recovery};
 pub use uncommitted::{refuse_if_journal_exists, warn_of_edits};
@@ -162,7 +164,8 @@ fn recover_or_drop(
             if leftover.is_read_only && decision.is_none() =>
         {
             let shown = path.maybe_quote();
-            let what = format!("{shown} has edits of an earlier mount that start from another state");
+            let what =
+                format!("{shown} has edits of an earlier mount that start from another state");
             let stay = Note::detail("they are not in this mount, and stay there");
             logging::log(&Message::warning(what).with(stay).with(journal_advice(path)));
             return Ok(None);
@@ -259,8 +262,11 @@ fn warn_of_no_journal(store: &Store, own_path: &Path) {
     let what = format!("nothing to recover: {} does not exist", own_path.maybe_quote());
     let other = abandoned_output(store.path(), &directories).map(|output| {
         let journal = path_of(&output);
-        Note::hint(format!("{} holds edits of an earlier mount; to recover them", journal.maybe_quote()))
-            .run(recover_command(RECOVER, store.path(), &journal).path_option("--output", output))
+        Note::hint(format!(
+            "{} holds edits of an earlier mount; to recover them",
+            journal.maybe_quote()
+        ))
+        .run(recover_command(RECOVER, store.path(), &journal).path_option("--output", output))
     });
     logging::log(&Message::warning(what).with_all(other));
 }

@@ -244,7 +244,8 @@ impl Store {
             return Ok(());
         }
         let shown = database.maybe_quote();
-        let replaced = format!("{shown} is an etcd snapshot, which a commit replaces by a new file");
+        let replaced =
+            format!("{shown} is an etcd snapshot, which a commit replaces by a new file");
         if let Some(directory) = database.parent()
             && let Err(e) = verify_writable(directory)
         {

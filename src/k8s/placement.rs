@@ -166,10 +166,9 @@ impl fmt::Display for Misplaced {
                 f,
                 "kube-apiserver cannot serve the object from this key: it belongs at {key}"
             ),
-            Misplaced::OtherName { field, found, key } => write!(
-                f,
-                "{field} is {found:?}, which does not match the key: move it to {key}"
-            ),
+            Misplaced::OtherName { field, found, key } => {
+                write!(f, "{field} is {found:?}, which does not match the key: move it to {key}")
+            }
             Misplaced::Missing(field) => write!(f, "the object has no {field}: add that field"),
             Misplaced::ClusterScoped => {
                 f.write_str("objects of this kind have no namespace: remove metadata.namespace")

@@ -47,9 +47,9 @@ impl fmt::Display for Unmet {
             Unmet::Unassigned(field) => {
                 write!(f, "only a running kube-apiserver can assign {field}: use kubectl")
             }
-            Unmet::Admission => {
-                f.write_str("a Pod needs admission by a running kube-apiserver: apply it with kubectl")
-            }
+            Unmet::Admission => f.write_str(
+                "a Pod needs admission by a running kube-apiserver: apply it with kubectl",
+            ),
             Unmet::Required(field) => write!(f, "{field} is required: add that field"),
             Unmet::Invalid { field, rule } => write!(f, "{field} {rule}: correct that field"),
             Unmet::Immutable(field) => {

@@ -219,7 +219,8 @@ fn listen(
         Err(e) => {
             let point = plan.point.path();
             let what = format!("`boltfs umount` will not work for {}: {e}", point.maybe_quote());
-            let other_way = Note::hint("this commits as well").run(mountpoint::unmount_command(point));
+            let other_way =
+                Note::hint("this commits as well").run(mountpoint::unmount_command(point));
             logging::log(&Message::warning(what).with(other_way));
             Ok(None)
         }
@@ -357,5 +358,6 @@ fn prompt_for_action(
         ("keep", FinalAction::Keep),
     ];
     let is_interrupted = || event_rx.try_iter().any(|event| matches!(event, Event::Signal(_)));
-    prompt::choose(&situation.to_string(), question, choices, is_interrupted).unwrap_or(FinalAction::Keep)
+    prompt::choose(&situation.to_string(), question, choices, is_interrupted)
+        .unwrap_or(FinalAction::Keep)
 }

@@ -4,14 +4,14 @@ use std::path::Path;
 
 use super::job::{Job, Start, Written};
 use super::notes::{nothing_written, quote_finding};
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::Note;
 use crate::bolt::check::Report;
 use crate::bolt::compact::{compact, compact_in_place};
 use crate::bolt::{Error, Snapshot};
 use crate::fs::database::lost_writes;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file;
+use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Phase;
 use crate::host::text::quote::Quotable;
 

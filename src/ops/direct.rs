@@ -19,15 +19,15 @@ pub mod walk;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::Note;
 use crate::bolt::live::Selection;
 use crate::fs::commit::destination::Destination;
 use crate::fs::overlay::ViewOptions;
 use crate::fs::recovery::refusals::Decision;
 use crate::fs::store::Store;
 use crate::fs::{damage, recovery, vfs};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::text::visible::line;
 use crate::value::name::MAX_NAME;
 

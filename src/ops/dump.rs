@@ -6,13 +6,13 @@ use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::Path;
 
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::{Message, Note};
-use crate::host::terminal::logging;
 use crate::bolt::{self, Bucket, Element, Snapshot};
 use crate::fs::database::lost_writes;
 use crate::fs::store::Store;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::Progress;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::path::{find, stored_keys};

@@ -8,24 +8,24 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::Note;
 use crate::bolt::check::Report;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Snapshot};
 use crate::fs::commit::destination::{Destination, NewFileOption};
+use crate::fs::commit::disks::DryRunDisk;
 use crate::fs::commit::errors::{kind_of, may_be_written, space_advice};
 use crate::fs::commit::output_lock::{self, OutputLock};
 use crate::fs::commit::proof::{ExtraCheck, VerifyingDisk};
-use crate::fs::commit::disks::DryRunDisk;
 use crate::fs::commit::write::{Target, write};
 use crate::fs::copy::snapshot_hash::{self, SnapshotHash};
 use crate::fs::copy::{self, Model, Placement};
 use crate::fs::database::doubt::Doubts;
 use crate::fs::program::Program;
 use crate::fs::recovery::{refuse_if_journal_exists, warn_of_edits};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file;
 use crate::host::process::signals;
+use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Progress;
 use crate::host::text::quote::Quotable;
 
@@ -258,7 +258,8 @@ impl Job {
         match e {
             CommitError::Unknown { .. } => may_be_written(self.target(), e),
             CommitError::NotCommitted(why @ Error::Io { source, .. }) => {
-                let next = space_advice(source).unwrap_or(Note::hint("write a copy to another disk"));
+                let next =
+                    space_advice(source).unwrap_or(Note::hint("write a copy to another disk"));
                 Failure::new(what, next).with_kind(kind_of(why))
             }
             _ => {

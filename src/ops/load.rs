@@ -16,10 +16,6 @@ use std::time::Duration;
 use super::direct::commit::edit_and_commit;
 use super::direct::{DatabaseSource, OpenedStore, Opener, vfs_failure};
 use super::export::advice::apply_command;
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::{Message, Note};
-use crate::host::terminal::logging;
-use crate::host::text::plural::count;
 use crate::bolt::check::Report;
 use crate::bolt::limits::MAX_KEY;
 use crate::bolt::writer::{Shape, write_whole};
@@ -34,8 +30,12 @@ use crate::fs::program::wal::WalOptions;
 use crate::fs::recovery::refuse_if_journal_exists;
 use crate::fs::vfs::{self, BulkContent, Vfs};
 use crate::fs::{copy, program};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::value::dump::write::sequence_advice;
 use crate::value::name;
@@ -309,7 +309,9 @@ fn mvcc_failure(opened: &OpenedStore, line: u64, input: &str) -> Failure {
             store.path().maybe_quote()
         )))
         .with(Note::hint("to store the records as they are, add --force"))
-        .with(Note::hint("to add or replace the keys of OTHER.db, the source of the dump").run(copy))
+        .with(
+            Note::hint("to add or replace the keys of OTHER.db, the source of the dump").run(copy),
+        )
 }
 
 fn staging_failure(

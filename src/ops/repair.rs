@@ -5,8 +5,6 @@ use std::path::{Path, PathBuf};
 
 use super::job::{Job, Start, TransactionRequest, has_all_keys};
 use super::notes::{cost_of, nothing_written, quote_finding, split};
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::Note;
 use crate::bolt::check::{Finding, Kind, Severity};
 use crate::bolt::lost_writes::{Cure, Evidence, Examination, Rollback};
 use crate::bolt::repair::Plan;
@@ -15,8 +13,10 @@ use crate::fs::commit::destination::Destination;
 use crate::fs::commit::report::unlisted_pages;
 use crate::fs::database::doubt::Doubt;
 use crate::fs::database::lost_writes;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::side_file::backup_name;
+use crate::host::terminal::message::Note;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
@@ -241,7 +241,8 @@ impl FileRepair {
         notes.extend(result.notes);
         notes.extend(unlisted_pages(result.value.pages_unlisted));
         if report.findings.dropped() > 0 {
-            notes.push(Note::warning("there are more errors than one check lists: repair it again"));
+            notes
+                .push(Note::warning("there are more errors than one check lists: repair it again"));
         }
         if self.trust != Trust::Verified {
             notes.extend(lost_writes::describe_id_gaps(base, &[]));
@@ -304,7 +305,9 @@ fn explain_refusal(path: &Path, refusal: &Refusal, salvage: &CommandLine) -> Fai
         Refusal::Damaged { first, errors, can_be_forced } => {
             let errors = count(*errors, "error");
             (
-                format!("content of {shown} is damaged ({errors}), and no complete state was found"),
+                format!(
+                    "content of {shown} is damaged ({errors}), and no complete state was found"
+                ),
                 quote_finding(first.as_ref()),
                 can_be_forced.then_some("--force keeps the stale content"),
             )

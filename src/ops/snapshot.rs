@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::host::terminal::message::Note;
 use crate::bolt::Disk;
 use crate::fs::commit::destination::{NewFileOption, resolve_new};
 use crate::fs::commit::output_lock::{self, OutputLock};
@@ -12,6 +11,7 @@ use crate::fs::copy::snapshot_hash::SnapshotHash;
 use crate::fs::copy::{self, Model};
 use crate::fs::recovery::warn_of_edits;
 use crate::host::failure::Result;
+use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Progress;
 
 /// The claimed path of a copy.
@@ -60,7 +60,11 @@ impl Output {
             txid: meta.txid,
             size: copy.size().unwrap_or(0),
             method: how,
-            notes: if trailer == SnapshotHash::Wrong { copy::hash_left_out().into() } else { Vec::new() },
+            notes: if trailer == SnapshotHash::Wrong {
+                copy::hash_left_out().into()
+            } else {
+                Vec::new()
+            },
         })
     }
 }

@@ -9,12 +9,12 @@ use std::path::Path;
 use super::job::{Job, LockedDatabase, TransactionRequest};
 use super::notes::{nothing_written, split};
 use super::repair::{FileRepair, Refusal, RepairCommit, Trust};
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::Note;
 use crate::bolt::meta::other_slot;
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::fs::commit::destination::Destination;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 /// The outcome of an undo.
@@ -44,8 +44,10 @@ pub fn state_before(path: &Path, current: &Snapshot, txid: u64) -> Result<Snapsh
         let next = if has_one_state {
             Note::fact("the file has no earlier state, as after an undo")
         } else {
-            Note::hint(format!("only the last transaction can be undone; see the changes of {last}"))
-                .run(CommandLine::on("undo", path))
+            Note::hint(format!(
+                "only the last transaction can be undone; see the changes of {last}"
+            ))
+            .run(CommandLine::on("undo", path))
         };
         return Err(Failure::new(format!("cannot undo transaction {txid}: {why}"), next));
     }
@@ -87,8 +89,10 @@ pub fn undo(
     let shown = request.database.maybe_quote();
     let check = CommandLine::on("check", &request.database);
     let both = format!("{check}; {}", check.clone().option("--meta", slot));
-    Err(Failure::of(format!("{shown} shows signs of damage, so its previous state cannot be trusted"))
-        .with(nothing_written())
-        .with_all(can_be_forced.then(|| Note::hint("--force undoes the transaction anyway")))
-        .with(Note::hint("see both states").run(both)))
+    Err(Failure::of(format!(
+        "{shown} shows signs of damage, so its previous state cannot be trusted"
+    ))
+    .with(nothing_written())
+    .with_all(can_be_forced.then(|| Note::hint("--force undoes the transaction anyway")))
+    .with(Note::hint("see both states").run(both)))
 }

@@ -4,8 +4,6 @@ use std::path::{Path, PathBuf};
 
 use super::job::{Job, Start, has_all_keys};
 use super::notes::{nothing_written, quote_finding};
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::Note;
 use crate::bolt::Error;
 use crate::bolt::check::{Report, Severity};
 use crate::bolt::wipe::{Unused, overwrite, renew};
@@ -13,8 +11,10 @@ use crate::fs::commit::destination::Destination;
 use crate::fs::commit::errors::space_advice;
 use crate::fs::copy::snapshot_hash;
 use crate::fs::database::lost_writes;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file;
+use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::say;
 use crate::host::terminal::progress::Phase;
 use crate::host::text::plural::count;
@@ -131,9 +131,12 @@ fn remove_leftover(path: &Path, dry_run: bool) -> Result<()> {
         return Ok(());
     }
     new_file::remove_stale(path).map_err(|e| {
-        Failure::new(format!("cannot remove {}: {e}", hidden.maybe_quote()), "remove that file, then wipe again")
-            .with(Note::detail("the file is a copy that an interrupted command left behind"))
-            .with(nothing_written())
+        Failure::new(
+            format!("cannot remove {}: {e}", hidden.maybe_quote()),
+            "remove that file, then wipe again",
+        )
+        .with(Note::detail("the file is a copy that an interrupted command left behind"))
+        .with(nothing_written())
     })?;
     say(format!("removed {leftover}"));
     Ok(())

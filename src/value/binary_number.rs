@@ -1,7 +1,7 @@
 //! Fixed-width binary numbers, as Go's `encoding/binary` writes them into keys and values.
 
-use crate::host::command_line::CommandLine;
 use super::text::is_text;
+use crate::host::command_line::CommandLine;
 
 /// The byte order of a binary number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,8 +84,11 @@ impl NumberLayout {
     /// `number`, the command has a placeholder.
     pub fn command(self, number: &str) -> CommandLine {
         let kind = if self.is_float { "--float" } else { "--int" };
-        let is_valid =
-            if self.is_float { number.parse::<f64>().is_ok() } else { number.parse::<i128>().is_ok() };
+        let is_valid = if self.is_float {
+            number.parse::<f64>().is_ok()
+        } else {
+            number.parse::<i128>().is_ok()
+        };
         let mut command = CommandLine::new("value");
         command = if is_valid {
             command.option(kind, number)
@@ -149,7 +152,9 @@ mod tests {
     use super::*;
 
     fn advice(old: &[u8], new: &[u8]) -> Option<String> {
-        broken_layout(old, new).map(|layout| layout.command("9").to_string().replace("boltfs value ", "").replace('9', "N"))
+        broken_layout(old, new).map(|layout| {
+            layout.command("9").to_string().replace("boltfs value ", "").replace('9', "N")
+        })
     }
 
     #[test]

@@ -252,10 +252,9 @@ impl fmt::Display for Reason {
             Reason::List => {
                 f.write_str("this is a list of objects, but a key holds one: use `boltfs etcd put`")
             }
-            Reason::CurlyQuotes(text) => write!(
-                f,
-                "the quotes around {text} are typographic quotes: write \" or '"
-            ),
+            Reason::CurlyQuotes(text) => {
+                write!(f, "the quotes around {text} are typographic quotes: write \" or '")
+            }
             Reason::NoKind => f.write_str("an object must name its kind and apiVersion"),
             Reason::OtherKind { was, is } => {
                 write!(f, "the object is of kind {was}; this is {is}")

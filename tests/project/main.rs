@@ -2,6 +2,7 @@
 
 mod architecture;
 mod environment;
+mod messages;
 mod semantics;
 mod sources;
 mod tiers;

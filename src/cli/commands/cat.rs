@@ -7,14 +7,14 @@ use std::ops::ControlFlow;
 use clap::Args;
 
 use super::args::{SnapshotArgs, SourceArgs};
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::{Level, Message, Note};
 use crate::bolt::live::Below;
 use crate::cli::exit::{FAILURE, SUCCESS};
 use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::backlog::{Backlog, QueuedStdout, queued_stdout};
+use crate::host::terminal::message::{Level, Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::printed;
 use crate::host::text::quote::Quotable;

@@ -6,15 +6,15 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::args::{LockArgs, SnapshotArgs, WalArgs};
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::Note;
 use crate::cli::exit::SUCCESS;
 use crate::cli::programs::program_of;
 use crate::etcd::open::{self, Access, WalMode};
 use crate::fs::database::doubt::Doubt;
 use crate::fs::recovery::warn_of_edits;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::backlog::{Backlog, queued_stdout};
+use crate::host::terminal::message::Note;
 use crate::host::terminal::stdout::printed;
 use crate::ops::dump::{DumpError, damage_failure, dump, examine, select};
 

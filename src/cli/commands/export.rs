@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::args::{SnapshotArgs, SourceArgs};
-use crate::host::terminal::message::{Message, Note};
-use crate::ops::export::advice::apply_command;
 use crate::cli::exit::finish_copy;
 use crate::host::failure::Result;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
+use crate::ops::export::advice::apply_command;
 use crate::ops::export::write::export_to;
 
 /// Write all buckets and keys as plain files

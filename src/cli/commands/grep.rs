@@ -10,11 +10,11 @@ use std::ops::ControlFlow;
 use clap::{ArgAction, Args};
 
 use super::cat::ReadArgs;
-use crate::host::terminal::message::Note;
 use crate::bolt::live::Below;
 use crate::cli::exit::{FAILURE, TROUBLE, failure_if};
 use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::{say, say_note};
 use crate::host::terminal::stdout::printed;
 use crate::host::text::visible::line;

@@ -111,7 +111,8 @@ impl JournalArgs {
         if values != Values::Binary {
             let put = CommandLine::new("put").placeholder("DB").placeholder("PATH");
             let put = format!("{} < FILE", put.option("--values", values.name()));
-            saved = saved.with(Note::hint("binary values are saved as JSON; to store one").run(put));
+            saved =
+                saved.with(Note::hint("binary values are saved as JSON; to store one").run(put));
         }
         if partial > 0 {
             let files = count_files(partial);

@@ -7,10 +7,10 @@ use std::os::unix::ffi::OsStringExt;
 use clap::Args;
 
 use super::args::NameStyleArgs;
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::Note;
 use crate::cli::exit::SUCCESS;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::terminal::stdout::printed;
 use crate::host::text::plural::count;
 use crate::host::text::visible::{self, line};
@@ -45,9 +45,8 @@ impl Form {
                     .ok_or_else(|| invalid("a key in hex", "give pairs of digits, such as 0a1b"))
             }
             Form::Number => {
-                let number: u64 = text
-                    .parse()
-                    .map_err(|_| invalid("a number", "give an integer, such as 14"))?;
+                let number: u64 =
+                    text.parse().map_err(|_| invalid("a number", "give an integer, such as 14"))?;
                 Ok(number.to_be_bytes().to_vec())
             }
         }

@@ -9,11 +9,11 @@ use clap::Args;
 use rustix::fs::OFlags;
 
 use super::args::{EditArgs, SourceArgs};
-use crate::host::text::quote::Quotable;
 use crate::bolt::limits::MAX_VALUE;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::printer::say;
 use crate::host::terminal::prompt;
+use crate::host::text::quote::Quotable;
 use crate::ops::direct::edit::{MissingBucket, put};
 use crate::ops::direct::steps::read_all;
 

@@ -115,7 +115,9 @@ fn notes_on_unredacted(remaining: &Remaining) -> Vec<Note> {
         ];
     }
     let mut notes = vec![
-        Note::warning("all other values are still readable, also in old revisions and deleted objects"),
+        Note::warning(
+            "all other values are still readable, also in old revisions and deleted objects",
+        ),
         Note::warning("these often contain credentials:"),
     ];
     for (content, prefixes) in &remaining.0 {

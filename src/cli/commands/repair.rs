@@ -7,13 +7,12 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::args::{LockArgs, WalArgs};
-use crate::host::command_line::CommandLine;
-use crate::ops::notes::{cost_of, nothing_written, split};
 use crate::cli::exit::SUCCESS;
 use crate::etcd::repair::{
     Repair, RepairCommit, RepairReport, RepairVerdict, Repaired, RepairedFile, Trust,
 };
 use crate::fs::database::lost_writes;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::signals;
 use crate::host::terminal::message::{Message, Note};
@@ -21,6 +20,7 @@ use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::{print, print_report};
 use crate::host::text::plural::{count, subject};
 use crate::host::text::quote::Quotable;
+use crate::ops::notes::{cost_of, nothing_written, split};
 
 /// Exit status: the database was repaired, and the result is not provably exact.
 const NOT_EXACT: u8 = 1;
@@ -199,7 +199,11 @@ pub fn describe_file_repair(repaired: &RepairedFile) -> Message {
         }
     }
     if let Some(doubt) = repaired.doubt {
-        notes.extend(split(Note::warning(format!("the result {}: {}", doubt.effect(), doubt.cause()))));
+        notes.extend(split(Note::warning(format!(
+            "the result {}: {}",
+            doubt.effect(),
+            doubt.cause()
+        ))));
     }
     Message::outcome(format!("{action}: {result}")).with_all(notes)
 }
@@ -220,7 +224,9 @@ fn describe_unchanged(repaired: &RepairedFile) -> Message {
     if repaired.may_need_freelist {
         let compact = CommandLine::new("compact").flag("--in-place").database(database);
         message.notes.extend([
-            Note::fact("the file has no freelist, which applications built with boltdb/bolt 1.3.1 need"),
+            Note::fact(
+                "the file has no freelist, which applications built with boltdb/bolt 1.3.1 need",
+            ),
             Note::hint("to add one").run(compact),
         ]);
     }

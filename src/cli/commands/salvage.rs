@@ -6,23 +6,23 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::args::{LockArgs, SnapshotArgs, WalArgs};
-use crate::host::terminal::message::{Message, Note};
-use crate::etcd::datadir::layer::state_of;
-use crate::etcd::is_etcd;
-use crate::ops::notes::split;
 use crate::bolt::check::show_path;
 use crate::bolt::salvage::{Doubt, Options, Start};
+use crate::etcd::datadir::layer::state_of;
 use crate::etcd::datadir::path::find_file;
+use crate::etcd::is_etcd;
 use crate::etcd::open;
 use crate::etcd::repair::plan::Exactness;
 use crate::etcd::salvage::directory::{SalvagedDirectory, salvage_directory};
 use crate::fs::database::lost_writes;
 use crate::host::failure::Result;
 use crate::host::process::signals;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::stdout::print_report;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
+use crate::ops::notes::split;
 use crate::ops::salvage::{SalvageRequest, SalvagedFile};
 
 /// Exit status: the new file has all content.
@@ -91,7 +91,8 @@ impl SalvageArgs {
             state: Options { meta: self.meta, root: self.root, likely: self.likely },
         };
         let options = self.snapshot.applied_to(self.wal.open_options(&self.lock));
-        let (report, is_complete) = if let Some(directory) = salvage_directory(&request, &options)? {
+        let (report, is_complete) = if let Some(directory) = salvage_directory(&request, &options)?
+        {
             (describe_directory(&directory), directory.plan.exactness() == Exactness::Exact)
         } else {
             let path = find_file(&request.database)?;
@@ -102,7 +103,8 @@ impl SalvageArgs {
                 Ok(salvaged)
             })?;
             let is_complete = file.lost.is_complete();
-            let precaution = (!is_complete && !is_of_etcd).then(lost_writes::back_up_data_directory);
+            let precaution =
+                (!is_complete && !is_of_etcd).then(lost_writes::back_up_data_directory);
             (describe_file(&file).with_all(precaution), is_complete)
         };
         print_report(&report)?;
@@ -126,7 +128,8 @@ fn describe_directory(salvaged: &SalvagedDirectory) -> Message {
 /// Describes the new file, and lists the losses.
 fn describe_file(salvaged: &SalvagedFile) -> Message {
     let losses = &salvaged.lost;
-    let mut notes = split(Note::detail(format!("{}: {}", salvaged.output.maybe_quote(), losses.verdict())));
+    let mut notes =
+        split(Note::detail(format!("{}: {}", salvaged.output.maybe_quote(), losses.verdict())));
     let verdict = notes.remove(0).text;
     notes.push(Note::detail(format!(
         "{} of {}, transaction {}",
@@ -142,7 +145,9 @@ fn describe_file(salvaged: &SalvagedFile) -> Message {
     if !losses.damaged_buckets.is_empty() {
         let buckets = &losses.damaged_buckets;
         let buckets = lost_writes::list_buckets(buckets, buckets.len() as u64);
-        notes.extend(split(Note::warning(format!("buckets that may be stale or incomplete: {buckets}"))));
+        notes.extend(split(Note::warning(format!(
+            "buckets that may be stale or incomplete: {buckets}"
+        ))));
         notes.push(Note::detail("a stale page in another bucket cannot be ruled out"));
     }
     if let Some(report) = &salvaged.report {

@@ -7,16 +7,16 @@ use std::time::Duration;
 use clap::Args;
 
 use super::args::{WalArgs, parse_seconds};
-use crate::host::terminal::message::{Message, Note};
-use crate::ops::notes::split;
 use crate::cli::exit::finish_copy;
 use crate::etcd::open::{self, Idle};
 use crate::etcd::salvage::directory::save_opened;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::signals;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
+use crate::ops::notes::split;
 use crate::ops::snapshot::Output;
 
 /// Copy a database that is in use

@@ -7,8 +7,6 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::args::{LockArgs, SnapshotArgs, WalArgs};
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::{Message, Note};
 use crate::bolt::Snapshot;
 use crate::bolt::stats::{Large, Row, Stats, Totals, stats};
 use crate::cli::programs::program_of;
@@ -19,7 +17,9 @@ use crate::etcd::mvcc::record::{Record, Revision};
 use crate::etcd::open::{self, Access, Opened, WalMode};
 use crate::fs::copy::snapshot_hash;
 use crate::fs::recovery::warn_of_edits;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::terminal::stdout::{print, print_report};
 use crate::host::text::plural::count;
@@ -100,12 +100,7 @@ impl StatsArgs {
             let what = format!("{} was truncated by another program", path.maybe_quote());
             return Err(Failure::new(what, "stop that program, and try again"));
         }
-        let report = StatsReport {
-            path: &path,
-            snapshot: &snapshot,
-            bucket_keys,
-            stats: &stats,
-        };
+        let report = StatsReport { path: &path, snapshot: &snapshot, bucket_keys, stats: &stats };
         if self.json {
             print(&format!("{:#}\n", report.json()))?;
         } else {

@@ -5,10 +5,8 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use super::args::SourceArgs;
-use crate::host::command_line::CommandLine;
-use crate::fs::database::lost_writes::list_buckets;
-use crate::bolt::lost_writes::Rollback;
 use crate::bolt::Snapshot;
+use crate::bolt::lost_writes::Rollback;
 use crate::cli::exit::{SUCCESS, failure_if};
 use crate::cli::programs::program_of;
 use crate::etcd::datadir::path::find_file;
@@ -16,8 +14,10 @@ use crate::etcd::open::store::{refuse_rollback_past_wal, refuse_undo_in_data_dir
 use crate::etcd::open::{self, Access, Opened, WalMode};
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::report::undo_command;
+use crate::fs::database::lost_writes::list_buckets;
 use crate::fs::overlay::ViewOptions;
 use crate::fs::recovery::warn_of_edits;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
@@ -138,7 +138,9 @@ impl UndoArgs {
         };
         let text = format!("{done} transaction {txid} {place} {}: {result}", path.maybe_quote());
         let doubt = Note::warning("the result is not verified: it may have a stale page");
-        say(Message::outcome(text).with_all(commit.notes).with_all((!is_verified).then_some(doubt)));
+        say(Message::outcome(text)
+            .with_all(commit.notes)
+            .with_all((!is_verified).then_some(doubt)));
         Ok(failure_if(!is_verified))
     }
 }
@@ -146,7 +148,8 @@ impl UndoArgs {
 /// Counts the keys that an undo has changed: "1 key restored, 2 removed in users".
 fn describe_changes(rollback: &Rollback) -> String {
     let cost = &rollback.cost;
-    let counts = [(cost.added, "restored"), (cost.changed, "changed back"), (cost.removed, "removed")];
+    let counts =
+        [(cost.added, "restored"), (cost.changed, "changed back"), (cost.removed, "removed")];
     let mut changes = counts.into_iter().filter(|&(keys, _)| keys > 0);
     let Some((keys, change)) = changes.next() else {
         return "no key changed".to_owned();

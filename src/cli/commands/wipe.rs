@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use super::args::{ForceArgs, LockArgs, WalArgs};
-use crate::host::command_line::CommandLine;
 use crate::cli::exit::SUCCESS;
 use crate::cli::programs::program_of;
 use crate::etcd::compact::remaining_values::{self, Scope};
 use crate::etcd::open;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
@@ -89,7 +89,9 @@ fn print_report(wiped: &Wiped) {
             "wiped {path}: {} of unused space overwritten with zeros",
             size(bytes)
         ))
-        .with(Note::detail(format!("transaction {new_txid} has all content of transaction {old_txid}"))),
+        .with(Note::detail(format!(
+            "transaction {new_txid} has all content of transaction {old_txid}"
+        ))),
     };
     say(message.with_all(wiped.notes.clone()));
 }
@@ -108,6 +110,7 @@ fn fail_on_slack(path: &Path, pages: u64) -> Result<()> {
     let pages = count(pages, "page");
     Err(Failure::new(
         format!("{pages} in use of {shown} still {hold} stale data after {their} content"),
-        Note::hint("to rewrite all pages").run(CommandLine::new("compact").flag("--in-place").database(path)),
+        Note::hint("to rewrite all pages")
+            .run(CommandLine::new("compact").flag("--in-place").database(path)),
     ))
 }

@@ -79,7 +79,8 @@ pub fn find_roots(
         let revision = index.revision();
         return Err(Failure::new(
             format!("there are no Kubernetes objects{below} at revision {revision}"),
-            Note::hint("list the keys").run(CommandLine::on("etcd get", database).option("-o", "keys")),
+            Note::hint("list the keys")
+                .run(CommandLine::on("etcd get", database).option("-o", "keys")),
         ));
     }
     Ok(roots)
@@ -112,7 +113,8 @@ impl Objects {
     }
 
     fn file_lost_error(&self) -> Status {
-        let what = "the database file was truncated, or its disk has failed, while it was being served";
+        let what =
+            "the database file was truncated, or its disk has failed, while it was being served";
         Status::unreadable(what).with([self.check_hint()])
     }
 
@@ -139,9 +141,10 @@ impl Objects {
     pub(super) fn read(&self, position: usize) -> Result<Node, Status> {
         let kv = self.stored(position)?;
         let key = || visible::key(kv.key);
-        let plaintext = self.keys.decrypt(kv.key, kv.value).map_err(|e| {
-            Status::encrypted(format!("{} is {e}", key())).with(e.advice())
-        })?;
+        let plaintext = self
+            .keys
+            .decrypt(kv.key, kv.value)
+            .map_err(|e| Status::encrypted(format!("{} is {e}", key())).with(e.advice()))?;
         let mut object = object::read(&plaintext).ok_or_else(|| {
             let get = self.get_command(kv.key).option("-o", "raw");
             Status::unreadable(format!("{} cannot be decoded", key()))

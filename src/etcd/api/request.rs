@@ -185,8 +185,9 @@ impl Status {
         // A mount with --snapshot could not write either.
         let mount =
             CommandLine::mount().database(database).placeholder("MOUNTPOINT").without("--snapshot");
-        Status::new(StatusCode::METHOD_NOT_ALLOWED, "boltfs etcd shell is read-only")
-            .with([Note::hint("to change objects, leave the shell and mount the database").run(mount)])
+        Status::new(StatusCode::METHOD_NOT_ALLOWED, "boltfs etcd shell is read-only").with([
+            Note::hint("to change objects, leave the shell and mount the database").run(mount),
+        ])
     }
 
     /// Creates the refusal of a subresource that only a running cluster has, such as `log`.

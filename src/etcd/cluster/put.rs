@@ -187,7 +187,8 @@ fn assign_key(
     let Identity { api_version, kind, name, .. } = identity;
     let Some((root, location)) = layout.locate(root, &identity) else {
         let why = format!("the cluster has no resource for the kind {kind} of {api_version}");
-        let next = "add its CustomResourceDefinition to the files, or apply the object with kubectl";
+        let next =
+            "add its CustomResourceDefinition to the files, or apply the object with kubectl";
         let key_file = Note::hint("if definitions are encrypted, give --encryption-config FILE");
         return Err(manifest.refusal(&why, next).with(key_file));
     };

@@ -33,7 +33,9 @@ pub fn notes(path: &Path, snapshot: &Snapshot, wal: &WalOptions, scope: Scope) -
         let shown = path.maybe_quote();
         let compact = CommandLine::on("etcd compact", path);
         notes.extend([
-            Note::fact(format!("etcd keeps {records} of deleted keys and earlier values in {shown}")),
+            Note::fact(format!(
+                "etcd keeps {records} of deleted keys and earlier values in {shown}"
+            )),
             Note::hint("to be rid of the old records").run(compact),
         ]);
     }

@@ -5,14 +5,14 @@ use std::path::PathBuf;
 use super::plan::{Overrides, Plan, Refusal};
 use super::planner::{PlannerOptions, recover};
 use super::rebuild::report::Unproved;
-use crate::ops::notes::split;
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::Note;
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
 use crate::etcd::membership::compare::{Choice, MemberComparison};
 use crate::etcd::open::{self, Options};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
+use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Progress;
+use crate::ops::notes::split;
 
 /// The command that creates a new cluster with the state of the chosen member.
 pub struct RepairCommand {

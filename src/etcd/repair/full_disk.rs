@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 
 use super::input::Input;
 use super::plan::not_repaired;
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::Note;
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
 use crate::etcd::datadir::wal_files::WalFiles;
 use crate::etcd::membership::new_cluster::SEGMENT;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 const MIB: u64 = 1 << 20;
@@ -96,7 +96,10 @@ fn spare_segment_note(wal: &Path) -> Option<Note> {
         };
         let size_mib = metadata.blocks().saturating_mul(STAT_BLOCK) / MIB;
         if size_mib > 0 {
-            return Some(Note::hint(format!("{} ({size_mib} MiB) is safe to delete", path.maybe_quote())));
+            return Some(Note::hint(format!(
+                "{} ({size_mib} MiB) is safe to delete",
+                path.maybe_quote()
+            )));
         }
     }
     None

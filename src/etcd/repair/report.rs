@@ -7,20 +7,20 @@ use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
 use super::plan::{Invocation, MAX_LINES, Plan};
-use crate::ops::notes::nothing_written;
-use crate::host::command_line::CommandLine;
-use crate::host::invocation::{self, Reader};
-use crate::host::terminal::message::{Message, Note, NoteKind};
-use crate::host::terminal::printer::Style;
 use crate::etcd::datadir::notices;
 use crate::etcd::directory::DataDir;
 use crate::etcd::meta::Member;
 use crate::etcd::restore::Installed;
 use crate::fs::program::wal::WalOptions;
+use crate::host::command_line::CommandLine;
 use crate::host::file::new_file::{NewFile, PutError, Replace};
 use crate::host::file::side_file::backup_name;
+use crate::host::invocation::{self, Reader};
+use crate::host::terminal::message::{Message, Note, NoteKind};
+use crate::host::terminal::printer::Style;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::{line, visible};
+use crate::ops::notes::nothing_written;
 
 /// The report on a repair that was run, or would be without `--dry-run`.
 #[derive(Debug, Default)]
@@ -80,7 +80,9 @@ impl Reporter<'_> {
         let shown = path.maybe_quote();
         let mut tail = self.installed.warnings.clone();
         match (&written, &way_back) {
-            (Ok(()), Some(_)) => tail.push(Note::fact(format!("the details, and how to go back: {shown}"))),
+            (Ok(()), Some(_)) => {
+                tail.push(Note::fact(format!("the details, and how to go back: {shown}")))
+            }
             (Ok(()), None) => tail.push(Note::fact(format!("the details: {shown}"))),
             (Err(e), _) => {
                 tail.push(Note::warning(format!("{shown} cannot be written ({})", e.kind())));
@@ -135,7 +137,10 @@ impl Reporter<'_> {
         let mut steps = Vec::new();
         if self.plan.would_backup_help() {
             let command = self.repeat_command(|c| c.placeholder_option("--from", "SNAPSHOT"));
-            steps.push(Note::hint(format!("{}, before etcd starts", self.plan.backup_advice())).run(command));
+            steps.push(
+                Note::hint(format!("{}, before etcd starts", self.plan.backup_advice()))
+                    .run(command),
+            );
         }
         steps.extend(self.offer_of_whole_state());
         steps.push(Note::hint(format!("start etcd {flags}, then restart kube-apiserver")));
@@ -172,7 +177,8 @@ impl Reporter<'_> {
             invocation.directory = old_member;
         }
         invocation.files.clear();
-        add_option(self.plan.command(&invocation, |_| true)).placeholder_option("--output", "NEWDIR")
+        add_option(self.plan.command(&invocation, |_| true))
+            .placeholder_option("--output", "NEWDIR")
     }
 
     /// Returns `repair-DATE.txt`, with the date of `member.old-DATE`. The name must not match
@@ -232,7 +238,9 @@ fn rejoin_steps(others: &[Member]) -> Vec<Note> {
     );
     vec![
         Note::fact(format!("this is now the only member, without {}", names.join(", "))),
-        Note::step("on each other member, stop etcd and move the data directory and any --wal-dir away"),
+        Note::step(
+            "on each other member, stop etcd and move the data directory and any --wal-dir away",
+        ),
         Note::step("add them one by one").run(add),
     ]
 }

@@ -285,7 +285,11 @@ impl Restore {
     }
 
     /// Finds the writes of `target` that the state `restored` leaves out.
-    pub(super) fn later_writes(&self, target: &DataDir, restored: &Snapshot) -> Option<LaterWrites> {
+    pub(super) fn later_writes(
+        &self,
+        target: &DataDir,
+        restored: &Snapshot,
+    ) -> Option<LaterWrites> {
         // A directory that is restored from itself reports its skipped requests itself.
         if self.replaces_its_source() && self.revision.is_none() {
             return None;

@@ -263,7 +263,9 @@ impl Restore {
                 format!("{}: {}", path.maybe_quote(), snapshot_hash::WRONG_HASH),
                 Note::fact("it was changed or damaged after it was taken"),
             )
-            .with(Note::hint("take another snapshot, or take this one as it is: --skip-hash-check")));
+            .with(Note::hint(
+                "take another snapshot, or take this one as it is: --skip-hash-check",
+            )));
         }
         let report = Doubts::about(path).check(base, progress);
         match report.findings.count(Severity::Error) {

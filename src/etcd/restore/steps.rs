@@ -110,7 +110,8 @@ impl Restore {
         if self.dry_run {
             let keys = new_state.keys().map_err(|e| explain(&e, Vec::new()))?;
             installed.message.text = self.outcome(keys, target, &cluster);
-            installed.warn(later_writes.into_iter().flat_map(|w| self.notes_on_later_writes(w, None)));
+            installed
+                .warn(later_writes.into_iter().flat_map(|w| self.notes_on_later_writes(w, None)));
             installed.warn(notices::members_ahead(members_ahead, origin));
             return Ok(installed);
         }
@@ -293,7 +294,9 @@ fn next_steps(layout: &Layout, kept: &Kept, is_split: bool) -> Vec<Note> {
         ));
     }
     steps.push(Note::step(match (&layout.separate_wal, &kept.member) {
-        (None, None) => "if etcd runs with --wal-dir, restore again with that option; else start etcd",
+        (None, None) => {
+            "if etcd runs with --wal-dir, restore again with that option; else start etcd"
+        }
         _ => "start etcd with its usual flags",
     }));
     steps.push(Note::step("restart kube-apiserver: its watch cache is stale"));

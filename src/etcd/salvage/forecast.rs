@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use crate::host::command_line::CommandLine;
 use crate::bolt::Snapshot;
 use crate::bolt::check::Kind;
 use crate::bolt::lost_writes::Examination;
@@ -10,6 +9,7 @@ use crate::bolt::salvage::search::Search;
 use crate::bolt::salvage::{Options, Start};
 use crate::etcd::repair::rebuild;
 use crate::etcd::{is_etcd, open};
+use crate::host::command_line::CommandLine;
 use crate::host::terminal::progress::{Phase, Progress};
 
 /// The salvage that saves the most of a damaged database file.

@@ -12,12 +12,12 @@ use crate::etcd::cluster::validation::{self, Concern};
 use crate::etcd::mvcc::append;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
-use crate::fs::program::{HistorySource, Undecryptable};
 use crate::fs::program::names::{self, Beside, KeyKind};
 use crate::fs::program::step::{self, Step, TO_INSIDE, TO_NO_SLASH};
 use crate::fs::program::tree::{
     Appended, Entries, Finished, LeasedValue, NewValues, Original, Tree,
 };
+use crate::fs::program::{HistorySource, Undecryptable};
 use crate::k8s::object_key::ObjectKey;
 use crate::k8s::resources::ROOTS;
 use crate::k8s::server_defaults::finish;

@@ -179,6 +179,10 @@ fn advice_for_output_with_journal(output: &Path, database: &Path) -> Option<Vec<
     }
     journal_state::fits(&journal, database).then(|| {
         let recover = recover_command(RECOVER, database, &journal).path_option("--output", output);
-        vec![holds, Note::step(format!("move {shown} away")), Note::step("mount again").run(recover)]
+        vec![
+            holds,
+            Note::step(format!("move {shown} away")),
+            Note::step("mount again").run(recover),
+        ]
     })
 }

@@ -91,7 +91,9 @@ const WRITE_AGAIN: &str = "write that key again, or restore its old value from .
 fn avoid_damage() -> Vec<Note> {
     vec![
         Note::fact("that bucket is damaged, and it or a nested bucket was edited"),
-        Note::hint("copy its readable keys (cp -r BUCKET/* NEW/) and remove it (rm -r, then rmdir)"),
+        Note::hint(
+            "copy its readable keys (cp -r BUCKET/* NEW/) and remove it (rm -r, then rmdir)",
+        ),
         Note::hint("or undo the edits in it (see .boltfs/base)"),
     ]
 }

@@ -142,7 +142,8 @@ fn with_target(outcome: &str, store: &Store) -> Message {
     if is_outcome_unknown(store) {
         let mount = CommandLine::mount().flag("-r").database(store.target());
         let text = format!("{outcome}, {target} may have edits of the commit that failed");
-        return Message::warning(text).with(Note::hint("look").run(mount.placeholder("MOUNTPOINT")));
+        return Message::warning(text)
+            .with(Note::hint("look").run(mount.placeholder("MOUNTPOINT")));
     }
     let state = match (store.vfs().committed_txid(), store.destination()) {
         (Some(txid), _) => format!("stays at transaction {txid}, which this mount committed"),
@@ -177,8 +178,9 @@ pub fn commit(store: &Store, policy: CommitPolicy) -> CommitReport {
 
 fn try_commit(store: &Store, policy: CommitPolicy) -> Result<CommitReport> {
     // `Store::commit` handles a panic itself once it has begun to write.
-    let result = catch_panic(|| store.commit(policy))
-        .unwrap_or_else(|panic| Err(Failure::new(panic, Note::fact("the state before the commit is intact"))));
+    let result = catch_panic(|| store.commit(policy)).unwrap_or_else(|panic| {
+        Err(Failure::new(panic, Note::fact("the state before the commit is intact")))
+    });
     let mut undo = None;
     let mut report = match result {
         Ok(None) => {

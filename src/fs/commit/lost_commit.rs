@@ -50,9 +50,11 @@ fn refuse_with_advice(path: &Path, base: &Snapshot, steps: [Note; 2]) -> Result<
     };
     let shown = path.maybe_quote();
     let txid = base.meta().txid;
-    Err(Failure::of(format!("meta page {slot} of {shown} is damaged: a write may destroy a commit"))
-        .with(Note::detail(format!("that page may belong to a commit after transaction {txid}")))
-        .with_all(steps))
+    Err(Failure::of(format!(
+        "meta page {slot} of {shown} is damaged: a write may destroy a commit"
+    ))
+    .with(Note::detail(format!("that page may belong to a commit after transaction {txid}")))
+    .with_all(steps))
 }
 
 /// Returns the slot of the other meta page if that page is damaged and is not known to be older

@@ -204,7 +204,11 @@ impl Store {
     }
 
     /// Returns a warning if the commit has left the database empty, or unusable for its application.
-    pub(super) fn notes_on_result(&self, written: &CommitState, committed: &Committed) -> Vec<Note> {
+    pub(super) fn notes_on_result(
+        &self,
+        written: &CommitState,
+        committed: &Committed,
+    ) -> Vec<Note> {
         let map = written.file_or(&self.base).map().ok();
         let Some(now) = map.and_then(|map| Snapshot::open(map, OpenOptions::default()).ok()) else {
             return Vec::new();

@@ -73,8 +73,11 @@ fn recover_to_destination(store: &Store, how: &'static str, journal: &Path) -> C
 }
 
 fn partial_advice(store: &Store, journal: &Path) -> Note {
-    Note::hint("to recover the edits that still fit")
-        .run(recover_in(store, RECOVER_PARTIAL, journal))
+    Note::hint("to recover the edits that still fit").run(recover_in(
+        store,
+        RECOVER_PARTIAL,
+        journal,
+    ))
 }
 
 /// Returns the hint with the command that lists the edits in `journal`.
@@ -138,16 +141,22 @@ pub fn other_meta(path: &Path, store: &Store, origin: Origin) -> Failure {
     let recover = recover_to_destination(store, RECOVER, path);
     let notes = match base.newer() {
         Some(_) => vec![
-            Note::detail(format!("that is the current state of {database}; this is transaction {txid}")),
+            Note::detail(format!(
+                "that is the current state of {database}; this is transaction {txid}"
+            )),
             Note::hint("to recover them, mount without --meta").run(recover),
             partial_advice(store, path),
         ],
         None => vec![
-            Note::detail(format!("that is the older state of {database}; this is transaction {txid}")),
+            Note::detail(format!(
+                "that is the older state of {database}; this is transaction {txid}"
+            )),
             Note::detail("the database was changed since, or mounted with --meta then"),
             partial_advice(store, path),
-            Note::hint(format!("to recover all of them (a commit then discards transaction {txid})"))
-                .run(recover.option("--meta", 1 - base.slot().min(1))),
+            Note::hint(format!(
+                "to recover all of them (a commit then discards transaction {txid})"
+            ))
+            .run(recover.option("--meta", 1 - base.slot().min(1))),
         ],
     };
     from_other_state(path, origin)

@@ -189,7 +189,8 @@ fn adopt_origin(store: &Store, path: &Path, origin: Origin) -> Result<()> {
         Failure::new(what, discard_advice(path)).with(nothing_changed())
     })?;
     if raises_revision {
-        let what = format!("the commit raises etcd's revision by {bump}, as the earlier mount asked");
+        let what =
+            format!("the commit raises etcd's revision by {bump}, as the earlier mount asked");
         let effect = Note::detail("it marks all older ones as compacted");
         logging::log(&Message::warning(what).with(effect));
     }
@@ -265,7 +266,9 @@ fn warn_of_lost_end(
         }
         logging::log(&warning);
     } else if torn_len > 0 {
-        log::warn!("the last {torn_len} bytes of {journal} were not complete, as after a power cut");
+        log::warn!(
+            "the last {torn_len} bytes of {journal} were not complete, as after a power cut"
+        );
     }
     Ok(())
 }
@@ -353,9 +356,7 @@ fn describe(skipped: &Skipped, view: &ViewOptions) -> String {
         SkipReason::Conflict(Conflict::BothChanged) => "it was changed in the database too",
         SkipReason::Conflict(Conflict::BucketGone) => "its bucket was deleted in the database",
         SkipReason::Conflict(Conflict::SourceChanged) => "the source was changed in the database",
-        SkipReason::Unproved => {
-            "the journal cannot prove that this value was the edited one"
-        }
+        SkipReason::Unproved => "the journal cannot prove that this value was the edited one",
         SkipReason::NotEmpty if skipped.edit == SkippedEdit::RemoveBucket => {
             "the bucket has keys that stay; unlisted removals are recovered"
         }

@@ -133,11 +133,13 @@ pub(super) fn warn_of_orphan_recovery(database: &Path, journal: &Path) {
     let (database, journal) = (database.maybe_quote(), journal.maybe_quote());
     let other = other.maybe_quote();
     let what = format!("the edits in {journal} will be committed to {database} itself");
-    logging::log(&Message::warning(what).with_all([
-        Note::detail(format!("that is right if {other} was renamed to {database}")),
-        Note::hint("if they were meant for a copy")
-            .run(format!("cp {journal} SAVED; {unmount}; mv SAVED {journal}; {to_copy}")),
-    ]));
+    logging::log(
+        &Message::warning(what).with_all([
+            Note::detail(format!("that is right if {other} was renamed to {database}")),
+            Note::hint("if they were meant for a copy")
+                .run(format!("cp {journal} SAVED; {unmount}; mv SAVED {journal}; {to_copy}")),
+        ]),
+    );
 }
 
 /// Returns both ways to recover a journal that is named after a missing file. Only the user
@@ -157,7 +159,8 @@ fn both_recoveries(database: &Path, journal: &Path) -> [Note; 2] {
 pub(super) fn warn_of_hidden(database: &Path, journal: &Path, snapshot: Option<&Snapshot>) {
     if is_in_use(journal) {
         let shown = database.maybe_quote();
-        let what = format!("{shown} is mounted for editing now; its uncommitted edits are left out here");
+        let what =
+            format!("{shown} is mounted for editing now; its uncommitted edits are left out here");
         let see = Note::hint("to see them").run(CommandLine::new("status"));
         return logging::log(&Message::warning(what).with(see));
     }
@@ -168,8 +171,11 @@ pub(super) fn warn_of_hidden(database: &Path, journal: &Path, snapshot: Option<&
         }
         Recovery::Partial => vec![
             Note::detail("they start from another state of the database"),
-            Note::hint("to recover those that still fit")
-                .run(recover_command(RECOVER_PARTIAL, database, journal)),
+            Note::hint("to recover those that still fit").run(recover_command(
+                RECOVER_PARTIAL,
+                database,
+                journal,
+            )),
         ],
         Recovery::Impossible => vec![Note::detail("the file is damaged"), journal_advice(journal)],
     };
@@ -214,7 +220,9 @@ pub fn refuse_if_journal_exists(database: &Path) -> Result<()> {
     let bytes = open_to_read(&journal).and_then(|file| Map::of(&file)).ok();
     let failure = match bytes.filter(|bytes| Reader::new(bytes).is_some()) {
         Some(bytes) => uncommitted_edits(database, &bytes, NameStyle::default()),
-        None => Failure::of(format!("{} may hold edits of an earlier mount", journal.maybe_quote())),
+        None => {
+            Failure::of(format!("{} may hold edits of an earlier mount", journal.maybe_quote()))
+        }
     };
     Err(failure.with(journal_advice(&journal)).with_all(keep).with(discard_advice(&journal)))
 }

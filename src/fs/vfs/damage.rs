@@ -136,7 +136,8 @@ impl Vfs {
     /// Returns the warnings [recorded](Self::note_refused_mapping) since the last call.
     pub fn take_refused_mappings(&self) -> Vec<Note> {
         let lines = std::mem::take(&mut self.findings.lock().refused_mappings);
-        let hint = (!lines.is_empty()).then(|| Note::hint("check the content and repeat the change"));
+        let hint =
+            (!lines.is_empty()).then(|| Note::hint("check the content and repeat the change"));
         lines.into_iter().map(Note::warning).chain(hint).collect()
     }
 
@@ -197,9 +198,12 @@ impl Vfs {
     pub(super) fn note_damaged_records(&self) {
         if self.mark_reported(RECORDS) {
             let title = self.base.program().map_or("a program", Program::title);
-            let what =
-                format!("records of {title} are damaged: keys may be missing or show an older value");
-            logging::log(&Message::warning(what).with(Note::hint("details").run(self.check_command())));
+            let what = format!(
+                "records of {title} are damaged: keys may be missing or show an older value"
+            );
+            logging::log(
+                &Message::warning(what).with(Note::hint("details").run(self.check_command())),
+            );
         }
     }
 
@@ -222,10 +226,13 @@ impl Vfs {
             };
             if is_new {
                 let path = self.shown_path(&path);
-                let what = format!("the data written to {path} cannot be read back from the journal");
+                let what =
+                    format!("the data written to {path} cannot be read back from the journal");
                 logging::log(&Message::error(what).with_all([
                     Note::detail(why.to_string()),
-                    Note::fact("reading the file gives an input/output error, and nothing is committed"),
+                    Note::fact(
+                        "reading the file gives an input/output error, and nothing is committed",
+                    ),
                     Note::hint("rewrite it, remove it, or restore its old value from .boltfs/base"),
                 ]));
             }

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use crate::host::terminal::message::Note;
 use super::cipher::Provider;
+use crate::host::terminal::message::Note;
 
 /// The reason why a value cannot be decrypted, or cannot be encrypted.
 #[derive(Debug, Clone, PartialEq, Eq)]

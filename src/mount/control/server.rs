@@ -19,8 +19,8 @@ use serde_json::{Value, json};
 
 use super::identity::{self, Secret};
 use super::protocol::{
-    MAX_REQUEST_LEN, MountPhase, Reply, Request, Text, UnmountAnswer, UnmountFields, UnmountRefusal,
-    receive, send, try_send,
+    MAX_REQUEST_LEN, MountPhase, Reply, Request, Text, UnmountAnswer, UnmountFields,
+    UnmountRefusal, receive, send, try_send,
 };
 use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::{CommitPolicy, ControlRequest};

@@ -21,7 +21,9 @@ pub(super) fn guarded(vfs: &Vfs, answer: impl FnOnce()) {
         let what = format!("boltfs failed in its own code ({cause}); please report this");
         let unmount = CommandLine::new("umount").path(&vfs.options().about.mountpoint);
         logging::log(&Message::error(what).with_all([
-            Note::warning("further edits and commits are refused, because an edit may be half done"),
+            Note::warning(
+                "further edits and commits are refused, because an edit may be half done",
+            ),
             Note::fact("the journal has all acknowledged edits"),
             Note::hint("unmount; its report says how to recover them").run(unmount),
         ]));

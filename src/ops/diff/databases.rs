@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use crate::host::terminal::printer::say;
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::Note;
 use crate::fs::overlay::diff::pending::{ChangeValue, ShownChange, ShownKind};
 use crate::fs::overlay::{Values, ViewOptions};
 use crate::fs::program::TREE;
 use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
+use crate::host::terminal::printer::say;
 use crate::host::terminal::progress::{self, Phase, Progress};
 use crate::host::text::visible::line;
 use crate::ops::diff::Printer;

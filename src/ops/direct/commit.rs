@@ -1,7 +1,6 @@
 //! Stages and commits edits without a mount, with progress on the terminal.
 
 use super::{DatabaseSource, OpenedStore, State, vfs_failure};
-use crate::host::terminal::message::{Message, Note};
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::finish::{self, FinalAction};
 use crate::fs::commit::report::CommitReport;
@@ -11,8 +10,9 @@ use crate::fs::overlay::Selection;
 use crate::fs::store::Store;
 use crate::host::failure::Result;
 use crate::host::process::timeout::{self, SlowNotice};
-use crate::host::terminal::{logging, prompt};
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::stdout::print;
+use crate::host::terminal::{logging, prompt};
 use crate::host::text::visible::line;
 
 /// Opens the database, lets `stage` edit it, and commits the edits to `destination`.

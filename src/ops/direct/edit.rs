@@ -11,10 +11,10 @@ use super::path::{
 };
 use super::steps::{copy_all, make_bucket, remove_all, store_value};
 use super::vfs_failure;
-use crate::host::terminal::message::Note;
 use crate::fs::store::Store;
 use crate::fs::vfs::{Error, RenameMode};
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::text::visible::line;
 use crate::value::path_list::BYTE_ORDER_MARK;
 

@@ -10,14 +10,14 @@ use std::ffi::{OsStr, OsString};
 use std::ops::ControlFlow;
 
 use super::vfs_failure;
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::Note;
 use crate::fs::overlay::{Ino, NodeKind};
 use crate::fs::program::TREE;
 use crate::fs::store::Store;
 use crate::fs::vfs::dir::DirEntry;
 use crate::fs::vfs::{self, Attr, Error, Vfs};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;

@@ -17,12 +17,12 @@ use rustix::io::Errno;
 use super::path::{PathEntry, find_exact, for_each_child, path_components};
 use super::value::read_value;
 use super::vfs_failure;
-use crate::host::terminal::message::Note;
 use crate::bolt::limits::MAX_VALUE;
 use crate::fs::overlay::{Content, Ino};
 use crate::fs::store::Store;
 use crate::fs::vfs::{self, Error, RenameMode, SetAttr, SetXattr, Vfs};
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::ops::export::sequence_xattr::SEQUENCE;
 

@@ -4,12 +4,12 @@ use std::cell::OnceCell;
 use std::io::{self, IsTerminal};
 
 use super::path::PathEntry;
-use crate::host::terminal::message::{Message, Note};
-use crate::host::text::plural::count;
-use crate::host::text::quote::Quotable;
 use crate::fs::program::Undecryptable;
 use crate::fs::vfs::{self, Vfs};
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say_note;
+use crate::host::text::plural::count;
+use crate::host::text::quote::Quotable;
 use crate::value::editable::{self, Values};
 use crate::value::text::is_text;
 

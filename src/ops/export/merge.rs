@@ -6,13 +6,13 @@ use std::path::Path;
 
 use super::advice::{export_command, with_view};
 use super::exported::ExportedDir;
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::Note;
 use crate::fs::overlay::three_way::{self, MergeFact, MergeOutcome, UserEdit};
 use crate::fs::overlay::{ChangeKind, Selection, naming};
 use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
@@ -275,7 +275,9 @@ fn steps_to_resolve(store: &Store, directory: &Path, conflict: &PathConflict) ->
     }
     if !lookup(&vfs, path.as_ref()).is_ok_and(|found| found.is_some()) {
         return [
-            Note::step(format!("move {ours} out of the directory, as it was deleted in the database")),
+            Note::step(format!(
+                "move {ours} out of the directory, as it was deleted in the database"
+            )),
             Note::step("apply, and then put back what you need"),
         ];
     }

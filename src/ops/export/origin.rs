@@ -20,11 +20,11 @@ use std::time::Duration;
 use rustix::fs::{AtFlags, Mode, OFlags, openat, renameat, unlinkat};
 use serde_json::{Value, json};
 
-use crate::host::terminal::message::Note;
 use crate::fs::database::last_write::LastWrite;
 use crate::fs::overlay::{Values, ViewOptions};
 use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::{DatabaseSource, Opener};
 use crate::value::name::NameStyle;
@@ -445,8 +445,11 @@ impl MetadataDir {
             "apply it as that user",
         )
         .with(
-            Note::hint(format!("or read {}, and take it over", self.path.join(ORIGIN).maybe_quote()))
-                .run(format!("chown -R {own_uid} {}", self.path.maybe_quote())),
+            Note::hint(format!(
+                "or read {}, and take it over",
+                self.path.join(ORIGIN).maybe_quote()
+            ))
+            .run(format!("chown -R {own_uid} {}", self.path.maybe_quote())),
         ))
     }
 }

@@ -16,12 +16,12 @@ use super::exported::ExportedDir;
 use super::scan::has_unknown_files;
 use super::status::is_exported;
 use super::write::{Exported, export_to};
-use crate::host::terminal::message::{Message, Note};
-use crate::fs::program::wal::WalOptions;
-use crate::host::terminal::logging;
 use crate::fs::commit::finish::list_pending;
+use crate::fs::program::wal::WalOptions;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::command::{Exit, Running};
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
@@ -63,9 +63,8 @@ pub fn run_command(request: &CommandRequest, path: &Path) -> Result<CommandOutco
     ));
     let Exported { interrupt, warning, .. } = export_to(&request.source, &export.directory, &[])?;
     warning.iter().for_each(logging::log);
-    let to_failure = |e| {
-        Failure::new(format!("cannot run the command: {e}"), Note::fact("nothing was changed"))
-    };
+    let to_failure =
+        |e| Failure::new(format!("cannot run the command: {e}"), Note::fact("nothing was changed"));
     if request.source.view.read_only {
         set_modes(&export.directory, 0o500).map_err(to_failure)?;
     }
@@ -95,7 +94,8 @@ pub fn run_command(request: &CommandRequest, path: &Path) -> Result<CommandOutco
     if hung_up || io::stdin().is_terminal() {
         // Keep the edits: a shell exits with the status of its last command, even after an hour of
         // good work.
-        let what = format!("the command ended with exit status {status}, and nothing was committed");
+        let what =
+            format!("the command ended with exit status {status}, and nothing was committed");
         say(Message::error(what));
         export.keep(&request.apply.wal);
     } else {
@@ -168,7 +168,11 @@ impl TempExport {
     /// Keeps the directory, and prints its path. `wal` is for the database.
     fn keep(self, wal: &WalOptions) {
         let kept = format!("the command's edits are in {}", self.directory.maybe_quote());
-        say(Message::outcome(kept).with_all(commit_or_drop(&self.directory, &self.private_dir, wal)));
+        say(Message::outcome(kept).with_all(commit_or_drop(
+            &self.directory,
+            &self.private_dir,
+            wal,
+        )));
         std::mem::forget(self);
     }
 }

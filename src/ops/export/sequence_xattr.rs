@@ -8,8 +8,8 @@ use std::path::Path;
 use rustix::fs::{XattrFlags, fsetxattr, lgetxattr};
 use rustix::io::Errno;
 
-use crate::host::terminal::message::Note;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 /// Name of the attribute.

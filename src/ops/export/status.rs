@@ -6,13 +6,13 @@ use serde_json::json;
 
 use super::exported::ExportedDir;
 use super::origin::{ExportOrigin, MetadataDir};
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::Note;
-use crate::host::terminal::printer::Style;
 use crate::fs::overlay::diff::pending::{self, ShownChange};
 use crate::fs::overlay::{Selection, Values};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
 use crate::host::mount::mountinfo;
+use crate::host::terminal::message::Note;
+use crate::host::terminal::printer::Style;
 use crate::host::terminal::stdout::print;
 use crate::host::text::quote::Quotable;
 use crate::ops::diff::{Printer, list};

@@ -5,10 +5,10 @@ use std::io::{self, BufRead, Read};
 use std::path::Path;
 
 use super::spool::{Numbered, Spool, SpoolKind, SpoolWriter, bad_line, spool_failure};
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::Note;
 use crate::bolt::limits::MAX_VALUE;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::value::dump::parse::{DumpContent, DumpEntry, Line, LineError, parse, verify_start};
 
 /// The number of bytes after which the start of a line is verified, before more of it is read.

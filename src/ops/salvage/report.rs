@@ -5,13 +5,13 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::host::terminal::message::Note;
 use crate::bolt::DbFile;
 use crate::bolt::salvage::{self, Missing, Stray};
 use crate::fs::commit::errors::space_advice;
 use crate::fs::copy::salvaged::SalvageLosses;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file::{NewFile, PutError, Replace};
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::value::name::{self, Parent};
 

@@ -11,8 +11,8 @@ use serde::de::IgnoredAny;
 
 use super::path::{self, PathError};
 use super::write::FORMAT;
-use crate::host::terminal::message::Note;
 use crate::bolt::limits::{MAX_KEY, MAX_VALUE};
+use crate::host::terminal::message::Note;
 use crate::value::json::{self, JsonStyle, MAX_DEPTH, Separators};
 
 /// The meaning of a line.
@@ -105,7 +105,9 @@ impl LineError {
                 return Some(Note::hint("convert it").run(format!("iconv -f {from} -t UTF-8")));
             }
             LineError::Gzip => "unpack it with gunzip",
-            LineError::NotUtf8(_) => r#"save the file as UTF-8, and give binary values as "base64""#,
+            LineError::NotUtf8(_) => {
+                r#"save the file as UTF-8, and give binary values as "base64""#
+            }
             LineError::Array => "jq -c '.[]' prints each element on a line",
             LineError::NotAnObject => r#"give a line such as {"path":"BUCKET/KEY","text":"VALUE"}"#,
             LineError::Unfinished => "it is truncated, or indented (use jq -c)",

@@ -6,12 +6,8 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use super::json::advice_json;
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::{Message, Note};
-use crate::ops::notes::split;
-use crate::etcd::wal::read::Wal;
-use crate::bolt::{OpenOptions, Snapshot};
 use crate::bolt::check::Severity;
+use crate::bolt::{OpenOptions, Snapshot};
 use crate::cli::commands::etcd::check::{EtcdFinding, EtcdFindingKind, EtcdReport};
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
 use crate::etcd::datadir::outlook::{FullDisk, Inaccessible, Outlook};
@@ -22,16 +18,20 @@ use crate::etcd::repair::plan::{Invocation, MAX_LINES, Plan, fit};
 use crate::etcd::repair::planner::{PlannerOptions, recover};
 use crate::etcd::startup::Fault;
 use crate::etcd::upgrade::Blocker;
+use crate::etcd::wal::read::Wal;
 use crate::fs::copy::snapshot_hash;
 use crate::fs::database::OpenMode;
 use crate::fs::program::wal::WalOptions;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::Progress;
 use crate::host::terminal::stdout::{print, print_report};
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
 use crate::host::text::visible::line;
+use crate::ops::notes::split;
 
 /// The number of keys of each kind that the JSON field `advice` lists. `plan` lists all keys.
 const SHOWN_KEYS: usize = 10;
@@ -157,7 +157,8 @@ impl DirectoryVerdict {
         let Some(plan) = &self.plan else {
             return Message::default();
         };
-        let verdict = format!("{} is damaged: a repair gives {}", path.maybe_quote(), plan.outcome());
+        let verdict =
+            format!("{} is damaged: a repair gives {}", path.maybe_quote(), plan.outcome());
         let causes = self.faults.iter().map(|fault| Note::error(&fault.cause));
         let report = Message::outcome(verdict)
             .with_all(self.prediction(path))
@@ -180,7 +181,8 @@ impl DirectoryVerdict {
         result["errors"] = json!(errors);
         result["database"] = json!(path.to_string_lossy());
         if let Some(plan) = &self.plan {
-            result["advice"] = json!([plan.describe(SHOWN_KEYS), advice_json(&self.next_step)].concat());
+            result["advice"] =
+                json!([plan.describe(SHOWN_KEYS), advice_json(&self.next_step)].concat());
         }
         let prediction: Vec<_> = self.prediction(path).into_iter().map(|note| note.text).collect();
         result["data_directory"] = json!({
@@ -263,7 +265,9 @@ impl StartOutlook {
         }
         let shown = self.path.maybe_quote();
         let releases = match (self.outlook.oldest_release, self.outlook.newest_release()) {
-            (Some(oldest), Some(newest)) if oldest < newest => Some(format!("use release {oldest} or {newest}")),
+            (Some(oldest), Some(newest)) if oldest < newest => {
+                Some(format!("use release {oldest} or {newest}"))
+            }
             (Some(only), _) => Some(format!("use release {only}")),
             (None, _) => None,
         };
@@ -343,17 +347,26 @@ impl StartOutlook {
         if let Some(Inaccessible { user, paths }) = &self.outlook.inaccessible {
             errors.extend(paths.iter().map(|path| {
                 let path = path.maybe_quote();
-                let text = format!("the owner of the data directory (UID {}) cannot open {path}", user.uid);
+                let text = format!(
+                    "the owner of the data directory (UID {}) cannot open {path}",
+                    user.uid
+                );
                 (EtcdFindingKind::Inaccessible, text)
             }));
         }
         if self.outlook.is_removed {
-            errors.push((EtcdFindingKind::Removed, "this member was removed from its cluster".to_owned()));
+            errors.push((
+                EtcdFindingKind::Removed,
+                "this member was removed from its cluster".to_owned(),
+            ));
         }
         if let Some(disk) = &self.outlook.full_disk {
             let free = disk.free.map_or("no inode".to_owned(), size);
             let shown = disk.directory.maybe_quote();
-            errors.push((EtcdFindingKind::FullDisk, format!("the disk of {shown} is full: {free} free")));
+            errors.push((
+                EtcdFindingKind::FullDisk,
+                format!("the disk of {shown} is full: {free} free"),
+            ));
         }
         errors
     }
@@ -363,7 +376,9 @@ impl StartOutlook {
         let shown = self.path.maybe_quote();
         if self.outlook.is_removed {
             return Some(Obstacle {
-                prediction: format!("etcd will not serve from {shown}: a removed member cannot rejoin"),
+                prediction: format!(
+                    "etcd will not serve from {shown}: a removed member cannot rejoin"
+                ),
                 next_step: Note::hint(
                     "to join again, move the data directory and any --wal-dir away, and run \
                      `etcdctl member add` on a current member",
@@ -383,7 +398,9 @@ impl StartOutlook {
                 prediction: format!(
                     "etcd may not start from {shown}, or may exit soon: \"no space left on device\""
                 ),
-                next_step: Note::hint(format!("no data is damaged; {step}, and keep the *.wal files")),
+                next_step: Note::hint(format!(
+                    "no data is damaged; {step}, and keep the *.wal files"
+                )),
             });
         }
         self.outlook.inaccessible.as_ref().map(|_| Obstacle {
@@ -404,7 +421,9 @@ impl StartOutlook {
         if needed == 0 || voters.is_empty() {
             return Vec::new();
         }
-        let quorum = format!("etcd serves requests only with quorum, for which it needs {needed} of these peers:");
+        let quorum = format!(
+            "etcd serves requests only with quorum, for which it needs {needed} of these peers:"
+        );
         let mut notes = vec![Note::fact(quorum)];
         notes.extend(split(Note::detail(voters.join(", "))));
         notes
@@ -422,7 +441,9 @@ impl StartOutlook {
         kinds.dedup();
         let worst = alarms.iter().find(|alarm| alarm.kind != AlarmKind::NoSpace);
         let kinds = kinds.join(", ");
-        let mut notes = vec![Note::warning(format!("etcd refuses writes, because an alarm is active: {kinds}"))];
+        let mut notes = vec![Note::warning(format!(
+            "etcd refuses writes, because an alarm is active: {kinds}"
+        ))];
         notes.extend(self.alarm_advice(worst.unwrap_or(first)));
         notes
     }
@@ -440,8 +461,11 @@ impl StartOutlook {
                 Note::step("start the members, and run").run(DISARM),
             ],
             AlarmKind::Corrupt if !is_alone => vec![
-                Note::step(format!("find the member whose data differs (the alarm names {:x})", alarm.member))
-                    .run(CommandLine::new("check").placeholder("DIR1").placeholder("DIR2")),
+                Note::step(format!(
+                    "find the member whose data differs (the alarm names {:x})",
+                    alarm.member
+                ))
+                .run(CommandLine::new("check").placeholder("DIR1").placeholder("DIR2")),
                 Note::step("replace that member, and run").run(DISARM),
             ],
             _ => vec![Note::hint("if the keys are right, start etcd and run").run(DISARM)],
@@ -475,7 +499,11 @@ pub struct UpgradeWarning<'a> {
 
 impl<'a> UpgradeWarning<'a> {
     /// Returns the warnings for `outlook`, which is that of the directory at `path`.
-    pub fn all(outlook: &'a Outlook, path: &Path, has_uncommitted: bool) -> Vec<UpgradeWarning<'a>> {
+    pub fn all(
+        outlook: &'a Outlook,
+        path: &Path,
+        has_uncommitted: bool,
+    ) -> Vec<UpgradeWarning<'a>> {
         let has_v2_keys = |blocker: &Blocker| matches!(blocker, Blocker::V2Content { keys: 1.. });
         let restore = CommandLine::new("etcd restore")
             .path(path)
@@ -543,9 +571,8 @@ impl<'a> UpgradeWarning<'a> {
             return Note::hint(purpose).run(command);
         }
         match self.blocker {
-            Blocker::Learners(_) => {
-                Note::hint("to do without --max-learners, remove learners").run("etcdctl member remove ID")
-            }
+            Blocker::Learners(_) => Note::hint("to do without --max-learners, remove learners")
+                .run("etcdctl member remove ID"),
             Blocker::V2Content { .. } => Note::hint(format!(
                 "before the upgrade, delete the v2 content (`ETCDCTL_API=2 etcdctl rm --recursive \
                  PATH`), and {TAKE_SNAPSHOT}"
@@ -553,11 +580,13 @@ impl<'a> UpgradeWarning<'a> {
             Blocker::V2ClientRequests(_) => {
                 Note::hint(format!("before the upgrade, stop the v2 clients, and {TAKE_SNAPSHOT}"))
             }
-            Blocker::V2MemberRequests(_) => Note::hint(format!("before the upgrade, {TAKE_SNAPSHOT}")),
-            Blocker::FormerMembers(_) => {
-                Note::hint("before the upgrade, restart each member with 3.5.26 or a later 3.5; on 3.6, run")
-                    .run("etcdctl member remove ID")
+            Blocker::V2MemberRequests(_) => {
+                Note::hint(format!("before the upgrade, {TAKE_SNAPSHOT}"))
             }
+            Blocker::FormerMembers(_) => Note::hint(
+                "before the upgrade, restart each member with 3.5.26 or a later 3.5; on 3.6, run",
+            )
+            .run("etcdctl member remove ID"),
         }
     }
 }

@@ -4,16 +4,13 @@ use std::cmp::Reverse;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::etcd::is_etcd;
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::{Message, Note, NoteKind};
-use crate::ops::notes::{cost_of, split};
 use crate::bolt::Snapshot;
 use crate::bolt::check::{Finding, Kind, Place, Severity};
 use crate::bolt::lost_writes::{Cure, Examination, HintKind, Rollback};
 use crate::bolt::repair::Plan;
 use crate::cli::commands::etcd::check::{EtcdFindingKind, EtcdReport};
 use crate::cli::programs::program_of;
+use crate::etcd::is_etcd;
 use crate::etcd::open::{self, Options};
 use crate::etcd::repair::plan::{MAX_LINES, fit};
 use crate::etcd::salvage::forecast::Forecast;
@@ -21,11 +18,14 @@ use crate::fs::commit::lost_commit::damaged_newer_meta;
 use crate::fs::database::advice::{Alteration, copy_again, read_only_mount_command};
 use crate::fs::database::lost_writes::{self, back_up_data_directory};
 use crate::fs::recovery::warn_of_edits;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::{Message, Note, NoteKind};
 use crate::host::terminal::progress::Progress;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::k8s::encryption::EncryptionKeys;
+use crate::ops::notes::{cost_of, split};
 
 /// The result of checking one database file.
 pub(super) struct FileCheck {
@@ -139,7 +139,9 @@ impl FileCheck {
             findings.retain(|line| line.severity > Severity::Note);
         }
         if self.error_count() + self.warning_count() == 0 {
-            findings.retain(|line| !matches!(line.kind, LineKind::Page(Kind::NoFreelist | Kind::MetaFlags)));
+            findings.retain(|line| {
+                !matches!(line.kind, LineKind::Page(Kind::NoFreelist | Kind::MetaFlags))
+            });
         }
         // After a terminal, every other finding is a consequence.
         if self.altered(Severity::Error) > 0 {
@@ -231,7 +233,11 @@ impl FileCheck {
     fn statistics(&self) -> [String; 3] {
         let counts = &self.examination.report.counts;
         [
-            format!("meta {}; {}", self.state.slot(), count(counts.inline_buckets, "inline bucket")),
+            format!(
+                "meta {}; {}",
+                self.state.slot(),
+                count(counts.inline_buckets, "inline bucket")
+            ),
             format!(
                 "{} pages of {} bytes: {} branch, {} leaf, {} overflow, {} freelist, {} free",
                 self.state.meta().hwm,
@@ -242,7 +248,11 @@ impl FileCheck {
                 counts.freelist,
                 counts.free,
             ),
-            format!("at most {}, pages {} % full", count(u64::from(counts.height), "level"), counts.fill()),
+            format!(
+                "at most {}, pages {} % full",
+                count(u64::from(counts.height), "level"),
+                counts.fill()
+            ),
         ]
     }
 }
@@ -290,7 +300,9 @@ impl Situation<'_> {
         notes.extend(self.readability());
         if self.examination.count(Severity::Error) > 0 {
             let shown = self.path.maybe_quote();
-            notes.push(Note::warning(format!("let no other program write to {shown} before it is repaired")));
+            notes.push(Note::warning(format!(
+                "let no other program write to {shown} before it is repaired"
+            )));
         }
         let plan = Plan::of(self.state, &self.examination.report);
         let salvage = CommandLine::on("salvage", self.path).placeholder("OUT");
@@ -300,12 +312,16 @@ impl Situation<'_> {
             notes.push(Note::hint(hint).run(self.with_meta(salvage)));
         } else if plan.is_some_and(|plan| !plan.is_empty()) {
             let purpose = match self.state.newer() {
-                Some(newer) => format!("to give up the newer transaction {} for this state", newer.txid),
+                Some(newer) => {
+                    format!("to give up the newer transaction {} for this state", newer.txid)
+                }
                 None => "repair it, with no change of content".to_owned(),
             };
             if let Some(slot) = damaged_newer_meta(self.state) {
                 notes.extend([
-                    Note::warning(format!("meta page {slot} may belong to a newer commit, which any write destroys")),
+                    Note::warning(format!(
+                        "meta page {slot} may belong to a newer commit, which any write destroys"
+                    )),
                     Note::step("save its pages first").run(salvage),
                     Note::step(purpose).run(self.repair_command()),
                 ]);
@@ -313,7 +329,9 @@ impl Situation<'_> {
                 notes.push(Note::hint(purpose).run(self.repair_command()));
             }
         } else if self.examination.has(Kind::SnapshotHash) {
-            let restore = CommandLine::on("etcd restore", self.path).placeholder("DIR").flag("--skip-hash-check");
+            let restore = CommandLine::on("etcd restore", self.path)
+                .placeholder("DIR")
+                .flag("--skip-hash-check");
             notes.push(Note::hint("prefer another backup; if there is none").run(restore));
         } else if !self.examination.is_verified() {
             let command = read_only_mount_command(self.path, self.options.state.meta);
@@ -334,13 +352,17 @@ impl Situation<'_> {
             let keys = count(examination.report.counts.keys, "key");
             Note::warning(format!("{keys}{scope} can be read, but some may be stale or missing"))
         } else if examination.has(Kind::Gaps) {
-            Note::fact(format!("all keys{scope} can be read; only a comparison can show whether their values are intact"))
+            Note::fact(format!(
+                "all keys{scope} can be read; only a comparison can show whether their values are intact"
+            ))
         } else {
             Note::fact(format!("all content{scope} can be read"))
         };
         let has_errors = examination.count(Severity::Error) > 0;
         if examination.has(Kind::SnapshotHash) && !has_errors {
-            return Some(Note::fact("the B+tree is intact; only a comparison can show whether the values are"));
+            return Some(Note::fact(
+                "the B+tree is intact; only a comparison can show whether the values are",
+            ));
         }
         (has_errors || examination.count(Severity::Warning) > 0).then_some(content)
     }
@@ -369,7 +391,9 @@ impl Situation<'_> {
             notes.push(Note::hint(offer).run(salvage.command()));
         }
         notes.extend(self.precaution());
-        notes.push(Note::hint("roll back, and keep the original next to it").run(self.repair_command()));
+        notes.push(
+            Note::hint("roll back, and keep the original next to it").run(self.repair_command()),
+        );
     }
 
     fn advise_salvage(&self, excessive_rollback: Option<&Rollback>, notes: &mut Vec<Note>) {

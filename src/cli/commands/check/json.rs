@@ -5,11 +5,11 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::file::{FileCheck, severity_of};
-use crate::host::terminal::message::{Message, Note, NoteKind};
 use crate::bolt::Snapshot;
 use crate::bolt::check::{Place, Report, Severity};
 use crate::bolt::lost_writes::{Cure, Rollback};
 use crate::cli::commands::etcd::check::{EtcdFinding, EtcdReport};
+use crate::host::terminal::message::{Message, Note, NoteKind};
 use crate::value::name;
 
 /// Returns the result of checking a file, with the same next steps as the text output.
@@ -81,7 +81,9 @@ pub(super) fn advice_json(notes: &[Note]) -> Vec<String> {
     let mut is_open = false;
     for note in message.ordered_notes() {
         match lines.last_mut() {
-            Some(line) if is_open && note.kind == NoteKind::Detail => line.push_str(&format!(" {note}")),
+            Some(line) if is_open && note.kind == NoteKind::Detail => {
+                line.push_str(&format!(" {note}"))
+            }
             _ => lines.push(note.to_string()),
         }
         // A command ends its string.

@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 use self::report::{MemberDirectory, MemberVerdict, MembersReport};
 use super::directory;
 use super::json::advice_json;
-use crate::host::terminal::message::{Message, Note};
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::cli::exit::{FAILURE, SUCCESS, TROUBLE};
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
@@ -26,6 +25,7 @@ use crate::etcd::repair::continuation::{RepairCommand, RepairPlanner};
 use crate::etcd::repair::plan::{MAX_LINES, Plan, fit};
 use crate::fs::database::OpenMode;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::stdout::{print, print_report};
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
@@ -259,7 +259,8 @@ const HEADINGS: [&str; 8] = [
 /// Returns the verdict, a table of the members, the first findings, and the advice.
 fn report_message(report: &MembersReport<'_>) -> Message {
     let comparison = &report.comparison;
-    let records = comparison.records.iter().map(|divergence| Note::error(records_line(report, divergence)));
+    let records =
+        comparison.records.iter().map(|divergence| Note::error(records_line(report, divergence)));
     let wals = comparison.wals.iter().map(|divergence| {
         let line = wal_line(report, divergence);
         if divergence.is_split { Note::error(line) } else { Note::fact(line) }

@@ -8,11 +8,11 @@ use serde_json::{Value, json};
 use super::discover::Discovered;
 use super::file::FileCheck;
 use super::json;
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::{Message, Note};
 use crate::cli::exit::{FAILURE, SUCCESS, TROUBLE};
 use crate::etcd::open::Options;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::stdout::{print, print_report};
 use crate::host::text::plural::{count, subject};
 use crate::host::text::quote::Quotable;
@@ -92,7 +92,8 @@ fn summary(rows: &[Row], worst: Option<&Row>) -> Message {
         }
     }
     let counts = counts.join(", ");
-    let next = worst.map(|row| Note::hint("see what to do").run(CommandLine::on("check", &row.path)));
+    let next =
+        worst.map(|row| Note::hint("see what to do").run(CommandLine::on("check", &row.path)));
     Message::outcome(format!("{}: {counts}", count(rows.len() as u64, "path"))).with_all(next)
 }
 
@@ -106,10 +107,14 @@ impl Row {
             Discovered::WithoutMetaPages(path) => {
                 Row::failed(path, Health::Damaged, "both meta pages are lost")
             }
-            Discovered::DataDirectory(path) => {
-                Row::failed(path, Health::Unchecked, "an etcd data directory has a check of its own")
+            Discovered::DataDirectory(path) => Row::failed(
+                path,
+                Health::Unchecked,
+                "an etcd data directory has a check of its own",
+            ),
+            Discovered::Unreadable(path, why) => {
+                Row::failed(path, Health::Unchecked, &why.to_string())
             }
-            Discovered::Unreadable(path, why) => Row::failed(path, Health::Unchecked, &why.to_string()),
         }
     }
 

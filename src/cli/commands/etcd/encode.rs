@@ -155,9 +155,10 @@ fn find_problem(key: &str, value: &[u8], is_explicit_key: bool) -> Option<Vec<No
     let detail = |why: &dyn std::fmt::Display| Note::detail(line(&why.to_string()));
     match placement::check(key, root, &identity, location.as_ref()) {
         Err(misplaced) if is_explicit_key => Some(vec![detail(&misplaced)]),
-        Err(misplaced) => {
-            Some(vec![detail(&misplaced), Note::hint("correct the file, or give the key with --key")])
-        }
+        Err(misplaced) => Some(vec![
+            detail(&misplaced),
+            Note::hint("correct the file, or give the key with --key"),
+        ]),
         Ok(()) => requirements::check(&object, None)
             .or_else(|| requirements::check_size(key.as_bytes(), value, None))
             .map(|unmet| vec![detail(&unmet)]),

@@ -183,7 +183,8 @@ fn report_unmatched(get: &GetArgs, selection: &KeySelection, snapshot: &Snapshot
         if is_meant_as_kind && ResourceSelector::read(snapshot, index, kind, None).is_none() {
             message.notes.extend([
                 Note::fact(format!("{} is not a kind in this cluster either", visible::key(kind))),
-                Note::hint("to list all keys").run(get.file.command("etcd get").option("-o", "keys")),
+                Note::hint("to list all keys")
+                    .run(get.file.command("etcd get").option("-o", "keys")),
             ]);
         }
         say(message);

@@ -154,8 +154,10 @@ impl LogArgs {
         }
         if !unapplied_writes.is_empty() {
             let writes = plural::count(unapplied_writes.len() as u64, "later write");
-            let what = format!("the WAL has {writes} that cannot be replayed, marked \"not applied\"");
-            let risk = Note::detail("a request may have failed, and changes before it may be missing");
+            let what =
+                format!("the WAL has {writes} that cannot be replayed, marked \"not applied\"");
+            let risk =
+                Note::detail("a request may have failed, and changes before it may be missing");
             logging::log(&Message::warning(what).with(risk).with(self.file.check_hint()));
         }
         if changes.damaged > 0 {

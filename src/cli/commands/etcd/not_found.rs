@@ -124,9 +124,7 @@ pub(super) fn explain_missing_key(
             }
             None => {
                 let verb = if is_one_object { "is" } else { "are" };
-                history.without_trace(format!(
-                    "there {verb} no {shown} at revision {revision}"
-                ))
+                history.without_trace(format!("there {verb} no {shown} at revision {revision}"))
             }
         };
     }
@@ -162,7 +160,9 @@ pub(super) fn explain_empty_namespace(
     };
     let name = line(namespace);
     match history.find_deletion(is_namespace, index) {
-        Some(deleted) => history.describe(&deleted, &format!("namespace {name} was deleted"), Subject::One),
+        Some(deleted) => {
+            history.describe(&deleted, &format!("namespace {name} was deleted"), Subject::One)
+        }
         None => history.without_trace(format!("there is no object of namespace {name}")),
     }
 }

@@ -139,9 +139,11 @@ impl ShellArgs {
         }
         if launch.guard == Guard::Unsure {
             let program = launch.command.first().cloned().unwrap_or_default();
-            let cause = format!("{} cannot be kept from changing KUBECONFIG", program.maybe_quote());
+            let cause =
+                format!("{} cannot be kept from changing KUBECONFIG", program.maybe_quote());
             let risk = format!("kubectl and helm may reach the live cluster instead of {database}");
-            let test = Note::hint("this must print \"boltfs\"").run("kubectl config current-context");
+            let test =
+                Note::hint("this must print \"boltfs\"").run("kubectl config current-context");
             logging::log(&Message::warning(risk).with(Note::detail(cause)).with(test));
         }
     }

@@ -219,7 +219,9 @@ impl UndeleteArgs {
         }
         let is_damaged = listing.is_damaged || opened.exactness().may_lack_writes();
         if is_damaged {
-            logging::log(&Message::warning("damage may hide deletions").with(self.file.check_hint()));
+            logging::log(
+                &Message::warning("damage may hide deletions").with(self.file.check_hint()),
+            );
         }
         Ok(failure_if(is_damaged))
     }
@@ -332,7 +334,8 @@ fn notes_on_remaining(plan: &UndeletePlan, command: &CommandLine) -> Vec<Note> {
         0 => return Vec::new(),
         1..=MAX_INCIDENTS => {
             let add = |command: CommandLine, first| command.option("--incident", first);
-            Note::hint("to undo those incidents too").run(remaining.keys().fold(command.clone(), add))
+            Note::hint("to undo those incidents too")
+                .run(remaining.keys().fold(command.clone(), add))
         }
         _ => Note::hint("list the deletions").run(command),
     };
@@ -400,8 +403,12 @@ fn finding_text(finding: &KeyFinding) -> String {
         }
         F::Unnamed => "keys may be missing that boltfs cannot name",
         F::Expired => "not brought back: the leases of these keys have ended",
-        F::Nearby(_) => "not brought back: these keys were deleted shortly before, perhaps on purpose",
-        F::MayDepend => "not brought back: these may be dependents, but their owners cannot be read",
+        F::Nearby(_) => {
+            "not brought back: these keys were deleted shortly before, perhaps on purpose"
+        }
+        F::MayDepend => {
+            "not brought back: these may be dependents, but their owners cannot be read"
+        }
         F::EncryptedRelease => {
             "not brought back: these Helm records are encrypted, and may be uninstalling"
         }
@@ -417,27 +424,41 @@ fn finding_text(finding: &KeyFinding) -> String {
         F::KeepsLease => "these keys were attached to a lease since, and will expire with it",
         F::Overwritten => "the live values of these keys are replaced",
         F::CreatedLater => "these keys were created after that revision, and stay",
-        F::Maintained => "these keys stay as they are: they differ only in state that Kubernetes maintains",
-        F::Undecodable => "not brought back: boltfs cannot decode these objects to remove deletion marks",
+        F::Maintained => {
+            "these keys stay as they are: they differ only in state that Kubernetes maintains"
+        }
+        F::Undecodable => {
+            "not brought back: boltfs cannot decode these objects to remove deletion marks"
+        }
         F::AddressTaken(other) => &format!(
             "not brought back: {} now has the cluster IP or a node port of this Service",
             visible::key(other)
         ),
-        F::Uncertain => "these values may not be the last ones: the WAL does not prove their writes",
+        F::Uncertain => {
+            "these values may not be the last ones: the WAL does not prove their writes"
+        }
         F::NoVolume => "not found: the restored claims will be Lost until these volumes exist",
         F::VolumeTaken => "not overwritten: these volumes now belong to other claims",
-        F::UnreadableClaim => "the volumes of these claims are unknown, because the objects are encrypted",
+        F::UnreadableClaim => {
+            "the volumes of these claims are unknown, because the objects are encrypted"
+        }
         F::StorageMayBeDeleted => "the reclaim policy of these volumes erases a released volume",
         F::NoDefinition(_) => "these objects are not served until their definition is back",
-        F::NoOwner => "the garbage collector will delete these objects again: their owners are gone",
+        F::NoOwner => {
+            "the garbage collector will delete these objects again: their owners are gone"
+        }
         F::OwnerRefused => {
             "the garbage collector will delete these objects again: no owner can come back"
         }
-        F::Unmarked => "these objects are still Terminating or uninstalled, and only lose that mark",
+        F::Unmarked => {
+            "these objects are still Terminating or uninstalled, and only lose that mark"
+        }
         F::LaterValue => {
             "the values of these keys were written just after that revision; earlier ones are unknown"
         }
-        F::MayBeMarked => "if these encrypted objects had finalizers, they come back marked for deletion",
+        F::MayBeMarked => {
+            "if these encrypted objects had finalizers, they come back marked for deletion"
+        }
     };
     text.to_owned()
 }
@@ -450,18 +471,26 @@ fn finding_notes(finding: &KeyFinding) -> Vec<Note> {
             "records are damaged, or a range deletion removed keys that are older than the WAL",
         ),
         F::Expired => Note::hint("to bring one back without its lease, name it"),
-        F::Nearby(revision) => Note::hint(format!("to bring them back too, add --revision {revision}")),
-        F::MayDepend => Note::hint("name them too, or add --encryption-config FILE or --from SNAPSHOT"),
+        F::Nearby(revision) => {
+            Note::hint(format!("to bring them back too, add --revision {revision}"))
+        }
+        F::MayDepend => {
+            Note::hint("name them too, or add --encryption-config FILE or --from SNAPSHOT")
+        }
         F::EncryptedRelease => Note::hint(
             "add --encryption-config FILE, or name them with a --revision from before the uninstall",
         ),
-        F::KeepsLease => Note::hint("once etcd runs, detach each").run("etcdctl put KEY --ignore-value"),
+        F::KeepsLease => {
+            Note::hint("once etcd runs, detach each").run("etcdctl put KEY --ignore-value")
+        }
         F::AddressTaken(_) => Note::hint("create the Service with kubectl, with other addresses"),
         F::VolumeTaken => Note::warning("the restored claims will be Lost"),
         F::UnreadableClaim => Note::hint("add --encryption-config FILE"),
         F::StorageMayBeDeleted => {
             return vec![
-                Note::hint("boltfs restores only the objects: check that the storage still has the data"),
+                Note::hint(
+                    "boltfs restores only the objects: check that the storage still has the data",
+                ),
                 Note::hint(
                     "to keep it, set persistentVolumeReclaimPolicy to Retain before the \
                      cluster starts",
@@ -470,7 +499,9 @@ fn finding_notes(finding: &KeyFinding) -> Vec<Note> {
         }
         F::NoDefinition(name) => Note::hint(format!("undelete crd/{} too", line(name))),
         F::NoOwner => Note::hint("undelete the owners too"),
-        F::MayBeMarked => Note::hint("to remove their deletion marks, add --encryption-config FILE"),
+        F::MayBeMarked => {
+            Note::hint("to remove their deletion marks, add --encryption-config FILE")
+        }
         _ => return Vec::new(),
     };
     vec![note]

@@ -23,8 +23,11 @@ pub fn run_diff(path: &Path, values: Option<Values>, stat: bool) -> Result<u8> {
     let fallback_advice = || {
         let old = mount.point.join(".boltfs/base/BUCKET");
         let new = mount.point.join("BUCKET");
-        Note::hint("compare the trees")
-            .run(format!("diff -r {} {}", old.maybe_quote(), new.maybe_quote()))
+        Note::hint("compare the trees").run(format!(
+            "diff -r {} {}",
+            old.maybe_quote(),
+            new.maybe_quote()
+        ))
     };
     let mut client = connect::connect(&mount, &fallback_advice)?;
     let to_failure = |e: io::Error| {

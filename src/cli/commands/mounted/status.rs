@@ -171,7 +171,12 @@ fn print_foreign(out: &mut dyn Write, mount: &Mount, owner: ForeignMount) -> io:
 }
 
 /// Prints the status that the daemon of `mount` has sent.
-fn print_status(out: &mut dyn Write, style: Style, mount: &Mount, status: &Value) -> io::Result<()> {
+fn print_status(
+    out: &mut dyn Write,
+    style: Style,
+    mount: &Mount,
+    status: &Value,
+) -> io::Result<()> {
     let point = mount.point.maybe_quote();
     let database = mount.source.maybe_quote();
     writeln!(out, "{database} is mounted on {point}")?;
@@ -182,15 +187,14 @@ fn print_status(out: &mut dyn Write, style: Style, mount: &Mount, status: &Value
         && free < MIN_FREE_SPACE
     {
         let free = size(free);
-        writeln!(out, "  the disk is full, {free} free: new content is refused until there is space")?;
+        writeln!(
+            out,
+            "  the disk is full, {free} free: new content is refused until there is space"
+        )?;
         writeln!(out, "  rm and rmdir work, and a commit uses free pages of the database")?;
     }
     if let Some(why) = status["no_prefetch"].as_str() {
-        writeln!(
-            out,
-            "  small files are slower, as they are not read ahead: {}",
-            line(why)
-        )?;
+        writeln!(out, "  small files are slower, as they are not read ahead: {}", line(why))?;
     }
     let damage = escaped_strings(&status["damage"]);
     for place in &damage {
@@ -294,7 +298,12 @@ fn summarize_etcd(info: &Value) -> Option<String> {
 }
 
 /// Prints the pending changes, and the commands that apply to them.
-fn print_pending(out: &mut dyn Write, style: Style, mount: &Mount, status: &Value) -> io::Result<()> {
+fn print_pending(
+    out: &mut dyn Write,
+    style: Style,
+    mount: &Mount,
+    status: &Value,
+) -> io::Result<()> {
     let info = &status["info"];
     let pending_count = info["pending"].as_u64().unwrap_or(0);
     if pending_count == 0 {

@@ -268,10 +268,13 @@ fn abort_connection(mount: &Mount) -> Failure {
         result = syscall::unmount(&mount.point, UnmountMode::Force);
     }
     match result {
-        Ok(()) | Err(Refused::NotMounted) => Failure::of(format!("{what}, and was cut off")).with_all([
-            Note::fact("if it resumes, it commits the edits"),
-            Note::fact(format!("if it is killed, mounting {source} again finds them in the journal")),
-        ]),
+        Ok(()) | Err(Refused::NotMounted) => Failure::of(format!("{what}, and was cut off"))
+            .with_all([
+                Note::fact("if it resumes, it commits the edits"),
+                Note::fact(format!(
+                    "if it is killed, mounting {source} again finds them in the journal"
+                )),
+            ]),
         Err(refused) => Failure::new(
             format!("{what}, and {point} cannot be unmounted"),
             Note::detail(refused.to_string()),

@@ -115,7 +115,8 @@ impl Plan {
             notes.extend([
                 Note::fact(format!("this is one of {members} members")),
                 Note::hint(REPLACE_MEMBER),
-                Note::hint("otherwise continue with this one alone, or compare all members").run(compare),
+                Note::hint("otherwise continue with this one alone, or compare all members")
+                    .run(compare),
             ]);
         }
         if invocation.member.is_none() {
@@ -129,14 +130,19 @@ impl Plan {
 
     /// Offers a state that the cluster had, in place of a mixture. `database` is the path that the
     /// damaged directory's database has now.
-    pub fn offer_of_whole_state(&self, database: &Path, invocation: &Invocation<'_>) -> Option<Note> {
+    pub fn offer_of_whole_state(
+        &self,
+        database: &Path,
+        invocation: &Invocation<'_>,
+    ) -> Option<Note> {
         let WholeState { snapshot, revision } = self.report.whole_state.as_ref()?;
         let command = match snapshot {
             Some(snapshot) if self.is_unproved(snapshot) => return None,
             Some(snapshot) => self.restore_command(snapshot, invocation),
             None => self.restore_command(database, invocation).flag("--ignore-wal"),
         };
-        let offer = format!("for the whole state of revision {revision} instead, without any later write");
+        let offer =
+            format!("for the whole state of revision {revision} instead, without any later write");
         Some(Note::hint(offer).run(command))
     }
 
@@ -162,7 +168,9 @@ impl Plan {
                 self.dropped_keys(),
                 self.keys
             ),
-            Some(Refusal::DivergedInput(path)) => format!("to repair without {}", path.maybe_quote()),
+            Some(Refusal::DivergedInput(path)) => {
+                format!("to repair without {}", path.maybe_quote())
+            }
             Some(Refusal::UnprovedInput(path)) => {
                 format!("if {} is a state that this cluster went on from", path.maybe_quote())
             }
@@ -170,7 +178,9 @@ impl Plan {
                 "to judge the WAL's writes by the last known permissions".to_owned()
             }
             Some(Refusal::NoWalDirectory) => "if the WAL is lost".to_owned(),
-            Some(Refusal::V2Keys) => "a repair drops the keys of the v2 store; to accept that".to_owned(),
+            Some(Refusal::V2Keys) => {
+                "a repair drops the keys of the v2 store; to accept that".to_owned()
+            }
             Some(Refusal::OtherMembers | Refusal::NoMemberName) | None => "to repair it".to_owned(),
         };
         vec![Note::hint(purpose).run(command)]
@@ -203,7 +213,9 @@ impl Plan {
     pub fn backup_advice(&self) -> String {
         match self.report.missing.first() {
             Some(RevisionRange { first, .. }) => {
-                format!("a backup of revision {first} or later can fill the gaps up to its revision")
+                format!(
+                    "a backup of revision {first} or later can fill the gaps up to its revision"
+                )
             }
             None => "a backup can fill the gaps".to_owned(),
         }
@@ -250,7 +262,11 @@ impl Plan {
     }
 
     /// Returns the `boltfs repair` command with the flags that override the accepted refusals.
-    pub fn command(&self, invocation: &Invocation<'_>, is_accepted: fn(&Refusal) -> bool) -> CommandLine {
+    pub fn command(
+        &self,
+        invocation: &Invocation<'_>,
+        is_accepted: fn(&Refusal) -> bool,
+    ) -> CommandLine {
         let needs = |flag| {
             self.refusals.iter().any(|refusal| is_accepted(refusal) && refusal.flag() == Some(flag))
         };
@@ -258,7 +274,8 @@ impl Plan {
             force: invocation.force || needs(FORCE),
             force_new_cluster: invocation.force_new_cluster || needs(FORCE_NEW_CLUSTER),
             wal: &WalOptions {
-                include_uncommitted: invocation.wal.include_uncommitted || self.has_skipped_requests(),
+                include_uncommitted: invocation.wal.include_uncommitted
+                    || self.has_skipped_requests(),
                 ..invocation.wal.clone()
             },
             ..invocation.clone()
@@ -387,8 +404,9 @@ impl Plan {
 
     fn explain_lost_users(&self, invocation: &Invocation<'_>) -> Failure {
         let shown = invocation.directory.maybe_quote();
-        let failure = not_repaired(&format!("the users and roles of {shown} are lost"))
-            .with(Note::fact("authentication may have been enabled, and a repair never disables it"));
+        let failure = not_repaired(&format!("the users and roles of {shown} are lost")).with(
+            Note::fact("authentication may have been enabled, and a repair never disables it"),
+        );
         let Some(backup) = &invocation.backup else {
             return failure.with(self.step_with_backup(invocation));
         };
@@ -406,14 +424,18 @@ impl Plan {
     fn explain_lost_database(&self, invocation: &Invocation<'_>) -> Failure {
         let shown = invocation.directory.maybe_quote();
         let keys = count(self.keys, "key");
-        let failure = not_repaired(&format!("the database of {shown} is lost, so most keys would be missing"))
-            .with(Note::background("the WAL does not begin with the cluster"))
-            .with(Note::hint(format!("to start etcd with the {keys} left, add --force")));
+        let failure = not_repaired(&format!(
+            "the database of {shown} is lost, so most keys would be missing"
+        ))
+        .with(Note::background("the WAL does not begin with the cluster"))
+        .with(Note::hint(format!("to start etcd with the {keys} left, add --force")));
         let Some(backup) = &invocation.backup else {
             return failure.with(self.step_with_backup(invocation));
         };
         if self.is_foreign(&backup.path) {
-            return failure.with_all(self.first_note_on_inputs()).with(self.step_with_backup(invocation));
+            return failure
+                .with_all(self.first_note_on_inputs())
+                .with(self.step_with_backup(invocation));
         }
         let condition = if self.is_unproved(&backup.path) {
             "and if this one is the cluster's own, "

@@ -6,14 +6,14 @@ use std::path::PathBuf;
 
 use super::next_step::for_reader;
 use super::{Exactness, NotReplayed, Plan, StateSource};
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::{Note, NoteKind};
-use crate::ops::notes::split;
 use crate::etcd::repair::audit::{Lack, Loss, Witness};
 use crate::etcd::repair::rebuild::report::{KeyDoubt, RevisionRange, Unproved};
+use crate::host::command_line::CommandLine;
+use crate::host::terminal::message::{Note, NoteKind};
 use crate::host::text::plural::{self, count, subject};
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible;
+use crate::ops::notes::split;
 
 /// Formats a key as one word for bash, so that no two keys look the same, and none forges a line.
 pub(super) fn quoted(key: &[u8]) -> String {
@@ -195,7 +195,9 @@ impl Plan {
         };
         let get = CommandLine::new("etcd get").path(for_reader(input)).placeholder("KEY");
         vec![
-            Note::fact("the keys that only the snapshot has are not merged: they may have been deleted"),
+            Note::fact(
+                "the keys that only the snapshot has are not merged: they may have been deleted",
+            ),
             Note::hint("to read them").run(get),
         ]
     }
@@ -341,7 +343,10 @@ impl Plan {
                 Some(base) => format!("{} with the newer values that survive", base.maybe_quote()),
                 None => "later writes without some earlier ones".to_owned(),
             };
-            notes.push(Note::warning(format!("a mixture of {kind}, up to {}", self.name_revision())));
+            notes.push(Note::warning(format!(
+                "a mixture of {kind}, up to {}",
+                self.name_revision()
+            )));
         }
         let others: Vec<_> = self.loss_clauses().into_iter().skip(1).collect();
         if !others.is_empty() {
@@ -413,7 +418,9 @@ impl Plan {
         if lost_writes > 0 {
             losses.push(format!("at least {} lost", subject(lost_writes, "later write")));
         } else if has_doubt(|doubt| matches!(doubt, Unproved::LostWalEnd { .. })) {
-            losses.extend(["the end of the WAL is lost", "any later write is lost"].map(String::from));
+            losses.extend(
+                ["the end of the WAL is lost", "any later write is lost"].map(String::from),
+            );
         } else if has_doubt(ends_state_early) {
             losses.push("any later write is lost".to_owned());
         }
@@ -479,7 +486,9 @@ impl Plan {
             return Vec::new();
         };
         let mut notes = split(Note::warning(format!("Kubernetes may delete the data of {list}")));
-        notes.push(Note::hint("set their reclaim policy to Retain before Kubernetes' controllers start"));
+        notes.push(Note::hint(
+            "set their reclaim policy to Retain before Kubernetes' controllers start",
+        ));
         notes
     }
 

@@ -2,16 +2,16 @@
 
 use std::path::Path;
 
-use crate::host::command_line::CommandLine;
-use crate::host::terminal::message::{Message, Note, NoteKind};
-use crate::ops::notes::split;
 use crate::etcd::membership::compare::{Choice, MemberComparison, MemberState};
 use crate::etcd::membership::quorum::Reach;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::repair::continuation::RepairCommand;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;
+use crate::host::terminal::message::{Message, Note, NoteKind};
 use crate::host::text::plural::{count, subject};
 use crate::host::text::quote::Quotable;
+use crate::ops::notes::split;
 
 /// The result of checking one directory by itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -134,22 +134,25 @@ impl MembersReport<'_> {
 
     /// Shows each side with the outcome of its repair and the command.
     fn describe_sides(&self) -> Message {
-        let mut message =
-            Message::outcome("the members have different data, and boltfs cannot tell which is right");
+        let mut message = Message::outcome(
+            "the members have different data, and boltfs cannot tell which is right",
+        );
         for (choice, repair) in self.sides() {
             let paths: Vec<_> = choice.side.iter().map(|&n| self.quoted_path(n)).collect();
             let purpose = format!("to keep only the side of {}", paths.join(", "));
             message.notes.push(Note::hint(purpose).run(&repair.command));
             // As details, the caveats stay with their side.
             let caveats = Message::default().with_all(repair.caveats.clone());
-            let details = caveats.ordered_notes().map(|note| Note { kind: NoteKind::Detail, ..note.clone() });
+            let details =
+                caveats.ordered_notes().map(|note| Note { kind: NoteKind::Detail, ..note.clone() });
             message.notes.extend(details);
         }
         let is_kept = |&member: &usize| !self.comparison.is_outvoted(member);
         let pair = self.comparison.diverged_pairs().find(|pair| pair.iter().all(is_kept));
         let [one, other] = pair.unwrap_or_default().map(|n| self.directories[n].path);
         let diff = CommandLine::on("diff", one).database(other);
-        message.with(Note::hint("stop all members, keep all directories, and compare first").run(diff))
+        message
+            .with(Note::hint("stop all members, keep all directories, and compare first").run(diff))
     }
 
     /// Returns the verdict on the members, with the next steps.
@@ -182,12 +185,19 @@ impl MembersReport<'_> {
         } else {
             let others: Vec<_> = choice.passed_over.iter().map(|&n| self.quoted_path(n)).collect();
             notes.extend([
-                Note::warning(format!("further ahead, but too damaged or different from the majority: {}", others.join(", "))),
+                Note::warning(format!(
+                    "further ahead, but too damaged or different from the majority: {}",
+                    others.join(", ")
+                )),
                 Note::detail("the latest writes may be only there"),
             ]);
             format!("continue with {shown}")
         };
-        let warnings = self.explain_reach(choice).into_iter().chain(self.doubts(choice)).chain(self.describe_tail(choice));
+        let warnings = self
+            .explain_reach(choice)
+            .into_iter()
+            .chain(self.doubts(choice))
+            .chain(self.describe_tail(choice));
         notes.extend(warnings.map(Note::warning).flat_map(split));
         if repair.directory != choice.member {
             let host = self.quoted_path(repair.directory);
@@ -199,8 +209,12 @@ impl MembersReport<'_> {
         notes.extend_from_slice(&repair.caveats);
         if can_start {
             notes.extend([
-                Note::hint("the sound members are a quorum; if they can reach each other, start them,"),
-                Note::detail("and replace the others with `etcdctl member remove` and `etcdctl member add`"),
+                Note::hint(
+                    "the sound members are a quorum; if they can reach each other, start them,",
+                ),
+                Note::detail(
+                    "and replace the others with `etcdctl member remove` and `etcdctl member add`",
+                ),
                 Note::hint("otherwise stop all members, and run").run(&repair.command),
             ]);
         } else {

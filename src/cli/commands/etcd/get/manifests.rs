@@ -86,7 +86,8 @@ fn say_details(details: impl IntoIterator<Item = Note>) {
 /// Reports the steps that `kubectl apply` needs, and its surprising effects.
 pub(super) fn advise(manifests: &Manifests) {
     if !manifests.running_again.is_empty() {
-        let warning = Message::warning("these have finished, and will run again if they are applied:");
+        let warning =
+            Message::warning("these have finished, and will run again if they are applied:");
         logging::log(&warning.with_all(key_details(&manifests.running_again)));
     }
     if !manifests.too_large.is_empty() {
@@ -103,10 +104,13 @@ pub(super) fn advise(manifests: &Manifests) {
         manifests.foreign_volumes().map(|name| line(name).maybe_quote().to_string()).collect();
     if !volumes.is_empty() {
         let patch = format!("kubectl patch pv {} -p '{REBIND}'", volumes.join(" "));
-        let missing = "if the cluster lacks a volume whose storage exists, print it: --apply pv/NAME";
-        say(Message::warning("a claim that is created again stays Pending while its volume is Released")
-            .with(Note::hint("to bind the volumes again").run(patch))
-            .with(Note::hint(missing)));
+        let missing =
+            "if the cluster lacks a volume whose storage exists, print it: --apply pv/NAME";
+        say(Message::warning(
+            "a claim that is created again stays Pending while its volume is Released",
+        )
+        .with(Note::hint("to bind the volumes again").run(patch))
+        .with(Note::hint(missing)));
     }
 }
 
@@ -122,7 +126,8 @@ pub(super) fn warn_of_clusters(
     if clusters.len() > 1 {
         let clusters: Vec<_> = clusters.into_iter().collect();
         let clusters = line(&clusters.join(", ")).into_owned();
-        let warning = Message::warning(format!("these are the objects of several clusters: {clusters}"));
+        let warning =
+            Message::warning(format!("these are the objects of several clusters: {clusters}"));
         logging::log(&warning.with(Note::hint("to select one, give its prefix as KEY")));
     }
 }
