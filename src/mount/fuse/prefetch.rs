@@ -6,6 +6,9 @@
 //! that file (`FUSE_NOTIFY_STORE`). This serves every order of reading. The READ is answered after
 //! the first batch of the window, so that the reader cannot overtake the stores.
 //!
+//! We never hear of a read that the page cache serves. But a reader that uses up its window sends
+//! its next READ just beyond that window, and only such a READ gets a window of twice the size.
+//!
 //! # Why stale bytes are never read or written back
 //!
 //! A store locks the one page-cache folio of the file, copies our bytes into it, and marks it
@@ -72,13 +75,13 @@ const MAX_FILE_LEN: usize = 4096;
 const BATCH_FILES: usize = 256;
 /// The maximum size of a batch, in bytes.
 const MAX_BATCH_BYTES: usize = (BATCH_FILES + MAX_RUN_LEN as usize) * MAX_FILE_LEN;
-/// The window of the first READ in a directory: the number of files that are stored for it, each in
-/// one page of the kernel's cache. The window doubles with each further READ there.
+/// The window of a READ that follows no other: the number of files that are stored for it, each in
+/// one page of the kernel's cache.
 const MIN_WINDOW: usize = 64;
 /// The largest window, in files.
 const MAX_WINDOW: usize = 2048;
-/// The number of directories whose window is remembered.
-const MAX_DIRECTORIES: usize = 8;
+/// The number of readers whose last window is remembered.
+const MAX_READERS: usize = 16;
 /// The maximum number of jobs in each queue.
 const MAX_JOBS: usize = 16;
 /// The longest time that a READ waits for a batch, which may need a slow or failing disk.
@@ -89,6 +92,14 @@ struct Job {
     /// The position of the file that was read.
     around: Position,
     files_left: usize,
+}
+
+/// The files that one READ has asked for.
+#[derive(Clone, Copy)]
+struct Window {
+    /// The position of the file that was read.
+    around: Position,
+    files: usize,
 }
 
 /// The number of a job, for a READ that waits for the job's first batch.
@@ -144,8 +155,8 @@ struct State {
     spent: FileBits,
     /// The candidates for a store. Safety does not depend on them.
     listed: Listed,
-    /// The last window of the directories that were read last.
-    windows: VecDeque<(Directory, usize)>,
+    /// The last window of each reader, the latest first.
+    windows: VecDeque<Window>,
     /// Jobs whose first batch a READ waits for. They come before `begun_jobs`.
     new_jobs: VecDeque<(Ticket, Job)>,
     /// Jobs that take turns with their further batches.
@@ -165,14 +176,15 @@ struct State {
 impl State {
     /// Queues a job for a READ at `around`.
     fn queue_job(&mut self, around: Position) -> Ticket {
-        let directory = around.directory;
-        let index = self.windows.iter().position(|&(at, _)| at == directory);
+        // The reader may have caught up with the stores, so the window's files may still be listed.
+        let is_followed = |last: &Window| self.listed.is_within(last.files, last.around, around);
+        let index = self.windows.iter().position(is_followed);
         let last = index.and_then(|index| self.windows.remove(index));
-        let files_left = last.map_or(MIN_WINDOW, |(_, files)| (files * 2).min(MAX_WINDOW));
-        self.windows.push_front((directory, files_left));
-        self.windows.truncate(MAX_DIRECTORIES);
+        let files = last.map_or(MIN_WINDOW, |last| (last.files * 2).min(MAX_WINDOW));
+        self.windows.push_front(Window { around, files });
+        self.windows.truncate(MAX_READERS);
         self.last_queued.0 += 1;
-        let job = Job { around, files_left };
+        let job = Job { around, files_left: files };
         self.new_jobs.push_back((self.last_queued, job));
         self.last_queued
     }
@@ -566,6 +578,14 @@ impl Listed {
         let (_, &index) = self.indexes.range(..=ino).next_back()?;
         let position = Position { directory, index };
         (ino < self.runs.get(&position)?.end()).then_some(position)
+    }
+
+    /// Returns true if `a` and `b` are in one directory, with at most `count` files between them.
+    fn is_within(&self, count: usize, a: Position, b: Position) -> bool {
+        let (low, high) = (a.min(b), a.max(b));
+        let mut between = self.runs.range(low..high).filter(|&(&at, _)| at != low);
+        a.directory == b.directory
+            && between.try_fold(count as u64, |left, (_, run)| left.checked_sub(run.len)).is_some()
     }
 
     /// Returns the runs that are nearest to `from` in its directory, on either side, until they

@@ -67,3 +67,32 @@ fn reading_one_file_loads_only_its_neighbours() {
         assert!(cached.contains(&neighbour), "{output}");
     }
 }
+
+#[test]
+fn scattered_reads_do_not_grow_the_window() {
+    const READS: usize = 12;
+    let case = many_files();
+    // The order jumps back and forth, and the files are at least 800 apart.
+    let files = (0..READS).map(|n| format!("mnt/b/{:05} ", n * 5 % READS * 800 + 400));
+    let command = format!(
+        "ls mnt/b > /dev/null
+         cat {} > /dev/null
+         fincore --noheadings --raw --output pages mnt/b/* | grep -c ^1",
+        files.collect::<String>()
+    );
+    let (output, reads) = count_reads(&case, "", &command);
+    let cached: usize = output.trim().parse().unwrap();
+    assert!(cached <= READS * 128, "{cached} files are cached");
+    assert_eq!(reads, READS);
+}
+
+#[test]
+fn the_window_grows_for_a_reader_that_uses_it() {
+    let case = many_files();
+    for order in ["", "-r"] {
+        let command = format!("ls {order} mnt/b | sed s,^,mnt/b/, | xargs cat | wc -l");
+        let (_, reads) = count_reads(&case, "", &command);
+        // Windows of 64 files would need more than 130.
+        assert!(reads < FILES / 100, "ls {order}: {reads} READ requests");
+    }
+}
