@@ -131,7 +131,7 @@ fn dispatch(cli: Cli, args: &[OsString], process: Process) -> Result<u8, Failed>
     match cli.command {
         Some(TopCommand::Command(command)) => command.run(),
         Some(TopCommand::Generate(args)) => Ok(args.run(definition())?),
-        None if cli.edit.is_some() => Ok(edit::run(&cli)),
+        None if cli.edit.is_some() => Ok(edit::run(cli)),
         None => Ok(mounted::mount(expand_shell_option(cli), args, process)?),
     }
 }

@@ -86,7 +86,7 @@ pub struct Cli {
     pub shell: bool,
 
     // The PATH of the alias `boltfs edit DB PATH`.
-    #[arg(long, hide = true, conflicts_with_all = ["point", "run", "shell", "create", "salvage"])]
+    #[arg(long, hide = true, conflicts_with_all = ["point", "run", "shell", "create"])]
     pub edit: Option<OsString>,
 
     /// Stay in the foreground; Ctrl-C unmounts and commits

@@ -34,7 +34,8 @@ fn sh(case: &Case, lines: &str) -> Output {
 fn kept_directory(case: &Case, output: &Output) -> Option<PathBuf> {
     let directory = fs::read_dir(case.join("tmp")).unwrap().next()?.unwrap().path();
     let said = output.text() + &output.stderr;
-    assert!(said.contains(directory.to_str().unwrap()), "{output}");
+    let relative = directory.strip_prefix(case.dir()).unwrap();
+    assert!(said.contains(relative.to_str().unwrap()), "{output}");
     Some(directory)
 }
 
@@ -99,9 +100,7 @@ fn a_failed_editor_and_an_unsaved_key_change_nothing() {
     let failed = sh(&case, "EDITOR='sh fails' boltfs edit db cluster/clusterVersion");
     assert_failed(&failed, 3, "discarded");
     case.sh_ok("export EDITOR=true; boltfs edit db cluster/new; boltfs edit db /new/key");
-    for (path, reason) in
-        [("none/k", "no bucket"), ("cluster", "is a bucket"), ("cluster/a%b", "%25")]
-    {
+    for (path, reason) in [("none/k", "no bucket"), ("cluster/a%b", "%25")] {
         let output = case.sh(&format!("EDITOR='touch ran' boltfs edit db {path}"));
         assert_failed(&output, 125, reason);
     }
@@ -237,5 +236,102 @@ fn a_binary_value_does_not_get_the_newline_of_a_text_editor() {
     ] {
         edit(&editor, options).expect_success();
         assert_value(expected);
+    }
+}
+
+// Proves U51.
+#[test]
+fn dot_dot_in_a_path_leaves_a_bucket() {
+    let case = Case::cluster();
+    case.sh_ok(
+        "export EDITOR='printf v >'
+         boltfs edit db members/../cluster/one
+         boltfs edit db /../cluster/two
+         boltfs edit db /registry/configmaps/../../three
+         test $(boltfs cat db .etcd/three) = v",
+    );
+    for key in ["one", "two"] {
+        assert_eq!(case.value("cluster", key).as_deref(), Some("v"));
+    }
+    for (path, reason) in [
+        ("none/../cluster/one", "has no none/"),
+        ("cluster/one/../two", "has no cluster/one/"),
+        ("cluster/../cluster/one/", "can only name a bucket"),
+        ("cluster/../../db", "leads out of the database"),
+        ("../db -o salvage", "leads out of the database"),
+    ] {
+        assert_failed(&case.sh(&format!("EDITOR='touch ran' boltfs edit db {path}")), 125, reason);
+    }
+    assert!(!case.join("ran").exists());
+}
+
+// Proves U51.
+#[test]
+fn the_editor_gets_a_bucket_as_a_directory() {
+    let case = Case::rich();
+    case.sh_ok("printf one >new; EDITOR='cp new' boltfs edit db b");
+    assert_eq!(case.value("b", "new").as_deref(), Some("one"));
+
+    fs::write(case.join("fails"), "printf two >\"$1/new\"; exit 3").unwrap();
+    assert_failed(&case.sh("EDITOR='sh fails' boltfs edit db b/"), 3, "discarded");
+    assert_eq!(case.value("b", "new").as_deref(), Some("one"));
+
+    assert!(case.sh_ok("EDITOR=ls boltfs edit db b/..").text().lines().any(|name| name == "b"));
+}
+
+#[cfg(feature = "mount")]
+#[test]
+fn the_edit_of_a_bucket_continues_with_the_edits_of_a_journal() {
+    for (option, expected) in [("--recover", "kept"), ("--discard", "some text")] {
+        let case = Case::rich();
+        fs::write(case.join("hangs-up"), "printf kept >\"$1\"; kill -HUP $$").unwrap();
+        assert_eq!(sh(&case, "EDITOR='sh hangs-up' boltfs edit db b/text").code(), Some(125));
+        case.sh_ok(&format!("printf v >new; EDITOR='cp new' boltfs edit {option} db b"));
+        assert_eq!(case.value("b", "text").as_deref(), Some(expected));
+        assert_eq!(case.value("b", "new").as_deref(), Some("v"));
+    }
+}
+
+// Proves U51.
+#[cfg(feature = "mount")]
+#[test]
+fn salvaged_data_is_opened_read_only() {
+    let case = Case::cluster();
+    let key = "/registry/configmaps/shop/app";
+    let expected = case.boltfs(&["cat", "db", key]).expect_success().text();
+    // Both meta pages are lost.
+    case.sh_ok("dd if=/dev/zero of=db bs=4096 count=2 conv=notrunc; not boltfs ls db");
+    let before = fs::read(case.db()).unwrap();
+    for option in ["-o salvage", "-osalvage", "--salvage"] {
+        let shown = case.sh_ok(&format!("EDITOR=cat boltfs edit {option} db {key}"));
+        assert_eq!(shown.text(), expected);
+    }
+    let written = case.sh(&format!("EDITOR='truncate -s0' boltfs edit -o salvage db {key}"));
+    assert_failed(&written, 1, "Read-only file system");
+    assert!(fs::read(case.db()).unwrap() == before);
+}
+
+#[test]
+fn a_mistyped_name_is_no_new_key_without_force() {
+    let case = Case::new();
+    case.sh_ok("printf old | boltfs put -p db users/0x0000000000000003");
+    let refused = case.sh("EDITOR='printf new >' boltfs edit db users/3");
+    assert_failed(&refused, 125, "users/0x0000000000000003");
+    assert_eq!(case.value("users", "3"), None);
+    case.sh_ok("EDITOR='printf new >' boltfs edit --force db users/3");
+    assert_eq!(case.value("users", "3").as_deref(), Some("new"));
+}
+
+#[test]
+fn an_editor_that_returns_at_once_is_told_to_wait() {
+    let case = Case::rich();
+    for (editor, path, has_hint) in [
+        ("true", "b/text", true),
+        ("true", "b/new", true),
+        ("false", "b/text", false),
+        ("printf v >", "b/text", false),
+    ] {
+        let output = sh(&case, &format!("EDITOR='{editor}' boltfs edit db {path}"));
+        assert_eq!(output.stderr.contains("hint: the editor must wait"), has_hint, "{output}");
     }
 }

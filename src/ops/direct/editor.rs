@@ -4,21 +4,25 @@
 //! its swap files and backups never become keys. Each saved text is staged, and thus journaled,
 //! before the user is asked anything. The directory is removed only if that loses no typing.
 
-mod command;
+pub mod command;
 mod draft;
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::{self, IsTerminal};
-use std::os::unix::ffi::OsStrExt;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::Path;
 use std::sync::mpsc::{self, Receiver, Sender};
+use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 
 use super::commit::finish_with_progress;
 use super::edit::{MissingBucket, put};
-use super::path::{PathEntry, find_exact, not_found_failure, resolve_etcd_key};
+use super::path::{
+    PathEntry, find_exact, find_existing, not_found_failure, path_components, requires_bucket,
+    resolve_etcd_key,
+};
 use super::steps::read_all;
 use super::value::{ValuesHint, read_value};
 use super::vfs_failure;
@@ -26,24 +30,30 @@ use crate::fs::commit::destination::Destination;
 use crate::fs::commit::finish::{self, FinalAction};
 use crate::fs::commit::request::CommitPolicy;
 use crate::fs::store::Store;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::command::{Exit, Running};
 use crate::host::process::signals;
+use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::say;
 use crate::host::terminal::prompt;
-use crate::host::text::quote::Quotable;
+use crate::host::text::quote::{Quotable, always_quoted};
 use crate::host::text::visible::line;
 use crate::value::text::is_text;
 use draft::Draft;
+
+/// An editor that exits sooner, and has saved nothing, has probably left the file to its window.
+const SHORTEST_EDIT: Duration = Duration::from_secs(3);
 
 /// The parameters of an edit.
 pub struct EditRequest<'a> {
     /// The path of the key, as typed. The key may be new.
     pub path: &'a OsStr,
-    /// Store a binary value to which the editor seems to have appended a newline.
+    /// Create a key whose name seems mistyped, and store a binary value to which the editor seems
+    /// to have appended a newline.
     pub force: bool,
     /// The user's command, for advice on how to repeat it.
-    pub command_line: String,
+    pub command_line: CommandLine,
 }
 
 /// The end of an edit.
@@ -53,6 +63,13 @@ pub enum EditOutcome {
     Exited(u8),
     /// The edits were refused, declined or kept for later, or the commit failed.
     NotCommitted,
+    /// The path names a bucket, which needs a mount. The editor was not started.
+    Bucket {
+        /// The path from the root.
+        path: String,
+        /// The edits of an earlier mount were recovered, and are still in the journal.
+        has_recovered: bool,
+    },
 }
 
 /// Opens a key in the user's editor, commits the result, and prints the report.
@@ -61,15 +78,24 @@ pub enum EditOutcome {
 /// The path cannot be a key, the editor cannot be started, or its text cannot be staged.
 pub fn edit(store: &Store, request: &EditRequest<'_>) -> Result<EditOutcome> {
     let give_up = || drop(finish::finish(store, FinalAction::CommandFailed));
-    let mut editor = Editor::open(store, request).inspect_err(|_| give_up())?;
+    let (entry, text) = find_entry(store, request).inspect_err(|_| give_up())?;
+    if entry.is_bucket() {
+        let has_recovered = store.staged_count() != Some(0);
+        give_up();
+        return Ok(EditOutcome::Bucket { path: entry.path, has_recovered });
+    }
+    let mut editor = Editor::open(store, request, entry, text).inspect_err(|_| give_up())?;
+    let start = Instant::now();
     let (ending, status) = match editor.run() {
         Ok(decided) => decided,
         Err(failure) => {
             give_up();
-            editor.close(Saved::Unstored);
-            return Err(failure);
+            return Err(failure.with_all(editor.close(Saved::Unstored)));
         }
     };
+    let has_saved_nothing = store.staged_count() == Some(0) && !editor.draft.is_changed();
+    let wait_hint = (status == 0 && has_saved_nothing && start.elapsed() < SHORTEST_EDIT)
+        .then(|| Note::hint("the editor must wait, as in EDITOR='code --wait'"));
     let action = match ending {
         Ending::Commit => FinalAction::Commit(CommitPolicy::default()),
         Ending::Keep => FinalAction::Keep,
@@ -77,14 +103,14 @@ pub fn edit(store: &Store, request: &EditRequest<'_>) -> Result<EditOutcome> {
         Ending::Discard | Ending::EditorFailed => FinalAction::CommandFailed,
     };
     let report = finish_with_progress(store, action);
-    say(&report.message);
     let is_stored = !report.failed && *store.destination() != Destination::DryRun;
-    editor.close(match ending {
+    let kept = editor.close(match ending {
         Ending::Discard => Saved::Settled,
         Ending::Commit if is_stored && store.vfs().committed_txid().is_some() => Saved::Settled,
         Ending::Commit if is_stored => Saved::SameValue,
         Ending::Commit | Ending::Keep | Ending::EditorFailed => Saved::Unstored,
     });
+    say(report.message.clone().with_all(kept).with_all(wait_hint));
     if report.failed {
         return Ok(EditOutcome::NotCommitted);
     }
@@ -141,8 +167,12 @@ struct Editor<'a> {
 }
 
 impl<'a> Editor<'a> {
-    fn open(store: &'a Store, request: &'a EditRequest<'a>) -> Result<Editor<'a>> {
-        let (entry, text) = read_key(store, request.path)?;
+    fn open(
+        store: &'a Store,
+        request: &'a EditRequest<'a>,
+        entry: PathEntry,
+        text: Option<Vec<u8>>,
+    ) -> Result<Editor<'a>> {
         let hint = ValuesHint::new(&store.vfs(), true);
         hint.meet(text.as_deref().unwrap_or_default());
         hint.print();
@@ -151,25 +181,29 @@ impl<'a> Editor<'a> {
         Ok(Editor { store, request, path: entry.path, draft, text, was_killed: false })
     }
 
-    /// Removes the editor's directory, or names it if it may have text that the user still needs.
-    fn close(self, saved: Saved) {
+    /// Removes the editor's directory, or returns a note with its name if it may have text that the
+    /// user still needs.
+    fn close(self, saved: Saved) -> Option<Note> {
         let draft = self.draft;
         let is_needed = match saved {
             Saved::Settled => false,
             Saved::SameValue => draft.has_other_files(),
             Saved::Unstored => self.was_killed || draft.is_changed() || draft.has_other_files(),
         };
-        if is_needed {
-            say(format!("the editor's files are kept in {}", draft.directory.maybe_quote()));
-        } else {
+        if !is_needed {
             draft.remove();
+            return None;
         }
+        Some(Note::fact(format!(
+            "the editor's files are kept in {}",
+            draft.directory.maybe_quote()
+        )))
     }
 
     /// Runs the editor until the edits are decided. Also returns its last exit status.
     fn run(&mut self) -> Result<(Ending, u8)> {
         let failure = |e: io::Error| {
-            Failure::new(format!("cannot start the editor: {e}"), "Nothing was changed.")
+            Failure::new(format!("cannot start the editor: {e}"), "check $EDITOR, and try again")
         };
         let had_terminal = io::stdin().is_terminal();
         let (sender, events) = mpsc::channel();
@@ -219,19 +253,18 @@ impl<'a> Editor<'a> {
         let original = self.draft.original.as_deref().unwrap_or_default();
         if !self.request.force && has_appended_newline(original, &saved) {
             let command = self.command_with(&format!("head -c {} {file} >", saved.len() - 1));
-            return Err(Failure::with_lines(
-                format!("{} is binary, and the editor has appended a newline.", line(&self.path)),
-                [
-                    "Nothing was changed; --force stores the newline. `vim -b` appends none."
-                        .to_owned(),
-                    format!("To store your edit without it: {command}"),
-                ],
-            ));
+            let path = line(&self.path);
+            let what = format!("the editor has appended a newline to the binary value {path}");
+            return Err(Failure::of(what)
+                .with(Note::fact("nothing was changed; --force stores the newline"))
+                .with(Note::background("`vim -b` appends no newline"))
+                .with(Note::hint("to store your edit without the newline").run(command)));
         }
         put(self.store, self.path.as_ref(), saved.clone(), MissingBucket::Refuse).map_err(|e| {
             let command = self.command_with(&format!("cp {file}"));
-            Failure::new(e.what(), "Nothing was changed.")
-                .with_alternative_line(format!("Fix the cause, then store your text: {command}"))
+            Failure::of(e.what())
+                .with(Note::fact("nothing was changed"))
+                .with(Note::hint("fix the cause, then store your text").run(command))
         })?;
         self.text = Some(saved);
         Ok(())
@@ -239,11 +272,7 @@ impl<'a> Editor<'a> {
 
     /// Returns the user's command with another editor. Unlike a `boltfs put`, it has all options.
     fn command_with(&self, editor: &str) -> String {
-        format!(
-            "EDITOR={} {}",
-            crate::host::text::quote::always_quoted(&editor),
-            self.request.command_line
-        )
+        format!("EDITOR={} {}", always_quoted(&editor), self.request.command_line)
     }
 
     /// Decides as a mount does when its command exits. At a terminal, the user can also correct an
@@ -256,8 +285,7 @@ impl<'a> Editor<'a> {
         let refusal = store.refusal(&store.vfs().staged_snapshot(), CommitPolicy::default());
         let mut reasons = Vec::new();
         if status != 0 {
-            reasons
-                .push(format!("the editor ended with exit status {status}, after it had saved."));
+            reasons.push(format!("the editor ended with exit status {status}, after it had saved"));
         }
         reasons.extend(match &refusal {
             Some(refusal) => Some(refusal.what().to_owned()),
@@ -298,20 +326,52 @@ fn has_appended_newline(original: &[u8], saved: &[u8]) -> bool {
     saved.len() != original.len() || (body.last() == original.last() && !original.starts_with(body))
 }
 
-/// Returns the key at `typed` and its text, which is `None` for a new key.
-fn read_key(store: &Store, typed: &OsStr) -> Result<(PathEntry, Option<Vec<u8>>)> {
-    let vfs = store.vfs();
-    let path = resolve_etcd_key(store, typed);
+/// Returns `path` without `..`. As in a mount, each `..` leaves a bucket, which `verify_bucket`
+/// gets.
+///
+/// # Errors
+/// A `..` leaves the database, or `verify_bucket` fails.
+pub fn resolve_dot_dot(
+    path: &OsStr,
+    verify_bucket: impl Fn(&OsStr) -> Result<()>,
+) -> Result<OsString> {
+    let components = path_components(path);
+    if !components.contains(&&b".."[..]) {
+        return Ok(path.to_owned());
+    }
+    let mut names = Vec::new();
+    for name in components {
+        if name != b".." {
+            names.push(name);
+        } else if names.is_empty() {
+            let what = format!("{} leads out of the database", path.maybe_quote());
+            return Err(Failure::new(what, "give the path from the root, as BUCKET/KEY"));
+        } else {
+            verify_bucket(OsStr::from_bytes(&[&names.join(&b'/')[..], b"/"].concat()))?;
+            names.pop();
+        }
+    }
+    if requires_bucket(path) {
+        names.push(b"");
+    }
+    Ok(OsString::from_vec(names.join(&b'/')))
+}
+
+/// Returns the requested entry and its text, which is `None` for a new key and for a bucket.
+fn find_entry(store: &Store, request: &EditRequest<'_>) -> Result<(PathEntry, Option<Vec<u8>>)> {
+    let (vfs, typed) = (store.vfs(), request.path);
+    let path = resolve_dot_dot(&resolve_etcd_key(store, typed), |bucket| {
+        find_exact(store, bucket)?.map(drop).ok_or_else(|| not_found_failure(store, bucket))
+    })?;
     if let Some(entry) = find_exact(store, &path)? {
         let shown = entry.display_path();
         let text = read_value(&vfs, &entry).map_err(|e| vfs_failure(store, &shown, &e))?;
-        if text.is_none() {
-            let database = store.path().maybe_quote();
-            let shown = shown.maybe_quote();
-            let next = format!("List it: boltfs ls {database} {shown}");
-            return Err(Failure::new(format!("{shown} is a bucket"), next));
-        }
         return Ok((entry, text));
+    }
+    let is_mistyped = || !requires_bucket(&path) && find_existing(&vfs, path.as_bytes()).is_some();
+    if !request.force && is_mistyped() {
+        let hint = Note::hint("to create a key with exactly this name, add --force");
+        return Err(not_found_failure(store, &path).with(hint));
     }
     // Create the key on trial, so that a path that cannot be stored fails before the user types.
     put(store, &path, Vec::new(), MissingBucket::Refuse)?;
@@ -323,6 +383,7 @@ fn read_key(store: &Store, typed: &OsStr) -> Result<(PathEntry, Option<Vec<u8>>)
 fn unreadable(file: &Path, e: &io::Error) -> Failure {
     Failure::new(
         format!("cannot read the editor's file {}: {e}", file.maybe_quote()),
-        "Nothing was changed. To delete a key, use boltfs rm.",
+        "to delete a key, use `boltfs rm`",
     )
+    .with(Note::fact("nothing was changed"))
 }

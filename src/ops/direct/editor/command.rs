@@ -1,13 +1,23 @@
 //! The command line that starts the user's editor.
 
 use std::env;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStringExt;
 use std::path::Path;
 
 /// Returns the command that opens `file` in `$EDITOR`, else `$VISUAL`, else vi. As for git, the
 /// variable is a shell command to which the file is appended.
 pub fn to_edit(file: &Path) -> Vec<OsString> {
+    with_operand(br#" "$1""#, file.as_os_str())
+}
+
+/// Like [`to_edit`], as the COMMAND of a mount that has `path`.
+pub fn to_edit_in_mount(path: &OsStr) -> Vec<OsString> {
+    with_operand(br#" "$BOLTFS_MOUNT/$1""#, path)
+}
+
+/// Appends `operand` to the editor. In that shell text, `$1` is `path`.
+fn with_operand(operand: &[u8], path: &OsStr) -> Vec<OsString> {
     let editor = ["EDITOR", "VISUAL"]
         .into_iter()
         .filter_map(env::var_os)
@@ -17,8 +27,8 @@ pub fn to_edit(file: &Path) -> Vec<OsString> {
     // Where possible, the editor replaces the shell, so that it gets the signals that boltfs
     // forwards. A shell that stays must survive the Ctrl-C that is typed in the editor.
     let start = if is_one_program(&editor) { "exec " } else { "trap : INT QUIT; " };
-    let script = OsString::from_vec([start.as_bytes(), &editor, b" \"$1\""].concat());
-    vec!["/bin/sh".into(), "-c".into(), script, "sh".into(), file.into()]
+    let script = OsString::from_vec([start.as_bytes(), &editor, operand].concat());
+    vec!["/bin/sh".into(), "-c".into(), script, "sh".into(), path.into()]
 }
 
 /// Returns true if `command` certainly means the same after `exec`.

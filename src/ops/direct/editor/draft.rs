@@ -27,10 +27,10 @@ impl Draft {
         let (parent, next) = if is_secret {
             (
                 PathBuf::from(MEMORY_DIR),
-                "Plaintext is not written to a disk: use boltfs cat and boltfs put.",
+                "plaintext is never written to a disk; use `boltfs cat` and `boltfs put`",
             )
         } else {
-            (std::env::temp_dir(), "Choose another location: TMPDIR=DIRECTORY boltfs edit …")
+            (std::env::temp_dir(), "set TMPDIR to another directory")
         };
         let failure = |e: io::Error| {
             Failure::new(format!("cannot create a file in {}: {e}", parent.maybe_quote()), next)
@@ -68,7 +68,7 @@ impl Draft {
     /// Removes the directory.
     pub fn remove(self) {
         if let Err(e) = fs::remove_dir_all(&self.directory) {
-            log::warn!("{}: {e}: remove it yourself", self.directory.maybe_quote());
+            log::warn!("cannot remove {}: {e}", self.directory.maybe_quote());
         }
     }
 }
