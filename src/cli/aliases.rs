@@ -32,7 +32,8 @@ Usage: boltfs edit [FLAGS] <DB> <PATH>
 
 Arguments:
   <DB>    Database file, etcd snapshot or etcd data directory
-  <PATH>  The key: BUCKET/KEY, or an etcd key with its leading slash
+  <PATH>  The key: BUCKET/KEY, or an etcd key with its leading slash. For a bucket, and with
+          --salvage, DB is mounted, and the editor gets the path in the mount
 
 Example: boltfs edit db members/dd212e7b59732e04
 ";
