@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::RELEASED;
+use super::{RELEASED, assert_commits_the_edits_of_0_4_0};
 use crate::common::case::Case;
 use crate::common::steps::at_each_step;
 
@@ -87,12 +87,8 @@ fn assert_completes_interrupted_apply(case: &Case) {
 /// With `--values json`, the file of a gob value holds the stored bytes.
 #[test]
 fn an_export_of_0_4_0_keeps_gob_binary() {
-    let case = export_of("0.4.0");
-    case.sh_ok(
-        "cp out/jobs/0x0000000000000002 edited
-         boltfs apply out
-         boltfs cat db jobs/0x0000000000000002 | cmp - edited
-         boltfs cat --values all db jobs/0x0000000000000002 | grep '\"queued\"'
-         boltfs cat --decoded db settings/smtp | grep 587",
+    assert_commits_the_edits_of_0_4_0(
+        &export_of("0.4.0"),
+        r#"jq -e '.values == "json"' out/.boltfs/origin; boltfs apply out"#,
     );
 }

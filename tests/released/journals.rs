@@ -4,7 +4,7 @@
 
 use std::fs;
 
-use super::RELEASED;
+use super::{RELEASED, assert_commits_the_edits_of_0_4_0};
 use crate::common::case::Case;
 
 /// Returns a database and its journal, as a killed mount of `version` left them. That mount had
@@ -76,15 +76,12 @@ fn a_partial_recovery_of_a_journal_of_0_3_0_skips_nothing() {
 #[test]
 fn a_partial_write_to_gob_of_0_4_0_is_never_replayed_onto_json() {
     for recover in ["--recover", "--recover-partial"] {
-        killed_mount("0.4.0").sh_ok(&format!(
-            "k=jobs/0x0000000000000002
-             boltfs cat db $k | LC_ALL=C sed s/failed/queued/ >expected
-             not boltfs {recover} --values all db mnt 2>msgs
-             grep 'Use --values json' msgs
+        let lines = format!(
+            "not boltfs {recover} --values all db mnt 2>msgs
+             grep -e '--values json' msgs
              boltfs {recover} --values json db mnt
-             boltfs umount mnt
-             boltfs cat db $k | cmp - expected
-             boltfs cat --decoded db settings/smtp | grep 587"
-        ));
+             boltfs umount mnt"
+        );
+        assert_commits_the_edits_of_0_4_0(&killed_mount("0.4.0"), &lines);
     }
 }

@@ -25,3 +25,8 @@ fn the_json_keys_of_0_2_0_are_printed() {
 fn the_json_keys_of_0_3_0_are_printed() {
     assert_keys_are_printed("0.3.0", include_str!("0.3.0/json-keys.txt"));
 }
+
+#[test]
+fn the_json_keys_of_0_4_0_are_printed() {
+    assert_keys_are_printed("0.4.0", include_str!("0.4.0/json-keys.txt"));
+}

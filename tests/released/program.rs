@@ -8,7 +8,7 @@
 //! | f34a799 | 0.1.0 | `0.2.0`, which has its flags, and its format 2 of journals and exports |
 //! | 41eb179 | 0.2.0 | `0.2.0`: also JSON keys |
 //! | c657931 | 0.3.0 | `0.3.0`: also a dump, and format 3 of exports |
-//! | 63d6d7b | 0.4.0 | `0.4.0`: a journal and an export of `--values json` with an edited gob value |
+//! | 63d6d7b | 0.4.0 | `0.4.0`: its journal and export have `--values json` and an edited gob value |
 
 mod dumps;
 mod exports;
@@ -18,5 +18,28 @@ mod journals;
 #[cfg(feature = "mount")]
 mod json_keys;
 
+use crate::common::case::Case;
+use crate::common::fs::value;
+use crate::common::oracle;
+
 /// The directory with the files of each version.
 const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released");
+
+/// Runs `lines`, which must commit the two edits in the journal and the export of 0.4.0 and nothing
+/// else: the status in a gob value, and the port in a protobuf value. bbolt and Go read the result.
+fn assert_commits_the_edits_of_0_4_0(case: &Case, lines: &str) {
+    let (jobs, settings, id) = ([b"jobs".to_vec()], [b"settings".to_vec()], 2_u64.to_be_bytes());
+    let mut expected = case.content();
+    let mut job = expected.value(&jobs, &id).unwrap().to_vec();
+    let status = job.windows(6).position(|bytes| bytes == b"failed").unwrap();
+    job[status..status + 6].copy_from_slice(b"queued");
+    expected.bucket_mut(&jobs).unwrap().nodes.insert(id.to_vec(), value(job));
+    let smtp = value(b"\x0a\x10mail.example.net\x10\xcb\x04");
+    expected.bucket_mut(&settings).unwrap().nodes.insert(b"smtp".to_vec(), smtp);
+
+    case.sh_ok(lines);
+    expected.assert_same(&case.content(), "after the commit");
+    let go = oracle::program().display();
+    let job = case.sh_ok(&format!("boltfs cat db jobs/0x0000000000000002 | '{go}' gob-job"));
+    assert!(job.text().contains(r#""Status":"queued""#), "{job}");
+}

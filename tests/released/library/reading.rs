@@ -4,7 +4,9 @@ use std::fs::File;
 use std::sync::Arc;
 
 use boltfs::bolt::page::{Child, Page};
-use boltfs::bolt::{Bucket, BucketMut, BucketRef, Cursor, Db, Element, Map, survive_lost_bytes};
+use boltfs::bolt::{
+    Bucket, BucketMut, BucketRef, Cursor, Db, Element, Map, Range, survive_lost_bytes,
+};
 
 use super::{create_database, open_snapshot};
 
@@ -100,4 +102,16 @@ fn a_file_is_mapped() {
     map.give_up();
     assert!(map.has_lost(0..1));
     assert_eq!(Map::from(vec![7])[..], [7]);
+}
+
+/// These items came with 0.3.0. 0.4.0 has added none.
+#[test]
+fn a_database_is_created_and_a_range_is_read() {
+    let (directory, path) = create_database();
+    assert!(Db::create(directory.path().join("new")).unwrap().check().is_sound());
+    let state = open_snapshot(&path);
+    let bucket = state.root().bucket(b"b").unwrap().unwrap();
+    let range: Range<'_> = bucket.range(&b"one"[..]..&b"two"[..]);
+    let keys: Vec<_> = range.rev().map(|element| element.unwrap().key).collect();
+    assert_eq!(keys, [&b"three"[..], b"one"]);
 }
