@@ -33,7 +33,7 @@ use crate::bolt::survive_lost_bytes;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind};
 use crate::host::process::command::{self, EXECUTE};
-use crate::host::terminal::logging::{self};
+use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::{say, say_note};
 use crate::host::terminal::stdout::print;
@@ -96,7 +96,7 @@ fn run_with(args: &[OsString], process: Process) -> u8 {
     let (cli, matches) = match parse(args) {
         Ok(parsed) => parsed,
         Err(e) => {
-            let hint = e.use_stderr().then(|| suggestions::misplaced_database(args)).flatten();
+            let hint = e.use_stderr().then(|| suggestions::after_failure(args)).flatten();
             let status = usage(e);
             hint.iter().for_each(say_note);
             return status;
@@ -105,7 +105,7 @@ fn run_with(args: &[OsString], process: Process) -> u8 {
     invocation::record(args, &matches, is_valid);
     logging::start(cli.verbose);
     dispatch(cli, args, process).unwrap_or_else(|Failed { failure, status }| {
-        say(match suggestions::misplaced_database(args) {
+        say(match suggestions::after_failure(args) {
             Some(hint) => Failure::new(failure.what(), hint),
             None => with_snapshot_hint(failure),
         });

@@ -38,11 +38,12 @@ pub fn record(args: &[OsString], matches: &ArgMatches, is_valid: fn(&[OsString])
     };
     let databases = match name {
         // `--wal-dir` is that of the target, and the other options are for the source.
-        "restore" => [
+        "restore" if !restores_in_place(matches) => [
             named("directory", |option| option.flag == "--wal-dir"),
             named("source", |option| option.flag != "--wal-dir"),
         ]
         .concat(),
+        "restore" => named("directory", |_| true),
         // A single operand may be a mount that does not answer.
         "diff" if matches.contains_id("new") => {
             [named("old", |_| true), named("new", |_| true)].concat()
@@ -54,6 +55,12 @@ pub fn record(args: &[OsString], matches: &ArgMatches, is_valid: fn(&[OsString])
     if is_given(matches, "json") {
         invocation::set_reader(Reader::Elsewhere);
     }
+}
+
+/// Returns true if the source of `etcd restore` is its target.
+fn restores_in_place(matches: &ArgMatches) -> bool {
+    let named = |id| paths(matches, id).next().map(|typed| name_database(typed, Vec::new()));
+    named("source").zip(named("directory")).is_some_and(|(from, to)| to.is_at(&from.resolved))
 }
 
 fn is_given(matches: &ArgMatches, id: &str) -> bool {

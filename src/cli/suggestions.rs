@@ -170,9 +170,28 @@ fn is_accepted(args: &[OsString]) -> bool {
     boltfs.try_get_matches_from(line).err().is_none_or(|e| !e.use_stderr())
 }
 
+/// Returns a hint for `args` that have failed, if they have a database in the wrong place. The
+/// guess comes after the failure, so that it changes no exit status.
+pub fn after_failure(args: &[OsString]) -> Option<Note> {
+    misplaced_database(args).or_else(|| unknown_command(args))
+}
+
+/// Returns a hint if a word that is no file precedes a database. A database is no mount point, so
+/// the word was meant as a command.
+fn unknown_command(args: &[OsString]) -> Option<Note> {
+    let boltfs = definition();
+    let &[first, second, ..] = &operand_indices(args, &boltfs)[..] else { return None };
+    let word = args[first].to_str().filter(|word| may_be_command(word))?;
+    let is_unknown = boltfs.find_subcommand(word).is_none() && !exists(&args[first]);
+    (is_unknown && is_certainly_database(Path::new(&args[second]))).then(|| {
+        Note::hint(format!("{word} is no command either; list them"))
+            .run(CommandLine::mount().flag("--help"))
+    })
+}
+
 /// Returns the corrected command line as a hint, if the first operand of a subcommand cannot be
-/// the database and a later one is. Only for `args` that have failed: the guess changes no result.
-pub fn misplaced_database(args: &[OsString]) -> Option<Note> {
+/// the database and a later one is.
+fn misplaced_database(args: &[OsString]) -> Option<Note> {
     let boltfs = definition();
     let mut command = &boltfs;
     let mut start = 0;
@@ -412,15 +431,7 @@ fn interpret_unknown_word(
         closest_command(word, boltfs)
             .map(|command| suggest_line_or_help("try", command, &other_args))
     };
-    // A database is no mount point, so the word was meant as a command.
-    let precedes_database = || {
-        let first = operand_indices(&other_args, boltfs).first().copied();
-        first.is_some_and(|at| is_certainly_database(Path::new(&other_args[at])))
-    };
-    let hint = aliases::suggestion(word, &other_args).or_else(correct_typo).or_else(|| {
-        let help = CommandLine::mount().flag("--help");
-        precedes_database().then(|| Note::hint("list the commands").run(help))
-    })?;
+    let hint = aliases::suggestion(word, &other_args).or_else(correct_typo)?;
     Some(mistake(format!("{word} is neither a file nor a command"), [hint]))
 }
 
@@ -462,12 +473,6 @@ fn exists(path: &OsStr) -> bool {
 /// Returns true if `word` could be meant as a command: file names usually contain `.` or `/`.
 fn may_be_command(word: &str) -> bool {
     !word.contains(['/', '.'])
-}
-
-/// Joins arguments into a shell-quoted command line.
-pub fn shell_join(args: &[OsString]) -> String {
-    let words: Vec<_> = args.iter().map(|arg| arg.maybe_quote().to_string()).collect();
-    words.join(" ")
 }
 
 /// The kinds of typos, the likeliest first: "stauts" and "staus" mean status, not stats.

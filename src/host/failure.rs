@@ -99,29 +99,6 @@ impl Failure {
         Failure { kind, ..self }
     }
 
-    /// OLD API, to be deleted.
-    pub fn with_lines(
-        what: impl Into<String>,
-        lines: impl IntoIterator<Item: Into<String>>,
-    ) -> Self {
-        Failure::of(what).with_all(lines.into_iter().map(Note::hint))
-    }
-
-    /// OLD API, to be deleted.
-    pub fn with_words_after(self, _: &str, _: &str) -> Self {
-        self
-    }
-
-    /// OLD API, to be deleted.
-    pub fn with_alternative(self, line: impl Into<String>) -> Self {
-        self.with(Note::hint(line))
-    }
-
-    /// OLD API, to be deleted.
-    pub fn with_alternative_line(self, line: impl Into<String>) -> Self {
-        self.with(Note::hint(line))
-    }
-
     /// Returns the statement alone, for a caller that gives other advice.
     pub fn what(&self) -> &str {
         &self.message.text

@@ -44,7 +44,8 @@ pub struct NamedDatabase {
 }
 
 impl NamedDatabase {
-    fn is_at(&self, path: &Path) -> bool {
+    /// Returns true if `path` names this database.
+    pub fn is_at(&self, path: &Path) -> bool {
         path == self.typed || path == self.resolved || self.other_paths.iter().any(|p| p == path)
     }
 }

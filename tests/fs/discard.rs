@@ -29,5 +29,5 @@ fn a_refused_write_through_a_mapping_is_reported() {
 
     let reports: Vec<_> = fs.vfs.take_refused_mappings().into_iter().collect();
     assert_eq!(reports.len(), 1);
-    assert!(reports[0].starts_with("b/k: "), "{reports:?}");
+    assert!(reports[0].text.starts_with("b/k: "), "{reports:?}");
 }

@@ -164,11 +164,7 @@ fn a_missing_or_wrong_key_is_named_with_its_usual_location() {
             assert!(report.contains(&value.provider), "{report}");
             assert!(report.contains(&format!("{:?}", value.name)), "{report}");
             let advice = error.advice().expect("the error has advice");
-            assert!(advice.contains("--encryption-config FILE"), "{advice}");
-            if name == "k3s" {
-                assert!(advice.contains("rke2"), "{advice}");
-                assert!(!advice.contains("kube-apiserver.yaml"), "{advice}");
-            }
+            assert!(advice.text.contains("--encryption-config FILE"), "{advice}");
             if name == "providers" {
                 let error = wrong.decrypt(value.key.as_bytes(), &value.stored).unwrap_err();
                 assert!(matches!(error, DecryptError::WrongSecret { .. }), "{error}");

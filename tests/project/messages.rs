@@ -63,7 +63,10 @@ fn paths_and_commands_do_not_count() {
 fn advised_commands_are_built_by_command_line() {
     let by_hand = Regex::new(r#"boltfs (?:etcd )?(?:-*[a-z-]+ )?(?:-[a-z-]+ )*\{"#).unwrap();
     let mut found = Vec::new();
-    for file in files(&["src"], "rs").iter().filter(|file| !file.path.ends_with("tests.rs")) {
+    // A unit test passes the templates of the aliases to the parser.
+    let is_exempt =
+        |file: &File| file.path.ends_with("tests.rs") || file.path.ends_with("aliases.rs");
+    for file in files(&["src"], "rs").iter().filter(|file| !is_exempt(file)) {
         let product = file.text.split("#[cfg(test)]\nmod tests").next().unwrap();
         let lines = product.lines().filter(|line| !line.trim_start().starts_with("//"));
         let lines = lines.filter(|line| by_hand.is_match(line));

@@ -53,7 +53,6 @@ fn the_parser_accepts_every_guess() {
 fn an_unknown_command_gets_the_line_that_was_meant() {
     for (line, expected) in [
         ("count DB users", "to count the keys: boltfs stats DB users"),
-        ("frobnicate DB users", "list the commands: boltfs --help"),
         ("etcd del DB /k", "to delete a key: boltfs rm DB /k"),
         ("etcd rm DB /k /l", "to delete a key: boltfs rm DB /k /l"),
         ("etcd delete DB k", "see: boltfs rm --help"),
@@ -71,6 +70,14 @@ fn an_unknown_command_gets_the_line_that_was_meant() {
     for line in ["etcd get DB /k", "etcd --help", "etcd frobnicate DB"].map(with_database) {
         assert_eq!(meaning_of(&line), Meaning::Run(words(&line)));
     }
+}
+
+#[test]
+fn a_word_before_a_database_is_taken_for_a_command() {
+    let hint = |line| after_failure(&words(&with_database(line)))?.command;
+    assert_eq!(hint("frobnicate DB users").as_deref(), Some("boltfs --help"));
+    assert_eq!(hint("ls DB users"), None);
+    assert_eq!(hint("missing src"), None);
 }
 
 #[test]

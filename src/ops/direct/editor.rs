@@ -24,7 +24,7 @@ use super::path::{
     resolve_etcd_key,
 };
 use super::steps::read_all;
-use super::value::{ValuesHint, read_value};
+use super::value::{EncryptedValues, ValuesHint, read_value};
 use super::vfs_failure;
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::finish::{self, FinalAction};
@@ -176,6 +176,9 @@ impl<'a> Editor<'a> {
         let hint = ValuesHint::new(&store.vfs(), true);
         hint.meet(text.as_deref().unwrap_or_default());
         hint.print();
+        let mut encrypted = EncryptedValues::default();
+        encrypted.meet(&store.vfs(), &entry.path, text.as_deref().unwrap_or_default());
+        encrypted.warning_by_name("not decrypted").into_iter().for_each(say);
         let is_secret = store.vfs().is_encrypted_in_journal(entry.attr.ino);
         let draft = Draft::create(OsStr::from_bytes(&entry.name), text.clone(), is_secret)?;
         Ok(Editor { store, request, path: entry.path, draft, text, was_killed: false })
