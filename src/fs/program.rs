@@ -14,21 +14,21 @@
 pub mod names;
 pub mod step;
 pub mod tree;
+mod undecryptable;
 pub mod wal;
 
 use std::any::Any;
-use std::fmt::{self, Debug, Display};
+use std::fmt::{self, Debug};
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use serde_json::Value;
 
 use crate::bolt::{Element, Snapshot};
-use crate::host::terminal::logging;
-use crate::host::terminal::message::{Message, Note};
 use crate::value::name::NameStyle;
 use tree::Tree;
 pub use tree::{HistorySource, OpenError};
+pub use undecryptable::Undecryptable;
 
 /// An application that stores its own keys in its database.
 pub trait Program: Sync {
@@ -223,28 +223,6 @@ impl PartialEq for dyn Keyring {
 }
 
 impl Eq for dyn Keyring {}
-
-/// The reason why a value cannot be decrypted.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Undecryptable {
-    /// A phrase that can follow "is": `encrypted with …`.
-    pub why: String,
-    /// The next step, if there is one.
-    pub advice: Option<Note>,
-}
-
-impl Undecryptable {
-    /// Warns that the user sees ciphertext. `subject` precedes the reason, and ends in its verb.
-    pub fn warn(&self, subject: &str) {
-        logging::log(&Message::warning(format!("{subject} {self}")).with_all(self.advice.clone()));
-    }
-}
-
-impl Display for Undecryptable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.why)
-    }
-}
 
 // The text formats in which users read and edit an application's objects.
 

@@ -1,6 +1,7 @@
 //! Crash recovery: finds the journal of a killed mount, and recovers its edits, drops them, or
 //! refuses the mount because they do not fit the database.
 
+pub mod command;
 pub mod content;
 pub mod discard;
 pub mod journal_file;
@@ -29,9 +30,8 @@ use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
 use journal_file::{JournalOpenError, abandoned_output};
 use journal_state::{JournalDamage, JournalRelation, relation_of};
-use refusals::{
-    Decision, RECOVER, ask_about_edits, journal_advice, nothing_changed, recover_command,
-};
+use command::{RECOVER, recover_command};
+use refusals::{Decision, ask_about_edits, journal_advice, nothing_changed};
 use resume::{DAMAGED, LeftoverJournal, journal_file, keep_journal_copy, recover, recover_partial};
 use uncommitted::{Relation, Uncommitted, warn_of_hidden, warn_of_orphan, warn_of_orphan_recovery};
 pub use uncommitted::{refuse_if_journal_exists, warn_of_edits};

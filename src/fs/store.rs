@@ -20,7 +20,7 @@ use super::database::doubt::Doubts;
 use super::database::{OpenDatabase, OpenMode};
 use super::overlay::{Owner, ViewOptions};
 use super::program::OpenError;
-use super::recovery::refusals::{RECOVER, recover_command_for};
+use super::recovery::command::{RECOVER, recover_command_for};
 use super::vfs::options::{Mode, MountInfo};
 use super::vfs::{self, Committing, StagedSnapshot, Vfs};
 use crate::bolt::{CommitError, Committed, DbFile, Disk, Meta, Metas, check};

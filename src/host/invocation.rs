@@ -116,6 +116,8 @@ impl Invocation {
     fn typed(&self, path: &Path) -> Option<PathBuf> {
         let databases = self.databases.iter().map(|db| (db.resolved.clone(), db.typed.as_path()));
         let ancestors = self.paths.iter().flat_map(|typed| typed.ancestors());
+        // Of `.` and the empty path, which are the same prefix, the user has typed the first.
+        let ancestors = ancestors.collect::<Vec<_>>().into_iter().rev();
         let ancestors = ancestors.filter_map(|typed| Some((self.absolute(typed)?, typed)));
         let (prefix, typed) = ancestors
             .chain(databases)

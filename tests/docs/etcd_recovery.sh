@@ -104,7 +104,7 @@ running_member_without_database() {
 
 run_printed_rescue() {
     not 2 boltfs check DIR 2>"$scratch/advice"
-    bash -ec "$(tail -n 1 "$scratch/advice")"
+    bash -ec "$(grep -o 'kill -STOP .*' "$scratch/advice")"
     await_etcd_exit
 }
 

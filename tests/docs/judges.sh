@@ -77,5 +77,6 @@ start_blog() {
     "$scratch/blog" churn db 8 20 >"$scratch/ready" 2>&1 </dev/null &
     until [[ -s $scratch/ready ]]; do sleep 0.05; done
     mask 'transaction [0-9]+' 'transaction 412'
-    mask '\([0-9.]+ KiB\): .*' '(212 KiB): its application kept committing meanwhile'
+    mask '\([0-9.]+ KiB\)' '(212 KiB)'
+    mask 'no commit ended .*|the file system cloned .*' 'its application kept committing meanwhile'
 }

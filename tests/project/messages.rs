@@ -13,6 +13,11 @@ const MAX_LINE_LEN: usize = 100;
 const PROGRAMS: &str = "boltfs|cat|chmod|chown|cp|etcdctl|etcdutl|flock|fusermount3|kill|kubectl|\
     mkdir|mv|rm|setfattr|sudo|systemctl|tail|umount|EDITOR=[^ ]*";
 
+/// The words of the subcommands of boltfs.
+const COMMANDS: &str = "apply|cat|check|commit|compact|diff|discard|du|dump|edit|etcd|export|get|\
+    grep|journal|load|log|ls|mv|put|redact|repair|restore|rm|salvage|sequence|shell|snapshot|stats|\
+    status|umount|undelete|undo|wipe";
+
 /// Returns the length of `line` without its paths, and without the command at its end.
 fn prose_len(line: &str) -> usize {
     static SKIPPED: LazyLock<Regex> =
@@ -61,7 +66,7 @@ fn paths_and_commands_do_not_count() {
 /// A command that is formatted by hand lacks the user's options, and no parser sees it.
 #[test]
 fn advised_commands_are_built_by_command_line() {
-    let by_hand = Regex::new(r#"boltfs (?:etcd )?(?:-*[a-z-]+ )?(?:-[a-z-]+ )*\{"#).unwrap();
+    let by_hand = Regex::new(&format!(r"boltfs (?:(?:{COMMANDS}|-[a-z-]+) )+\{{")).unwrap();
     let mut found = Vec::new();
     // A unit test passes the templates of the aliases to the parser.
     let is_exempt =

@@ -8,7 +8,7 @@ use crate::fs::database::directory::verify_writable;
 use crate::fs::journal;
 use crate::fs::recovery::journal_file::is_in_use;
 use crate::fs::recovery::journal_state;
-use crate::fs::recovery::refusals::{RECOVER, recover_command};
+use crate::fs::recovery::command::{RECOVER, recover_command};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;

@@ -191,11 +191,11 @@ fn try_commit(store: &Store, policy: CommitPolicy) -> Result<CommitReport> {
             CommitReport::done(with_target(&format!("nothing{more} to commit"), store))
         }
         Ok(Some(outcome)) => {
-            let text = describe_outcome(&outcome, store.target(), store.path());
+            let message = describe_outcome(&outcome, store.target(), store.path());
             let mut notes = outcome.notes;
             undo = outcome.undo;
             notes.retain(|note| Some(note) != undo.as_ref());
-            CommitReport::done(Message::outcome(text).with_all(notes))
+            CommitReport::done(message.with_all(notes))
         }
         Err(failure) => return Err(with_outcome(NOT_COMMITTED, &failure)),
     };

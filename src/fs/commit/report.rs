@@ -93,18 +93,14 @@ fn describe_key_space(keys: &KeyStats) -> String {
     } else {
         format!("revisions {first} to {last}")
     };
-    let compacts = if keys.compacts {
-        format!("; {program} compacts up to there when it starts")
-    } else {
-        String::new()
-    };
     let changes = [(keys.added, "added"), (keys.changed, "changed"), (keys.deleted, "deleted")];
     let changes = list_counts(None, changes).unwrap_or_else(|| "unchanged".to_owned());
-    format!("{program} keys: {changes}, {revisions}{compacts}")
+    format!("{program} keys: {changes}, {revisions}")
 }
 
-/// Returns the first line of the report of a commit to `target`.
-pub(super) fn describe_outcome(outcome: &CommitOutcome, target: &Path, database: &Path) -> String {
+/// Returns the outcome of a commit to `target`. Counts that would make the line too long follow it.
+pub(super) fn describe_outcome(outcome: &CommitOutcome, target: &Path, database: &Path) -> Message {
+    const MAX_COUNTS_LEN: usize = 60;
     let CommitOutcome { txid, stats, keys, .. } = outcome;
     let done = if outcome.dry { "dry run: would commit" } else { "committed" };
     let copy = if target == database {
@@ -127,23 +123,18 @@ pub(super) fn describe_outcome(outcome: &CommitOutcome, target: &Path, database:
         keys.as_ref().map(describe_key_space),
         list_counts(Some("bucket"), buckets),
     ];
-    let parts: Vec<_> = parts.into_iter().flatten().collect();
-    let changes = if parts.is_empty() { "no key changed".to_owned() } else { parts.join("; ") };
-    format!("{done} transaction {txid} to {}{copy}: {changes}", target.maybe_quote())
-}
-
-/// Returns the notes for edits to the key space of a cluster with several `members`. Some of them
-/// may be former members that a restore has left in the database.
-pub(super) fn several_members(members: usize) -> Vec<Note> {
-    if members <= 1 {
-        return Vec::new();
+    let mut parts = parts.into_iter().flatten().peekable();
+    let mut changes = parts.next().unwrap_or_else(|| "no key changed".to_owned());
+    while let Some(part) = parts.next_if(|part| changes.len() + part.len() <= MAX_COUNTS_LEN) {
+        changes = format!("{changes}; {part}");
     }
-    vec![
-        Note::warning(format!("the database names {members} members that have started")),
-        Note::hint(
-            "restore each that is still in the cluster from this file, or they serve different data",
-        ),
-    ]
+    let compaction = keys.as_ref().filter(|keys| keys.compacts).map(|keys| {
+        Note::fact(format!("{} compacts up to there when it starts", keys.program))
+    });
+    let target = target.maybe_quote();
+    Message::outcome(format!("{done} transaction {txid} to {target}{copy}: {changes}"))
+        .with_all(parts.map(Note::detail))
+        .with_all(compaction)
 }
 
 /// Returns a warning if `program` could start from the state `before` but cannot from `now`.
@@ -257,13 +248,13 @@ mod tests {
         let stats = Stats { keys_changed: 1, keys_deleted: 2, ..Stats::default() };
         let outcome = CommitOutcome { txid: 1234, stats, keys: None, ..CommitOutcome::default() };
         assert_eq!(
-            describe_outcome(&outcome, Path::new("/db"), Path::new("/db")),
+            describe_outcome(&outcome, Path::new("/db"), Path::new("/db")).text,
             "committed transaction 1234 to /db: 1 key changed, 2 deleted"
         );
         let stats = Stats { keys_added: 1, buckets_added: 1, ..Stats::default() };
         let outcome = CommitOutcome { txid: 1, stats, keys: None, ..CommitOutcome::default() };
         assert_eq!(
-            describe_outcome(&outcome, Path::new("/db"), Path::new("/db")),
+            describe_outcome(&outcome, Path::new("/db"), Path::new("/db")).text,
             "committed transaction 1 to /db: 1 key added; 1 bucket added"
         );
     }

@@ -32,7 +32,6 @@ use super::disks::DryRunDisk;
 use super::edit_notes::{CommitNotes, inspection_failed};
 use super::errors::{OUTCOME_UNKNOWN, check_advice, replaced_failure};
 use super::proof::VerifyingDisk;
-use super::report;
 use super::request::CommitPolicy;
 use super::write::{Target, catch_panic, write};
 use crate::bolt::writer::{self, Stats};
@@ -189,7 +188,7 @@ impl Store {
             stats.keys_changed = stats.keys_changed.saturating_sub(keys.elements_changed);
         }
         if written.prior.is_none() && keys.is_some() && self.commit_target.is_none() {
-            notes.extend(report::several_members(self.vfs.member_count()));
+            notes.extend(several_members(self.vfs.member_count()));
         }
 
         let outcome =
@@ -421,6 +420,20 @@ impl Store {
         };
         Err(self.not_committed(&CommitError::Changed { what }))
     }
+}
+
+/// Returns the notes for edits to the key space of a cluster with several `members`. Some of them
+/// may be former members that a restore has left in the database.
+fn several_members(members: usize) -> Vec<Note> {
+    if members <= 1 {
+        return Vec::new();
+    }
+    vec![
+        Note::warning(format!("the database names {members} members that have started")),
+        Note::hint(
+            "restore each that is still in the cluster from this file, or they serve different data",
+        ),
+    ]
 }
 
 #[cfg(test)]

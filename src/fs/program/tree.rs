@@ -8,8 +8,8 @@ use std::any::Any;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt;
 
-use super::Undecryptable;
 use super::step::Level;
+use super::undecryptable::Undecryptable;
 use crate::bolt::{Bucket, Edits, Element, Error, Result, Snapshot};
 use crate::value::warning::Warning;
 

@@ -4,14 +4,14 @@ use std::fs::OpenOptions;
 use std::io::{self, BufRead, BufReader, IsTerminal, Write};
 use std::path::Path;
 
-use super::journal_state::{JournalDamage, open_to_read};
+use super::command::{RECOVER, RECOVER_PARTIAL, recover_command};
+use super::journal_state::JournalDamage;
 use super::operations::{Summary, summary};
-use crate::bolt::Map;
-use crate::fs::journal::{Origin, Reader, database_of};
+use crate::fs::journal::{Origin, database_of};
 use crate::fs::overlay::Values;
 use crate::fs::program::ObjectFormat;
 use crate::fs::store::Store;
-use crate::fs::vfs::{self, ENCRYPTS};
+use crate::fs::vfs;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::{Message, Note};
@@ -19,42 +19,8 @@ use crate::host::terminal::printer::Style;
 use crate::host::text::quote::Quotable;
 use crate::value::name::NameStyle;
 
-/// The option that recovers all edits.
-pub const RECOVER: &str = "--recover";
-/// The option that recovers the edits that still fit the database.
-pub const RECOVER_PARTIAL: &str = "--recover-partial";
-
 /// The way past a journal that keeps its edits.
 const MOVE_AWAY: &str = "to mount without them, move the journal away";
-
-/// Returns the mount of `database` with the option `how`, which recovers the edits in `journal`.
-pub fn recover_command(how: &'static str, database: &Path, journal: &Path) -> CommandLine {
-    let bytes = open_to_read(journal).and_then(|file| Map::of(&file)).ok();
-    let origin = bytes.and_then(|bytes| Some(Reader::new(&bytes)?.origin()));
-    recover_command_for(how, database, origin)
-}
-
-/// Like [`recover_command`], for edits that start from `origin`. The mount shows values as the
-/// earlier one did, whatever the options of this command are.
-pub fn recover_command_for(
-    how: &'static str,
-    database: &Path,
-    origin: Option<Origin>,
-) -> CommandLine {
-    let mut command = CommandLine::mount().flag(how).database(database).placeholder("MOUNTPOINT");
-    let Some(origin) = origin else {
-        return command;
-    };
-    command = command.without("--raw").without("--values").flag_if(origin.raw, "--raw");
-    if origin.values != Values::Binary {
-        command = command.option("--values", origin.values.name());
-    }
-    let objects = ObjectFormat::of_number(origin.objects & !ENCRYPTS);
-    if let Some(objects) = objects.filter(|&objects| objects != ObjectFormat::default()) {
-        command = command.option("--k8s", objects.name());
-    }
-    if origin.objects & ENCRYPTS == 0 { command.without("--encryption-config") } else { command }
-}
 
 /// Like [`recover_command`], for the database, the state and the destination of `store`.
 fn recover_in(store: &Store, how: &'static str, journal: &Path) -> CommandLine {

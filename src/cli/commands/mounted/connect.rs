@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::fs::journal;
 use crate::fs::recovery::journal_file::abandoned_output;
-use crate::fs::recovery::refusals::{RECOVER, recover_command};
+use crate::fs::recovery::command::{RECOVER, recover_command};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount, PathLocation};

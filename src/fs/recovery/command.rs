@@ -1,0 +1,45 @@
+//! The mount that recovers the edits of an earlier one.
+
+use std::path::Path;
+
+use super::journal_state::open_to_read;
+use crate::bolt::Map;
+use crate::fs::journal::{Origin, Reader};
+use crate::fs::overlay::Values;
+use crate::fs::program::ObjectFormat;
+use crate::fs::vfs::ENCRYPTS;
+use crate::host::command_line::CommandLine;
+
+/// The option that recovers all edits.
+pub const RECOVER: &str = "--recover";
+/// The option that recovers the edits that still fit the database.
+pub const RECOVER_PARTIAL: &str = "--recover-partial";
+
+/// Returns the mount of `database` with the option `how`, which recovers the edits in `journal`.
+pub fn recover_command(how: &'static str, database: &Path, journal: &Path) -> CommandLine {
+    let bytes = open_to_read(journal).and_then(|file| Map::of(&file)).ok();
+    let origin = bytes.and_then(|bytes| Some(Reader::new(&bytes)?.origin()));
+    recover_command_for(how, database, origin)
+}
+
+/// Like [`recover_command`], for edits that start from `origin`. The mount shows values as the
+/// earlier one did, whatever the options of this command are.
+pub fn recover_command_for(
+    how: &'static str,
+    database: &Path,
+    origin: Option<Origin>,
+) -> CommandLine {
+    let mut command = CommandLine::mount().flag(how).database(database).placeholder("MOUNTPOINT");
+    let Some(origin) = origin else {
+        return command;
+    };
+    command = command.without("--raw").without("--values").flag_if(origin.raw, "--raw");
+    if origin.values != Values::Binary {
+        command = command.option("--values", origin.values.name());
+    }
+    let objects = ObjectFormat::of_number(origin.objects & !ENCRYPTS);
+    if let Some(objects) = objects.filter(|&objects| objects != ObjectFormat::default()) {
+        command = command.option("--k8s", objects.name());
+    }
+    if origin.objects & ENCRYPTS == 0 { command.without("--encryption-config") } else { command }
+}
