@@ -235,10 +235,9 @@ impl DataDirTarget {
             return None;
         }
         let name = self.new_cluster.own_name();
-        let what = format!(
-            "a commit makes {name} the only member of a new cluster, so it would not store:"
-        );
+        let what = "a commit creates a one-member cluster, so it would not store:";
         Some(Failure::of(what).with_all(dropped_edits.into_iter().map(Note::detail)).with_all([
+            Note::fact(format!("{name} would be the only member")),
             Note::hint(
                 "take these edits back, and change members with `etcdctl member` once etcd runs",
             ),
