@@ -50,8 +50,12 @@ pub fn record(args: &[OsString], matches: &ArgMatches, is_valid: fn(&[OsString])
         }
         _ => [named("database", |_| true), named("others", |_| true)].concat(),
     };
+    let point = paths(matches, "point").next().filter(|_| name.is_empty());
     let paths = matches.ids().flat_map(|id| paths(matches, id.as_str())).cloned().collect();
-    invocation::record(Invocation { args: args.to_vec(), directory, paths, databases, is_valid });
+    let args = args.to_vec();
+    let mut typed = Invocation { args, directory, paths, databases, mount_point: None, is_valid };
+    typed.mount_point = point.and_then(|point| typed.absolute(point));
+    invocation::record(typed);
     if is_given(matches, "json") {
         invocation::set_reader(Reader::Elsewhere);
     }

@@ -356,7 +356,7 @@ impl Store {
     pub(super) fn recover_command(&self, database: &Path) -> CommandLine {
         let view = &self.vfs.options().view;
         let origin = self.vfs.origin(self.vfs.snapshot().meta());
-        let mut command = recover_command_for(RECOVER, database, Some(origin));
+        let mut command = recover_command_for(RECOVER, database, Some(origin), None);
         // The file of `--output` was not opened with options, so it brings none.
         if database != self.path() {
             for file in &view.key_files {

@@ -83,6 +83,15 @@ impl CommandLine {
         self.with(Argument::Operand(Word::Placeholder(name)))
     }
 
+    /// Adds the directory to mount on: `known`, else the one that the user has named, else a
+    /// placeholder.
+    pub fn mount_point(self, known: Option<&Path>) -> Self {
+        match known.or_else(|| invocation::current()?.mount_point.as_deref()) {
+            Some(point) => self.path(point),
+            None => self.placeholder("MOUNTPOINT"),
+        }
+    }
+
     /// Adds an option without a value.
     pub fn flag(self, flag: &'static str) -> Self {
         self.with(Argument::Option { flag, value: None })
@@ -250,6 +259,7 @@ mod tests {
                 other_paths: vec!["/d/file".into()],
                 options,
             }],
+            mount_point: None,
             is_valid: |args| args[0] != "rm" || !args.contains(&"--snapshot".into()),
         };
         command.completed(&invocation).to_string()

@@ -26,6 +26,8 @@ pub struct Invocation {
     pub paths: Vec<PathBuf>,
     /// The databases among them.
     pub databases: Vec<NamedDatabase>,
+    /// The absolute path of the directory to mount on, if the command is a mount and names one.
+    pub mount_point: Option<PathBuf>,
     /// Returns true if the argument parser accepts these arguments.
     pub is_valid: fn(&[OsString]) -> bool,
 }
@@ -165,6 +167,7 @@ mod tests {
                 other_paths: Vec::new(),
                 options: Vec::new(),
             }],
+            mount_point: None,
             is_valid: |_| true,
         };
         invocation.typed(Path::new(path)).map_or(path.to_owned(), |p| p.display().to_string())

@@ -276,8 +276,8 @@ impl CommitDiscardHandler {
         *self.has_ended.lock() = true;
     }
 
-    /// Says where the edits are after a failed commit, and how to continue.
-    fn describe_pending_edits(&self) -> [Note; 2] {
+    /// Says where the edits are after the failed commit of `report`, and how to continue.
+    fn describe_pending_edits(&self, report: &Message) -> Vec<Note> {
         let journal = match self.store.journal() {
             Some(path) if self.store.vfs().has_safe_journal() => {
                 format!(", and kept in {}", path.maybe_quote())
@@ -286,16 +286,17 @@ impl CommitDiscardHandler {
         };
         if self.store.vfs().are_edits_stopped() {
             let point = self.store.vfs().options().about.mountpoint.clone();
-            return [
+            return vec![
                 Note::fact(format!("your edits are still visible{journal}")),
                 Note::hint("no more edits are accepted; unmount")
                     .run(CommandLine::new("umount").path(point)),
             ];
         }
-        [
-            Note::fact(format!("your edits are still pending{journal}")),
-            Note::hint("fix the cause, then commit again"),
-        ]
+        let mut notes = vec![Note::fact(format!("your edits are still pending{journal}"))];
+        if !report.notes.iter().any(Note::is_advice) {
+            notes.push(Note::hint("fix the cause, then commit again"));
+        }
+        notes
     }
 
     /// Runs a request from the control socket, and reports progress to `listener`.
@@ -345,7 +346,8 @@ impl CommitDiscardHandler {
             fuse::forget(notifier, &self.store.vfs().take_removed_by_commit());
         }
         if report.failed {
-            report.message.notes.extend(self.describe_pending_edits());
+            let pending = self.describe_pending_edits(&report.message);
+            report.message.notes.extend(pending);
             logging::log(&report.message);
             return Err(RequestFailure { error: Error::NotCommitted, message: report.message });
         }

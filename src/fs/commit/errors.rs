@@ -106,6 +106,16 @@ pub(super) struct Panicked(pub String);
 /// The first words of the message about a commit that may or may not be in the database.
 pub(super) const OUTCOME_UNKNOWN: &str = "OUTCOME UNKNOWN";
 
+/// Puts `outcome` before the cause that `failure` gives, unless the file may be written.
+pub(super) fn with_outcome(outcome: &str, failure: &Failure) -> Failure {
+    if failure.kind() == FailureKind::AfterCommit {
+        return failure.clone();
+    }
+    Failure::of(format!("{outcome}: {}", failure.what()))
+        .with_all(failure.notes().iter().cloned())
+        .with_kind(failure.kind())
+}
+
 /// Returns the hint for a database whose content is in doubt.
 pub(super) fn check_advice(path: &Path) -> Note {
     Note::hint("see what it holds now").run(CommandLine::on("check", path))

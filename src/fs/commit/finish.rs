@@ -1,7 +1,8 @@
 //! The final action of a mount on its staged edits: commit, discard or keep them.
 
 use super::destination::Destination;
-use super::report::{CommitReport, NOT_COMMITTED, NOTHING_CHANGED, describe_outcome, with_outcome};
+use super::errors::with_outcome;
+use super::report::{CommitReport, NOT_COMMITTED, NOTHING_CHANGED, describe_outcome};
 use super::request::CommitPolicy;
 use super::rescue::locate_edits;
 use super::write::catch_panic;
@@ -53,7 +54,8 @@ pub fn finish(store: &Store, action: FinalAction) -> CommitReport {
         FinalAction::Keep => keep_edits(store),
         FinalAction::Discard => discard(store),
         FinalAction::CommandFailed => {
-            CommitReport::done(drop_own_edits(store, "the command failed"))
+            let reason = "the command failed, so its edits are not committed";
+            CommitReport::done(drop_own_edits(store, reason))
         }
         FinalAction::Declined => {
             CommitReport::failed(drop_own_edits(store, "you declined the commit"))
@@ -82,9 +84,7 @@ fn commit_or_copy(store: &Store, policy: CommitPolicy) -> Result<CommitReport> {
         return Ok(report);
     }
     let target = store.target().maybe_quote();
-    store
-        .copy_unchanged()
-        .map_err(|failure| with_outcome(&format!("{target} WAS NOT CREATED"), &failure))?;
+    store.copy_unchanged()?;
     Ok(CommitReport::done(format!(
         "nothing to commit; {target} is a copy of {} as it was mounted",
         store.path().maybe_quote()
@@ -129,8 +129,13 @@ fn drop_own_edits(store: &Store, reason: &str) -> Message {
         .with(Note::warning("they remain there with the recovered edits")),
         _ => {
             let names = list_pending(store);
-            let because = format!("because {reason}: {names}");
-            discard(store).message.with_all((!names.is_empty()).then(|| Note::fact(because)))
+            let message = discard(store).message;
+            if names.is_empty() {
+                return message;
+            }
+            // The list belongs to the outcome, so it precedes the notes on the target.
+            let notes = [vec![Note::detail(names), Note::fact(reason)], message.notes].concat();
+            Message { notes, ..message }
         }
     }
 }
@@ -143,7 +148,7 @@ fn with_target(outcome: &str, store: &Store) -> Message {
         let mount = CommandLine::mount().flag("-r").database(store.target());
         let text = format!("{outcome}, {target} may have edits of the commit that failed");
         return Message::warning(text)
-            .with(Note::hint("look").run(mount.placeholder("MOUNTPOINT")));
+            .with(Note::hint("look").run(mount.mount_point(None)));
     }
     let state = match (store.vfs().committed_txid(), store.destination()) {
         (Some(txid), _) => format!("stays at transaction {txid}, which this mount committed"),

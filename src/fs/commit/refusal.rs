@@ -123,11 +123,13 @@ impl Store {
             Ok(collected) if collected.unsafe_count() == 0 => None,
             Ok(collected) => {
                 let edits = plural::count(collected.unsafe_count(), "unsafe edit");
-                Some(
-                    Failure::of(format!("--strict refuses {edits}"))
-                        .with_all(self.unsafe_list(&collected, self.live_mount_point()))
-                        .with(Note::hint(format!("fix the edits, or commit them{way}"))),
-                )
+                let notes = self.unsafe_list(&collected, self.live_mount_point());
+                let other_way = if notes.iter().any(Note::is_advice) {
+                    Note::fact(format!("you can commit unsafe edits{way}"))
+                } else {
+                    Note::hint(format!("fix the edits, or commit them{way}"))
+                };
+                Some(Failure::of(format!("--strict refuses {edits}")).with_all(notes).with(other_way))
             }
             Err(e) => Some(
                 Failure::of("--strict commits nothing that cannot be inspected")

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::errors::with_outcome;
 use super::staged::CommitOutcome;
 use crate::bolt::{Committed, Disk, OpenOptions, Snapshot};
 use crate::fs::copy::hash_left_out;
@@ -10,7 +11,7 @@ use crate::fs::program::tree::KeyStats;
 use crate::fs::program::{Program, StartupError};
 use crate::fs::store::{CommitState, Store};
 use crate::host::command_line::CommandLine;
-use crate::host::failure::{Failure, FailureKind};
+use crate::host::failure::Failure;
 use crate::host::terminal::message::{Level, Message, Note};
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
@@ -56,16 +57,6 @@ pub(super) const NOT_COMMITTED: &str = "NOT COMMITTED";
 
 /// The assurance that a command can be run again.
 pub(super) const NOTHING_CHANGED: &str = "nothing was changed";
-
-/// Puts `outcome` before the cause that `failure` gives, unless the file may be written.
-pub(super) fn with_outcome(outcome: &str, failure: &Failure) -> Failure {
-    if failure.kind() == FailureKind::AfterCommit {
-        return failure.clone();
-    }
-    Failure::of(format!("{outcome}: {}", failure.what()))
-        .with_all(failure.notes().iter().cloned())
-        .with_kind(failure.kind())
-}
 
 /// Lists the counts that are not zero: "2 keys added, 1 deleted". Only the first has the `noun`.
 fn list_counts(noun: Option<&str>, counts: [(u64, &str); 3]) -> Option<String> {

@@ -85,7 +85,7 @@ fn how_to_use_rescued(store: &Store, rescued: &Path) -> Vec<Note> {
     let rescued = rescued.maybe_quote();
     let target = store.target().maybe_quote();
     let mut notes =
-        vec![Note::hint(format!("fix the cause, then put {rescued} in place of {target}"))];
+        vec![Note::hint(format!("to use your edits, put {rescued} in place of {target}"))];
     if !store.has_base() {
         notes.push(Note::warning(format!(
             "keep a copy of the current {target}: it has changed since it was mounted"

@@ -30,7 +30,7 @@ use std::{io, thread};
 use super::destination::{Destination, NewFileOption};
 use super::disks::DryRunDisk;
 use super::edit_notes::{CommitNotes, inspection_failed};
-use super::errors::{OUTCOME_UNKNOWN, check_advice, replaced_failure};
+use super::errors::{OUTCOME_UNKNOWN, check_advice, replaced_failure, with_outcome};
 use super::proof::VerifyingDisk;
 use super::request::CommitPolicy;
 use super::write::{Target, catch_panic, write};
@@ -331,7 +331,8 @@ impl Store {
     pub fn copy_unchanged(&self) -> Result<()> {
         let committing = self.vfs.begin_commit();
         let written = self.written.lock();
-        self.verify_undisturbed(&written)?;
+        let outcome = format!("{} WAS NOT CREATED", self.target().maybe_quote());
+        self.verify_undisturbed(&written).map_err(|failure| with_outcome(&outcome, &failure))?;
         // The copy inherits the doubts.
         self.check();
         if self.vfs.snapshot().newer().is_none() {
@@ -346,7 +347,7 @@ impl Store {
         let edits = EditsInCopy::Commit(&committing);
         match self.write_copy(&written, self.target(), Placement::NewName, edits) {
             Ok(_) => Ok(()),
-            Err(e) => Err(self.not_committed(&e)),
+            Err(e) => Err(with_outcome(&outcome, &self.not_committed(&e))),
         }
     }
 

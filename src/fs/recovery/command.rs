@@ -17,19 +17,24 @@ pub const RECOVER_PARTIAL: &str = "--recover-partial";
 
 /// Returns the mount of `database` with the option `how`, which recovers the edits in `journal`.
 pub fn recover_command(how: &'static str, database: &Path, journal: &Path) -> CommandLine {
-    let bytes = open_to_read(journal).and_then(|file| Map::of(&file)).ok();
-    let origin = bytes.and_then(|bytes| Some(Reader::new(&bytes)?.origin()));
-    recover_command_for(how, database, origin)
+    recover_command_for(how, database, origin_of(journal), None)
 }
 
-/// Like [`recover_command`], for edits that start from `origin`. The mount shows values as the
-/// earlier one did, whatever the options of this command are.
+/// Returns the state that the edits in `journal` start from; `None` if it cannot be read.
+pub fn origin_of(journal: &Path) -> Option<Origin> {
+    let bytes = open_to_read(journal).and_then(|file| Map::of(&file)).ok()?;
+    Some(Reader::new(&bytes)?.origin())
+}
+
+/// Like [`recover_command`], for edits that start from `origin`, and on `point` if that is known.
+/// The mount shows values as the earlier one did, whatever the options of this command are.
 pub fn recover_command_for(
     how: &'static str,
     database: &Path,
     origin: Option<Origin>,
+    point: Option<&Path>,
 ) -> CommandLine {
-    let mut command = CommandLine::mount().flag(how).database(database).placeholder("MOUNTPOINT");
+    let mut command = CommandLine::mount().flag(how).database(database).mount_point(point);
     let Some(origin) = origin else {
         return command;
     };

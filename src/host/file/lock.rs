@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use rustix::fs::{Mode, OFlags, major, minor};
 
 use crate::host::command_line::CommandLine;
+use crate::host::invocation;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::process::procfs::{self, Holder};
@@ -306,6 +307,11 @@ impl InUse {
             notes.push(Note::hint(format!("stop {holder} first{or_wait}")));
             // A command that takes `--snapshot` is told to use that.
             if !CommandLine::again().flag("--snapshot").is_valid() {
+                if invocation::current().is_some_and(|typed| typed.mount_point.is_some()) {
+                    let mount = CommandLine::mount().flag("-r").flag("--snapshot");
+                    let mount = mount.database(&self.path).mount_point(None);
+                    notes.push(Note::hint("to read a copy meanwhile").run(mount));
+                }
                 let snapshot = CommandLine::on("snapshot", &self.path).placeholder("COPY");
                 notes.push(Note::hint("to work on a copy meanwhile").run(snapshot));
             }

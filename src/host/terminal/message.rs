@@ -100,6 +100,11 @@ impl Note {
         Note { command: Some(command.to_string()), ..self }
     }
 
+    /// Returns true for a hint or a step.
+    pub fn is_advice(&self) -> bool {
+        matches!(self.kind, NoteKind::Step | NoteKind::Hint)
+    }
+
     /// Returns the label that the note is printed with, without its colon.
     pub(super) fn label(&self) -> Option<&'static str> {
         match self.kind {

@@ -76,10 +76,10 @@ impl Style {
 
     /// Returns the style for `stream`.
     pub fn of(stream: &(impl IsTerminal + AsFd)) -> Style {
-        let size = terminal_size::terminal_size_of(stream);
+        let size = rustix::termios::tcgetwinsize(stream).ok();
         Style {
             has_colours: has_colours(stream),
-            width: size.map(|(width, _)| usize::from(width.0)).filter(|&width| width >= MIN_WIDTH),
+            width: size.map(|size| usize::from(size.ws_col)).filter(|&width| width >= MIN_WIDTH),
             shows_background: IS_VERBOSE.load(Ordering::Relaxed),
         }
     }

@@ -10,6 +10,8 @@ use std::time::Duration;
 use nix::sys::signal::{SigSet, Signal};
 use nix::unistd;
 
+use super::message::Message;
+use super::printer::Style;
 use super::progress;
 use crate::host::text::visible::visible;
 
@@ -35,12 +37,12 @@ pub fn reattach_stdin() {
 }
 
 /// Shows `edits`, and returns true if the user wants to commit them. No answer means no.
-pub fn confirm_unsafe_edits(edits: &str) -> bool {
+pub fn confirm_unsafe_edits(edits: &Message) -> bool {
     let Ok(mut terminal) = OpenOptions::new().read(true).write(true).open(TERMINAL) else {
         return false;
     };
     let _no_progress = progress::erase();
-    let question = format!("boltfs: {}\nCommit anyway [y/N]? ", visible(edits));
+    let question = Style::of(&terminal).render(Some("boltfs: "), edits) + "Commit anyway [y/N]? ";
     let mut answer = String::new();
     terminal.write_all(question.as_bytes()).is_ok()
         && BufReader::new(terminal).read_line(&mut answer).is_ok()

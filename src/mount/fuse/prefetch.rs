@@ -669,10 +669,7 @@ fn unverified_reason_for(release: &str, protocol: Version) -> Option<String> {
         return None;
     }
     let Version { major, minor } = protocol;
-    Some(format!(
-        "this boltfs was not tried with Linux {release} (FUSE {major}.{minor}), so only \
-         read-only mounts have it: add -r, or use a newer boltfs"
-    ))
+    Some(format!("Linux {release} (FUSE {major}.{minor}) needs -r or a newer boltfs"))
 }
 
 #[cfg(test)]

@@ -65,7 +65,7 @@ fn declined(store: &Store, policy: CommitPolicy) -> Option<CommitReport> {
         && prompt::is_possible()
         && store
             .unsafe_edits_to_confirm()
-            .is_some_and(|edits| !prompt::confirm_unsafe_edits(&edits.to_string()));
+            .is_some_and(|edits| !prompt::confirm_unsafe_edits(&edits));
     is_declined.then(|| CommitReport::failed(Message::error("NOT COMMITTED: nothing was changed")))
 }
 

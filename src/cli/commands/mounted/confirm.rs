@@ -27,7 +27,7 @@ pub fn ask_if_unsafe(client: &mut Client, mount: &Mount, policy: CommitPolicy) -
     // The next request reports a connection or a mount that has ended.
     let edits = client.unsafe_edits_to_confirm().unwrap_or_default();
     drop(slow_notice);
-    if edits.is_none_or(|edits| prompt::confirm_unsafe_edits(&edits.to_string())) {
+    if edits.is_none_or(|edits| prompt::confirm_unsafe_edits(&edits)) {
         return Ok(());
     }
     let point = mount.point.maybe_quote();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::fs::journal;
 use crate::fs::recovery::journal_file::abandoned_output;
-use crate::fs::recovery::command::{RECOVER, recover_command};
+use crate::fs::recovery::command::{RECOVER, origin_of, recover_command_for};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount, PathLocation};
@@ -118,7 +118,8 @@ fn not_mounted(path: &Path, command: &'static str, point: &Path, table: &[Mount]
     } else {
         format!("mounted by boltfs: {}", mount_points.join(", "))
     };
-    Failure::new(what, Note::fact(next))
+    let is_missing = path.symlink_metadata().is_err();
+    Failure::new(what, Note::fact(next)).with_all(is_missing.then(|| Note::hint("check the path")))
 }
 
 /// The description of a mount whose daemon has died.
@@ -138,7 +139,8 @@ pub fn describe_dead_mount(mount: &Mount) -> DeadMount {
     let output = output_of(mount).filter(|_| !journal::path_of(&mount.source).exists());
     let journal = journal::path_of(output.as_ref().unwrap_or(&mount.source));
     let next = if journal.exists() {
-        let mut recover = recover_command(RECOVER, &mount.source, &journal);
+        let origin = origin_of(&journal);
+        let mut recover = recover_command_for(RECOVER, &mount.source, origin, Some(&mount.point));
         if let Some(output) = output {
             recover = recover.path_option("--output", output);
         }

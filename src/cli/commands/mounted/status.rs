@@ -15,6 +15,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::mountpoint::no_table;
 use crate::host::process::timeout::NOTICE_DELAY;
+use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::Style;
 use crate::host::terminal::stdout::{self, printed};
@@ -194,11 +195,14 @@ fn print_status(
         writeln!(out, "  rm and rmdir work, and a commit uses free pages of the database")?;
     }
     if let Some(why) = status["no_prefetch"].as_str() {
-        writeln!(out, "  small files are slower, as they are not read ahead: {}", line(why))?;
+        writeln!(out, "  small files are not read ahead: {}", line(why))?;
     }
     let damage = escaped_strings(&status["damage"]);
     for place in &damage {
-        writeln!(out, "  damage: {place}")?;
+        for (index, part) in split(Note::detail(place.as_ref())).iter().enumerate() {
+            let label = if index == 0 { "damage:" } else { "       " };
+            writeln!(out, "  {label} {}", part.text)?;
+        }
     }
     if !damage.is_empty() {
         let full_list = mount.point.join(".boltfs/damage");

@@ -115,7 +115,7 @@ fn wait_for_report(
             MountPhase::Progress { doing, percent } => listener(doing, percent),
             MountPhase::InUse => notice.wait_for(move || {
                 Some(format!(
-                    "{} is still in use elsewhere; edits from there will be refused in a few seconds",
+                    "{} is still in use elsewhere; edits from there will soon be refused",
                     mount.point.maybe_quote()
                 ))
             }),
@@ -334,7 +334,7 @@ fn connection_lost(mount: &Mount, e: &io::Error) -> Failure {
             connect::describe_error(e)
         ),
     };
-    let look = CommandLine::mount().flag("-r").database(&mount.source).placeholder("MOUNTPOINT");
+    let look = CommandLine::mount().flag("-r").database(&mount.source).path(&mount.point);
     Failure::new(what, Note::hint("look before you go on").run(look))
         .with(Note::fact("the database holds all of the edits or none of them"))
 }
