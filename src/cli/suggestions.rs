@@ -424,8 +424,12 @@ fn interpret_unknown_word(
         _ => {}
     }
     let other_args = [before, rest].concat();
-    if let Some(args) = aliases::expand(word, &other_args, &operand_indices(&other_args, boltfs)) {
+    let operands = operand_indices(&other_args, boltfs);
+    if let Some(args) = aliases::expand(word, &other_args, &operands) {
         return Some(interpret(&args, boltfs));
+    }
+    if word == "edit" {
+        return Some(edit_mistake(&other_args, &operands));
     }
     let correct_typo = || {
         closest_command(word, boltfs)
@@ -433,6 +437,24 @@ fn interpret_unknown_word(
     };
     let hint = aliases::suggestion(word, &other_args).or_else(correct_typo)?;
     Some(mistake(format!("{word} is neither a file nor a command"), [hint]))
+}
+
+/// Explains why `boltfs edit ARGS` cannot run. The help lists this alias as a command.
+fn edit_mistake(args: &[OsString], operands: &[usize]) -> Meaning {
+    match *operands {
+        [first, second] if !exists(&args[first]) => {
+            let mut swapped = args.to_owned();
+            swapped.swap(first, second);
+            swapped.insert(0, "edit".into());
+            let hint = if is_certainly_database(Path::new(&args[second])) {
+                Note::hint("the database comes first").run(CommandLine::of_args(swapped))
+            } else {
+                Note::hint("check the path")
+            };
+            mistake(format!("{} does not exist", args[first].maybe_quote()), [hint])
+        }
+        _ => mistake("edit takes a database and one path", aliases::suggestion("edit", args)),
+    }
 }
 
 /// Detects a mount point before the database, or a command after it.

@@ -258,7 +258,7 @@ mod tests {
     fn each_refusal_says_what_to_do() {
         assert_eq!(
             refusal_for("/no/such/dir"),
-            "the mount point /no/such/dir does not exist. Create it: mkdir /no/such/dir"
+            "the mount point /no/such/dir does not exist\nhint: create it: mkdir /no/such/dir"
         );
         assert!(refusal_for("/proc").starts_with("/proc is a mount point already (type proc"));
         assert!(

@@ -93,7 +93,7 @@ fn parse_since(text: &str) -> std::result::Result<Timestamp, String> {
         let then = Timestamp::now().checked_sub(ago.abs());
         return then.map_err(|e| e.to_string());
     }
-    text.parse().map_err(|_| "give 2h, 30m, or a time as 2026-12-31T23:59:59Z".to_owned())
+    text.parse().map_err(|_| "give 2h, 30m or 2026-12-31T23:59:59Z".to_owned())
 }
 
 impl LogArgs {
