@@ -37,7 +37,7 @@ fn the_advice_for_a_decimal_id_never_overwrites_a_record() {
     let case = case_with_users();
     case.sh_ok(
         "printf new | boltfs put db users/14 2>stderr
-         boltfs mv db users/14 $(grep -o 'rename it to [^ ]*' stderr | cut -d ' ' -f 4)
+         boltfs mv db users/14 $(grep -o 'rename it to [^ ,]*' stderr | cut -d ' ' -f 4)
          [ $(boltfs cat db users/0x000000000000000e) = new ]",
     );
     let printed = case.sh("printf new | boltfs put db users/2").to_string();
@@ -56,10 +56,10 @@ fn sequence_shows_every_refusal_that_force_overrides() {
     bytes[checksum] ^= 1;
     fs::write(case.db(), bytes).unwrap();
     let refused = case.boltfs(&["sequence", "db", "users", "3"]);
-    assert_failed(&refused, 1, "Give 20");
-    assert_failed(&refused, 1, "would destroy");
+    assert_failed(&refused, 1, "give 20");
+    assert_failed(&refused, 1, "may destroy");
     let forced = case.boltfs(&["sequence", "db", "users", "3", "--force"]);
-    assert!(forced.expect_success().to_string().contains("would destroy"));
+    assert!(forced.expect_success().to_string().contains("may destroy"));
 }
 
 #[test]
@@ -79,7 +79,7 @@ fn messages_about_invalid_names_are_accurate() {
     let long = format!("users/{}", "n".repeat(300));
     assert_failed(&case.boltfs(&["put", "db", &long, "/dev/null"]), 1, "255 bytes");
     let dots = case.boltfs(&["rm", "-n", "-r", "db", "users/.."]);
-    assert_failed(&dots, 1, "has no 'users/..'");
+    assert_failed(&dots, 1, "has no users/..");
     assert_failed(&dots, 1, "cannot contain");
 }
 

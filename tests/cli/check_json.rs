@@ -13,12 +13,14 @@ fn json_report(case: &Case) -> Value {
     assert_eq!(report["errors"] == 0, text.is_success());
     let findings = report["findings"].as_array().unwrap();
     let advice = report["advice"].as_array().unwrap();
+    // A long finding continues on indented lines.
+    let unwrapped = text.text().replace("\n  ", " ");
     for line in findings.iter().map(|f| &f["message"]).chain(advice) {
-        assert!(text.text().contains(line.as_str().unwrap()), "{line}");
+        assert!(unwrapped.contains(line.as_str().unwrap()), "{line}");
     }
     let summary_lines = 1;
     let lines = findings.len() + summary_lines + advice.len();
-    assert_eq!(text.text().lines().count(), lines, "{text}");
+    assert_eq!(unwrapped.lines().count(), lines, "{text}");
     report
 }
 

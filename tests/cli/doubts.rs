@@ -69,8 +69,7 @@ const WITHOUT_ROW: [&str; 12] = [
     "value",
 ];
 
-const WRONG_HASH: &str = "db may have damaged values: the SHA-256 at the end of the etcd snapshot \
-                          does not match its content";
+const WRONG_HASH: &str = "db may have damaged values: the snapshot's SHA-256 is wrong";
 const LOST_FREELIST: &str = "db may lack writes: the freelist does not match the B+tree";
 const LOST_COMMIT: &str = "the last commit may be missing: meta page";
 

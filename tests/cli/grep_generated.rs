@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::common::case::{Case, assert_failed};
+use crate::common::case::Case;
 use crate::common::fs::{database, tree, value};
 use crate::common::process::run;
 use crate::common::rng::{Rng, seeded};
@@ -109,7 +109,7 @@ fn valid_pattern(rng: &mut Rng, depth: usize) -> String {
 #[test]
 fn valid_patterns_and_flags_give_the_output_of_gnu_grep() {
     const FLAGS: &str = "-i -i -v -w -w -x -a -a -n -n -h -H -Z -l -L -c -q -m0 -m1 -m2 -A0 -A1 -A3 \
-                         -B1 -B2 -C1 --only-matching --only-matching --only-matching";
+                         -B1 -B2 -C1 -o -o --only-matching";
     seeded(0x67e9, 100, |_, rng| {
         let twins = Twins::new(&random_values(rng));
         for _ in 0..6 {
@@ -121,7 +121,7 @@ fn valid_patterns_and_flags_give_the_output_of_gnu_grep() {
             }
             args.extend((0..rng.below(5)).map(|_| word(rng, FLAGS)));
             // With both flags, GNU grep 3.8 misses some matches after the first one of a line.
-            if args.contains(&"--only-matching") {
+            if args.contains(&"-o") || args.contains(&"--only-matching") {
                 args.retain(|&flag| flag != "-w");
             }
             assert!(twins.compare(&args) || args.contains(&"-w"), "{args:?} is refused");
@@ -161,7 +161,10 @@ fn unusual_patterns_with_one_meaning_are_accepted() {
     assert!(twins.compare(&["-aE", "--only-matching", "a|al|alice"]));
     assert!(twins.compare(&["-aw", "--only-matching", "a[a-z]*"]));
     assert!(twins.compare(&["-q", "a", "b/absent"]));
-    assert_failed(&twins.case.boltfs(&["grep", "-o", "db", "a"]), 2, "--only-matching");
+    for args in [["-a", "-o", "al"], ["-ao", "-e", "-o"], ["-oaE", "-e", "a."], ["-a", "-oe", "a."]] {
+        assert!(twins.compare(&args), "{args:?}");
+    }
+    assert_eq!(twins.case.sh_ok("boltfs grep -o names=text -c db alicealice").text(), "b/000:1\n");
 }
 
 #[test]

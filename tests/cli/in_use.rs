@@ -57,7 +57,7 @@ const OTHERS: [&str; 23] = [
     "wipe",
 ];
 
-const HINT: &str = "To read a copy meanwhile: ";
+const HINT: &str = "to read a copy meanwhile";
 
 #[test]
 fn each_command_has_a_row() {
@@ -76,8 +76,7 @@ fn the_hint_of_each_reader_gives_the_result_of_an_idle_database() {
         let idle = case.sh(&line);
         while_in_use(&case.db(), || {
             let refused = case.sh(&line).expect_failure();
-            let hint = refused.stderr.lines().find_map(|line| line.strip_prefix(HINT));
-            let hint = hint.unwrap_or_else(|| panic!("no hint: {refused}"));
+            let hint = refused.advice(HINT);
             assert_eq!(hint.replace(" --snapshot", ""), format!("boltfs {command} {arguments}"));
             let copied = case.sh(&format!("rm -rf out; {hint}"));
             assert_eq!((copied.code(), copied.text()), (idle.code(), idle.text()), "{copied}");
@@ -164,11 +163,9 @@ fn a_copy_of_the_paths_alone_gives_the_same_output() {
             let idle = case.boltfs(&arguments);
             arguments.push("--snapshot");
             let copied = while_in_use(&case.db(), || case.boltfs(&arguments));
-            assert_eq!(
-                (copied.code(), &copied.stderr),
-                (idle.code(), &idle.stderr),
-                "{arguments:?}"
-            );
+            // The advice keeps the option.
+            let stderr = copied.stderr.replace(" --snapshot", "");
+            assert_eq!((copied.code(), &stderr), (idle.code(), &idle.stderr), "{arguments:?}");
             assert!(copied.stdout == idle.stdout, "{arguments:?}");
         }
     });
@@ -184,9 +181,9 @@ fn a_damaged_database_in_use_is_copied_with_its_damage() {
         for command in ["check db --snapshot", "snapshot db copy"] {
             let output = case.sh(&format!("boltfs {command}"));
             assert_eq!(output.code(), Some(1), "{output}");
-            let (_, advice) = output.stderr.split_once("save what is readable: ").unwrap();
-            assert_eq!(case.sh(&format!("rm -f SAVED; {advice}")).code(), Some(1));
-            Oracle::shared().assert_sound(&case.join("SAVED"));
+            let advice = output.advice("save what is readable");
+            assert_eq!(case.sh(&format!("rm -f OUT; {advice}")).code(), Some(1));
+            Oracle::shared().assert_sound(&case.join("OUT"));
         }
     });
     assert_eq!(case.sh("boltfs ls -R copy").expect_failure().text(), idle.text());
@@ -206,7 +203,7 @@ fn a_deleted_database_is_saved_through_its_descriptor() {
     case.sh_ok(&format!("boltfs ls --snapshot {path}"));
     for command in ["ls", "check", "wipe"] {
         let refused = case.sh(&format!("boltfs {command} {path}")).expect_failure();
-        let (_, advice) = refused.stderr.split_once("before that process ends: ").unwrap();
+        let advice = refused.advice("before that process ends");
         case.sh_ok(&format!("rm -f saved.db; {advice}"));
         content.assert_same(&Oracle::shared().dump(&case.join("saved.db")).unwrap(), command);
     }

@@ -39,8 +39,8 @@ macro_rules! files {
 }
 
 files!(
-    apply cat check command commit compact discard etcd export killed mount mv put repair rm salvage
-    snapshot status umount undo usage wipe
+    apply cat check command commit compact discard etcd export guesses killed mount mv put repair rm
+    salvage snapshot status umount undo usage wipe
 );
 
 fn snapshot_dir() -> &'static Path {

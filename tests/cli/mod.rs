@@ -17,9 +17,13 @@ mod in_use;
 mod installed;
 #[cfg(feature = "mount")]
 mod messages;
+#[cfg(feature = "mount")]
+mod missing_database;
 mod names;
+mod opening_options;
 mod paths;
 mod pipes;
+mod printer;
 #[path = "../released/program.rs"]
 mod released;
 #[cfg(feature = "mount")]

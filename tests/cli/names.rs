@@ -24,8 +24,8 @@ fn name_and_key_convert_in_both_directions() {
 fn name_and_key_refuse_invalid_input() {
     let case = Case::new();
     for (args, message) in [
-        (&["name", "--int", "x"][..], "x is not a number. Give an integer"),
-        (&["name", "--hex", "0"], "Give pairs of digits"),
+        (&["name", "--int", "x"][..], "x is not a number\nhint: give an integer"),
+        (&["name", "--hex", "0"], "give pairs of digits"),
         (&["name", ""], "a key has at least one byte"),
         (&["key", "%41"], "not the name of any key"),
         (

@@ -62,12 +62,14 @@ const FORMS: &[(&str, &str, &str)] = &[
     ("", "db other", "test $(stat -c %s other) -lt $(stat -c %s db)"),
     ("", "fish", "grep 'complete -c boltfs' out"),
     ("", "", "grep '^.TH BOLTFS' out"),
+    ("", "db", "grep -E '^ *6 .*[(]all' out"),
+    ("", "db b", "grep -E '^ *5 .*[(]all of b' out"),
 ];
 
 /// Defines `suggested ARGS`, which prints the command that `boltfs ARGS` suggests, if any.
 const SUGGESTED: &str = r#"suggested() {
     not 2 boltfs "$@" 2>msgs
-    sed -n 's/.*\. \(To [^:]*\|Try\|See\): //p' msgs
+    sed -n 's/^hint: \(to [^:]*\|try\|see\): //p' msgs
 }"#;
 
 /// Runs the suggestion for `boltfs ARGS` between `before` and `check`. The suggested command must
@@ -100,7 +102,7 @@ fn every_suggestion_runs_and_has_the_intended_effect() {
         let before = format!(
             "{before}\nfor word in {first} {others}; do
                  test \"$(suggested $word {operands})\" = \"$(suggested {first} {operands})\"
-                 grep -F 'To {}: ' msgs
+                 grep -F 'hint: to {}: ' msgs
              done",
             guess.purpose
         );
@@ -154,7 +156,7 @@ fn a_corrected_command_line_runs_as_suggested() {
 #[test]
 fn the_suggestion_for_a_missing_mount_point_mounts() {
     let lines = r#"not 2 boltfs db 2>msgs
-        sh -c "$(sed 's/.*missing: //; s/\. Or .*//' msgs)"
+        sh -c "$(sed -n 's/^hint: to mount it: //p' msgs)"
         cat mnt/b/k"#;
     Case::new().sh(lines).expect_success();
 }

@@ -66,8 +66,10 @@ fn edits_that_cannot_be_committed_are_kept() {
     let case = Case::rich();
     let output = run_unmounted(&case, "", "echo x > top");
     assert_failed(&output, 125, "can hold only buckets");
-    assert_failed(&output, 125, " commits them, rm -r ");
-    case.sh_ok("cat tmp/*/db/top");
+    case.sh_ok(&format!("mv tmp/*/db/top tmp/*/db/b; {}", output.advice("to commit them")));
+    assert_eq!(case.value("b", "top").as_deref(), Some("x\n"));
+    case.sh_ok(output.advice("to drop them"));
+    assert_eq!(count_leftovers(&case), 0);
 }
 
 // Proves U6.
@@ -112,7 +114,7 @@ fn edits_of_a_read_only_copy_are_not_dropped_silently() {
 fn a_failed_mount_suggests_export_and_apply() {
     let case = Case::rich();
     let output = case.sh(&format!("{NO_MOUNT}; no_mount boltfs db mnt"));
-    assert_failed(&output, 1, "boltfs export and apply.");
+    assert_failed(&output, 1, "`export` and `apply`");
 }
 
 /// Otherwise the content of the database would stay in the temporary directory forever.

@@ -4,8 +4,8 @@
 const OPTIONAL_MESSAGES: [&str; 4] = [
     ": still at work on ",
     ": waiting for boltfs (pid ",
-    " is unmounted here, but another mount namespace ",
-    " since they are not read ahead: ",
+    " is still in use elsewhere; ",
+    " as they are not read ahead: ",
 ];
 
 /// Returns `text` with `N` for each PID, and without the lines and words that depend on the machine
@@ -14,19 +14,27 @@ pub fn deterministic(text: &str) -> String {
     // The advice depends on the user, and the list of mounts on other tests.
     let text = text.replace("fusermount3 -u ", "umount ");
     let text =
-        text.replace("No database is mounted by boltfs at the moment.", "Mounted by boltfs: ");
-    let text = mask(&text, "Mounted by boltfs: ", |c| c != '\n', "…");
+        text.replace("no database is mounted by boltfs at the moment", "mounted by boltfs: ");
+    let text = mask(&text, "mounted by boltfs: ", |c| c != '\n', "…");
     let text = mask(&text, ".rescued-", |c| c.is_ascii_digit(), "N");
     let text = mask(&text, "pid ", |c| c.is_ascii_digit(), "N");
     let text = mask(&text, ", since 20", |c| c != ',', "…");
-    let lines = text.split_inclusive('\n');
-    let is_deterministic =
-        |line: &&str| !OPTIONAL_MESSAGES.iter().any(|words| line.contains(words));
-    let mut text: String = lines.filter(is_deterministic).collect();
+    let mut text = without_optional_messages(&text);
     if !text.is_empty() && !text.ends_with('\n') {
         text += "\n";
     }
     text
+}
+
+/// Removes each of the [`OPTIONAL_MESSAGES`], with the notes that follow it.
+fn without_optional_messages(text: &str) -> String {
+    let mut is_optional = false;
+    let lines = text.split_inclusive('\n').filter(|line| {
+        is_optional = OPTIONAL_MESSAGES.iter().any(|words| line.contains(words))
+            || (is_optional && line.starts_with("note: "));
+        !is_optional
+    });
+    lines.collect()
 }
 
 /// Replaces the run of characters that match `is_variable` after each `mark` by `placeholder`.

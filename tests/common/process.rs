@@ -47,6 +47,14 @@ impl Output {
         String::from_utf8_lossy(&self.stdout).into_owned()
     }
 
+    /// Returns the command of the hint on stderr whose text ends with `words`.
+    #[track_caller]
+    pub fn advice(&self, words: &str) -> &str {
+        let mut hints = self.stderr.lines().filter(|line| line.starts_with("hint: "));
+        let found = hints.find_map(|line| line.split_once(&format!("{words}: ")));
+        found.unwrap_or_else(|| panic!("no hint {words:?} in {self}")).1
+    }
+
     /// Asserts that the program succeeded.
     #[track_caller]
     pub fn expect_success(self) -> Output {
@@ -156,7 +164,8 @@ fn capture_output(timeout: Duration, command: &mut Command, input: &[u8]) -> Out
     let stdout = read_all(&mut stdout);
     let stderr = String::from_utf8_lossy(&read_all(&mut stderr)).into_owned();
     // No message of boltfs may contain the `Display` output of a raw `io::Error`.
-    let mut ours = stderr.lines().filter(|line| line.starts_with("boltfs: "));
+    let labels = ["boltfs: ", "hint: ", "note: ", "warning: "];
+    let mut ours = stderr.lines().filter(|line| labels.iter().any(|label| line.starts_with(label)));
     assert!(!ours.any(|line| line.contains("(os error ")), "{stderr}");
     Output { command: line, status, stdout, stderr }
 }

@@ -138,17 +138,17 @@ fn an_edit_that_breaks_an_encoding_is_reported() {
         (
             "consul",
             "sed -i s/10.0.0.7/10.0.0.17/ logs/0x0000000000000007",
-            "valid MessagePack: the error is at Data.DirEnt.Value, which is 9 bytes long",
+            "valid MessagePack: the error is at Data.DirEnt.Value\n  that field is 9 bytes",
         ),
         (
             "bolthold",
             "sed -i s/me@example.com/you@example.com/ User/*",
-            "gob: the error is at Email, which is 15 bytes long, but its length prefix says 14",
+            "gob: the error is at Email\n  that field is 15 bytes long, but its length prefix says 14",
         ),
         (
             "vault",
             "sed -i s/127.0.0.1:8201/127.0.0.1:821/ config/latest_config",
-            "valid protobuf: the error is at 2.3, which is 13 bytes long",
+            "valid protobuf: the error is at 2.3\n  that field is 13 bytes",
         ),
     ] {
         let case = Case::of_program(program);

@@ -85,7 +85,7 @@ fn a_sequence_that_repeats_ids_needs_force() {
     case.refuses(&["sequence", "db", "meta/schema", "2"]);
     case.sh_ok("boltfs sequence --force db users 1");
     assert_eq!(read_bucket(&case, "users").seq, 1);
-    assert_failed(&case.boltfs(&["sequence", "db", "users", "2"]), 1, "Give 3");
+    assert_failed(&case.boltfs(&["sequence", "db", "users", "2"]), 1, "give 3");
 }
 
 // Proves V7, V44.

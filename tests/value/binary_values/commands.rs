@@ -231,7 +231,7 @@ fn recovery_needs_the_same_values_option() {
              boltfs journal db.boltfs-journal >msgs
              grep 'with --values json' msgs
              not boltfs {recover} db mnt 2>msgs
-             grep 'Add --values json' msgs
+             grep 'hint: to recover them: boltfs .* --values json' msgs
              boltfs {recover} --values json db mnt
              boltfs umount mnt"
         ));

@@ -44,7 +44,7 @@ fn every_way_to_edit_stores_gob() {
          flock db true
          not boltfs umount mnt
          not boltfs --recover --values json db mnt 2>msgs
-         grep 'Use --values all' msgs
+         grep 'hint: to recover them: boltfs .* --values all' msgs
          boltfs --recover --values all db mnt
          boltfs umount mnt",
     ] {
@@ -185,7 +185,8 @@ fn new_json_is_unsafe_only_in_a_bucket_of_gob_values() {
            echo '{"wrong":1}' >wrong
            for arguments in "db invoices/new record" "--values all db invoices/new wrong"; do
                not boltfs put --strict $arguments 2>msgs
-               grep 'is JSON among gob values.*--values all' msgs
+               grep 'is JSON among gob values' msgs
+               grep '^hint: .*--values all' msgs
                cmp db first
            done
            boltfs put --strict --values all db invoices/new record
@@ -207,18 +208,20 @@ fn the_warning_on_json_over_gob_names_the_option() {
     run_on_jobs(
         r"boltfs cat --values all db $k >new
           not boltfs put --strict db $k new 2>msgs
-          grep 'no longer valid gob.*; edit the value with --values all' msgs",
+          grep 'no longer valid gob' msgs
+          grep '^hint: .*edit the value with --values all' msgs",
     );
 }
 
+/// After a match in a binary value, `grep` advises `--decoded` instead.
 #[test]
 fn a_hint_names_the_option_once_and_only_at_a_terminal() {
     let counts = run_on_jobs(
         r#"count() { grep -c 'hint: add --values all' || true; }
-           for line in "cat db jobs/*" "grep db failed jobs" "edit db $k" "cat --values all db $k" "grep db a users"; do
-               { EDITOR=true script -qec "boltfs $line" /dev/null || true; } | count
+           for line in "cat db jobs/*" "grep db Status.:..failed jobs" "edit db $k" "cat --values all db $k" "grep db a users"; do
+               { NO_COLOR=1 EDITOR=true script -qec "boltfs $line" /dev/null || true; } | count
            done
-           boltfs grep db failed jobs 2>&1 | count"#,
+           not boltfs grep db Status.:..failed jobs 2>&1 | count"#,
     );
     assert_eq!(counts, "1\n1\n1\n0\n0\n0\n");
 }
