@@ -13,7 +13,6 @@ use nix::unistd;
 use super::message::Message;
 use super::printer::Style;
 use super::progress;
-use crate::host::text::visible::visible;
 
 const TERMINAL: &str = "/dev/tty";
 
@@ -53,14 +52,15 @@ pub fn confirm_unsafe_edits(edits: &Message) -> bool {
 /// its first letter. Returns `None` without a terminal, at the end of its input, and as soon as
 /// `is_interrupted` returns true.
 pub fn choose<T: Copy + Send + 'static>(
-    situation: &str,
+    situation: &Message,
     question: &str,
     choices: Vec<(&'static str, T)>,
     is_interrupted: impl Fn() -> bool,
 ) -> Option<T> {
     let terminal = OpenOptions::new().read(true).write(true).open(TERMINAL).ok()?;
     take_terminal(&terminal);
-    let question = format!("boltfs: {}\n{question} ", visible(situation));
+    let situation = Style::of(&terminal).render(Some("boltfs: "), situation);
+    let question = format!("{situation}{question} ");
     let (sender, answers) = mpsc::channel();
     let read_answer = move || {
         let mut lines = BufReader::new(&terminal).lines();
