@@ -8,7 +8,6 @@ use super::repair::rebuild::inspect::Defect;
 use super::wal::frame::FrameError;
 use super::wal::read::{IndexRange, Wal, WalDamage};
 use crate::bolt::{Error, OpenError};
-use crate::host::terminal::message::Note;
 use crate::host::text::{plural, visible};
 
 const NO_SNAPSHOT_DB: &[&str] = &["failed to find database snapshot file"];
@@ -96,8 +95,8 @@ impl Symptom {
         }
     }
 
-    /// Quotes the messages that etcd or its clients print.
-    pub fn notes(self) -> Vec<Note> {
+    /// Quotes the messages that etcd or its clients print, if there are any.
+    pub fn quotes(self) -> Option<String> {
         const TIMED_OUT: &str = "etcdserver: request timed out";
         let texts: &[&str] = match self {
             Symptom::Exits(texts) | Symptom::MayExit(texts) => texts,
@@ -105,11 +104,11 @@ impl Symptom {
             Symptom::NoQuorum => &[TIMED_OUT, "context deadline exceeded"],
             Symptom::WrongKeys | Symptom::Rebuilds => &[],
         };
-        let quote = |(index, text)| {
-            let lead = if index == 0 { "etcd's message is" } else { "or" };
-            Note::detail(format!("{lead} \"{text}\""))
-        };
-        texts.iter().enumerate().map(quote).collect()
+        let quotes: Vec<_> = texts.iter().map(|text| format!("\"{text}\"")).collect();
+        Some(match quotes.split_last()? {
+            (only, []) => only.clone(),
+            (last, others) => format!("{} or {last}", others.join(", ")),
+        })
     }
 }
 
@@ -258,7 +257,7 @@ pub fn wal_faults(
     applied_index: u64,
 ) -> Vec<Fault> {
     let Some(first_file) = wal.files().next() else {
-        let cause = "the WAL is missing (if etcd runs with --wal-dir, give boltfs the same option)";
+        let cause = "the WAL is missing (if etcd runs with --wal-dir, add that option)";
         return vec![Fault::new(Symptom::NoWrites, cause)];
     };
     let damage = wal.damage.iter().filter(|damage| !damage.is_torn || damage.at == 0);

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use super::job::{Job, Start, TransactionRequest, has_all_keys};
-use super::notes::{cost_of, nothing_written, quote_finding, split};
+use super::notes::{cost_of, nothing_written, quote_finding};
 use crate::bolt::check::{Finding, Kind, Severity};
 use crate::bolt::lost_writes::{Cure, Evidence, Examination, Rollback};
 use crate::bolt::repair::Plan;
@@ -16,6 +16,7 @@ use crate::fs::database::lost_writes;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::side_file::backup_name;
+use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::Note;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;

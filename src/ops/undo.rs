@@ -7,13 +7,14 @@
 use std::path::Path;
 
 use super::job::{Job, LockedDatabase, TransactionRequest};
-use super::notes::{nothing_written, split};
+use super::notes::nothing_written;
 use super::repair::{FileRepair, Refusal, RepairCommit, Trust};
 use crate::bolt::meta::other_slot;
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::fs::commit::destination::Destination;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 

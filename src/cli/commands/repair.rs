@@ -15,12 +15,13 @@ use crate::fs::database::lost_writes;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::signals;
+use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::{print, print_report};
 use crate::host::text::plural::{count, subject};
 use crate::host::text::quote::Quotable;
-use crate::ops::notes::{cost_of, nothing_written, split};
+use crate::ops::notes::{cost_of, nothing_written};
 
 /// Exit status: the database was repaired, and the result is not provably exact.
 const NOT_EXACT: u8 = 1;

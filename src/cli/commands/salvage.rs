@@ -17,12 +17,12 @@ use crate::etcd::salvage::directory::{SalvagedDirectory, salvage_directory};
 use crate::fs::database::lost_writes;
 use crate::host::failure::Result;
 use crate::host::process::signals;
+use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::stdout::print_report;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
-use crate::ops::notes::split;
 use crate::ops::salvage::{SalvageRequest, SalvagedFile};
 
 /// Exit status: the new file has all content.

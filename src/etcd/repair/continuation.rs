@@ -10,9 +10,9 @@ use crate::etcd::membership::compare::{Choice, MemberComparison};
 use crate::etcd::open::{self, Options};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
+use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Progress;
-use crate::ops::notes::split;
 
 /// The command that creates a new cluster with the state of the chosen member.
 pub struct RepairCommand {

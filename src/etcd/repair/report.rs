@@ -79,6 +79,10 @@ impl Reporter<'_> {
         let written = write_report_file(&path, &text, &layout.member);
         let shown = path.maybe_quote();
         let mut tail = self.installed.warnings.clone();
+        // Hints are printed after the numbered steps, which is too late for these.
+        if !self.installed.left_out.is_empty() {
+            tail = tail.into_iter().map(notices::hint_to_step).collect();
+        }
         match (&written, &way_back) {
             (Ok(()), Some(_)) => {
                 tail.push(Note::fact(format!("the details, and how to go back: {shown}")))
@@ -134,22 +138,24 @@ impl Reporter<'_> {
             }
             (None, _) => "with its usual flags".to_owned(),
         };
-        let mut steps = Vec::new();
+        let mut offers = Vec::new();
         if self.plan.would_backup_help() {
             let command = self.repeat_command(|c| c.placeholder_option("--from", "SNAPSHOT"));
-            steps.push(
+            offers.push(
                 Note::hint(format!("{}, before etcd starts", self.plan.backup_advice()))
                     .run(command),
             );
         }
-        steps.extend(self.offer_of_whole_state());
-        steps.push(Note::hint(format!("start etcd {flags}, then restart kube-apiserver")));
+        offers.extend(self.offer_of_whole_state());
+        let start = format!("start etcd {flags}, then restart kube-apiserver");
         let rejoin = rejoin_steps(&self.installed.left_out);
         if rejoin.is_empty() {
-            return steps;
+            offers.push(Note::hint(start));
+            return offers;
         }
-        // Hints would be printed after the numbered steps, which is too late for these.
-        steps.into_iter().map(|hint| Note { kind: NoteKind::Step, ..hint }).chain(rejoin).collect()
+        // An offer must precede the numbered steps, and must not be taken for one of them.
+        let offers = offers.into_iter().map(|offer| Note { kind: NoteKind::Note, ..offer });
+        offers.chain([Note::step(start)]).chain(rejoin).collect()
     }
 
     /// Offers to replace the new `member` by a state that the cluster had.

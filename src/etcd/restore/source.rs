@@ -27,11 +27,11 @@ use crate::fs::program::wal::WalOptions;
 use crate::fs::recovery::warn_of_edits;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Progress;
 use crate::host::text::quote::Quotable;
 use crate::host::text::{plural, visible};
-use crate::ops::notes::split;
 
 /// The state to restore.
 pub(super) struct RestoreSource {

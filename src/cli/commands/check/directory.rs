@@ -24,6 +24,7 @@ use crate::fs::database::OpenMode;
 use crate::fs::program::wal::WalOptions;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
+use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::Progress;
 use crate::host::terminal::stdout::{print, print_report};
@@ -31,7 +32,6 @@ use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
 use crate::host::text::visible::line;
-use crate::ops::notes::split;
 
 /// The number of keys of each kind that the JSON field `advice` lists. `plan` lists all keys.
 const SHOWN_KEYS: usize = 10;
@@ -149,7 +149,11 @@ impl DirectoryVerdict {
         let Some(Fault { symptom, .. }) = self.faults.first() else {
             return Vec::new();
         };
-        [vec![Note::detail(symptom.describe(&path.maybe_quote()))], symptom.notes()].concat()
+        let behavior = symptom.describe(&path.maybe_quote());
+        split(Note::detail(match symptom.quotes() {
+            Some(quotes) => format!("{behavior}: {quotes}"),
+            None => behavior,
+        }))
     }
 
     /// Returns the outcome of a repair, the prediction, the gravest findings and the next step.
@@ -187,7 +191,7 @@ impl DirectoryVerdict {
         let prediction: Vec<_> = self.prediction(path).into_iter().map(|note| note.text).collect();
         result["data_directory"] = json!({
             "is_sound": self.faults.is_empty(),
-            "prediction": (!prediction.is_empty()).then(|| prediction.join("; ")),
+            "prediction": (!prediction.is_empty()).then(|| prediction.join(" ")),
             "repair_is_exact": self.plan.as_ref().is_none_or(Plan::is_exact),
             "plan": self.plan.as_ref().map(Plan::json),
         });

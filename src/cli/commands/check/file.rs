@@ -20,12 +20,13 @@ use crate::fs::database::lost_writes::{self, back_up_data_directory};
 use crate::fs::recovery::warn_of_edits;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::{Message, Note, NoteKind};
 use crate::host::terminal::progress::Progress;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::k8s::encryption::EncryptionKeys;
-use crate::ops::notes::{cost_of, split};
+use crate::ops::notes::cost_of;
 
 /// The result of checking one database file.
 pub(super) struct FileCheck {

@@ -11,10 +11,11 @@ use crate::fs::program::wal::WalOptions;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;
 use crate::host::invocation::{self, Reader};
+use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::Note;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
-use crate::ops::notes::{nothing_written, split};
+use crate::ops::notes::nothing_written;
 
 const REPLACE_MEMBER: &str =
     "if the others have quorum, replace this one: `etcdctl member remove`, `etcdctl member add`";
@@ -108,12 +109,17 @@ pub(super) fn for_reader(path: &Path) -> PathBuf {
 impl Plan {
     /// Returns the notes with the next step. The last hint has the command.
     pub fn next_step(&self, invocation: &Invocation<'_>) -> Vec<Note> {
+        let members = self.other_members + 1;
+        let fact = (members > 1).then(|| Note::fact(format!("this is one of {members} members")));
+        fact.into_iter().chain(self.hints(invocation)).collect()
+    }
+
+    /// Returns the [next step](Self::next_step), without the number of members.
+    fn hints(&self, invocation: &Invocation<'_>) -> Vec<Note> {
         let mut notes = Vec::new();
         if self.other_members > 0 {
-            let members = self.other_members + 1;
             let compare = CommandLine::new("check").placeholder("DIR1").placeholder("DIR2");
             notes.extend([
-                Note::fact(format!("this is one of {members} members")),
                 Note::hint(REPLACE_MEMBER),
                 Note::hint("otherwise continue with this one alone, or compare all members")
                     .run(compare),
@@ -319,8 +325,13 @@ impl Invocation<'_> {
 
 /// Returns the failure of a repair that has changed nothing.
 pub fn not_repaired(reason: &str) -> Failure {
+    not_repaired_with(reason, Vec::new())
+}
+
+/// Like [`not_repaired`], with `notes` directly after the reason.
+fn not_repaired_with(reason: &str, notes: Vec<Note>) -> Failure {
     let mut lines = split(Note::detail(format!("not repaired: {reason}")));
-    Failure::of(lines.remove(0).text).with_all(lines).with(nothing_written())
+    Failure::of(lines.remove(0).text).with_all(lines).with_all(notes).with(nothing_written())
 }
 
 /// Returns the failure of a restore whose WAL cannot be replayed over the snapshot at `path`.
@@ -360,25 +371,23 @@ impl Plan {
                 not_repaired(&format!("{input} and {shown} have different histories"))
                     .with(Note::hint(go_back).run(self.restore_command(path, invocation)))
             }
-            Refusal::UnprovedInput(path) => {
-                not_repaired(&format!("{} may not belong to {shown}", path.maybe_quote()))
-                    .with_all(split(Note::fact(Ownership::Unproved.to_string())))
-                    .with_all(self.forecast("with it, a repair gives"))
-            }
-            Refusal::UnknownPermissions => {
-                not_repaired(&format!("etcd may have denied writes in the WAL of {shown}"))
-                    .with(Note::fact("the permissions of that time are unknown"))
-                    .with_all(self.forecast("by the last known ones, a repair gives"))
-            }
+            Refusal::UnprovedInput(path) => not_repaired_with(
+                &format!("{} may not belong to {shown}", path.maybe_quote()),
+                split(Note::detail(Ownership::Unproved.to_string())),
+            )
+            .with_all(self.forecast("with it, a repair gives")),
+            Refusal::UnknownPermissions => not_repaired_with(
+                &format!("etcd may have denied writes in the WAL of {shown}"),
+                vec![Note::detail("the permissions of that time are unknown")],
+            )
+            .with_all(self.forecast("by the last known ones, a repair gives")),
             Refusal::MostKeysDropped => not_repaired(&format!(
                 "{shown} would keep {}, and drop {} that no known request has deleted",
                 count(self.keys, "key"),
                 self.dropped_keys()
             ))
             .with(Note::hint("--dry-run --json lists them")),
-            Refusal::OtherMembers => not_repaired(&format!("{shown} is one of several members"))
-                .with(Note::fact("--force-new-cluster makes it the only member of a new cluster"))
-                .with_all(self.forecast("that repair gives")),
+            Refusal::OtherMembers => return self.explain_other_members(invocation),
             Refusal::NoWalDirectory => not_repaired(&format!("{shown} has no WAL directory"))
                 .with(Note::warning("etcd's last writes may be only there"))
                 .with(Note::hint("if etcd runs with --wal-dir, give boltfs the same option")),
@@ -393,9 +402,22 @@ impl Plan {
 
     /// Describes the result of a repair that has not run, after the words `lead`.
     pub fn forecast(&self, lead: &str) -> Vec<Note> {
-        let mut notes = self.losses();
-        notes.extend(split(Note::fact(format!("{lead} {}", self.outcome()))));
+        let outcome = format!("{lead} {}", self.outcome());
+        let losses = self.losses();
+        let is_lossless = self.is_complete() && losses.is_empty();
+        let mut notes = split(if is_lossless { Note::fact(outcome) } else { Note::warning(outcome) });
+        notes.extend(losses.into_iter().map(|loss| Note::detail(loss.text)));
         notes
+    }
+
+    fn explain_other_members(&self, invocation: &Invocation<'_>) -> Failure {
+        let shown = invocation.directory.maybe_quote();
+        let effect = Note::detail("--force-new-cluster makes it the only member of a new cluster");
+        let members = self.other_members + 1;
+        not_repaired_with(&format!("{shown} is one of {members} members"), vec![effect])
+            .with_all(self.forecast("that repair gives"))
+            .with_all(self.first_note_on_inputs())
+            .with_all(self.hints(invocation))
     }
 
     fn first_note_on_inputs(&self) -> Vec<Note> {
@@ -481,7 +503,10 @@ impl Plan {
         // boltfs keeps the `member` that it replaces; etcdutl writes a new directory.
         if DataDir::at(invocation.directory).other_generations().is_empty() {
             notes.extend([
-                Note::hint("if etcdutl restored the cluster from this snapshot, repeat that with --data-dir NEW,"),
+                Note::hint(
+                    "if etcdutl restored the cluster from this snapshot, repeat that with \
+                     --data-dir NEW,",
+                ),
                 Note::detail("and repair with --from NEW/member/snap/db --force instead"),
             ]);
         }

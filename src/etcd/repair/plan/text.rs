@@ -9,11 +9,11 @@ use super::{Exactness, NotReplayed, Plan, StateSource};
 use crate::etcd::repair::audit::{Lack, Loss, Witness};
 use crate::etcd::repair::rebuild::report::{KeyDoubt, RevisionRange, Unproved};
 use crate::host::command_line::CommandLine;
+use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::{Note, NoteKind};
 use crate::host::text::plural::{self, count, subject};
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible;
-use crate::ops::notes::split;
 
 /// Formats a key as one word for bash, so that no two keys look the same, and none forges a line.
 pub(super) fn quoted(key: &[u8]) -> String {
@@ -97,12 +97,10 @@ impl Plan {
     /// Describes the state, its losses and its doubts, with at most `max_keys` keys in each list.
     pub fn describe(&self, max_keys: usize) -> Vec<String> {
         let report = &self.report;
-        let mut lines = vec![format!(
-            "The state has {} at {}, and comes from {}.",
-            plural::count(self.keys, "key"),
-            self.describe_revision(),
-            self.describe_source()
-        )];
+        let mut lines = vec![
+            format!("The state has {} at {}.", count(self.keys, "key"), self.describe_revision()),
+            format!("The state comes from {}.", self.describe_source()),
+        ];
         if self.source == StateSource::Pages {
             lines.push(format!(
                 "{} from the WAL and {} from pages. Older revisions are not kept.",
@@ -386,7 +384,7 @@ impl Plan {
             clauses.push("the writes since an earlier repair or restore are left out".to_owned());
         }
         if clauses.is_empty() && self.exactness() != Exactness::Mixture {
-            clauses.push("no write is known to be lost (not proved)".to_owned());
+            clauses.push("no known loss (not proved)".to_owned());
         }
         clauses
     }
@@ -501,7 +499,7 @@ impl Plan {
         let fragments = report.cut.as_ref().map_or(0, |cut| cut.fragments.len());
         if fragments > 0 {
             lines.push(format!(
-                "left out: later writes to {}, which --keep-later keeps in a mixture",
+                "left out: later writes to {}; --keep-later mixes them in",
                 count(fragments as u64, "key")
             ));
         }

@@ -225,7 +225,7 @@ pub enum Unproved {
         name: Vec<u8>,
     },
     /// Bucket `lease` is lost, and the WAL does not begin with the cluster.
-    #[error("bucket lease is lost: leases that are older than the WAL get a TTL of {LOST_TTL} s")]
+    #[error("bucket lease is lost: leases older than the WAL get a TTL of {LOST_TTL} s")]
     LostLeases,
     /// Leases were added to bucket `lease` without proof that they exist.
     #[error(
@@ -238,10 +238,7 @@ pub enum Unproved {
         leases: u64,
     },
     /// The WAL does not continue the newest readable buckets other than `key`.
-    #[error(
-        "changes of members, users and alarms may be lost, if they came after raft index {index} \
-         and the WAL lacks them"
-    )]
+    #[error("member, user and alarm changes after raft index {index} may be lost")]
     OldClusterState {
         /// The `consistent_index` of the buckets.
         index: u64,

@@ -8,10 +8,10 @@ use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::repair::continuation::RepairCommand;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;
+use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::{Message, Note, NoteKind};
 use crate::host::text::plural::{count, subject};
 use crate::host::text::quote::Quotable;
-use crate::ops::notes::split;
 
 /// The result of checking one directory by itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -134,9 +134,14 @@ impl MembersReport<'_> {
 
     /// Shows each side with the outcome of its repair and the command.
     fn describe_sides(&self) -> Message {
+        let is_kept = |&member: &usize| !self.comparison.is_outvoted(member);
+        let pair = self.comparison.diverged_pairs().find(|pair| pair.iter().all(is_kept));
+        let [one, other] = pair.unwrap_or_default().map(|n| self.directories[n].path);
+        let diff = CommandLine::on("diff", one).database(other);
         let mut message = Message::outcome(
             "the members have different data, and boltfs cannot tell which is right",
-        );
+        )
+        .with(Note::hint("stop all members, keep all directories, and compare first").run(diff));
         for (choice, repair) in self.sides() {
             let paths: Vec<_> = choice.side.iter().map(|&n| self.quoted_path(n)).collect();
             let purpose = format!("to keep only the side of {}", paths.join(", "));
@@ -147,12 +152,7 @@ impl MembersReport<'_> {
                 caveats.ordered_notes().map(|note| Note { kind: NoteKind::Detail, ..note.clone() });
             message.notes.extend(details);
         }
-        let is_kept = |&member: &usize| !self.comparison.is_outvoted(member);
-        let pair = self.comparison.diverged_pairs().find(|pair| pair.iter().all(is_kept));
-        let [one, other] = pair.unwrap_or_default().map(|n| self.directories[n].path);
-        let diff = CommandLine::on("diff", one).database(other);
         message
-            .with(Note::hint("stop all members, keep all directories, and compare first").run(diff))
     }
 
     /// Returns the verdict on the members, with the next steps.
