@@ -114,7 +114,7 @@ fn an_etcd_snapshot_keeps_a_valid_hash() {
     bytes[last] ^= 1;
     fs::write(&path, bytes).unwrap();
     let output = compact(&[&path, &"--in-place"]);
-    assert_stderr(&output, 1, "and is left out");
+    assert_stderr(&output, 1, "SHA-256 is wrong, and is left out");
     assert_eq!(fs::metadata(&path).unwrap().len() % 512, 0);
 }
 
@@ -214,7 +214,7 @@ fn invalid_input_is_refused_with_a_reason() {
     assert_stderr(
         &compact(&[&path, &directory.join("none/made")]),
         1,
-        "Give a file in a directory that exists.",
+        "give a file in a directory that exists",
     );
     assert_eq!(compact(&[&path]).code(), Some(2));
     assert_eq!(compact(&[&path, &copy, &"--in-place"]).code(), Some(2));
@@ -227,13 +227,13 @@ fn invalid_input_is_refused_with_a_reason() {
     let journal = directory.join("three-levels.db.boltfs-journal");
     fs::write(&journal, "edits").unwrap();
     let in_place = compact(&[&path, &"--in-place"]);
-    assert_stderr(&in_place, 1, "holds edits of an earlier mount");
+    assert_stderr(&in_place, 1, "edits of an earlier mount");
     fs::remove_file(&journal).unwrap();
 
     let original = fs::read(&path).unwrap();
     let limited = format!("ulimit -f 8; exec boltfs compact {} {}", path.display(), copy.display());
     let output = run(new_command("bash").args(["-c", &limited]));
-    assert_stderr(&output, 1, "Try again with a higher limit (ulimit -f).");
+    assert_stderr(&output, 1, "a higher limit (ulimit -f)");
     assert!(original == fs::read(&path).unwrap());
     fs::write(&path, &original[..original.len() / 2]).unwrap();
     assert_stderr(&compact_to_copy(&path), 1, "truncated");

@@ -18,7 +18,7 @@ fn nothing_is_left_on_a_full_disk_as_root() {
         ("boltfs salvage db full/out", 2),
         ("boltfs wipe db --backup full/out", 1),
     ] {
-        assert_failed(&case.sh(line), status, "Make room on its disk.");
+        assert_failed(&case.sh(line), status, "hint: make room on its disk");
         let left = case.sh_ok("ls -A full").text();
         assert_eq!(left, "", "{line}");
         assert!(bytes == fs::read(case.db()).unwrap(), "{line}");

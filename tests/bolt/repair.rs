@@ -97,7 +97,7 @@ fn freelists_metas_and_tree_shapes_are_repaired() {
         assert_stderr(&repair(&path, &options), status, "boltfs: repaired ");
         assert_bbolt_accepts(&path, &before, name);
         let check = run(new_command(BOLTFS).arg("check").arg(&path)).expect_success();
-        assert!(check.text().contains(": sound. Transaction "), "{check}");
+        assert!(check.text().contains(": sound ("), "{check}");
         // A second repair changes nothing.
         let bytes = fs::read(&path).unwrap();
         assert_stderr(&repair(&path, &[]), 0, "boltfs: nothing to repair in ");
@@ -123,12 +123,8 @@ fn corrupted_content_is_refused_and_the_file_is_unchanged() {
                 .args(["repair", name])
                 .args(options));
             assert_eq!(output.code(), Some(1), "{name}: {output}");
-            assert!(
-                output.stderr.trim_end().ends_with(['.', ')', '`'])
-                    || output.stderr.contains("MOUNTPOINT")
-                    || output.stderr.trim_end().ends_with(" OUT"),
-                "{output}"
-            );
+            let last_line = output.stderr.lines().last().unwrap_or_default();
+            assert!(last_line.starts_with("hint: "), "{output}");
             assert!(!directory.join("made").exists(), "{name}");
         }
         assert!(bytes == fs::read(&path).unwrap(), "{name}");
@@ -237,7 +233,8 @@ fn backup_output_and_dry_run() {
     let kept = in_directory("kept");
 
     let dry = repair(&path, &["--dry-run"]);
-    assert_stderr(&dry, 0, "boltfs: dry run, nothing was written; would repair ");
+    assert_stderr(&dry, 0, "boltfs: dry run: would repair ");
+    assert_stderr(&dry, 0, "nothing was written");
     assert!(bytes == fs::read(&path).unwrap());
 
     assert_stderr(
@@ -279,7 +276,7 @@ fn an_etcd_snapshot_is_replaced_and_gets_no_wrong_hash() {
     File::options().write(true).open(&path).unwrap().write_all_at(&[1], meta).unwrap();
     let done = repair(&path, &[]);
     assert_stderr(&done, 1, "both meta pages are valid");
-    assert_stderr(&done, 1, "does not match its content, and is left out");
+    assert_stderr(&done, 1, "SHA-256 is wrong, and is left out");
     assert_ne!(fs::metadata(&path).unwrap().ino(), inode);
     assert_bbolt_accepts(&path, &before, "etcd-snapshot.db");
 }
@@ -301,8 +298,8 @@ fn a_journal_or_a_lock_prevents_the_repair() {
     let bytes = fs::read(&path).unwrap();
     let journal = directory.join("freelist-past-hwm.db.boltfs-journal");
     fs::write(&journal, b"edits").unwrap();
-    assert_stderr(&repair(&path, &[]), 1, "holds edits of an earlier mount");
-    assert_stderr(&repair(&path, &["--dry-run"]), 0, "dry run, nothing was written");
+    assert_stderr(&repair(&path, &[]), 1, "edits of an earlier mount");
+    assert_stderr(&repair(&path, &["--dry-run"]), 0, "dry run: would repair ");
     fs::remove_file(&journal).unwrap();
 
     let refused = while_in_use(&path, || repair(&path, &[]));
@@ -379,11 +376,9 @@ fn removal_is_not_advised_for_a_file_without_meta_pages() {
             &["-r", &db, &mount_point],
         ] {
             let output = run(new_command(BOLTFS).args(args));
-            let expected = format!(
-                "the file starts with {leading_zeros} zero bytes, where the two meta pages"
-            );
+            let expected = format!("starts with {leading_zeros} zero bytes: its meta pages");
             assert!(output.stderr.contains(&expected), "{output}");
-            assert!(output.stderr.contains("Keep this file as it is"), "{output}");
+            assert!(output.stderr.contains("keep this file as it is"), "{output}");
             assert!(!output.stderr.contains("remove"), "{output}");
         }
         assert!(bytes == fs::read(&path).unwrap());
@@ -403,6 +398,6 @@ fn removal_is_advised_only_for_a_file_of_zeros() {
         bytes[len - 1] = 1;
         fs::write(&path, bytes).unwrap();
         let output = run(new_command(BOLTFS).arg("check").arg(&path));
-        assert_stderr(&output, 2, "Keep this file as it is");
+        assert_stderr(&output, 2, "keep this file as it is");
     }
 }

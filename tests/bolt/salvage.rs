@@ -194,11 +194,9 @@ fn missing_key_ranges_are_reported() {
     let out = directory.join("made");
     let report = directory.join("report");
     let output = salvage(&[&path, &out, &"--report", &report]);
-    assert_output(
-        &output,
-        1,
-        "missing: bucket bad: the keys from \"key-010\" to before \"key-021\": page 9 is all zeros",
-    );
+    let range = "missing: bucket bad: the keys from \"key-010\" to before \"key-021\":";
+    assert_output(&output, 1, range);
+    assert_output(&output, 1, "page 9 is all zeros");
     let report: Value = serde_json::from_slice(&fs::read(&report).unwrap()).unwrap();
     assert_eq!(report["whole"], false);
     let missing = &report["missing"][0];
@@ -233,11 +231,7 @@ fn deleted_keys_are_recovered_from_free_pages() {
     let options = Options::default();
     Oracle::shared().edit(&path, &[creation, vec![deletion]], options).unwrap();
     let out = directory.join("found");
-    assert_output(
-        &salvage(&[&path, &out]),
-        0,
-        "deleted keys or other values, from pages that this state does not use",
-    );
+    assert_output(&salvage(&[&path, &out]), 0, "deleted keys or other values");
     let salvaged = Salvaged::read(&out);
     read_all(&path).assert_same(&salvaged.in_place, "the live keys");
     let orphans: Vec<_> = elements(&salvaged.orphans)
@@ -300,7 +294,7 @@ fn invalid_input_is_refused_with_a_reason() {
     assert_output(&report, 2, "exists already, and is never replaced");
     assert_eq!(fs::read(&out).unwrap(), b"mine");
     fs::remove_file(&out).unwrap();
-    assert_output(&salvage(&[&path, &out, &"--report", &out]), 2, "Give two names.");
+    assert_output(&salvage(&[&path, &out, &"--report", &out]), 2, "give two names");
     assert_output(&salvage(&[&directory.path(), &out]), 2, "is a directory");
     assert_output(&salvage(&[&directory.join("none"), &out]), 2, "does not exist");
     assert_eq!(salvage(&[&path]).code(), Some(2));
@@ -312,7 +306,7 @@ fn invalid_input_is_refused_with_a_reason() {
     assert_output(&refused, 2, "is in use by ");
     let limited = format!("ulimit -f 8; exec boltfs salvage {} {}", path.display(), out.display());
     let output = run(new_command("bash").args(["-c", &limited]));
-    assert_output(&output, 2, "Try again with a higher limit (ulimit -f).");
+    assert_output(&output, 2, "a higher limit (ulimit -f)");
 }
 
 #[test]

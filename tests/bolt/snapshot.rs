@@ -187,7 +187,7 @@ fn freeze_stops_the_writer_during_the_copy() {
     let writer = Writer::start(&path, 30_000);
     for _ in 0..3 {
         let output = snapshot(&[&path, &copy, &"--freeze"]);
-        let name = format!(": oracle (pid {}) was stopped for ", writer.0.id());
+        let name = format!(" oracle (pid {}) was stopped for ", writer.0.id());
         assert_stderr(&output, 0, &name);
         verify_and_remove(&copy);
         await_commit(&path);
@@ -253,7 +253,7 @@ fn invalid_input_is_refused_with_a_reason() {
         ("big-endian-s390x.db", "big-endian"),
         ("page-zeroed.db", "itself is damaged, and there is no copy"),
         ("truncated-2-pages.db", "truncated"),
-        ("zero-length.db", "There is nothing in it"),
+        ("zero-length.db", "the file is empty"),
     ] {
         let (_directory, damaged) = Fixture::named(name).copy();
         assert_refused(&damaged, expected);
@@ -264,7 +264,7 @@ fn invalid_input_is_refused_with_a_reason() {
     let to = copy.display();
     let limited = format!("ulimit -f 8; exec boltfs snapshot {from} {to}");
     let output = run(new_command("bash").args(["-c", &limited]));
-    assert_stderr(&output, 1, "Try again with a higher limit (ulimit -f).");
+    assert_stderr(&output, 1, "a higher limit (ulimit -f)");
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
     assert!(File::open(&path).unwrap().try_lock().is_ok());
 }

@@ -131,7 +131,7 @@ fn one_bucket_can_be_selected() {
     let text = stats(&[&path]);
     assert_output(&text, 0, "  bad/sub/s0\n");
     assert_output(&text, 0, "18 pages of 1024 bytes: 4 free (4 KiB), 1 for");
-    assert_output(&stats(&[&path, &"bad/no"]), 2, "has no bucket bad/no. See");
+    assert_output(&stats(&[&path, &"bad/no"]), 2, "has no bucket bad/no\nhint: ");
     assert_output(&stats(&[&path, &"bad/last"]), 2, "has no bucket bad/last");
     assert_output(&stats(&[&path, &"good/last"]), 2, "which is not a bucket");
 }
@@ -149,7 +149,7 @@ fn counts_of_a_corrupted_file_are_reported_as_incomplete() {
         match output.code() {
             Some(0) => {}
             Some(1) => {
-                assert_output(&output, 1, "Incomplete: ");
+                assert_output(&output, 1, "\nincomplete: ");
                 incomplete += 1;
             }
             Some(2) => refused += 1,
@@ -172,5 +172,5 @@ fn invalid_input_is_refused_with_a_reason() {
     assert_output(&refused, 2, "is in use by ");
     let whole = fs::read(&path).unwrap();
     fs::write(&path, &whole[..whole.len() / 2]).unwrap();
-    assert_output(&stats(&[&path]), 1, "Incomplete: ");
+    assert_output(&stats(&[&path]), 1, "\nincomplete: ");
 }

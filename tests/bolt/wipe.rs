@@ -220,7 +220,7 @@ fn stale_data_in_live_pages_is_reported() {
     let file = File::options().write(true).open(&path).unwrap();
     file.write_all_at(SECRET, end - SECRET.len() as u64).unwrap();
     let output = wipe(&[&path]);
-    assert_stderr(&output, 1, "boltfs: 1 page in use");
+    assert_stderr(&output, 1, "boltfs: error: 1 page in use");
     let next = format!("boltfs compact --in-place {}", path.display());
     assert_stderr(&output, 1, &next);
     assert_eq!(count_secrets(&path), 1);
@@ -257,7 +257,7 @@ fn invalid_input_is_refused_with_a_reason() {
     assert_stderr(&refused, 1, "is in use by ");
     let journal = directory.join("three-levels.db.boltfs-journal");
     fs::write(&journal, "edits").unwrap();
-    assert_stderr(&wipe(&[&path]), 1, "holds edits of an earlier mount");
+    assert_stderr(&wipe(&[&path]), 1, "edits of an earlier mount");
     fs::remove_file(&journal).unwrap();
     let whole = fs::read(&path).unwrap();
     fs::write(&path, &whole[..whole.len() / 2]).unwrap();

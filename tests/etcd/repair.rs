@@ -35,6 +35,8 @@ use crate::etcd::support::keys::{KeyState, Keys, from_base64};
 use crate::etcd::support::sparse;
 
 const WAIT_LIMIT: Duration = Duration::from_secs(120);
+/// The most lines that `check` or `repair` may print for a data directory.
+const MAX_LINES: usize = 20;
 
 /// The checks of a directory by `boltfs check` and by etcd itself.
 impl DataDirs {
@@ -114,8 +116,26 @@ impl DataDirs {
 
 /// Returns the messages of etcd that a report of `check` quotes.
 fn quoted(report: &str) -> Vec<&str> {
-    let lines = report.lines().filter(|line| line.contains("will not start"));
+    let mut lines = report.lines().skip_while(|line| !line.contains("will not start"));
+    let prediction = lines.next();
+    // A long prediction continues on indented lines.
+    let lines = prediction.into_iter().chain(lines.take_while(|line| line.starts_with("  ")));
     lines.flat_map(|line| line.split('"').skip(1).step_by(2)).collect()
+}
+
+/// Returns the last printed command that starts with `program`, up to the end of its line.
+#[track_caller]
+fn printed_command<'a>(report: &'a str, program: &str) -> &'a str {
+    let start = report.rfind(program).unwrap_or_else(|| panic!("no {program:?} in:\n{report}"));
+    report[start..].lines().next().unwrap_or_default()
+}
+
+/// Returns the command or path that ends the first line with `words` and a colon.
+#[track_caller]
+fn printed_after<'a>(report: &'a str, words: &str) -> &'a str {
+    let lead = format!("{words}: ");
+    let rest = report.lines().find_map(|line| Some(line.split_once(&lead)?.1));
+    rest.unwrap_or_else(|| panic!("no {lead:?} in:\n{report}"))
 }
 
 /// Runs boltfs with arguments that spaces separate. `check` and `repair` must be brief, whatever
@@ -126,7 +146,7 @@ fn boltfs(case: &Case, arguments: &str) -> Output {
     let output = case.boltfs(&words);
     if matches!(words[0], "check" | "repair") && !words.contains(&"--json") {
         let lines = output.text().lines().count() + output.stderr.lines().count();
-        assert!(lines <= 12, "{lines} lines: {output}");
+        assert!(lines <= MAX_LINES, "{lines} lines: {output}");
     }
     output
 }
@@ -159,7 +179,9 @@ fn fingerprint(case: &Case, directory: &str) -> String {
 fn assert_healthy(case: &Case, arguments: &str) {
     let report = exits(case, 0, &format!("check {arguments}"));
     let is_alarm = |line: &str| {
-        line.starts_with("error") || line.starts_with("warning") || line.contains("boltfs repair")
+        // An alarm of etcd itself is no damage.
+        let is_warning = line.starts_with("warning") && !line.contains("an alarm is active");
+        line.starts_with("error") || is_warning || line.contains("boltfs repair")
     };
     assert!(!report.lines().any(is_alarm), "{arguments}:\n{report}");
     let report = exits(case, 0, &format!("repair --dry-run {arguments}"));

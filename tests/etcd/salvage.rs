@@ -226,7 +226,7 @@ fn likely_restores_the_records_that_a_compaction_kept() {
         (output.text(), records(&open(&salvaged)).len())
     };
     let (report, certain) = salvage(&[], "certain.db");
-    assert!(report.contains("; --likely restores the ones "), "{report}");
+    assert!(report.contains("--likely restores the ones "), "{report}");
     let (report, likely) = salvage(&["--likely"], "likely.db");
     assert!(report.contains(" that probably belong there"), "{report}");
     assert!(certain < likely && likely >= records(&sound).len());

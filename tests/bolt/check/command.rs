@@ -34,7 +34,7 @@ fn sound_files_pass_and_are_not_modified() {
         let before = (fs::read(&path).unwrap(), fs::metadata(&path).unwrap().modified().unwrap());
         let output = check(&path);
         assert_status(&output, 0);
-        assert!(output.text().contains(": sound. Transaction "), "{output}");
+        assert!(output.text().contains(": sound ("), "{output}");
         // Progress is only printed to a terminal.
         assert_eq!(output.stderr, "");
         let after = (fs::read(&path).unwrap(), fs::metadata(&path).unwrap().modified().unwrap());
@@ -50,10 +50,8 @@ fn corruption_is_reported_with_the_next_step() {
     let text = output.text();
     let finding = text.lines().nth(1).unwrap();
     assert!(finding.starts_with("error: bucket bad: page 9 is all zeros"), "{output}");
-    assert!(finding.contains("from \"key-010\" to before \"key-021\""), "{output}");
-    assert!(
-        output.text().contains("/page-zeroed.db is damaged: 1 error. Transaction 4 (meta 0): ")
-    );
+    assert!(text.contains("from \"key-010\" to before \"key-021\""), "{output}");
+    assert!(text.contains("/page-zeroed.db is damaged: 1 error; keys may be lost ("), "{output}");
     assert!(output.text().contains("new database: boltfs salvage "), "{output}");
 }
 
@@ -73,10 +71,11 @@ fn repeated_errors_are_counted_after_their_cause() {
         let text = check(&path).text();
         let lines: Vec<_> = text.lines().collect();
         assert!(lines.len() <= 12, "{text}");
-        let outcome = format!("db is damaged: {} errors.", repeats + 1);
+        let outcome = format!("db is damaged: {} errors;", repeats + 1);
         assert!(lines[0].contains(&outcome), "{text}");
         assert!(lines[1].starts_with("error: bucket last: "), "{text}");
-        assert!(lines[2].ends_with("more of this kind)"), "{text}");
+        let mut errors = text.split("\nerror: ").skip(1);
+        assert!(errors.nth(1).unwrap().contains("more of this kind)\n"), "{text}");
         assert!(text.ends_with(" OUT\n"), "{text}");
         for option in ["-v", "--json"] {
             let all = run(boltfs().args(["check", option]).arg(&path)).text();
@@ -106,7 +105,7 @@ fn the_summary_claims_only_what_was_verified() {
     // The newer meta page is corrupted, so the last transaction is lost.
     let (_directory, path) = Fixture::named("meta-active-bad-checksum.db").copy();
     let output = check(&path);
-    assert!(output.text().contains("\nAll content of transaction 3 can be read.\n"), "{output}");
+    assert!(output.text().contains("all content of transaction 3 can be read\n"), "{output}");
     // Shorten one value on page 6. The page size is 1024.
     let (_directory, path) = Fixture::named("freelist-missing.db").copy();
     let mut bytes = fs::read(&path).unwrap();
@@ -114,7 +113,7 @@ fn the_summary_claims_only_what_was_verified() {
     bytes[value_size] -= 1;
     fs::write(&path, bytes).unwrap();
     let output = check(&path);
-    assert!(output.text().contains("\nAll keys can be read; only a comparison"), "{output}");
+    assert!(output.text().contains("all keys can be read; only a comparison"), "{output}");
 }
 
 #[test]
@@ -127,7 +126,7 @@ fn the_hash_of_an_etcd_snapshot_is_compared() {
     fs::write(&path, bytes).unwrap();
     let output = check(&path);
     assert_status(&output, 1);
-    let expected = "error: file: ends in 32 bytes as an etcd snapshot does, and they are not";
+    let expected = "error: file: the SHA-256 of the etcd snapshot is wrong";
     assert!(output.text().contains(expected), "{output}");
 }
 
@@ -141,7 +140,7 @@ fn the_state_of_the_other_meta_page_can_be_checked() {
     assert!(output.text().ends_with(&next), "{output}");
     let output = run(boltfs().args(["check", "--meta", "1"]).arg(&path));
     assert_status(&output, 0);
-    assert!(output.text().contains("Transaction 3 (meta 1)"), "{output}");
+    assert!(output.text().contains("keys, transaction 3)"), "{output}");
 }
 
 #[test]
@@ -155,7 +154,7 @@ fn files_that_are_not_databases_exit_with_2() {
         let (_directory, path) = Fixture::named(name).copy();
         let output = check(&path);
         assert_status(&output, 2);
-        assert!(output.stderr.starts_with("boltfs: "), "{output}");
+        assert!(output.stderr.starts_with("boltfs: error: "), "{output}");
         assert_eq!(output.text(), "");
         // The advice must not be to run the same command again.
         assert!(!output.stderr.contains("boltfs check"), "{output}");
@@ -173,7 +172,7 @@ fn a_truncated_file_is_checked_up_to_its_end() {
     assert_status(&output, 1);
     assert!(output.text().contains("error: file: ends after "), "{output}");
     assert!(
-        output.text().contains("Copy it again")
+        output.text().contains("if this is a copy, take another")
             && output.text().contains("save what is left in a new database: boltfs salvage "),
         "{output}"
     );

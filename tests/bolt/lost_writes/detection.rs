@@ -15,7 +15,7 @@ fn pages_that_a_stale_page_cuts_off_are_an_error() {
     db.make_stale(db.root_of("v1/containers"), db.root_of("v1/leases"));
     let checked = db.boltfs("check db");
     assert_output(&checked, 1, "error: bucket v1/containers: a page is stale");
-    assert!(!checked.text().contains("All content"), "{checked}");
+    assert!(!checked.text().contains("all content"), "{checked}");
 }
 
 // Proves R22.
@@ -179,12 +179,12 @@ fn a_rollback_leaves_a_sound_file() {
         panic!("a meta page is invalid");
     };
     assert_eq!(a.txid.abs_diff(b.txid), 1);
-    assert_output(&db.boltfs("check db"), 0, ": sound.");
+    assert_output(&db.boltfs("check db"), 0, ": sound (");
     // Versions up to 0.2.0 kept the older meta page, and so left a gap.
     db.change_page(older.into(), |page| {
         page.copy_from_slice(&old_meta.to_page(older));
     });
-    assert_output(&db.boltfs("check db"), 0, ": sound.");
+    assert_output(&db.boltfs("check db"), 0, ": sound (");
 }
 
 // Proves D21.
@@ -199,7 +199,7 @@ fn an_old_leak_is_only_a_warning() {
     for version in 0..5 {
         db.commit(vec![put("b", "k", &version.to_string())]);
     }
-    assert_output(&db.boltfs("check db"), 0, ": 1 warning.");
+    assert_output(&db.boltfs("check db"), 0, ": 1 warning (");
 }
 
 // Proves D21.
@@ -219,5 +219,5 @@ fn a_mass_deletion_is_at_most_a_warning() {
 fn an_application_may_repeat_the_name_of_its_top_level_bucket() {
     let db = Database::new();
     db.commit(vec![bucket("a"), bucket("a/a"), bucket("a/a/a")]);
-    assert_output(&db.boltfs("check db"), 0, ": sound.");
+    assert_output(&db.boltfs("check db"), 0, ": sound (");
 }

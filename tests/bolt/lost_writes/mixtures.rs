@@ -19,8 +19,8 @@ fn a_hole_is_filled_from_the_previous_state_and_reported() {
     db.change_page(db.leaf_of("users", b"100"), |page| page.fill(0));
     let salvaged = db.boltfs("salvage db out --report report");
     assert_output(&salvaged, 1, "a mixture of states: 1 part has older content");
-    assert_output(&salvaged, 1, "stale or incomplete: users.");
-    assert_output(&salvaged, 1, "copy its whole data directory");
+    assert_output(&salvaged, 1, "stale or incomplete: users\n");
+    assert_output(&salvaged, 1, "back up the application's data directory first");
     expected.assert_same(&db.content("out"), "the mixture");
     let report = fs::read(db.directory.join("report")).unwrap();
     let report: Value = serde_json::from_slice(&report).unwrap();

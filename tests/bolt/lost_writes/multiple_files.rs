@@ -22,13 +22,13 @@ fn application() -> Database {
 #[test]
 fn each_bbolt_file_gets_a_line_and_the_damaged_one_is_named() {
     let db = application();
-    let sound = "lib/volumes/metadata: sound; 300 keys\n1 path: 1 sound.\n";
+    let sound = "lib/volumes/metadata: sound; 300 keys\n1 path: 1 sound\n";
     assert_eq!(db.boltfs("check lib").expect_success().text(), sound);
 
     Fixture::named("page-zeroed.db").copy_to(&db.directory.join("lib"));
     for command in ["check lib", "check db lib/page-zeroed.db"] {
         let checked = db.boltfs(command);
-        assert_output(&checked, 1, "2 paths: 1 damaged, 1 sound.\n");
+        assert_output(&checked, 1, "2 paths: 1 damaged, 1 sound\n");
         assert_output(&checked, 1, "boltfs check lib/page-zeroed.db\n");
     }
     let json: Value = serde_json::from_str(&db.boltfs("check lib --json").text()).unwrap();
@@ -63,5 +63,5 @@ fn links_and_kept_originals_are_left_out() {
     let lib = db.directory.join("lib");
     fs::write(lib.join("metadata.old-20260101T120000"), db.bytes()).unwrap();
     std::os::unix::fs::symlink("../db", lib.join("link")).unwrap();
-    assert_output(&db.boltfs("check lib"), 0, "1 path: 1 sound.\n");
+    assert_output(&db.boltfs("check lib"), 0, "1 path: 1 sound\n");
 }

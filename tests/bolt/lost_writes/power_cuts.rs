@@ -146,7 +146,7 @@ fn healthy_files_and_interrupted_commits_are_sound() {
                 fs::write(directory.join(&format!("{number}.db")), disk).unwrap();
             }
             let checked = boltfs(&directory, &["check", "."]).expect_success();
-            let all_sound = format!("{0} paths: {0} sound.\n", COMMITS - 1);
+            let all_sound = format!("{0} paths: {0} sound\n", COMMITS - 1);
             assert!(checked.text().ends_with(&all_sound), "{checked}");
         }
     });

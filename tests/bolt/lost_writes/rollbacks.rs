@@ -6,7 +6,7 @@ use boltfs::bolt::Meta;
 
 use super::{Database, PAGE, advised_command, assert_output, boltfs, bucket, put, users};
 use crate::common::Tree;
-use crate::common::process::sh;
+use crate::common::process::{Output, sh};
 
 /// Returns a database with a stale page, and its content one transaction earlier.
 fn with_stale_page() -> (Database, Tree) {
@@ -22,18 +22,20 @@ fn the_advised_repair_restores_the_previous_state_and_keeps_the_original() {
     let (db, before) = with_stale_page();
     let damaged = db.bytes();
     let checked = db.boltfs("check db");
-    let cost = "21 keys instead of the 2 that were readable: 20 restored, 1 lost, 0 with another \
-                value. Buckets that differ: v1/containers";
-    assert_output(&checked, 1, cost);
-    assert_output(&checked, 1, "copy its whole data directory");
-    assert_output(&db.boltfs("repair db --dry-run"), 1, cost);
+    let assert_cost = |output: &Output| {
+        assert_output(output, 1, "21 keys instead of 2: 20 restored, 1 lost, 0 changed");
+        assert_output(output, 1, "buckets that differ: v1/containers");
+    };
+    assert_cost(&checked);
+    assert_output(&checked, 1, "back up the application's data directory first");
+    assert_cost(&db.boltfs("repair db --dry-run"));
     assert!(db.bytes() == damaged && db.kept_originals().is_empty());
 
     let repaired = boltfs(&db.directory, &advised_command(&checked).unwrap());
-    assert_output(&repaired, 1, cost);
+    assert_cost(&repaired);
     before.assert_same(&db.content("db"), "after the rollback");
     assert!(db.kept_originals() == [damaged]);
-    assert_output(&db.boltfs("check db"), 0, ": sound.");
+    assert_output(&db.boltfs("check db"), 0, ": sound (");
 }
 
 // Proves D22.
@@ -145,7 +147,7 @@ fn a_rollback_that_loses_more_than_the_damage_needs_force() {
     db.change_page(db.leaf_of("users", b"250"), |page| page.fill(0));
     let damaged = db.bytes();
     let checked = db.boltfs("check db");
-    assert_output(&checked, 1, "would leave only 1.");
+    assert_output(&checked, 1, "would leave only 1\n");
     assert_eq!(advised_command(&checked).unwrap()[0], "salvage");
     for command in ["repair db".to_owned(), format!("repair db --meta {older}")] {
         assert_output(&db.boltfs(&command), 1, "loses more than the damage did");
@@ -204,9 +206,9 @@ fn a_salvage_that_keeps_many_more_keys_than_the_rollback_is_mentioned() {
         db.change_page(db.root_of("small"), |page| page.fill(0));
 
         let checked = db.boltfs("check db");
-        assert_output(&checked, 1, "Roll back to it");
+        assert_output(&checked, 1, "hint: roll back");
         let text = checked.text();
-        let line = text.lines().find(|line| line.starts_with("A salvage"));
+        let line = text.lines().find(|line| line.starts_with("hint: a salvage"));
         assert_eq!(line.is_some(), is_mentioned, "{text}");
         if let Some(line) = line {
             assert!(line.contains("keeps 350 keys instead of 300"), "{line}");

@@ -27,7 +27,7 @@ fn without_meta_pages_the_root_is_found_or_chosen() {
         let output = salvage(&[&path, &out]);
         let candidate = format!("both meta pages are lost: --root {root} gives ");
         assert_output(&output, 1, &candidate);
-        assert_output(&output, 1, "; this was taken");
+        assert_output(&output, 1, " this was taken");
         let salvaged = Salvaged::read(&out);
         let tree = elements(&salvaged.in_place);
         let orphans = elements(&salvaged.orphans);

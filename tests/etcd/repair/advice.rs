@@ -9,9 +9,4 @@ mod members;
 mod outlook;
 mod report;
 
-/// Returns the last printed command that starts with `program`, up to the end of its line.
-#[track_caller]
-fn printed_command<'a>(report: &'a str, program: &str) -> &'a str {
-    let start = report.rfind(program).unwrap_or_else(|| panic!("no {program:?} in:\n{report}"));
-    report[start..].lines().next().unwrap_or_default()
-}
+use super::printed_command;

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::damage::{MemberFiles, PAGE, flip, overwrite, remove};
 use super::load::{Source, small_etcd};
 use super::{
-    WAIT_LIMIT, assert_exact, assert_healthy, boltfs, call, exits_unchanged, fill, fingerprint,
+    printed_command, WAIT_LIMIT, assert_exact, assert_healthy, boltfs, call, exits_unchanged, fill, fingerprint,
     put, wrong_values,
 };
 use crate::common::process::wait_until;
@@ -18,9 +18,7 @@ use crate::etcd::support::gateway::{Gateway, text};
 #[track_caller]
 fn assert_repaired_exactly(dirs: &DataDirs, source: &Source) {
     let report = dirs.rejected("d");
-    let (_, command) = report.rsplit_once("boltfs repair").expect("a command");
-    let command = command.lines().next().unwrap_or_default();
-    dirs.sh(&format!("boltfs repair {command}"));
+    dirs.sh(printed_command(&report, "boltfs repair"));
     assert_healthy(&dirs.case, "d");
     let (keys, revision) = dirs.serve("d");
     assert_exact(&source.keys, &keys);

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::damage::{MemberFiles, overwrite, remove};
 use super::options::enable_authentication;
 use super::{
-    assert_exact, call, exits_unchanged, fill, keys_in_response, put, read, read_keys, save,
+    printed_after, printed_command, assert_exact, call, exits_unchanged, fill, keys_in_response, put, read, read_keys, save,
     wrong_values,
 };
 use crate::etcd::support::assert_contains;
@@ -233,9 +233,8 @@ fn an_old_database_is_offered_and_no_estimated_revision_is_named() {
         // The offer is followed once before a repair, and once after it.
         let command = if keeps_wal_start { "check d" } else { "repair d" };
         let report = dirs.exits(1, command);
-        assert_contains(&report, "an unknown revision");
-        let (_, offer) = report.split_once("later write: boltfs ").expect(&report);
-        dirs.exits(0, offer.lines().next().unwrap());
+        assert_contains(printed_command(&report, "up to revision "), " or later");
+        dirs.sh(printed_after(&report, "without any later write"));
         assert_exact(&old_keys, &dirs.keys_served("d"));
     }
 }

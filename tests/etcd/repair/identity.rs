@@ -2,7 +2,7 @@
 
 use super::damage::{MemberFiles, contains, flip};
 use super::load::small_etcd;
-use super::{exits, exits_unchanged, fill, wrong_values};
+use super::{printed_command, exits, exits_unchanged, fill, wrong_values};
 use crate::etcd::datadir::cluster::Cluster;
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;
@@ -93,10 +93,10 @@ fn the_other_members_in_a_snap_file_still_prevent_a_split() {
     assert_contains(&refusal, "one of 3 members");
 
     let report = exits(case, 1, "repair m1 --force --force-new-cluster");
-    assert!(!report.contains("do not do that"), "{report}");
+    assert!(!report.contains("member remove"), "{report}");
     let etcd = cluster.start(1);
     let list = etcd.ask(&["member", "list"]);
     assert_contains(&list, &format!(", m1, {}, ", cluster.peers[1]));
-    let (_, add) = report.trim_end().rsplit_once("etcdctl ").expect("a command");
-    etcd.ask(&add.split(' ').collect::<Vec<_>>());
+    let add = printed_command(&report, "etcdctl ");
+    etcd.ask(&add.split(' ').skip(1).collect::<Vec<_>>());
 }

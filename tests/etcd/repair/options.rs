@@ -5,7 +5,7 @@ use serde_json::json;
 use super::damage::{MemberFiles, remove};
 use super::load::{Source, small_etcd};
 use super::{
-    assert_exact, assert_healthy, boltfs, call, exits_unchanged, fill, fingerprint, put, read_keys,
+    printed_after, assert_exact, assert_healthy, boltfs, call, exits_unchanged, fill, fingerprint, put, read_keys,
     save, wrong_values,
 };
 use crate::etcd::support::assert_contains;
@@ -228,8 +228,7 @@ fn a_snapshot_after_an_inexact_repair_leads_to_the_old_member() {
     d.zero_pages_with("value110-");
     dirs.exits(1, "repair d");
     let refusal = exits_unchanged(&dirs.case, "d", 1, "repair d --from early.snapshot");
-    let (_, command) = refusal.rsplit_once("with it: ").expect("a command");
-    dirs.sh(command);
+    dirs.sh(printed_after(&refusal, "with it"));
     assert_exact(&source.keys, &dirs.keys_served("NEWDIR"));
 }
 

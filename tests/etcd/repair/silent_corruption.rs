@@ -6,7 +6,7 @@ use super::damage::{MemberFiles, PAGE, PAGE_ID_LEN, flip, overwrite, remove, tru
 use super::load::{Source, small_etcd};
 use super::options::enable_authentication;
 use super::{
-    WAIT_LIMIT, assert_exact, call, exits_unchanged, fill, put, read, read_keys, read_revision,
+    printed_after, WAIT_LIMIT, assert_exact, call, exits_unchanged, fill, put, read, read_keys, read_revision,
     save,
 };
 use crate::common::process::wait_until;
@@ -199,7 +199,7 @@ fn a_restored_cluster_with_damaged_first_records_is_not_mistaken_for_a_new_one()
     flip(&d.wal(), d.snapshot_records()[1] + 12);
     remove(&d.db());
     let report = exits_unchanged(&dirs.case, "d", 1, "repair d");
-    assert_contains(&report, "the WAL does not begin with the cluster");
+    assert_contains(&report, "most keys would be missing");
 }
 
 /// The free pages of a restored database have roots with the earlier cluster's higher raft index.
@@ -277,9 +277,8 @@ fn the_entries_that_etcd_has_discarded_can_be_put_back() {
     wait_until("etcd truncates the WAL", WAIT_LIMIT, || etcd.log().contains("restarting"));
     etcd.kill();
     let report = dirs.exits(1, "check d");
-    let (_, command) = report.split_once("again: ").expect("a command");
     let truncated = dirs.sh("cksum <d/member/wal/*.wal");
-    dirs.sh(command.lines().next().unwrap_or_default());
+    dirs.sh(printed_after(&report, "check again"));
     assert_eq!(dirs.sh("cksum <d/member/wal/*.truncated"), truncated);
     dirs.exits(0, "repair d");
     assert_exact(&source.keys, &dirs.keys_served("d"));

@@ -59,7 +59,8 @@ impl<'a> Trial<'a> {
     fn repair(&self) -> Repaired {
         // Without a WAL directory, or without any root page, the operator has to confirm the loss.
         let mut output = boltfs(&self.dirs.case, "repair d");
-        if output.stderr.contains("add --force.") {
+        let asks_for_force = ["left, add --force", "if the WAL is lost: boltfs repair d --force\n"];
+        if asks_for_force.iter().any(|words| output.stderr.contains(words)) {
             assert_eq!(output.code(), Some(1), "{output}");
             output = boltfs(&self.dirs.case, "repair d --force");
         }

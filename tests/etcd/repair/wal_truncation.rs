@@ -2,7 +2,7 @@
 
 use super::damage::{MemberFiles, overwrite};
 use super::load::Source;
-use super::{assert_exact, assert_healthy, exits_unchanged, fill, put, wrong_values};
+use super::{printed_after, assert_exact, assert_healthy, exits_unchanged, fill, put, wrong_values};
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;
 use crate::etcd::support::gateway::Gateway;
@@ -50,8 +50,7 @@ fn with_truncated_wal(database: Database, then: fn(&Gateway)) -> (DataDirs, Sour
 #[track_caller]
 fn advised_command(dirs: &DataDirs, before: &str) -> String {
     let refusal = exits_unchanged(&dirs.case, "d", 1, "repair d");
-    let (_, command) = refusal.split_once(before).expect("a command");
-    let command = command.lines().next().expect("a line");
+    let command = printed_after(&refusal, before);
     assert_contains(&dirs.exits(1, "check d"), command);
     command.to_owned()
 }
@@ -60,7 +59,7 @@ fn advised_command(dirs: &DataDirs, before: &str) -> String {
 #[test]
 fn discarded_entries_that_the_database_has_are_put_back_without_loss() {
     let (dirs, source) = with_truncated_wal(Database::Current, |_| {});
-    dirs.sh(&advised_command(&dirs, "check again: "));
+    dirs.sh(&advised_command(&dirs, "check again"));
     dirs.exits(0, "repair d");
     assert_healthy(&dirs.case, "d");
     assert_exact(&source.keys, &dirs.keys_served("d"));
@@ -79,7 +78,7 @@ fn only_the_damaged_entries_are_lost_and_the_repair_is_not_called_exact() {
     assert_contains(&dirs.exits(1, "repair forced --force"), "discarded");
     assert_eq!(dirs.keys_served("forced").len(), 30);
 
-    dirs.sh(&advised_command(&dirs, "check again: "));
+    dirs.sh(&advised_command(&dirs, "check again"));
     let report = dirs.exits(1, "repair d --output earlier");
     if dirs.sh("etcd --version").contains("etcd Version: 3.4.") {
         assert_eq!(dirs.keys_served("earlier").len(), 30);
@@ -97,7 +96,7 @@ fn only_the_damaged_entries_are_lost_and_the_repair_is_not_called_exact() {
 #[ignore = "slow: scripts/test --all"]
 fn after_new_writes_the_discarded_keys_can_be_read_and_are_not_put_back() {
     let (dirs, _) = with_truncated_wal(Database::Lagging, |gateway| fill(gateway, 50..70));
-    let keys = dirs.sh(&format!("{} || [ $? = 1 ]", advised_command(&dirs, "their keys: ")));
+    let keys = dirs.sh(&format!("{} || [ $? = 1 ]", advised_command(&dirs, "their keys")));
     assert_contains(&keys, "value039-");
     dirs.sh("mv d/member/wal/*.broken .");
     assert_healthy(&dirs.case, "d");

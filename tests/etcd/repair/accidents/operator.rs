@@ -10,6 +10,7 @@ use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
 use crate::common::temp::TempDir;
+use crate::etcd::repair::MAX_LINES;
 
 const FROM_BACKUP: &str = " --from backup.db";
 
@@ -20,8 +21,8 @@ pub struct Recovery {
     pub transcript: String,
     /// The keys of the new cluster; `None` if the advice ends in a refusal.
     pub state: Option<State>,
-    /// The first line of the command that has made the state, if it is a repair.
-    pub first_line: Option<String>,
+    /// The output of the command that has made the state, if it is a repair.
+    pub report: Option<String>,
     /// The keys that the report of that repair lists as doubtful.
     pub doubtful: BTreeSet<String>,
     /// boltfs has exited with 0, or has said that nothing is lost.
@@ -69,6 +70,8 @@ impl Operator<'_> {
         let arguments = command.split_whitespace().skip(1);
         let output = run(new_command(program).args(arguments).current_dir(self.place.path()));
         assert!(matches!(output.code(), Some(0..=2)), "{:?}: {output}", self.accident);
+        let lines = output.text().lines().count() + output.stderr.lines().count();
+        assert!(lines <= MAX_LINES, "{lines} lines: {output}");
         self.recovery.transcript += &format!("$ {command}\n{}{}", output.text(), output.stderr);
         self.recovery.has_seen_backup |= command.contains("backup.db");
         output
@@ -79,9 +82,9 @@ impl Operator<'_> {
     }
 
     fn read_doubtful_keys(&mut self, report: &str) {
-        let path = report.lines().find_map(|line| line.strip_prefix("The details"));
+        let path = report.lines().find_map(|line| line.strip_prefix("note: the details"));
         let (_, path) = path.and_then(|path| path.split_once(": ")).expect(report);
-        let details = fs::read_to_string(path.trim_matches('\'')).unwrap();
+        let details = fs::read_to_string(self.place.path().join(path.trim_matches('\''))).unwrap();
         let keys =
             details.lines().filter_map(|line| line.strip_prefix("doubtful: ")?.split_once(": "));
         self.recovery.doubtful = keys.map(|(key, _)| key.to_owned()).collect();
@@ -136,7 +139,7 @@ impl Operator<'_> {
             if last.is_success() || report.starts_with("Repaired") {
                 self.read_state(&member);
                 if command.starts_with("boltfs repair") {
-                    self.recovery.first_line = report.lines().next().map(str::to_owned);
+                    self.recovery.report = Some(report.clone());
                 }
                 if report.starts_with("Repaired") {
                     self.read_doubtful_keys(&report);
@@ -150,7 +153,7 @@ impl Operator<'_> {
             let is_foreign = matches!(self.accident.backup, Backup::Foreign(_));
             command = match command_in(advice) {
                 // boltfs cannot tell whose backup this is, and leaves the answer to the operator.
-                Some(_) if is_foreign && advice.contains("If backup.db is") => printed.to_owned(),
+                Some(_) if is_foreign && advice.contains("if backup.db is") => printed.to_owned(),
                 Some(next) => next.to_owned(),
                 None => return,
             };

@@ -99,7 +99,7 @@ fn no_command_advises_to_stop_etcd_or_replaces_its_directory() {
         let etcd = dirs.start("d");
         fill(&Gateway::new(&etcd), 0..5);
         save(&etcd, "old.db");
-        assert_contains(&dirs.exits(2, "check d"), "Stop etcd first");
+        assert_contains(&dirs.exits(2, "check d"), "stop etcd first");
         let before = dirs.sh(&format!("rm -r d/member/{deleted}; find d"));
         for command in COMMANDS {
             let output = boltfs(&dirs.case, command);

@@ -1,7 +1,7 @@
 //! `boltfs etcd restore` over a directory that has later writes than the snapshot.
 
 use super::printed_command;
-use crate::etcd::repair::{assert_exact, fill, read_keys, save};
+use crate::etcd::repair::{assert_exact, fill, printed_after, read_keys, save};
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::{DataDirs, RARE_COMMITS};
 use crate::etcd::support::gateway::Gateway;
@@ -31,7 +31,7 @@ fn later_writes_are_counted_and_the_printed_command_keeps_them() {
              {damage}
              boltfs etcd restore old.db d --wal-dir 'the wal' {flag}"
         ));
-        assert_contains(&report, "d has 7 later writes");
+        assert_contains(&report, " has 7 later writes");
         let kept = dirs.sh(printed_command(&report, "boltfs etcd restore old.db"));
         assert!(!kept.contains("later write"), "{kept}");
         assert_exact(&truth, &read_keys(&Gateway::new(&dirs.start_with("d", &[&wal]))));
@@ -78,7 +78,6 @@ fn no_later_writes_are_counted_over_the_snapshot_of_another_cluster() {
         assert!(!report.contains("later write") && !report.contains("repair"), "{report}");
         assert_contains(report, "another cluster: this restore replaces all keys of d");
     }
-    let (_, way_back) = reports[1].split_once("stop etcd and run: ").expect("the way back");
-    dirs.sh(way_back.lines().next().unwrap_or_default());
+    dirs.sh(printed_after(&reports[1], "stop etcd and run"));
     assert_exact(&truth, &read_keys(&Gateway::new(&dirs.start("d"))));
 }

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::printed_command;
 use crate::etcd::datadir::cluster::Cluster;
 use crate::etcd::repair::damage::MemberFiles;
-use crate::etcd::repair::{assert_exact, exits, fill, read, read_keys};
+use crate::etcd::repair::{MAX_LINES, assert_exact, exits, fill, read, read_keys};
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::gateway::Gateway;
 use crate::etcd::support::keys::Keys;
@@ -61,7 +61,7 @@ fn check_chooses_the_member_with_the_latest_recoverable_state() {
         let report = cluster.sh(&format!("boltfs check {directories} || test $? = 1"));
         let json = cluster.sh(&format!("boltfs check --json {directories} 2>/dev/null || true"));
         let json: Value = serde_json::from_str(&json).expect("JSON");
-        assert!(report.lines().count() <= 12, "{report}");
+        assert!(report.lines().count() <= MAX_LINES, "{report}");
         let command = json["continue_with"]["command"].as_str().unwrap();
         if damage.is_empty() {
             assert_contains(&report, "no repair is needed");
@@ -76,13 +76,13 @@ fn check_chooses_the_member_with_the_latest_recoverable_state() {
     // The B+tree of the best member is unreadable, and only its pages show how far it is.
     reset_and_damage(&cluster, "rm m0/member/wal/*");
     MemberFiles(cluster.case.join("m0")).zero_meta_pages();
-    assert_contains(&exits(&cluster.case, 1, "check m2 m0"), "Continue with m0");
+    assert_contains(&exits(&cluster.case, 1, "check m2 m0"), "continue with m0");
 
     // No directory identifies its member, so the operator has to supply the name.
     for directories in ["m2 m0", "m0"] {
         reset_and_damage(&cluster, "rm m?/member/wal/*");
         let report = exits(&cluster.case, 1, &format!("check {directories}"));
-        assert_contains(&report, "Replace NAME by the --name of the etcd that ran on m0.");
+        assert_contains(&report, "NAME by the --name of the etcd that ran on m0\n");
         let (status, served) = run_printed_repair(&cluster, &report.replace("NAME", "m0"));
         assert_exact(&truth, &served);
         assert_eq!(status, 1, "{report}");
@@ -98,7 +98,7 @@ fn the_command_for_the_last_directory_keeps_the_last_acknowledged_write() {
     drop(members);
     cluster.sh("rm m0/member/snap/db");
     let report = exits(&cluster.case, 1, "check m0");
-    assert_contains(&report, "has 5 keys");
+    assert_contains(&report, "gives 5 keys");
     let (_, served) = run_printed_repair(&cluster, &report);
     assert_exact(&truth, &served);
 }

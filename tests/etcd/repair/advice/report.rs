@@ -9,7 +9,9 @@ use crate::common::process::needs_root;
 use crate::etcd::repair::damage::{MemberFiles, remove};
 use crate::etcd::repair::load::{Source, small_etcd};
 use crate::etcd::repair::options::enable_authentication;
-use crate::etcd::repair::{assert_exact, boltfs, exits_unchanged, fill, fingerprint, put, save};
+use crate::etcd::repair::{
+    assert_exact, boltfs, exits_unchanged, fill, fingerprint, printed_after, put, save,
+};
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;
 use crate::etcd::support::data_dirs::WalSpan::{Recent, Whole};
@@ -26,7 +28,7 @@ fn the_first_line_distinguishes_no_loss_from_the_loss_of_most_keys() {
     let (dirs, source, d) = small_etcd(Recent);
     assert_eq!(
         dirs.exits(0, "check d").lines().next(),
-        Some("d: sound."),
+        Some("d: sound"),
         "no statistics, and no note on the file format"
     );
     dirs.copy("d", "intact");
@@ -100,7 +102,7 @@ fn the_report_file_quotes_every_lost_key_and_has_the_rollback_command() {
 
     let report = dirs.exits(1, "repair d --force");
     assert!(report.len() < 2000, "{report}");
-    let path = printed_command(&report, "go back: ").replace("go back: ", "");
+    let path = printed_after(&report, "go back");
     assert_eq!(dirs.sh(&format!("stat -c %a {path}")), "600\n");
     let file = dirs.sh(&format!("cat {path}"));
     // The other database has the 30 numbered keys, and the two that need quoting.
@@ -108,7 +110,7 @@ fn the_report_file_quotes_every_lost_key_and_has_the_rollback_command() {
     assert_eq!(lost.count(), 32, "{file}");
     assert_contains(&file, r"lost: $'/z\nlost: /forged\x1b[2J': ");
     assert_contains(&file, "lost: '/a kkk");
-    dirs.sh(printed_command(&file, "run: ").trim_start_matches("run: "));
+    dirs.sh(printed_after(&file, "stop etcd and run"));
     assert_eq!(fingerprint(&dirs.case, "d/member"), before);
 
     let result = boltfs(&dirs.case, "repair d --force --json");
@@ -151,7 +153,7 @@ fn many_broken_objects_in_an_undamaged_directory_are_counted() {
     }
     etcd.stop();
     let report = dirs.exits(1, "check d");
-    assert_contains(&report, "d: 30 errors.");
+    assert_contains(&report, "d: 30 errors\n");
     assert_contains(&report, "(and 29 more of this kind)");
     let listed = dirs.case.boltfs(&["check", "-v", "d"]).text();
     assert_eq!(listed.matches("/registry/pods/default/p").count(), 30, "{listed}");
@@ -236,13 +238,12 @@ fn the_advised_snapshot_of_a_running_etcd_includes_the_separate_wal() {
     for command in ["check", "repair", "ls", "stats", "wipe", "etcd compact"] {
         let status = failure_status(command);
         let report = dirs.sh(&format!("not {status} boltfs {command} d --wal-dir wal"));
-        // A command that has --snapshot itself advises that in place of the second command.
-        let commands = if report.contains("To read a copy meanwhile") { 1 } else { 2 };
-        assert_eq!(report.matches("db --wal-dir wal ").count(), commands, "{report}");
+        // The advice is `boltfs snapshot`, or the same command with --snapshot if it has that.
+        let copy = printed_after(&report, "a copy meanwhile");
+        assert!(copy.contains(" d ") && copy.contains(" --wal-dir wal"), "{report}");
     }
-    let report = dirs.exits(2, "check d --wal-dir wal");
-    let command = printed_command(&report, "boltfs snapshot").split_inclusive("COPY").next();
-    dirs.sh(command.expect("a command"));
+    dirs.sh(printed_command(&dirs.exits(2, "check d --wal-dir wal"), "boltfs check"));
+    dirs.sh(printed_command(&dirs.exits(1, "repair d --wal-dir wal"), "boltfs snapshot"));
     assert_eq!(dirs.sh("boltfs etcd get COPY -o keys").lines().count(), 5);
 }
 
