@@ -298,10 +298,8 @@ impl InUse {
             ));
             notes.push(Note::hint(format!("end the processes that use the mount{or_wait}")));
         } else if !processes.is_empty() && processes.iter().all(|p| is_other_boltfs(p.pid)) {
-            // The wait has already lasted while the command worked, so `--wait` would only stall.
-            notes.push(Note::hint(
-                "let it finish; if it feeds this command, save its output to a file first",
-            ));
+            notes.push(Note::hint(format!("let it finish or stop it{or_wait}")));
+            notes.push(Note::hint("if it feeds this command, save its output to a file first"));
         } else {
             let holder = if let [process] = processes { &process.name } else { "that process" };
             notes.push(Note::hint(format!("stop {holder} first{or_wait}")));

@@ -114,10 +114,11 @@ fn wait_for_report(
         match phase {
             MountPhase::Progress { doing, percent } => listener(doing, percent),
             MountPhase::InUse => notice.wait_for(move || {
-                Some(format!(
-                    "{} is still in use elsewhere; edits from there will soon be refused",
-                    mount.point.maybe_quote()
-                ))
+                let point = mount.point.maybe_quote();
+                let what =
+                    format!("{point} is still in use elsewhere; another mount namespace may have it");
+                let then = Note::fact("edits from there will be refused in a few seconds");
+                Some(Message::outcome(what).with(then))
             }),
             // Nothing will be committed.
             MountPhase::Committing { .. } if discard => notice.wait_for(|| None::<Message>),
