@@ -37,15 +37,16 @@ fn edits_are_committed_only_if_the_command_succeeds() {
 
 #[test]
 fn a_command_that_ignores_the_mount_gets_a_hint() {
+    const HINT: &str = "has not looked into";
     let case = Case::new();
     let output = case.boltfs(&["db", "--", "ls"]).expect_success();
-    assert!(output.stderr.contains("note: "), "{output}");
+    assert!(output.stderr.contains(HINT), "{output}");
     for script in ["ls \"$BOLTFS_MOUNT\"", "cat \"$BOLTFS_MOUNT\"/b/k", "no-such-program"] {
         let output = case.boltfs(&["db", "--", "sh", "-c", script]);
-        assert!(!output.stderr.contains("note: "), "{output}");
+        assert!(!output.stderr.contains(HINT), "{output}");
     }
     let output = case.sh("SHELL=true boltfs db --shell");
-    assert!(!output.stderr.contains("note: "), "{output}");
+    assert!(!output.stderr.contains(HINT), "{output}");
 }
 
 #[test]
@@ -78,7 +79,7 @@ fn after_an_unmount_the_command_still_decides() {
     let command = r#"
         echo x > mnt/b/k
         fusermount3 -u mnt
-        until grep "was unmounted while the command runs: " msgs; do sleep 0.05; done"#;
+        until grep "was unmounted while the command runs" msgs; do sleep 0.05; done"#;
     let output = case.sh_ok(&format!("boltfs db mnt -- sh -c '{command}' 2> msgs; cat msgs"));
     assert!(output.text().contains("committed"), "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("x"));

@@ -88,11 +88,9 @@ fn a_lost_sequence_is_unsafe_and_the_advice_restores_it() {
             let output = edit_copy(&case, workflow, "--strict", edit);
             assert_eq!(output.code(), Some(1), "{edit}: {output}");
             assert!(output.stderr.contains("sequence"), "{edit}: {output}");
-            let stderr = edit_copy(&case, workflow, "", edit).expect_success().stderr;
-            let (_, advice) = stderr.split_once("raise the sequence: ").expect(&stderr);
-            let command = advice.split([';', '\n']).next().unwrap();
-            case.sh_ok(command);
-            assert_eq!(sequence(&case, "copy", bucket), needed, "{edit}: {stderr}");
+            let output = edit_copy(&case, workflow, "", edit).expect_success();
+            case.sh_ok(output.advice("raise the sequence"));
+            assert_eq!(sequence(&case, "copy", bucket), needed, "{edit}: {output}");
         }
     }
 }
@@ -134,13 +132,13 @@ fn strict_refuses_unsafe_edits_and_accepts_harmless_edits() {
     for (edit, message) in [
         (format!("{round} other/number"), "was rounded"),
         (format!("cp -a users new; {round} new/*"), "was rounded"),
-        (format!("cp -a users new; {round} new/*; {replace}"), "and 10 more changes"),
+        (format!("cp -a users new; {round} new/*; {replace}"), "and 19 more changes"),
         ("cp -r outer new; rm -r outer; mv new outer".into(), "inner/"),
         (": >jobs/job-1".into(), "is empty now"),
         ("echo { >other/spaced".into(), "was JSON"),
         (": >other/message".into(), "is empty now"),
         ("sed -i \"s/\\r/\\n/\" other/binary".into(), "line endings"),
-        ("git init -q".into(), "1 unsafe edit:\n  .git/: looks like a tool"),
+        ("git init -q".into(), "1 unsafe edit\n  .git/: looks like a tool"),
     ] {
         let output = edit_copy(&case, WORKFLOWS[0], "--strict", &edit);
         assert_eq!(output.code(), Some(1), "{edit}: {output}");
@@ -318,10 +316,10 @@ fn empty_buckets_that_git_drops_are_unsafe_edits() {
         ));
         assert_eq!(output.code(), Some(1), "{output}");
         let advice: Vec<_> =
-            output.stderr.lines().filter_map(|line| line.split_once("bucket: ")).collect();
+            output.stderr.lines().filter_map(|line| line.split_once("to keep it: ")).collect();
         assert_eq!(advice.len(), 2, "{output}");
         for (_, command) in advice {
-            case.sh_ok(command.trim_end_matches('.'));
+            case.sh_ok(command);
         }
         case.sh_ok(&format!("boltfs apply --strict {files}; cmp db start"));
     }
@@ -352,8 +350,7 @@ fn advice_does_not_refer_to_a_mount_that_has_ended() {
         assert!(output.stderr.contains("raise the sequence"), "{output}");
         assert!(!output.stderr.contains(output.text().trim()), "{output}");
     }
-    let (_, advice) = refused.stderr.split_once("mount point: ").unwrap();
-    let command = advice.lines().next().unwrap().trim_end_matches('.');
+    let command = refused.advice("raise the sequence");
     case.sh_ok(&format!(
         "boltfs --recover db mnt
          (cd mnt; {command})
@@ -364,17 +361,17 @@ fn advice_does_not_refer_to_a_mount_that_has_ended() {
 
 // Proves C2.
 #[test]
-fn all_notes_take_one_line() {
+fn each_kind_of_note_is_one_example_and_a_count() {
     let case = application();
     let edit = "cp -a users new; echo 5 >other/number";
     let output = edit_copy(&case, WORKFLOWS[0], "--strict", edit).expect_success();
     let notes: Vec<_> = output.stderr.lines().filter(|line| line.contains("note: ")).collect();
-    assert_eq!(notes.len(), 1, "{output}");
+    assert_eq!(notes.len(), 2, "{output}");
     for part in [
-        " 21 values ",
-        "final newline left off (other/number)",
-        "stored as compact JSON (new/0x0000000000000001 and 19 more)",
+        "note: other/number: its final newline is not stored",
+        "note: new/0x0000000000000001: indented JSON",
+        "\n  and 19 more changes like it\n",
     ] {
-        assert!(notes[0].contains(part), "{output}");
+        assert!(output.stderr.contains(part), "{output}");
     }
 }

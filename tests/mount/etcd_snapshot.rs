@@ -179,7 +179,7 @@ fn a_commit_removes_a_wrong_hash() {
     let output = case.sh_ok("boltfs db mnt; echo x > mnt/meta/note; boltfs umount mnt");
     let warning = "boltfs: warning: ";
     assert!(output.stderr.starts_with(warning), "{output}");
-    assert!(output.stderr.contains("does not match its content"), "{output}");
+    assert!(output.stderr.contains("SHA-256 is wrong"), "{output}");
     assert!(output.stderr.contains("--skip-hash-check"), "{output}");
     let len = fs::metadata(case.db()).unwrap().len();
     assert_eq!(len % 512, 0, "etcd would take the end for a hash");

@@ -239,9 +239,9 @@ fn unusable_fixtures_are_refused_with_advice() {
             let refused = refused.unwrap_or_else(|| panic!("{} is mounted", fixture.name()));
             assert_eq!(refused.code(), Some(1), "{refused}");
             // One message names the file, the problem and the next step.
-            assert!(refused.stderr.starts_with("boltfs: "), "{refused}");
+            assert!(refused.stderr.starts_with("boltfs: error: "), "{refused}");
             assert!(refused.stderr.contains(file.to_str().unwrap()), "{refused}");
-            assert!(refused.stderr.trim_end().contains(". "), "no advice: {refused}");
+            assert!(refused.stderr.contains("\nhint: "), "no advice: {refused}");
         }
         assert!(content_and_mtime(&file) == before, "{}: the file was modified", fixture.name());
         count += 1;
@@ -254,7 +254,7 @@ fn corruption_is_reported_when_mounting() {
     let (_dir, file) = Fixture::named("page-zeroed.db").copy();
     let mount = Mount::new(&file, &[]);
     for words in
-        [" is damaged: bucket bad", "all zeros", "torn", "boltfs salvage", "/.boltfs/damage"]
+        [" is damaged; ", "bucket bad: ", "all zeros", "if this is a copy", "boltfs salvage", "/.boltfs/damage"]
     {
         assert!(mount.stderr.contains(words), "{}", mount.stderr);
     }

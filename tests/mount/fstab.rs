@@ -305,10 +305,11 @@ fn umount_of_a_busy_mount_as_root() {
     );
     assert_eq!(output.text(), "status 32\nfuse.boltfs\n");
     // Processes are listed by PID, and PIDs wrap around, so bash need not come before umount.
-    for message in ["/mnt is in use: ", "still in use: ", "waits for it"] {
-        let line = output.stderr.lines().find(|line| line.contains(message));
+    for (message, offset) in [("mnt is in use: ", 0), ("and is still in use", 1)] {
+        let line = output.stderr.lines().skip_while(|line| !line.contains(message)).nth(offset);
         assert!(line.is_some_and(|line| line.contains(" bash (pid ")), "{message:?} in {output}");
     }
+    assert!(output.advice("to wait for the commit").starts_with("flock "), "{output}");
     assert_eq!(case.value("b", "open").as_deref(), Some("written later\n"));
     assert_eq!(case.value("b", "k").as_deref(), Some("lazy"));
 }

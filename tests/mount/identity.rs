@@ -37,6 +37,7 @@ fn reuse_device_number(mount: &str, ending: &str) -> ReusedDevice {
             sync ma/b/edited
         ",
         );
+        // An `ending` retries its unmount: a test that lists all mounts may keep this one busy.
         let ending = ending.replace("$A", &a.id().to_string());
         case.sh_ok(&ending);
         // The kernel assigns the lowest free number, so occupy all lower ones.
@@ -88,10 +89,10 @@ impl ReusedDevice {
 fn a_stale_daemon_does_not_answer_for_another_mount_as_root() {
     needs_root!();
     for (options, kept) in [(&["--discard"][..], None), (&[][..], Some("of-b"))] {
-        let reused = reuse_device_number("boltfs -f a ma", "kill -STOP $A; umount -i ma");
+        let reused = reuse_device_number("boltfs -f a ma", "kill -STOP $A; until umount -i ma; do sleep 0.1; done");
         let case = &reused.case;
         let status = case.boltfs(&["status", "mb"]).expect_success().text();
-        assert!(status.contains("/b is mounted on "), "{status}");
+        assert!(status.starts_with("b is mounted on "), "{status}");
         let diff = case.boltfs(&["diff", "mb"]);
         assert!(diff.text().contains("+of-b"), "{diff}");
         let mut command_line = vec!["umount"];
@@ -112,7 +113,7 @@ fn a_stale_daemon_does_not_answer_for_another_mount_as_root() {
 #[ignore = "slow: scripts/test --all"]
 fn a_signal_to_a_stale_daemon_spares_other_mounts_as_root() {
     needs_root!();
-    let reused = reuse_device_number("boltfs -f a ma", "kill -STOP $A; umount -i ma");
+    let reused = reuse_device_number("boltfs -f a ma", "kill -STOP $A; until umount -i ma; do sleep 0.1; done");
     let case = &reused.case;
     let user = case.start("env -C mb/b sleep 600");
     let cwd = format!("/proc/{}/cwd", user.id());
@@ -143,7 +144,7 @@ fn an_unmounted_command_does_not_answer_for_another_mount_as_root() {
     );
     let case = &reused.case;
     let status = case.boltfs(&["status", "mb"]).expect_success().text();
-    assert!(status.contains("/b is mounted on "), "{status}");
+    assert!(status.starts_with("b is mounted on "), "{status}");
     case.boltfs(&["umount", "mb"]).expect_success();
     case.sh_ok("touch done");
     reused.unmount_fillers();
@@ -183,10 +184,10 @@ fn a_stopped_daemon_is_named_and_giving_up_changes_nothing() {
         threads.map(|thread| thread.join().unwrap())
     });
     for output in outputs {
-        assert_eq!(output.stderr.lines().count(), 1, "{output}");
+        assert_eq!(output.stderr.matches("boltfs: ").count(), 1, "{output}");
         for part in [
             format!("waiting for boltfs (pid {daemon})"),
-            format!("{} and is stopped", case.join("mnt").display()),
+            "mnt and is stopped".to_owned(),
             format!("kill -CONT {daemon}"),
             "nothing has been done yet".to_owned(),
         ] {
@@ -358,7 +359,7 @@ fn discarding_a_dead_mount_removes_its_journal() {
         signal("KILL", &case.daemon().to_string());
         case.await_unlocked();
         let output = case.boltfs(&["umount", "--discard", "mnt"]).expect_success();
-        let dropped = format!("discarded: {} was removed", case.join(journal).display());
+        let dropped = format!("discarded: {journal} was removed");
         assert!(output.stderr.contains(&dropped), "{output}");
         assert!(case.mount_entry().is_none() && !case.join(journal).exists());
         assert!(fs::read(case.db()).unwrap() == before);

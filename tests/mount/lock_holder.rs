@@ -32,13 +32,12 @@ fn the_holder_of_the_lock_is_named() {
     let in_use = format!("is in use by sleep (pid {})", holder.id());
     let output = case.boltfs(&["db", "mnt"]);
     assert_failed(&output, 1, &in_use);
-    assert_failed(&output, 1, "Stop that process");
+    assert_failed(&output, 1, "stop sleep first");
     assert!(!output.stderr.contains("still has the lock"), "{output}");
     assert_failed(&case.boltfs(&["-r", "db", "mnt"]), 1, &in_use);
     let start = Instant::now();
     let waited = case.boltfs(&["--wait", "1", "db", "mnt"]);
-    let snapshot = format!("boltfs -r --snapshot {} ", case.db().display());
-    for part in [&in_use, "after 1 second", &snapshot] {
+    for part in [&in_use, "after 1 second", ": boltfs -r --snapshot db mnt\n"] {
         assert_failed(&waited, 1, part);
     }
     assert!(start.elapsed() >= Duration::from_secs(1));
@@ -73,10 +72,9 @@ fn the_next_command_waits_for_the_commit_after_umount() {
 fn a_mount_is_found_by_every_name_of_its_database() {
     let case = Case::new();
     case.sh_ok("ln db hard; mkdir other; boltfs db mnt");
-    let mount_point = case.join("mnt").display().to_string();
     let refused = case.boltfs(&["hard", "other"]);
-    assert_failed(&refused, 1, &format!("/hard is mounted on {mount_point} "));
-    assert_failed(&refused, 1, &format!("boltfs umount {mount_point}\n"));
+    assert_failed(&refused, 1, "hard is mounted on mnt ");
+    assert_failed(&refused, 1, "boltfs umount mnt\n");
     let daemon = case.daemon();
     let user = case.start("sleep 600 < mnt/b/k");
     case.sh_ok(&format!(
@@ -111,7 +109,7 @@ fn an_idle_boltfs_command_without_a_mount_is_named() {
     });
     let refused = case.boltfs(&["db", "mnt"]);
     let holder = format!("in use by boltfs (pid {})", check.id());
-    for part in [&holder, "Stop that process", "--wait"] {
+    for part in [&holder, "or stop it", "--wait"] {
         assert_failed(&refused, 1, part);
     }
 }
@@ -125,7 +123,7 @@ fn a_mount_in_another_namespace_is_named_as_root() {
     let daemon = case.daemon();
     let refused = case.boltfs(&["db", "other"]);
     for part in [
-        &format!("/db is mounted on {} ", case.join("mnt").display()),
+        &format!("db is mounted on {} ", case.join("mnt").display()),
         &format!("(pid {daemon})"),
         "another mount namespace",
         &format!("kill {daemon}\n"),

@@ -116,7 +116,7 @@ fn a_user_without_a_name_gets_a_reason_as_root() {
     );
     let stderr = output.expect_success().stderr;
     assert!(stderr.contains("4321 is not in /etc/passwd"), "{stderr}");
-    assert_eq!(stderr.lines().count(), 1, "{stderr}");
+    assert_eq!(stderr.matches("boltfs: ").count(), 1, "{stderr}");
 }
 
 /// A copy of `fusermount3` is not set-user-ID root, and so cannot mount.
@@ -212,17 +212,17 @@ fn an_ordinary_user_is_told_which_permission_is_missing_as_root() {
         ",
     );
     let text = output.text();
-    let mut lines = text.lines();
-    for expected in [
-        "`user_allow_other` into /etc/fuse.conf",
-        "chmod 666 /dev/fuse",
-        "cannot be written: Permission denied. To browse it, mount it with -r. To edit it, run \
-         boltfs as a user with write access, or commit to a copy: --output FILE",
-        "cannot be opened: permission denied",
-    ] {
-        assert!(lines.next().is_some_and(|line| line.contains(expected)), "{expected} {output}");
+    let errors: Vec<_> = text.split("boltfs: error: ").skip(1).collect();
+    let expected: [&[&str]; 4] = [
+        &["`user_allow_other` to /etc/fuse.conf"],
+        &["chmod 666 /dev/fuse"],
+        &["cannot be written: Permission denied", "write access", "--output FILE", "boltfs -r "],
+        &["cannot be opened: permission denied"],
+    ];
+    assert_eq!(errors.len(), expected.len(), "{output}");
+    for (error, parts) in errors.iter().zip(expected) {
+        assert!(parts.iter().all(|part| error.contains(part)), "{parts:?} {output}");
     }
-    assert_eq!(lines.next(), None, "{output}");
 }
 
 /// A user unmounts through `fusermount3`, which continues if `boltfs umount` is killed. The edits
@@ -329,7 +329,7 @@ fn mount_8_mounts_through_its_helper_as_root() {
         case.db().display()
     );
     assert!(output.text().contains(&expected), "{output}");
-    assert!(output.text().contains("none does not exist."), "{output}");
+    assert!(output.text().contains("none does not exist\n"), "{output}");
     assert!(case.mount_entry().is_none() && !case.is_locked());
 }
 

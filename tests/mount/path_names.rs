@@ -58,7 +58,7 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("discard", "mounted; crash; boltfs discard $db; boltfs rm $db cluster/clusterVersion"),
     ("undo", r#"printf 1 | boltfs put $db cluster/note
                 boltfs undo $db
-                eval "$(boltfs undo $db 2>&1 | sed -n 's/.*To undo them: //p')"
+                eval "$(boltfs undo $db 2>&1 | sed -n 's/.*to undo them: //p')"
                 not boltfs cat $db cluster/note"#),
     ("umount", "mounted; boltfs umount $mnt; edited $db"),
     ("check", "boltfs check $db; boltfs check --json $db | jq ."),
@@ -179,7 +179,7 @@ fn no_command_complains_of_a_closed_pipe() {
              exec 4<>../pipe 3>../pipe 4<&-
              rm ../pipe
              {{ {script}; }} >&3 2>../msgs || true
-             not grep -E '^boltfs: .*(Broken pipe|cannot write)|panicked' ../msgs >&2"
+             not grep -E 'Broken pipe|cannot write|panicked' ../msgs >&2"
         )
     });
 }

@@ -33,8 +33,7 @@ fn a_nested_mount_must_be_unmounted_first() {
         boltfs other mnt/b/inner
     ",
     );
-    let advice = format!(": boltfs umount {}", case.join("mnt/b/inner").display());
-    assert_failed(&case.boltfs(&["umount", "mnt"]), 1, &advice);
+    assert_failed(&case.boltfs(&["umount", "mnt"]), 1, ": boltfs umount mnt/b/inner\n");
     case.sh_ok("boltfs umount mnt/b/inner; boltfs umount --discard mnt");
 }
 
@@ -63,7 +62,7 @@ fn commands_in_messages_can_be_pasted() {
         mv db "my files/it's"
         cd 'my files'
         not boltfs "it's" 'm p' 2> msgs
-        paste 'Create it'
+        paste 'create it'
         boltfs "it's" 'm p'
         rm 'm p/b/text'
         echo 2 > 'm p/b/line'

@@ -11,16 +11,16 @@ use crate::common::case::{Case, assert_failed};
 fn common_tools_copy_all_salvaged_data() {
     let case = Case::of_fixture("page-zeroed.db");
     let before = fs::read(case.db()).unwrap();
-    // Without the option, the tools stop at the corruption, and the warning suggests the option.
-    let stderr = case.boltfs(&["-r", "db", "mnt"]).expect_success().stderr;
-    assert!(stderr.contains("or mount it with -o salvage"), "{stderr}");
+    // Without the option, the tools stop at the corruption, and -v suggests the option.
+    let stderr = case.boltfs(&["-v", "-r", "db", "mnt"]).expect_success().stderr;
+    assert!(stderr.contains("a mount with -o salvage"), "{stderr}");
     assert_failed(&case.sh("ls -R mnt"), 1, "Input/output error");
     case.boltfs(&["umount", "mnt"]).expect_success();
 
     case.sh_ok("mkdir tmp other");
     let mounted = case.sh("TMPDIR=$PWD/tmp boltfs -o salvage db mnt");
     let stderr = mounted.expect_success().stderr;
-    assert!(stderr.contains("shows the salvaged data: 1 part is missing"), "{stderr}");
+    assert!(stderr.contains("shows the salvaged data\n  1 part is missing"), "{stderr}");
     case.sh_ok(
         "
         ls -R mnt > list

@@ -28,7 +28,7 @@ fn a_database_in_use_can_be_mounted_as_a_snapshot() {
     // The writer has the lock, not the mount.
     let refused = case.boltfs(&["live", "other"]);
     assert!(refused.stderr.contains("is in use by oracle"), "{refused}");
-    assert!(refused.stderr.contains("boltfs -r --snapshot /"), "{refused}");
+    assert!(refused.stderr.contains(": boltfs -r --snapshot live other\n"), "{refused}");
     case.boltfs(&["umount", "mnt"]).expect_success();
     case.sh_ok("rmdir tmp");
     drop(writer);
@@ -62,13 +62,12 @@ fn a_snapshot_of_a_mounted_database_has_its_committed_state() {
     );
     let mounted = case.boltfs(&["-r", "--snapshot", "db", "copy"]);
     let warning = mounted.expect_success().stderr;
-    assert!(warning.contains("db is mounted for editing now. "), "{warning}");
+    assert!(warning.contains("db is mounted for editing now; "), "{warning}");
     assert!(!warning.contains("earlier"), "{warning}");
     case.sh_ok("grep -qx value copy/b/k");
     // The error names the mount that has the lock, not the mount of the copy.
     let refused = case.boltfs(&["db", "other"]);
-    let advice = format!("unmount it first: boltfs umount {}\n", case.join("mnt").display());
-    assert!(refused.stderr.ends_with(&advice), "{refused}");
+    assert_eq!(refused.advice("unmount it first"), "boltfs umount mnt");
     case.boltfs(&["umount", "copy"]).expect_success();
     case.sh_ok("cmp db.boltfs-journal journal");
     case.boltfs(&["umount", "mnt"]).expect_success();

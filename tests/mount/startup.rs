@@ -29,9 +29,12 @@ fn under_a_memory_limit_a_mount_works_or_fails_cleanly() {
     let case = Case::new();
     let mut failed = 0;
     let mut mounted = 0;
-    // The program itself takes over 20 MB. With less, the kernel cannot load it.
-    for megabytes in (30..300).step_by(10) {
-        let kilobytes = megabytes << 10;
+    // Below the size of the program, which depends on the build, the kernel cannot load it.
+    let is_too_small = |kilobytes: &u32| {
+        let line = format!("ulimit -v {kilobytes}; exec boltfs --version");
+        !run(case.command("bash").args(["-c", &line])).is_success()
+    };
+    for kilobytes in (30..300).step_by(10).map(|megabytes| megabytes << 10).skip_while(is_too_small) {
         let line = format!("ulimit -v {kilobytes}; exec boltfs db mnt");
         if try_mount(&case, &line) {
             mounted += 1;

@@ -127,7 +127,7 @@ fn a_failed_commit_is_in_syslog_as_root() {
         .log_of(&until_daemon_exits("echo new > mnt/b/k; cp db other; mv other db; umount -i mnt"));
     let failed = log
         .iter()
-        .any(|line| line.starts_with("<27>boltfs[PID]: NOT COMMITTED: another file was put"));
+        .any(|line| line.starts_with("<27>boltfs[PID]: error: NOT COMMITTED: another file was put"));
     assert!(failed, "{log:?}");
 }
 

@@ -140,7 +140,7 @@ fn a_database_is_refused_while_etcd_runs_and_left_unchanged_afterwards() {
         assert_eq!(refused.code(), Some(1), "{refused}");
         let holder = format!("etcd (pid {})", etcd.pid());
         assert!(refused.stderr.contains(&holder), "{refused}");
-        assert!(refused.stderr.contains("boltfs snapshot"), "no advice: {refused}");
+        assert!(refused.advice("to read a copy meanwhile").contains(" --snapshot"), "{refused}");
     }
     etcd.ask(&["put", "key", "still writable"]);
     // etcd batches its writes, and commits them to the database before it takes a snapshot.

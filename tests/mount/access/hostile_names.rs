@@ -188,7 +188,7 @@ fn pending_changes_do_not_control_the_terminal() {
     crate::common::case::signal("KILL", &daemon);
     case.await_unlocked();
     let asked = case.sh("boltfs umount mnt || true; boltfs db mnt").expect_failure();
-    assert_harmless(&asked, "rename %1B]0;title%07 to moved");
+    assert_harmless(&asked, "\n  %1B]0;title%07\n");
     let mut report = case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
     assert_harmless(&report, "1 key added");
     assert_harmless(&report, "json: was JSON and is not any more");
@@ -283,7 +283,7 @@ fn names_of_processes_do_not_control_the_terminal() {
         "#,
     );
     assert_harmless(&output, r"/d\x1B[2J\xC2\x9B'$'2J' is mounted on ");
-    assert_harmless(&output, r"/m\x1B[2J' is in use: s^[[2J<U+009B>2J (pid ");
+    assert_harmless(&output, r"$'m\x1B[2J' is in use: s^[[2J<U+009B>2J (pid ");
     let bytes = std::ffi::OsStr::from_bytes(b"no\x1b[2J");
     let output = crate::common::process::run(case.command("boltfs").arg(bytes).arg("mnt"));
     assert_harmless(&output, r"$'no\x1B[2J' does not exist");

@@ -22,7 +22,7 @@ run() {
     mkdir mnt/n3
     mv db db.old
     not boltfs umount mnt 2> msgs
-    grep -q "Your edits are safe" msgs
+    grep -q "your edits are safe" msgs
     show rescued db.rescued-*
 }
 "#;

@@ -63,7 +63,7 @@ fn a_planted_journal_is_left_alone_as_root() {
             boltfs -r open/db mnt 2> looked
             cat mnt/b/k > /dev/null
             boltfs umount mnt
-            grep -q 'never committed' looked
+            grep -q 'uncommitted edits' looked
             ls -lR open | cmp - listed
             untouched
             # If it is planted before the first edit, edits stay in memory and are committed.
@@ -154,7 +154,7 @@ fn backup_and_output_follow_no_link_as_root() {
             ";
             let output = run_with_plant(kind, &format!("option={option}{lines}"));
             let text = output.expect_success().text();
-            assert!(text.starts_with("boltfs: the "), "{kind}: {text}");
+            assert!(text.starts_with("boltfs: error: the "), "{kind}: {text}");
             assert!(text.contains("exists already"), "{kind}: {text}");
             assert!(text.contains("\nNOT COMMITTED: "), "{kind}: {text}");
             assert!(text.contains("File exists"), "{kind}: {text}");
@@ -196,7 +196,7 @@ fn a_planted_temporary_name_is_not_followed_as_root() {
             if kind == "directory" {
                 let obstacle = "open/.db.boltfs-new is in the way: Is a directory";
                 assert!(text.contains(obstacle) && text.contains("\n1\n"), "{kind}: {output}");
-                assert!(text.contains("Your edits are safe in "), "{kind}: {output}");
+                assert!(text.contains("your edits are safe in "), "{kind}: {output}");
             } else {
                 assert!(text.contains("boltfs: committed transaction"), "{kind}: {output}");
             }

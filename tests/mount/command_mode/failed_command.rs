@@ -25,8 +25,8 @@ fn the_prompt_on_a_terminal_can_commit() {
     let output = fail_at_a_terminal(&case, "c");
     // tests/messages has no terminal, so the question and its outcomes are checked here.
     for message in [
-        "the command ended with exit status 3, and 2 changes to ",
-        " are pending: deleted b/k, added b/new.",
+        "the command ended with exit status 3, and 2 changes to db are pending",
+        "  deleted b/k, added b/new",
         "committed transaction 3",
     ] {
         assert!(output.text().contains(message), "{message}: {output}");
@@ -72,8 +72,9 @@ fn a_closed_terminal_keeps_the_edits() {
     let (status, stderr) = running.end();
     assert_eq!(status, 125, "{stderr}");
     let journal = case.join("db.boltfs-journal");
-    let kept = format!("safe in {}: mount again with --recover", journal.display());
-    assert!(stderr.contains(&kept), "{stderr}");
+    for part in ["safe in db.boltfs-journal\n", ": boltfs --recover db mnt\n"] {
+        assert!(stderr.contains(part), "{stderr}");
+    }
     assert!(case.mount_entry().is_none() && !case.is_locked());
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
     case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");

@@ -23,7 +23,6 @@ fn a_failed_command_keeps_the_recovered_edits() {
     let case = case_with_journal();
     let before = fs::read(case.db()).unwrap();
     let edits = journal_listing(&case);
-    let kept = format!("still in {}", case.join("db.boltfs-journal").display());
     // A command that cannot be run, one that fails, and one that is killed.
     for (command, status) in [
         ("no-such-program -r foo", 127),
@@ -39,12 +38,12 @@ fn a_failed_command_keeps_the_recovered_edits() {
     ] {
         let output = case.sh(&format!("boltfs --recover db mnt -- {command}"));
         assert_failed(&output, status, "discarded the command's edits");
-        assert_failed(&output, status, &kept);
+        assert_failed(&output, status, "still in db.boltfs-journal");
         assert_eq!(journal_listing(&case), edits, "{command}");
         assert!(fs::read(case.db()).unwrap() == before);
     }
     // A mount without `--recover` is still refused.
-    assert_failed(&case.boltfs(&["db", "mnt"]), 1, "Mount with --recover");
+    assert_failed(&case.boltfs(&["db", "mnt"]), 1, ": boltfs --recover db mnt\n");
     case.sh_ok("boltfs --recover db mnt -- sh -c 'rm mnt/b/text'");
     assert_eq!(case.value("b", "kept").as_deref(), Some("kept\n"));
     assert_eq!(case.value("b", "text"), None);
@@ -96,10 +95,10 @@ fn commands_report_an_existing_journal() {
     let case = case_with_journal();
     let refused = case.boltfs(&["db", "mnt"]);
     for part in [
-        &format!("{} holds 2 edits", case.join("db.boltfs-journal").display()),
-        "create b/kept; write b/kept: 5 bytes at 0",
-        "--recover",
-        "--discard",
+        "db has uncommitted edits of an earlier mount: 1 change\n  b/kept\n",
+        ": boltfs journal db.boltfs-journal\n",
+        ": boltfs --recover db mnt\n",
+        ": boltfs discard db\n",
     ] {
         assert_failed(&refused, 1, part);
     }
@@ -111,7 +110,7 @@ fn commands_report_an_existing_journal() {
         assert_warns(output, RECOVERY_ADVICE);
     }
     let output = case.sh("boltfs --recover db mnt; rm mnt/b/kept; boltfs umount mnt");
-    assert_warns(output, &["warning: recovered 2 operations", "1 change is pending"]);
+    assert_warns(output, &["recovered 2 operations", "1 change is pending"]);
     case.sh_ok("boltfs db mnt; rm mnt/b/text");
     case.kill();
     let output = case.sh("boltfs --recover db mnt; boltfs umount mnt");

@@ -1,6 +1,7 @@
 //! The report of a commit, especially in a mount that commits more than once.
 
 use crate::common::case::Case;
+use crate::common::masks::deterministic;
 
 /// Edits that each leave something to commit.
 const STEPS: &[&str] = &[
@@ -26,10 +27,10 @@ const STEPS: &[&str] = &[
 /// Removes the parts of a report that may differ: the database's path, progress messages, and
 /// advice that depends on whether the database is mounted.
 fn normalized(case: &Case, message: &str) -> String {
-    let message: String = message
+    let message: String = deterministic(message)
         .split_inclusive('\n')
-        .filter(|line| !line.contains(": still at work on "))
         .filter(|line| !line.contains("to undo this") && !line.contains("raise the sequence"))
+        .filter(|line| !line.starts_with("hint: or, while mounted"))
         .collect();
     let report = message.strip_prefix("boltfs: ").unwrap_or(&message);
     report.replace(&case.db().display().to_string(), "DB")
@@ -66,9 +67,7 @@ fn each_commit_reports_only_its_own_changes() {
 fn emptying_a_database_can_be_undone() {
     let case = Case::rich();
     let output = case.sh("boltfs db mnt; not rm -rf mnt; boltfs umount mnt");
-    let stderr = output.stderr;
-    let (_, undo) = stderr.split_once("before anything else is committed: ").expect(&stderr);
-    let command = undo.lines().next().unwrap();
+    let command = output.advice("before anything else is committed");
     case.sh_ok(&format!("{command}; boltfs cat db b/text | grep -q text"));
 }
 
@@ -84,5 +83,5 @@ fn a_broken_value_is_shown_before_editor_leftovers() {
     let message = output.expect_success().stderr;
     let find = |word| message.find(word).expect(word);
     assert!(find("b/json") < find(".swp"), "{message}");
-    assert!(message.contains("and 1 more change with a warning"), "{message}");
+    assert!(message.contains("and 9 more changes like it"), "{message}");
 }

@@ -1,7 +1,9 @@
 //! `boltfs umount --discard`, and unmounting a busy mount.
 
+use std::mem;
 use std::fs;
 
+use crate::common::masks::deterministic;
 use crate::common::case::{Case, assert_failed};
 use crate::common::{Oracle, Tree};
 
@@ -136,37 +138,34 @@ fn unmounting_a_busy_mount_is_refused_without_effect() {
 }
 
 /// The result of one `boltfs umount`.
-struct Unmount<'a> {
-    message: &'a str,
+struct Unmount {
+    /// The outcome and its details, on one line.
+    message: String,
     succeeded: bool,
 }
 
-impl Unmount<'_> {
+impl Unmount {
     fn found_no_mount(&self) -> bool {
-        self.message.starts_with("boltfs: nothing is mounted on ")
+        self.message.starts_with("boltfs: error: nothing is mounted on ")
     }
 
     fn came_too_late(&self) -> bool {
-        self.found_no_mount() || self.message.starts_with("boltfs: NOT DISCARDED, ")
+        self.found_no_mount() || self.message.starts_with("boltfs: error: NOT DISCARDED, ")
     }
 }
 
 /// Parses the output of two unmounts, each of which is a message and an exit status.
-fn parse_unmounts(text: &str) -> [Unmount<'_>; 2] {
-    // Ignore the messages of a busy machine: about a slow commit, or about the mount namespace of
-    // another test.
-    let lines: Vec<_> = text
-        .lines()
-        .filter(|line| !line.contains(": still at work on "))
-        .filter(|line| !line.contains(" is unmounted here, but "))
-        .filter(|line| !line.starts_with("boltfs: note: "))
-        .collect();
-    assert_eq!(lines.len(), 4, "{text}");
-    [0, 2].map(|start| {
-        let status = lines[start + 1];
-        assert!(matches!(status, "0" | "1"), "{text}");
-        Unmount { message: lines[start], succeeded: status == "0" }
-    })
+fn parse_unmounts(text: &str) -> [Unmount; 2] {
+    let mut unmounts = Vec::new();
+    let mut message = String::new();
+    for line in deterministic(text).lines() {
+        if matches!(line, "0" | "1") {
+            unmounts.push(Unmount { message: mem::take(&mut message), succeeded: line == "0" });
+        } else if line.starts_with("boltfs: ") || line.starts_with("  ") {
+            message += line;
+        }
+    }
+    unmounts.try_into().unwrap_or_else(|_| panic!("{text}"))
 }
 
 /// The first process to unmount decides. The other one gets the same report or, if the daemon has
@@ -197,7 +196,7 @@ fn the_first_of_two_unmounts_decides() {
             both_reported += 1;
             // A discard that came too late quotes the report of the commit.
             let (_, report) = commit.message.split_once("boltfs: ").unwrap();
-            let separator = if discard.succeeded { "boltfs: " } else { " first: " };
+            let separator = if discard.succeeded { "boltfs: " } else { " first  " };
             let quoted = discard.message.split_once(separator);
             assert_eq!(quoted.map(|(_, quoted)| quoted), Some(report), "{text}");
         }

@@ -205,9 +205,9 @@ fn a_killed_mount_is_recovered_with_the_same_meta_page() {
     assert_refused(
         "",
         &[
-            "from transaction 2, its older state",
+            "from transaction 2\n  that is the older state",
             "this is transaction 3",
-            "with --meta 0 and with --recover",
+            ": boltfs --recover db mnt --meta 0\n",
             "discards transaction 3",
         ],
     );
@@ -222,8 +222,8 @@ fn a_killed_mount_is_recovered_with_the_same_meta_page() {
     assert_refused(
         "--meta 0",
         &[
-            "start from transaction 3, its current state; this is",
-            "mount without --meta and with --recover",
+            "start from transaction 3\n  that is the current state",
+            "mount without --meta: boltfs --recover db mnt\n",
         ],
     );
     case.sh_ok(
@@ -237,7 +237,7 @@ fn a_killed_mount_is_recovered_with_the_same_meta_page() {
 
     // After a commit, the journal starts from the committed state.
     edit_and_kill("--meta 0", "rm mnt/b/text; echo commit > mnt/.boltfs/control; echo x > mnt/b/x");
-    assert_refused("--meta 0", &["start from transaction 5, its current state; this is"]);
+    assert_refused("--meta 0", &["start from transaction 5\n  that is the current state"]);
     case.sh_ok(
         "
         boltfs --recover db mnt
@@ -263,16 +263,16 @@ fn a_failed_commit_advises_recovery_with_the_same_meta_page() {
     );
     let output = case.boltfs(&["umount", "mnt"]);
     assert_failed(&output, 1, "NOT COMMITTED: ");
-    assert_failed(&output, 1, "db.boltfs-journal: mount again with --meta 0 --recover.");
+    let (db, mnt) = (case.db(), case.join("mnt"));
+    let recover = format!("boltfs --recover {} {} --meta 0", db.display(), mnt.display());
+    assert_eq!(output.advice("mount again"), recover);
 }
 
 #[test]
 fn the_older_state_is_suggested_if_the_newer_one_is_corrupted() {
     let case = Case::of_fixture("shared-bucket-root.db");
-    let db = case.db().display().to_string();
     let mounted = case.boltfs(&["-r", "db", "mnt"]).expect_success();
-    let printed = format!("has no such error: boltfs --meta 1 -r {db} MOUNTPOINT. ");
-    assert!(mounted.stderr.contains(&printed), "{mounted}");
+    assert_eq!(mounted.advice("has no such error"), "boltfs --meta 1 -r db MOUNTPOINT");
     case.sh_ok(
         "
         boltfs umount mnt
@@ -293,10 +293,9 @@ fn the_older_state_is_suggested_if_the_newer_root_is_invalid() {
     newer.root = 1 << 30;
     bytes[4096..8192].copy_from_slice(&newer.to_page(1));
     fs::write(case.db(), &bytes).unwrap();
-    let db = case.db().display().to_string();
-    let advice = format!("browse it with: boltfs --meta 0 -r {db} MOUNTPOINT");
-    assert_failed(&case.boltfs(&["db", "mnt"]), 1, &advice);
-    assert_failed(&case.boltfs(&["--meta", "1", "db", "mnt"]), 1, &advice);
+    let advice = "to browse it: boltfs --meta 0 -r db MOUNTPOINT";
+    assert_failed(&case.boltfs(&["db", "mnt"]), 1, advice);
+    assert_failed(&case.boltfs(&["--meta", "1", "db", "mnt"]), 1, advice);
     case.sh_ok("boltfs --meta 0 db mnt; echo x > mnt/b/x; boltfs umount mnt");
     assert_eq!(case.value("b", "x").as_deref(), Some("x\n"));
     // The newer meta page is zeroed.

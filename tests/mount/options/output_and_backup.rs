@@ -257,7 +257,8 @@ fn a_dry_run_writes_nothing() {
     let summary = format!("would commit transaction 3 to {}: {counts}\n", case.db().display());
     assert!(report.starts_with("dry run: ") && report.contains(&summary), "{report}");
     assert!(report.contains("warning: b/4913: "), "{report}");
-    assert_eq!(report.lines().count(), 2, "{report}");
+    // The only hint is to delete the leftover: there is no commit to undo.
+    assert_eq!(report.lines().count(), 3, "{report}");
     assert_eq!(case.sh("wc -l < mnt/.boltfs/pending").text(), "3\n");
     let output = case.boltfs(&["umount", "mnt"]).expect_success();
     assert_eq!(output.stderr, format!("boltfs: {report}"));
@@ -283,7 +284,7 @@ fn a_dry_run_writes_nothing() {
         output
             .expect_success()
             .stderr
-            .contains(&format!("committed transaction 3 to {}: {counts}\n", case.db().display()))
+            .contains(&format!("committed transaction 3 to db: {counts}\n"))
     );
 }
 
@@ -294,7 +295,7 @@ fn a_dry_run_writes_nothing() {
 fn a_full_disk_leaves_the_edits_safe_as_root() {
     for (option, message) in [
         ("--backup /full/bak", "the backup"),
-        ("--output /full/out", "cannot create a new file for"),
+        ("--output /full/out", "cannot write a new file in"),
     ] {
         let case = Case::rich();
         let option = option.replace("/full", &case.join("full").display().to_string());
@@ -313,7 +314,7 @@ fn a_full_disk_leaves_the_edits_safe_as_root() {
         ");
         let text = output.expect_success().text();
         assert!(text.starts_with("NOT COMMITTED: ") && text.contains(message), "{text}");
-        assert!(text.contains("Make room"), "{text}");
+        assert!(text.contains("make room"), "{text}");
         assert!(text.contains("still pending"), "{text}");
         assert!(text.contains("changed\tb/text\t9\t3\t"), "{text}");
         assert!(fs::read(case.db()).unwrap() == before);
@@ -362,7 +363,7 @@ fn a_commit_on_a_full_disk_can_be_retried_as_root() {
     let text = output.expect_success().text();
     assert!(text.starts_with("NOT COMMITTED: "), "{text}");
     assert!(text.contains(&format!("{} is as it was", db.display())), "{text}");
-    assert!(text.contains("Make room"), "{text}");
+    assert!(text.contains("make room"), "{text}");
     let journal = format!("{}.boltfs-journal", db.display());
     assert!(text.contains(&format!("pending, and kept in {journal}")), "{text}");
     assert!(text.ends_with("\n2\n"), "{text}");

@@ -192,7 +192,7 @@ fn an_existing_output_with_a_journal_is_refused() {
     ",
     );
     let refused = case.boltfs(&["--output", "out", "--recover", "db", "mnt"]);
-    assert_failed(&refused, 1, ": boltfs --recover out MOUNTPOINT\n");
+    assert_failed(&refused, 1, ": boltfs --recover out mnt\n");
     case.sh_ok("boltfs --recover out mnt; boltfs umount mnt");
     assert_eq!(value(&case.join("out"), "new").as_deref(), Some("2\n"));
 }
@@ -207,7 +207,7 @@ fn the_journal_of_a_live_mount_is_not_reported_as_abandoned() {
     let repair = case.boltfs(&["repair", "db", "--output", "out"]);
     assert_failed(&repair, 1, output_refusal);
     case.sh_ok("boltfs commit mnt; echo 2 > mnt/b/new");
-    let commit_refusal = "A mount commits to it now";
+    let commit_refusal = "a mount commits to it now";
     assert_failed(&case.boltfs(&["compact", "db", "out"]), 1, commit_refusal);
     let second = case.sh("mkdir two; boltfs --output out db two");
     assert_failed(&second, 1, commit_refusal);

@@ -216,10 +216,10 @@ as_everybody! {
         mount.expect_value("large/blob", "12345678\n");
         let report = mount.commit();
         for note in [
-            "5 values",
-            "ends in a newline (config/id and 2 more)",
-            "final newline left off (cluster/clusterVersion)",
-            "stored as compact JSON (config/copy)",
+            "note: config/id: ",
+            "and 2 more changes like it",
+            "note: cluster/clusterVersion: its final newline is not stored",
+            "note: config/copy: ",
         ] {
             assert!(report.contains(note), "{report}");
         }

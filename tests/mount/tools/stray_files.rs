@@ -30,12 +30,8 @@ as_everybody! {
             .collect();
         assert_eq!(mount.pending(), expected);
         let report = mount.commit();
-        for name in names {
-            assert!(
-                report.contains(&format!("config/{name}")),
-                "{name} is not in {report}"
-            );
-        }
+        let warning = format!("config/#lines#: {WARNING}\n  and 7 more changes like it\n");
+        assert!(report.contains(&warning), "{report}");
     }
 
     // Proves C8.
@@ -124,7 +120,7 @@ as_everybody! {
         mount.commit();
     }
 
-    /// The report names a few leftovers, and counts the rest.
+    /// The report names one leftover, and counts the rest.
     fn a_report_of_many_leftovers_is_short(user) {
         let mut mount = TestMount::new(user);
         mount.sh("for i in $(seq 100); do echo x >config/f$i~; done");
@@ -134,8 +130,8 @@ as_everybody! {
         let report = mount.commit();
         assert!(
             report.contains("config/f100~")
-                && report.contains("and 90 more")
-                && report.lines().count() < 30,
+                && report.contains("and 99 more")
+                && report.lines().count() < 10,
             "{report}"
         );
     }
