@@ -251,7 +251,13 @@ impl DataDirTarget {
         let Some(Replacement { kept, cluster }) = self.committed.lock().clone() else {
             return Vec::new();
         };
-        let mut notes = notices::identity(&cluster);
+        let is_split = self.old_member_count > 1;
+        let mut notes = notices::skipped_entries(self.facts.skipped);
+        if is_split {
+            notes = notes.into_iter().map(notices::hint_to_step).collect();
+            notes.push(notices::stop_old_members(self.members_ahead, kept.member.as_deref()));
+        }
+        notes.extend(notices::identity(&cluster, is_split));
         if self.needs_bump() {
             notes.extend([
                 Note::fact(
@@ -264,19 +270,9 @@ impl DataDirTarget {
         if self.facts.v2_keys > 0 {
             notes.push(Note::warning("the keys of the v2 store are gone"));
         }
-        notes.extend(notices::skipped_entries(self.facts.skipped));
         notes.extend(self.alarm.lock().clone());
-        notes.extend(notices::members_ahead(self.members_ahead, kept.member.as_deref()));
-        if self.old_member_count > 1 {
-            notes.extend([
-                Note::warning(
-                    "the other members of the old cluster are rejected (\"cluster ID mismatch\")",
-                ),
-                Note::hint(
-                    "stop each, move its data directory and any --wal-dir away, and let it join",
-                )
-                .run("etcdctl member add"),
-            ]);
+        if is_split {
+            notes.extend(notices::add_old_members());
         }
         notes.extend(notices::after_replacement(&self.layout, &kept));
         notes

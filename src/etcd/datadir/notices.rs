@@ -11,7 +11,7 @@ use crate::etcd::meta::{AlarmKind, Cluster};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;
 use crate::host::terminal::logging;
-use crate::host::terminal::message::{Message, Note};
+use crate::host::terminal::message::{Message, Note, NoteKind};
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
@@ -40,14 +40,47 @@ pub fn members_ahead(count: usize, own: Option<&Path>) -> Vec<Note> {
     if count == 0 {
         return Vec::new();
     }
-    // The options of one member are wrong for the others, so `own` is a plain path.
-    let check =
-        CommandLine::new("check").path(own.unwrap_or(Path::new("DIR1"))).placeholder("DIR2");
+    let compare = "before etcd starts, compare the data directories of all members";
+    vec![may_be_ahead(count), Note::hint(compare).run(comparison(count, own))]
+}
+
+/// Warns that `count` other members may have writes which the new cluster lacks.
+pub fn may_be_ahead(count: usize) -> Note {
     let members = plural::count(count as u64, "other member");
-    vec![
-        Note::warning(format!("{members} may have later writes")),
-        Note::hint("before etcd starts, compare the data directories of all members").run(check),
+    Note::warning(format!("{members} may have later writes"))
+}
+
+/// Returns the command that compares the directory `own` with those of `count` other members.
+fn comparison(count: usize, own: Option<&Path>) -> CommandLine {
+    // The options of one member are wrong for the others, so `own` is a plain path.
+    let check = CommandLine::new("check").path(own.unwrap_or(Path::new("DIR1")));
+    (2..count + 2).fold(check, |check, number| check.arg(format!("DIR{number}")))
+}
+
+/// Returns the step before a member that was split off its cluster starts. `ahead` and `own` are as
+/// for [`members_ahead`].
+pub fn stop_old_members(ahead: usize, own: Option<&Path>) -> Note {
+    if ahead == 0 {
+        return Note::step("stop the other members");
+    }
+    Note::step("stop the other members, and check them for later writes")
+        .run(comparison(ahead, own))
+}
+
+/// Returns the step after a member that was split off its cluster has started.
+pub fn add_old_members() -> [Note; 2] {
+    [
+        Note::step("add the other members, one at a time")
+            .run("etcdctl member add NAME --peer-urls=URL"),
+        Note::detail(
+            "first move each data directory and any --wal-dir away, to avoid \"cluster ID mismatch\"",
+        ),
     ]
+}
+
+/// Turns a hint into a step, so that it is printed before the step that starts etcd.
+pub fn hint_to_step(note: Note) -> Note {
+    if note.kind == NoteKind::Hint { Note { kind: NoteKind::Step, ..note } } else { note }
 }
 
 /// Describes the keys of the v2 API in `member`.
@@ -72,20 +105,22 @@ pub fn refuse_to_drop_v2_keys(member: &Path, count: u64) -> Failure {
         .with(Note::hint("to go on without them, add --force (for a mount, to `boltfs umount`)"))
 }
 
-/// Names the member and the cluster that a new `member` belongs to.
-pub(super) fn identity(cluster: &NewCluster) -> Vec<Note> {
+/// Names the member and the cluster that a new `member` belongs to. If the member `is_split` off a
+/// larger cluster, its start is one of several steps.
+pub(super) fn identity(cluster: &NewCluster, is_split: bool) -> Vec<Note> {
     let Some(member) = cluster.own() else {
         return Vec::new();
     };
     let name = line(&member.name);
     let urls = member.peer_urls.join(",");
     let ids = format!("member ID {:x}, cluster ID {:x}", member.id, cluster.id());
-    vec![
-        Note::fact(format!(
-            "etcd starts with its usual flags, as {name}, the only member of a new cluster"
-        )),
-        Note::background(format!("{name} ({}): {ids}", line(&urls))),
-    ]
+    let how = format!("with its usual flags, as {name}, the only member of a new cluster");
+    let start = if is_split {
+        Note::step(format!("start etcd {how}"))
+    } else {
+        Note::fact(format!("etcd starts {how}"))
+    };
+    vec![start, Note::background(format!("{name} ({}): {ids}", line(&urls)))]
 }
 
 /// Returns advice on clearing the alarms that the new cluster has inherited from `state`, if any.
@@ -114,7 +149,7 @@ pub fn skipped_entries(count: u64) -> Vec<Note> {
             "the new cluster lacks the last {requests} of the WAL; clients may have had an answer"
         )),
         Note::hint(
-            "to include them, start again from the previous state with --include-uncommitted",
+            "to include those requests, start again from the previous state with --include-uncommitted",
         ),
     ]
 }
@@ -196,8 +231,7 @@ pub fn deleted_values_remain(directory: &DataDir) -> Vec<Note> {
     notes.extend([
         Note::background("etcd purges old WAL segments as it writes new ones"),
         Note::hint(
-            "to remove them now, start a new one-member cluster, and then delete the \
-            *.old-… directories",
+            "to clear the WAL, make a new one-member cluster, then delete the *.old-… directories",
         )
         .run(format!("{restore} && {compact}")),
     ]);

@@ -80,8 +80,9 @@ pub fn refuse_untested(path: &Path, database: &Snapshot) -> Result<()> {
             "{} is from etcd {version}, which may not start from what this boltfs writes",
             path.maybe_quote()
         ),
-        "nothing was written; use a newer boltfs, or keep a copy and add --force",
-    ))
+        "use a newer boltfs, or keep a copy and add --force",
+    )
+    .with(Note::fact("nothing was written")))
 }
 
 // The index of etcd's keys, with failures that say what to do.

@@ -73,10 +73,10 @@ pub(super) fn advise_chown(target: &DataDir, source: &RestoreSource, installed: 
     if let Some(wal) = &installed.layout.separate_wal {
         command.push_str(&format!(" {}", wal.maybe_quote()));
     }
-    let text = "unless etcd runs as root or as the owner, run";
+    let text = "if etcd runs as a user who does not own the new files, run";
     match (owner_of(source), target.member().metadata()) {
         (Ok(old), Ok(new)) if old.uid() == new.uid() => {
-            installed.message.notes.push(Note::step(text).run(command));
+            installed.message.notes.push(Note::fact(text).run(command));
         }
         _ => installed.warn([Note::warning(text).run(command)]),
     }

@@ -13,7 +13,7 @@ use super::write::{Installed, KeySummary, Purpose, explain, write_member};
 use crate::bolt::DbFile;
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
 use crate::etcd::datadir::member::{Kept, Layout};
-use crate::etcd::datadir::notices;
+use crate::etcd::datadir::notices::{self, hint_to_step};
 use crate::etcd::datadir::path::find_file;
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::new_cluster::NewCluster;
@@ -27,7 +27,7 @@ use crate::fs::copy;
 use crate::fs::database::OpenMode;
 use crate::fs::recovery::refuse_if_journal_exists;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::message::{Message, Note, NoteKind};
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::Progress;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
@@ -96,8 +96,10 @@ impl Restore {
         // `check` of several members takes no --wal-dir.
         let origin = source.origin.as_ref().filter(|dir| dir.wal() == dir.member().join("wal"));
         let origin = origin.map(DataDir::root);
-        let mut notes = std::mem::take(&mut source.notes);
-        notes.extend(notes_on_revision(&restored, &replaced, &cluster, self.bump));
+        let has_steps = is_restore && !self.dry_run;
+        let before_start = |note| if has_steps { hint_to_step(note) } else { note };
+        let mut notes: Vec<_> = source.notes.drain(..).map(before_start).collect();
+        notes.extend(notes_on_revision(&restored, &replaced, self.bump));
         let mut installed = Installed::new(&cluster, split_members, layout, notes);
         let is_split = split_members.len() > 1;
         if is_restore && is_split {
@@ -113,6 +115,7 @@ impl Restore {
             installed
                 .warn(later_writes.into_iter().flat_map(|w| self.notes_on_later_writes(w, None)));
             installed.warn(notices::members_ahead(members_ahead, origin));
+            installed.message.notes.extend(restore_other_members(&cluster, restored.bump));
             return Ok(installed);
         }
 
@@ -129,14 +132,20 @@ impl Restore {
         }
         let later = later_writes.map(|w| self.notes_on_later_writes(w, kept.member.as_deref()));
         let old_files = origin.filter(|_| !is_in_place).or(kept.member.as_deref());
-        let ahead = notices::members_ahead(members_ahead, old_files);
-        let losses = later.into_iter().flatten().chain(ahead);
-        installed.warn(losses.map(|note| if is_restore { hint_to_step(note) } else { note }));
+        installed.warn(later.into_iter().flatten().map(before_start));
+        if is_restore && is_split {
+            installed.warn((members_ahead > 0).then(|| notices::may_be_ahead(members_ahead)));
+            installed.message.notes.push(notices::stop_old_members(members_ahead, old_files));
+        } else {
+            let ahead = notices::members_ahead(members_ahead, old_files);
+            installed.warn(ahead.into_iter().map(before_start));
+        }
         repair_access(target, &mut installed);
         if !is_in_place && !replaced.has_run {
             advise_chown(target, &source, &mut installed);
         }
         if is_restore {
+            installed.message.notes.extend(restore_other_members(&cluster, restored.bump));
             installed.message.notes.extend(next_steps(&installed.layout, &kept, is_split));
         }
         installed.kept = kept;
@@ -163,7 +172,7 @@ impl Restore {
                 "the old cluster had {member_count} members; if it has quorum, do not use {directory}"
             )),
             Note::detail(
-                "replace this member with `etcdctl member remove` and `etcdctl member add` instead",
+                "in that case, replace this member: `etcdctl member remove`, then `etcdctl member add`",
             ),
         ]
     }
@@ -243,7 +252,6 @@ fn repair_access(target: &DataDir, installed: &mut Installed) {
 fn notes_on_revision(
     restored: &Restored<'_>,
     replaced: &ReplacedDirectory,
-    cluster: &NewCluster,
     bump: Bump,
 ) -> Vec<Note> {
     let is_automatic = bump == Bump::Automatic;
@@ -266,43 +274,33 @@ fn notes_on_revision(
         ]),
         _ => {}
     }
-    if cluster.members().len() > 1 {
-        let option = restored
-            .bump
-            .map_or("--keep-revisions".to_owned(), |by| format!("--bump-revision {by}"));
-        notes.extend([
-            Note::step(format!("restore the other members from the same source, with {option}")),
-            Note::detail("each must print the same cluster ID"),
-            Note::detail("if they print different options, restore all with the greatest"),
-        ]);
-    }
     notes
 }
 
-/// Turns a hint into a step, so that it is printed before the step that starts etcd.
-fn hint_to_step(note: Note) -> Note {
-    if note.kind == NoteKind::Hint { Note { kind: NoteKind::Step, ..note } } else { note }
+/// Returns the step that completes a new `cluster` of several members, with the same `bump`.
+fn restore_other_members(cluster: &NewCluster, bump: Option<i64>) -> Vec<Note> {
+    if cluster.members().len() == 1 {
+        return Vec::new();
+    }
+    let option = bump.map_or("--keep-revisions".to_owned(), |by| format!("--bump-revision {by}"));
+    vec![
+        Note::step(format!("restore the other members from the same source, with {option}")),
+        Note::detail("each must print the same cluster ID"),
+        Note::detail("if they print different options, restore all with the greatest"),
+    ]
 }
 
 /// Returns the steps that start the new cluster. `is_split` is true if the old one had other
 /// members, which the new one lacks.
 fn next_steps(layout: &Layout, kept: &Kept, is_split: bool) -> Vec<Note> {
-    let mut steps = Vec::new();
-    if is_split {
-        steps.push(Note::step(
-            "stop the other members, and move their data directories and any --wal-dir away",
-        ));
-    }
-    steps.push(Note::step(match (&layout.separate_wal, &kept.member) {
-        (None, None) => {
-            "if etcd runs with --wal-dir, restore again with that option; else start etcd"
-        }
+    let start = match (&layout.separate_wal, &kept.member) {
+        (None, None) => "start etcd (if it uses --wal-dir, first restore again with that option)",
         _ => "start etcd with its usual flags",
-    }));
-    steps.push(Note::step("restart kube-apiserver: its watch cache is stale"));
+    };
+    let mut steps =
+        vec![Note::step(start), Note::step("restart kube-apiserver: its watch cache is stale")];
     if is_split {
-        let add = "etcdctl member add NAME --peer-urls=URL";
-        steps.push(Note::step("add the other members, one at a time").run(add));
+        steps.extend(notices::add_old_members());
     }
     steps
 }
