@@ -173,7 +173,7 @@ fn every_command_includes_the_wal_or_counts_the_omitted_writes() {
             }
             Serves(directory) => assert_eq!(key_names(&dirs.start(directory)), ALL_KEYS, "{lines}"),
             OmitsWal => {
-                assert_contains(&report, "without the 3 writes that only the WAL");
+                assert_contains(&report, "without 3 writes that only the WAL");
                 assert_eq!(key_names(&dirs.start("d")), ALL_KEYS, "{lines}");
             }
             OpensNoDatabase => {
@@ -226,7 +226,7 @@ fn a_damaged_or_ignored_wal_is_named_and_the_revision_is_raised() {
     assert_contains(&dirs.refused("boltfs snapshot d out"), "the WAL was cut off or damaged");
     assert_contains(&dirs.sh("boltfs etcd get out -o keys"), "/new/2");
     let report = dirs.sh("boltfs rm d .etcd/old/1 --ignore-wal");
-    assert_contains(&report, "without the 2 writes that only the WAL");
+    assert_contains(&report, "without 2 writes that only the WAL");
     let etcd = dirs.start("d");
     assert_eq!(key_names(&etcd), ["/old/2"]);
     assert!(served_revision(&etcd) > 1_000_000_000);
@@ -246,7 +246,7 @@ fn wipe_and_compact_name_the_files_that_still_hold_a_deleted_value() {
     for command in ["etcd compact", "wipe", "compact --in-place"] {
         let report = dirs.sh(&format!("boltfs {command} d"));
         assert_contains(&report, "d/member/wal");
-        assert_contains(&report, backup.to_str().unwrap());
+        assert_contains(&report, &format!("d/{}", backup.file_name().unwrap().display()));
     }
     // The printed command removes the value.
     let report = dirs.sh("grep -rq hunter2 d; boltfs wipe d");
@@ -263,7 +263,7 @@ fn edits_of_a_killed_mount_are_recovered_with_the_same_wal_options() {
     signal("KILL", &dirs.case.daemon().to_string());
     dirs.sh("boltfs ls d --wait 60; boltfs umount mnt || true");
     let report = dirs.refused("boltfs d mnt --recover");
-    assert_contains(&report, "If that mount had --include-uncommitted or --ignore-wal");
+    assert_contains(&report, "if that mount had --include-uncommitted or --ignore-wal");
     assert_contains(&dirs.refused("boltfs etcd restore before.db d"), "--recover");
     dirs.sh("boltfs d mnt --recover --ignore-wal; boltfs umount mnt");
     assert_eq!(key_names(&dirs.start("d")), ["/old/2"]);

@@ -46,7 +46,7 @@ fn a_failed_sync_of_a_large_copy_changes_nothing() {
     let failing = "strace -f -o trace -e inject=fdatasync:error=EIO:when=1";
     dirs.sh("cp d/member/snap/db before.db");
     let report = dirs.refused(&format!("{failing} {PUT} --ignore-wal"));
-    assert_contains(&report, "Nothing was changed");
+    assert_contains(&report, "nothing was changed");
     // A backup is synced with fsync, so only the thread that syncs its parts sees this error.
     let backup =
         dirs.refused(&format!("{failing} boltfs put -p before.db x/y /dev/null --backup out"));

@@ -72,8 +72,8 @@ fn a_kill_between_member_and_wal_dir_never_mixes_them() {
             if is_guarded {
                 dirs.launch("d").wait_for_exit();
                 dirs.refused("boltfs rm d .etcd/old/2 --wal-dir wal");
-                let remedy = report.lines().find(|line| line.starts_with("    "));
-                dirs.sh(remedy.expect("a command"));
+                let (_, remedy) = advised_command(&report, "hint: ").split_once(": ").unwrap();
+                dirs.sh(remedy);
             }
             let found = key_names(&dirs.start("d"));
             let is_new = found == ["/new/1", "/new/2", "/new/3", "/old/2"];

@@ -23,7 +23,7 @@ fn the_dump_of_another_cluster_is_refused_and_the_advice_merges_the_keys() {
     assert_contains(&report, "is an MVCC record");
     dirs.sh("cmp d/member/snap/db before.db; test ! -e out");
 
-    dirs.sh(advised_command(&report, "shows them: "));
+    dirs.sh(advised_command(&report, "the source of the dump: "));
     assert_eq!(key_names(&dirs.start("d")), ["/.hidden", "/a/1", "/a/2", "/b/1", "plain"]);
 
     let forced = "boltfs load before.db lines --force 2>err; boltfs etcd get before.db -o keys";

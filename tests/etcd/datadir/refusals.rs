@@ -107,8 +107,8 @@ fn an_edit_of_the_members_is_stored_or_refused() {
         assert_contains(&dirs.refused("boltfs umount mnt"), "it would not store");
         dirs.sh("boltfs discard mnt");
     }
-    let report = dirs.sh(&format!("rm {other}; boltfs umount mnt"));
-    assert_contains(&report, "It has the older revisions");
+    let report = dirs.sh(&format!("rm {other}; boltfs umount -v mnt"));
+    assert_contains(&report, "with the older revisions");
     let etcd = dirs.start("d");
     etcd.ask(&["put", "/after", "1"]);
     let members = etcd.ask(&["member", "list"]);
@@ -119,20 +119,21 @@ fn an_edit_of_the_members_is_stored_or_refused() {
 
 // Proves K36.
 #[test]
-fn every_way_to_split_a_cluster_gives_the_same_warning_first() {
+fn every_way_to_split_a_cluster_warns_of_the_split_first() {
     let dirs = etcd_without_quorum();
-    for line in [
-        "boltfs d mnt; boltfs umount mnt",
-        "boltfs --dry-run d -- true",
-        "boltfs rm -n d .etcd/a/1",
-        "boltfs etcd restore d d --dry-run",
-        "boltfs etcd restore d new",
+    let before_commit = "is from a cluster of 2 members; a commit makes a new cluster of one";
+    let after_restore = "warning: the old cluster had 2 members; if it has quorum, do not use";
+    for (line, warning) in [
+        ("boltfs d mnt; boltfs umount mnt", before_commit),
+        ("boltfs --dry-run d -- true", before_commit),
+        ("boltfs rm -n d .etcd/a/1", before_commit),
+        ("boltfs etcd restore d d --dry-run", after_restore),
+        ("boltfs etcd restore d new", after_restore),
     ] {
         let report = dirs.sh(line);
-        let warning = "is from a cluster of 2 members. A commit or a restore creates a new \
-                       one-member cluster, without the other members. If they still have quorum, \
-                       do not do that: replace this member with `etcdctl member remove`";
-        assert_contains(report.lines().next().unwrap_or_default(), warning);
+        let first_warning = report.lines().find(|line| line.contains("warning: "));
+        assert_contains(first_warning.expect(&report), warning);
+        assert_contains(&report, "`etcdctl member remove`");
         assert!(dirs.backups().is_empty(), "{line}");
     }
     assert!(!dirs.sh("boltfs ls d").contains("warning"));
@@ -197,7 +198,7 @@ fn a_rollback_to_a_state_of_another_wal_needs_force() {
 
     for database in ["d", "d/member/snap/db", "d --ignore-wal"] {
         let refusal = dirs.refused(&format!("boltfs repair {database} --meta {older_meta}"));
-        assert_contains(&refusal, "`mv` command");
+        assert_contains(&refusal, "put member.old-DATE back with the `mv`");
     }
     dirs.sh("cmp d/member/snap/db committed.db");
 

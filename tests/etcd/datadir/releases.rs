@@ -131,7 +131,7 @@ fn readers_show_what_each_release_served() {
             "3.7" => "3.7 or 3.8",
             newest => newest,
         };
-        assert_contains(&report, &format!("Use release {releases}.\n"));
+        assert_contains(&report, &format!("use release {releases}\n"));
     }
 }
 

@@ -48,7 +48,7 @@ fn a_transaction_that_reads_an_unavailable_revision_writes_nothing() {
     let data = crash_back_to(etcd, &backup);
 
     let output = recover(&backup, &data, &dir.join("new"), &[]).expect_success();
-    assert!(output.stderr.contains("because of a read"), "{output}");
+    assert!(output.stderr.contains("with a refused read"), "{output}");
     let found = database_path(&dir.join("new"));
     assert_eq!(read_bucket(&found, "key"), read_bucket(&expected, "key"));
 }

@@ -75,7 +75,7 @@ fn log_lists_every_write_across_compactions() {
     });
 }
 
-/// Checks that `etcd get` and `ls` refuse an uncertain revision with the same message.
+/// Checks that `etcd get` and `ls` refuse an uncertain revision for the same reason.
 #[track_caller]
 fn assert_get_and_ls_refuse(data: &Path, revision: i64) {
     let at = format!("--revision={revision}");
@@ -83,8 +83,7 @@ fn assert_get_and_ls_refuse(data: &Path, revision: i64) {
     let listed = boltfs().arg("ls").arg(data).arg(format!(".etcd@{revision}"));
     for refused in [get, listed] {
         let refused = refused.run().expect_failure().stderr;
-        let why = format!("revision {revision} is compacted, and revisions");
-        assert!(refused.contains(&why), "{refused}");
+        assert!(refused.contains("cannot be rebuilt exactly from the WAL"), "{refused}");
     }
 }
 
@@ -168,7 +167,7 @@ fn get_finds_keys_that_were_deleted_before_a_compaction() {
     };
     let hint = get(&[]).expect_failure().stderr;
     let (_, rest) = hint.split_once("--revision ").expect("a revision is named");
-    let revision = rest.split(' ').next().expect("a number");
+    let revision = rest.split_whitespace().next().expect("a number");
     let shown = get(&["--revision", revision]).expect_success().text();
     for name in ["a", "b", "c"] {
         let one = format!("# /registry/configmaps/shop/{name}\n{name}\n");

@@ -36,10 +36,9 @@ fn a_snapshot_becomes_a_cluster_that_others_can_join() {
     };
     let data = dir.join("new");
     let report = restore(&[], &file, &data).expect_success().stderr;
-    assert!(
-        report.contains(&format!("data directory of one ({peer}), the only member")),
-        "{report}"
-    );
+    assert!(report.starts_with(&format!("boltfs: restored {} keys", keys.len())), "{report}");
+    assert!(report.contains("a new cluster of one member, one\n"), "{report}");
+    assert!(report.contains(&format!("peer URL {peer}\n")), "{report}");
     assert!(report.ends_with("restart kube-apiserver: its watch cache is stale\n"), "{report}");
     let mode = |name: &str| data.join(name).metadata().unwrap().permissions().mode() & 0o777;
     assert_eq!(["", "member", "member/snap", "member/wal"].map(mode), [0o700; 4]);
@@ -77,7 +76,7 @@ fn several_members_start_from_one_snapshot() {
     let cluster = members.each_ref().map(|(name, url)| format!("{name}={url}")).join(",");
     let refused =
         restore(&["--initial-cluster", &cluster], &file, &dir.join("x")).expect_failure().stderr;
-    assert!(refused.contains("several members: a, b. Say whose directory this is"), "{refused}");
+    assert!(refused.contains("several members: a, b\nhint: say whose directory this is"), "{refused}");
     assert!(!dir.join("x").exists());
     for (name, _) in &members {
         let options = ["--initial-cluster", &cluster, "--name", name, "--token", "new"];

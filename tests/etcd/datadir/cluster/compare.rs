@@ -18,7 +18,7 @@ use crate::etcd::support::gateway::{Gateway, text};
 const NO_ELECTIONS: &str = "--election-timeout=50000";
 
 /// The last line of the advice for a healthy cluster.
-const START: &str = ".\nStart the members; no repair is needed.\n";
+const START: &str = "\nhint: start the members; no repair is needed\n";
 
 impl Cluster {
     /// Starts three members, and makes `m1` the leader for the rest of the test.
@@ -96,7 +96,7 @@ fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
 
     let (message, report) = cluster.compare("m0 m1 m2", 0);
     assert!(message.ends_with(START), "{message}");
-    assert_contains(&message, "sound\nm1 is furthest ahead");
+    assert_contains(&message, "are sound; m1 is furthest ahead");
     // The followers could be older copies, so the leader's last requests are kept.
     let kept = json!({"committed": 0, "undecided": 30, "uncommitted": 0});
     assert_eq!(report["continue_with"]["last_requests"], kept);
@@ -152,8 +152,8 @@ fn a_quorum_of_older_copies_is_not_started() {
     for (directories, status) in [("m0 m2", 0), ("m0 m1 m2", 1)] {
         let (message, report) = cluster.compare(directories, status);
         assert_eq!(report["has_quorum"], false, "{message}");
-        assert_contains(&message, "No quorum of these WALs has the committed raft index");
-        assert!(!message.contains("start them"), "{message}");
+        assert_contains(&message, "no quorum of these WALs has the committed raft index");
+        assert!(!message.contains("start them") && !message.contains(START), "{message}");
     }
     let (message, _) = cluster.compare("m0 m1 m2", 1);
     let repair = cluster.case.sh(&format!("boltfs {}", advised_command(&message, "run: boltfs ")));

@@ -8,7 +8,7 @@ use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;
 
 const WARNING: &str = "storage version 3.9 is newer";
-const REFUSAL: &str = "Use a newer boltfs";
+const REFUSAL: &str = "use a newer boltfs";
 
 /// Wraps each call of boltfs: notes its messages and any write without `--force` in `calls`, and
 /// follows the advice of a refusal. A mount has had its `--force` before it commits.
@@ -29,7 +29,7 @@ const WRAPPER: &str = r#"
         if [ "$before" != "$(state)" ]; then
             echo "unguarded: $*" >>calls
         fi
-        grep -q 'Use a newer boltfs' errors || return $status
+        grep -q 'use a newer boltfs' errors || return $status
 
         # The command was refused, so it must have failed without creating its output.
         if [ $status = 0 ] || [ -e out ]; then
@@ -93,7 +93,7 @@ fn files_dry_runs_and_repairs_are_guarded_too() {
     assert_contains(&dirs.refused("boltfs rm alone.db .etcd/old/1"), REFUSAL);
     dirs.sh("boltfs alone.db -o force -- sh -c 'rm $BOLTFS_MOUNT/.etcd/old/1'");
     assert_eq!(dirs.sh("boltfs etcd get alone.db -o keys 2>/dev/null"), "/old/2\n");
-    let undo = dirs.sh("boltfs undo alone.db 2>&1 | sed -n 's/.*To undo them: //p'");
+    let undo = dirs.sh("boltfs undo alone.db 2>&1 | sed -n 's/.*to undo them: //p'");
     assert_contains(&dirs.refused(undo.trim_end()), REFUSAL);
     dirs.sh(&format!("{} --force; boltfs cat alone.db /old/1", undo.trim_end()));
 

@@ -4,10 +4,12 @@
 use super::TABLE;
 use crate::common::case::Case;
 use crate::etcd::datadir::cluster::Cluster;
-use crate::etcd::datadir::{advised_command, put_keys};
+use crate::etcd::datadir::put_keys;
 use crate::etcd::support::assert_contains;
 
-const WARNING: &str = "2 other members may have later writes. Compare first: ";
+const WARNING: &str = "2 other members may have later writes";
+/// The placeholders for the directories of the other members.
+const OTHERS: &str = "DIR2 DIR3";
 
 /// The ways to a new cluster that [`TABLE`] lacks, or that have another exit status here.
 const SPLITS: [&str; 8] = [
@@ -20,6 +22,14 @@ const SPLITS: [&str; 8] = [
     "boltfs etcd restore before.db d --name m0",
     "boltfs etcd restore d new --name a --initial-cluster a=http://127.0.0.1:1,b=http://127.0.0.1:2",
 ];
+
+/// Returns the last command in `report` that compares the members.
+#[track_caller]
+fn last_comparison(report: &str) -> &str {
+    let line = report.lines().rfind(|line| line.ends_with(OTHERS));
+    let (_, command) = line.and_then(|line| line.rsplit_once(": ")).expect(report);
+    command
+}
 
 // Proves K318.
 #[test]
@@ -46,8 +56,8 @@ fn every_command_that_makes_a_new_cluster_names_the_comparison() {
             assert!(!SPLITS.contains(&&lines[..]), "{report}");
             continue;
         }
-        let last_warning = report.rfind(WARNING).unwrap_or_else(|| panic!("{report}"));
-        let check = advised_command(&report[last_warning..], WARNING).replace("DIR2 …", "m1 m2");
+        assert_contains(&report, WARNING);
+        let check = last_comparison(&report).replace(OTHERS, "m1 m2");
         let comparison = cluster.sh(&format!("{check} || test $? = 1"));
         assert_contains(&comparison, " m0 ");
     }
@@ -61,7 +71,9 @@ fn a_dry_run_warns_too_and_a_single_member_does_not() {
     case.sh_ok(&format!("tar --no-same-owner -xSf '{archive}' ./three; mv three/m1 d"));
     let dry_runs = ["boltfs sequence d cluster 7 --dry-run", "boltfs etcd restore d new --dry-run"];
     for line in dry_runs {
-        assert_contains(&case.sh_ok(line).stderr, WARNING);
+        let report = case.sh_ok(line).stderr;
+        assert_contains(&report, WARNING);
+        assert_contains(last_comparison(&report), "boltfs check ");
     }
     case.sh_ok("boltfs etcd restore d d");
     for line in dry_runs {

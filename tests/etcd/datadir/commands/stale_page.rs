@@ -166,18 +166,18 @@ fn run_table(wal: WalSpan) {
         };
         match expected {
             Shows(words) => {
-                assert_contains(&report, "This is the state that `boltfs repair` would write");
+                assert_contains(&report, "this is the state that `boltfs repair` would write");
                 assert_contains(&report, words);
             }
             Copies => assert_copied(),
             CopiesIfExact if is_exact => assert_copied(),
             Refuses | CopiesIfExact => {
                 assert!(!is_done, "{report}");
-                assert_contains(&report, "A repair saves 24 keys: boltfs repair");
+                assert_contains(&report, "a repair saves 24 keys: boltfs repair");
                 dirs.sh("test ! -e out; test ! -e new");
                 let (_, forced) = run_on_damaged_copy(&dirs, &template.replace("{}", "--force"));
                 assert_contains(&forced, "is damaged");
-                assert!(!forced.contains("A repair saves"), "{forced}");
+                assert!(!forced.contains("a repair saves"), "{forced}");
             }
             Warns => assert_contains(&report, "is damaged"),
             Other => assert!(is_done, "{report}"),
@@ -220,7 +220,7 @@ fn a_read_only_mount_of_a_large_directory_verifies_its_end() {
     let grow = "head -c 17M /dev/zero | dd of=$(ls $d/member/wal/*.wal) bs=1M seek=1 conv=notrunc";
     dirs.sh(&format!("for d in intact damaged; do {grow}; done"));
     let list = |name| dirs.sh(&format!("boltfs -r {name} -- sh -c 'ls $BOLTFS_MOUNT/.etcd'"));
-    assert_contains(&list("intact"), "To verify all: boltfs check");
+    assert_contains(&list("intact"), "to verify all: boltfs check");
     let report = list("damaged");
     assert_contains(&report, "is damaged");
     assert_contains(&report, "k15");

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{read_keys, run_json, unpack};
 use crate::common::Etcd;
 use crate::common::process::{free_port, run};
-use crate::etcd::datadir::put_keys;
+use crate::etcd::datadir::{advised_command, put_keys};
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;
 use crate::etcd::support::keys::served_state;
@@ -36,7 +36,7 @@ fn each_upgrade_blocker_is_reported_and_the_printed_command_removes_it() {
         let warning = report.lines().find(|line| line.starts_with("warning")).expect("a warning");
         assert_contains(warning, &format!("etcd {release} "));
         assert_contains(warning, words);
-        let command = &warning[warning.find("boltfs ").expect("a command")..];
+        let (_, command) = advised_command(&report, "hint: ").split_once(": ").expect("a command");
         let reported: Vec<_> = blockers(&dirs, name)
             .into_iter()
             .map(|blocker| json!([blocker["kind"], blocker["release"], blocker["command"]]))
@@ -62,7 +62,7 @@ fn no_release_after_the_next_one_is_said_to_start() {
     let found = run_json(&dirs, "check d")["data_directory"].take();
     let releases = ["oldest_release", "newest_release"].map(|key| found[key].as_str().unwrap());
     assert!(matches!(releases, ["3.4", "3.5"] | ["3.5", "3.6"]), "{found}");
-    let sentence = format!("Use release {}.\n", releases.join(" or "));
+    let sentence = format!("use release {}\n", releases.join(" or "));
     assert_contains(&dirs.sh("boltfs check d"), &sentence);
 }
 
