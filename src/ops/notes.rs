@@ -1,15 +1,10 @@
-//! The notes that `check`, `repair`, `salvage` and the other operations share, and the layout of
-//! their findings.
+//! The notes that `check`, `repair`, `salvage` and the other operations share.
 
 use crate::bolt::check::Finding;
 use crate::bolt::lost_writes::Rollback;
 use crate::fs::database::lost_writes;
+use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::Note;
-
-/// The longest text of a finding on one line. The rest of 100 columns is for its label.
-const MAX_WIDTH: usize = 90;
-/// The shortest first line that is worth a break.
-const MIN_WIDTH: usize = 25;
 
 /// Returns the note of a refusal that came before any write.
 pub fn nothing_written() -> Note {
@@ -27,53 +22,4 @@ pub fn cost_of(rollback: &Rollback) -> Vec<Note> {
 pub fn quote_finding(finding: Option<&Finding>) -> Vec<Note> {
     let to_details = |f: &Finding| split(Note::detail(format!("{}: {}", f.place, f.text)));
     finding.map(to_details).unwrap_or_default()
-}
-
-/// Continues a long finding on detail lines, at the end of a clause. A finding is composed of a
-/// place, a cause and an effect, and stays one string in the library and in JSON.
-pub fn split(mut note: Note) -> Vec<Note> {
-    let mut lines = Vec::new();
-    while let Some((head, rest)) = split_at_clause(&note.text) {
-        let next = Note { command: note.command.take(), ..Note::detail(rest) };
-        lines.push(Note { kind: note.kind, text: head.to_owned(), command: None });
-        note = next;
-    }
-    lines.push(note);
-    lines
-}
-
-/// Splits `text` at the strongest punctuation that leaves a first line which fits. Returns `None`
-/// if all of it fits.
-fn split_at_clause(text: &str) -> Option<(&str, &str)> {
-    if width(text) <= MAX_WIDTH {
-        return None;
-    }
-    ["; ", ". ", ": ", ", ", " ("].into_iter().find_map(|separator| {
-        text.rmatch_indices(separator).find_map(|(at, _)| {
-            let (head, rest) = text.split_at(at + separator.find(' ')?);
-            let is_in_key = head.matches('"').count() % 2 == 1;
-            let fits = (MIN_WIDTH..=MAX_WIDTH).contains(&width(head));
-            (fits && !is_in_key).then(|| (head, rest.trim_start()))
-        })
-    })
-}
-
-/// Counts the characters outside paths, so that the layout is the same in every directory.
-fn width(text: &str) -> usize {
-    let words = text.split_inclusive(' ').filter(|word| !word.contains('/'));
-    words.map(|word| word.chars().count()).sum()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn long_finding_continues_after_its_cause() {
-        let cause = "bucket b: page 9 is all zeros (a write that never reached the disk);";
-        let effect = r#"the keys from "a; b" to before "c" cannot be read"#;
-        let lines = split(Note::error(format!("{cause} {effect}")));
-        assert_eq!(lines, [Note::error(cause), Note::detail(effect)]);
-        assert_eq!(split(Note::error(effect)), [Note::error(effect)]);
-    }
 }

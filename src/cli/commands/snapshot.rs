@@ -12,11 +12,11 @@ use crate::etcd::open::{self, Idle};
 use crate::etcd::salvage::directory::save_opened;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::signals;
+use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
-use crate::ops::notes::split;
 use crate::ops::snapshot::Output;
 
 /// Copy a database that is in use
