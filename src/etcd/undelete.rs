@@ -359,9 +359,7 @@ impl Undelete<'_> {
 
     /// Like [`command`](Self::command), but includes the entries that `opened` has skipped.
     fn command_to_edit(&self, opened: &Opened) -> CommandLine {
-        let has_skipped = opened.wal.is_some_and(|wal| wal.left_out > 0)
-            || opened.plan.as_ref().is_some_and(|plan| plan.has_skipped_requests());
-        self.command().flag_if(has_skipped, "--include-uncommitted")
+        self.command().flag_if(opened.has_skipped_entries(), "--include-uncommitted")
     }
 
     /// Returns the command line that selects the same keys, and replaces their live values.
@@ -433,9 +431,13 @@ impl Undelete<'_> {
         Note::hint("list the deletions").run(self.command())
     }
 
+    /// Returns the hint to list all writes, with their revisions.
+    pub fn changes_hint(&self) -> Note {
+        Note::hint("list the changes").run(CommandLine::on("etcd log", &self.source.database))
+    }
+
     fn advice(&self, e: &PlanError, older_sources: Note) -> Vec<Note> {
-        let log = CommandLine::on("etcd log", &self.source.database);
-        let changes = Note::hint("list the changes").run(log);
+        let changes = self.changes_hint();
         match e {
             PlanError::Damaged => vec![self.check_hint()],
             PlanError::Unknown(_) => vec![older_sources, self.list_hint()],

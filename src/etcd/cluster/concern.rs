@@ -90,7 +90,8 @@ impl fmt::Display for Concern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Concern::EncryptedElsewhere => f.write_str(
-                "the value is encrypted and was never at this key: copy with --encryption-config FILE",
+                "the ciphertext was never at this key, and may be unreadable: copy with \
+                 --encryption-config FILE",
             ),
             Concern::NotEncrypted => f.write_str(
                 "the value is not encrypted, but all others next to it are: add --encryption-config",

@@ -11,7 +11,7 @@ use jiff::Timestamp;
 
 use super::database_args::{DatabaseArgs, open_with_wal, state_at_revision};
 use super::not_found::{
-    SearchedHistory, explain_empty_namespace, explain_missing_key, selected_prefix,
+    NextCommands, SearchedHistory, explain_empty_namespace, explain_missing_key, selected_prefix,
 };
 use crate::bolt::Snapshot;
 use crate::cli::exit::failure_if;
@@ -61,6 +61,7 @@ impl GetArgs {
 
         let opened = open_with_wal(&self.file)?;
         let is_inexact = opened.exactness_of_recovery().may_lack_writes();
+        let next = NextCommands::new(&self.file, &opened, self.revision);
         let (snapshot, rebuilt_range) = state_at_revision(opened, self.revision)?;
         let mut index = build_index(&snapshot, self.revision)?;
         if output != Output::Raw {
@@ -77,7 +78,7 @@ impl GetArgs {
         if index.damaged() > 0 {
             say(damage_warning(&self.file, index.damaged()));
         }
-        report_unmatched(&self, &selection, &snapshot, &index);
+        report_unmatched(&self, &selection, &snapshot, &index, next);
 
         let is_text = matches!(output, Output::Yaml | Output::Json);
         let is_whole_namespace = self.namespace.is_some() && !selection.has_kinds;
@@ -143,7 +144,7 @@ impl GetArgs {
         } else {
             manifests::print(&objects, snapshot, index, output.form())?;
         }
-        let are_all_printable = manifests::report_omissions(&objects);
+        let are_all_printable = manifests::report_omissions(&objects, snapshot, index);
         if !is_listing {
             manifests::advise(&objects);
             manifests::warn_of_clusters(&objects, scope.roots, snapshot, index);
@@ -162,10 +163,16 @@ fn read_all<'a>(
 }
 
 /// Explains each argument that selects nothing.
-fn report_unmatched(get: &GetArgs, selection: &KeySelection, snapshot: &Snapshot, index: &Index) {
+fn report_unmatched(
+    get: &GetArgs,
+    selection: &KeySelection,
+    snapshot: &Snapshot,
+    index: &Index,
+    next: NextCommands,
+) {
     let namespace = get.namespace.as_deref();
     let is_empty = get.keys.is_empty() && selection.positions.is_empty();
-    let history = LazyCell::new(|| SearchedHistory::open(&get.file, snapshot));
+    let history = LazyCell::new(|| SearchedHistory::open(&get.file, snapshot, next));
     if is_empty {
         say(match namespace {
             Some(namespace) => {
@@ -181,11 +188,8 @@ fn report_unmatched(get: &GetArgs, selection: &KeySelection, snapshot: &Snapshot
         let kind = key.split(|&byte| byte == b'/').next().unwrap_or_default();
         let is_meant_as_kind = (namespace.is_some() || get.all_namespaces) && !kind.is_empty();
         if is_meant_as_kind && ResourceSelector::read(snapshot, index, kind, None).is_none() {
-            message.notes.extend([
-                Note::fact(format!("{} is not a kind in this cluster either", visible::key(kind))),
-                Note::hint("to list all keys")
-                    .run(get.file.command("etcd get").option("-o", "keys")),
-            ]);
+            let fact = format!("{} is not a kind in this cluster either", visible::key(kind));
+            message.notes.push(Note::fact(fact));
         }
         say(message);
     }

@@ -200,21 +200,24 @@ impl UndeleteArgs {
                     .with(Note::hint("list all deletions").run(undelete.command())),
                 None => Message::outcome(what),
             };
-            let update = Note::hint("to undo an update, add --revision N --overwrite; to find N");
-            say(message.with(update.run(self.file.command("etcd log"))));
+            let update = Note::hint("to undo an update, add --revision N --overwrite");
+            say(message.with(update).with(undelete.changes_hint()));
         }
         if !listing.incomplete_ranges.is_empty() {
             let what = "a range deletion may have removed keys that are older than the WAL:";
             let warning = Message::warning(what)
                 .with(Note::detail(plural::names(&listing.incomplete_ranges)))
-                .with(Note::hint("they are not listed; to list them, add --from SNAPSHOT"));
+                .with(Note::fact("such keys are not listed"));
             logging::log(&warning);
         }
-        if listing.omitted == 0 && listing.oldest > FIRST_WRITE_REVISION {
+        let has_reached_oldest = listing.omitted == 0 && listing.oldest > FIRST_WRITE_REVISION;
+        if has_reached_oldest {
             say_note(&Note::fact(format!(
                 "the history begins at revision {}; to undo an older deletion, name what was deleted",
                 listing.oldest
             )));
+        }
+        if has_reached_oldest || !listing.incomplete_ranges.is_empty() {
             say_note(&history.older_sources);
         }
         let is_damaged = listing.is_damaged || opened.exactness().may_lack_writes();
@@ -397,7 +400,9 @@ fn needs_older_source(finding: &KeyFinding) -> bool {
 fn finding_text(finding: &KeyFinding) -> String {
     use KeyFinding as F;
     let text: &str = match finding {
-        F::NoValue => "not found: the last values of these keys are older than the history",
+        F::NoValue => {
+            "not found: these keys stay deleted; their last values are older than the history"
+        }
         F::BeganBeforeHistory => {
             "the deletion began before the oldest revision, so other keys may be missing"
         }
@@ -410,14 +415,14 @@ fn finding_text(finding: &KeyFinding) -> String {
             "not brought back: these may be dependents, but their owners cannot be read"
         }
         F::EncryptedRelease => {
-            "not brought back: these Helm records are encrypted, and may be uninstalling"
+            "not brought back: these encrypted Helm records may have the status uninstalling"
         }
         F::FromBackup => {
             "only the backup has the values of these keys; they may have been changed or deleted since"
         }
         F::Outdated => "these values are outdated: the keys were written again after the backup",
         F::Routine => "Kubernetes deletes such objects routinely, so they come back only by name",
-        F::Differs => "not overwritten without --overwrite: these keys have changed since",
+        F::Differs => "not overwritten without --overwrite: these keys have changed or exist again",
         F::DiffersFromUnknown => {
             "not overwritten: the earlier values of these keys are older than the history"
         }
@@ -448,7 +453,7 @@ fn finding_text(finding: &KeyFinding) -> String {
             "the garbage collector will delete these objects again: their owners are gone"
         }
         F::OwnerRefused => {
-            "the garbage collector will delete these objects again: no owner can come back"
+            "the garbage collector will delete these again: their owners cannot come back"
         }
         F::Unmarked => {
             "these objects are still Terminating or uninstalled, and only lose that mark"

@@ -12,6 +12,7 @@ use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::{say, say_note};
 use crate::host::terminal::stdout::printed;
+use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::{self, line};
 use crate::k8s::display::{ObjectForm, write};
@@ -42,12 +43,13 @@ pub(super) fn print(
 
 /// Reports the omitted objects, by kind and reason. Returns true if all of them were omitted on
 /// purpose, and none because boltfs cannot print it.
-pub(super) fn report_omissions(manifests: &Manifests) -> bool {
+pub(super) fn report_omissions(manifests: &Manifests, snapshot: &Snapshot, index: &Index) -> bool {
     let mut recreated_kinds = Vec::new();
     let mut finished_keys = Vec::new();
+    let mut key_hints = Vec::new();
     let mut are_all_printable = true;
     for ((why, kind), keys) in &manifests.left_out {
-        let reason = match why {
+        let (noun, cause) = match why {
             OmissionReason::Recreated => {
                 recreated_kinds.push(format!("{} ({})", line(kind), keys.len()));
                 continue;
@@ -56,15 +58,26 @@ pub(super) fn report_omissions(manifests: &Manifests) -> bool {
                 finished_keys.extend_from_slice(keys);
                 continue;
             }
-            OmissionReason::Encrypted => "encrypted".to_owned(),
-            OmissionReason::Unreadable => "boltfs cannot read this kind, or this value".to_owned(),
-            OmissionReason::Inapplicable(why) => why.to_string(),
+            OmissionReason::Encrypted => {
+                for hint in keys.iter().filter_map(|key| decryption_hint(snapshot, index, key)) {
+                    if !key_hints.contains(&hint) {
+                        key_hints.push(hint);
+                    }
+                }
+                ("encrypted object", None)
+            }
+            OmissionReason::Unreadable => {
+                ("object", Some("boltfs cannot read this kind, or this value".to_owned()))
+            }
+            OmissionReason::Inapplicable(why) => ("object", Some(why.to_string())),
         };
         are_all_printable = false;
-        let (count, kind) = (keys.len(), line(kind));
-        say(Message::error(format!("left out: {count} of {kind}: {reason}"))
-            .with_all(key_details(keys)));
+        let objects = plural::subject(keys.len() as u64, noun);
+        say(Message::error(format!("{objects} left out ({}):", line(kind)))
+            .with_all(key_details(keys))
+            .with_all(cause.map(Note::fact)));
     }
+    key_hints.iter().for_each(say_note);
     if !recreated_kinds.is_empty() {
         say_note(&Note::fact("left out, because the cluster recreates them:"));
         say_details(recreated_kinds.iter().map(Note::detail));
@@ -77,6 +90,12 @@ pub(super) fn report_omissions(manifests: &Manifests) -> bool {
         say_note(&Note::hint("to print them too, add --all"));
     }
     are_all_printable
+}
+
+/// Returns the advice for the encrypted value of `key`.
+fn decryption_hint(snapshot: &Snapshot, index: &Index, key: &[u8]) -> Option<Note> {
+    let kv = index.read(snapshot, index.find(snapshot, key).ok()?)?;
+    index.keys().decrypt(kv.key, kv.value).err()?.advice()
 }
 
 fn say_details(details: impl IntoIterator<Item = Note>) {
