@@ -101,6 +101,15 @@ fn assert_contains_all(text: &str, words: &[&str]) {
     }
 }
 
+/// Returns the keys that `report` lists below the line with `words`.
+#[track_caller]
+fn keys_after<'r>(report: &'r str, words: &str) -> Vec<&'r str> {
+    assert_contains_all(report, &[words]);
+    let lines = report.lines().skip_while(|line| !line.contains(words));
+    let keys = lines.skip(1).map_while(|line| line.strip_prefix("  "));
+    keys.map(|key| key.trim_start_matches("/registry/")).collect()
+}
+
 /// Returns the rest of the line that follows `words`.
 #[track_caller]
 fn rest_of_line<'r>(report: &'r str, words: &str) -> &'r str {

@@ -154,7 +154,7 @@ fn the_exit_status_is_that_of_the_command_or_125() {
         125,
         "no Kubernetes objects below /x",
     );
-    assert_failed(&case.sh("TMPDIR=none boltfs etcd shell db -- touch ran"), 125, "Set TMPDIR");
+    assert_failed(&case.sh("TMPDIR=none boltfs etcd shell db -- touch ran"), 125, "set TMPDIR");
     case.sh_ok("test ! -e ran; rmdir tmp");
     // etcd waits for this lock.
     assert_eq!(shell("db -- flock --nonblock -E 9 db true").code(), Some(9));

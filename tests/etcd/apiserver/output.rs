@@ -94,8 +94,8 @@ fn assert_released_volume_is_bound_again(server: &ApiServer, dir: &Path) {
         server.ask(&["get", "events", "-n", "shop"]).contains("FailedBinding")
     });
     let advice = fs::read_to_string(dir.join("advice")).expect("stderr was saved");
-    let patch = advice.lines().find(|line| line.starts_with("  kubectl "));
-    bash(server, dir, patch.unwrap_or_else(|| panic!("{advice}")));
+    let patch = advice.lines().find_map(|line| line.split_once("volumes again: "));
+    bash(server, dir, patch.unwrap_or_else(|| panic!("{advice}")).1);
     await_phase("pvc/data", "Bound");
     // A stream that includes the volume needs no patch.
     let whole = bash(server, dir, "boltfs etcd get db --apply 2>&1 >/dev/null");
@@ -139,8 +139,8 @@ fn assert_printed_shell_command_runs(server: &ApiServer, dir: &Path) {
     ] {
         let referral = server.bash(dir, &format!("boltfs etcd get 'my db' {request}"));
         assert_eq!(referral.code(), Some(2), "{referral}");
-        let command = referral.stderr.lines().last().expect("a command");
-        assert!(command.starts_with("  boltfs etcd shell "), "{referral}");
+        let command = referral.advice("this database too");
+        assert!(command.starts_with("boltfs etcd shell "), "{referral}");
         assert_eq!(bash(server, dir, command), expected, "{command}");
     }
 }

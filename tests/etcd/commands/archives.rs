@@ -160,7 +160,7 @@ fn every_command_reads_a_backup_and_none_changes_it() {
         }
         for backup in ["rke1.zip", "openshift"] {
             if let Edits(lines) | Rewrites(lines) = usage {
-                assert_refused(backup, lines, "An edit needs --output");
+                assert_refused(backup, lines, "an edit needs --output");
             }
             if let Edits(line) = usage {
                 run(backup, &format!("{line} --output out; boltfs check out")).expect_success();

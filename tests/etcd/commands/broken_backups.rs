@@ -62,13 +62,13 @@ fn the_advice_for_an_altered_snapshot_restores_the_original() {
         assert!(!printed.contains("salvage"), "{output}");
         // Text after a terminal takes a second step.
         for _ in 0..2 {
-            if !output.text().contains(": sound.") {
+            if !output.text().contains(": sound (") {
                 output = case.sh_ok(&advice(&output));
             }
         }
         assert!(output.text().contains("SHA-256 that matches"), "{output}");
         let text = output.text();
-        let (name, _) = text.split_once(": sound.").unwrap();
+        let (name, _) = text.split_once(": sound (").unwrap();
         case.sh_ok(&format!("cmp db {name}"));
         assert!(fs::read(case.join("fixed.db")).unwrap() == altered);
     }
@@ -76,7 +76,7 @@ fn the_advice_for_an_altered_snapshot_restores_the_original() {
     // A command with offsets would not fit the archive.
     case.sh_ok(&format!("(cat db; {after}) | gzip >db.gz"));
     let output = case.boltfs(&["check", "db.gz"]);
-    assert!(output.text().contains("Unpack the database"), "{output}");
+    assert!(output.text().contains("unpack the database"), "{output}");
 }
 
 // Proves K278.
@@ -99,7 +99,7 @@ fn bytes_after_a_snapshot_do_not_switch_off_its_hash() {
         assert_failed(&case.sh("boltfs etcd restore bad new"), 1, "SHA-256");
         assert_failed(&case.sh("boltfs dump bad >/dev/null"), 1, "SHA-256");
         case.sh_ok(
-            "not boltfs check bad >report; grep 'not the SHA-256' report
+            "not boltfs check bad >report; grep 'SHA-256.* is wrong' report
              boltfs etcd restore good new
              test $(($(wc -c <new/member/snap/db) % 4096)) = 0",
         );

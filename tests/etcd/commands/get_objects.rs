@@ -233,7 +233,7 @@ fn a_request_for_kubectl_prints_the_command_that_answers_it() {
     let words = |line: &str| {
         let output = case.sh(&format!("boltfs etcd {line}"));
         assert_eq!((output.code(), &*output.text()), (Some(2), ""), "{output}");
-        let command = output.stderr.lines().last().expect("a command");
+        let command = output.advice("this database too");
         let words = case.sh_ok(&format!("printf '%s|' {command}"));
         words.text().replace("boltfs|etcd|shell|db|", "")
     };
@@ -259,7 +259,7 @@ fn a_request_for_kubectl_prints_the_command_that_answers_it() {
     let options = "--revision 4 --encryption-config \"it's keys\" --ignore-wal --wait 3";
     assert_eq!(
         words(&format!("get db all {options}")),
-        "--revision|4|--encryption-config|it's keys|--ignore-wal|--wait|3|--|kubectl|get|all|-A|"
+        "--revision|4|--wait|3|--ignore-wal|--encryption-config|it's keys|--|kubectl|get|all|-A|"
     );
     let unknown = get(&case, "cm -o xml");
     assert!(unknown.stderr.contains("possible values: yaml"), "{unknown}");
@@ -283,8 +283,9 @@ fn objects_that_cannot_be_applied_are_omitted_with_exit_status_1() {
     assert_eq!(output.code(), Some(1), "{output}");
     assert!(output.text().contains("kind: ConfigMap"), "{output}");
     assert!(!output.text().contains("kind: Secret"), "{output}");
-    let omission = "/registry/secrets/shop/db-password: encrypted";
+    let omission = "encrypted object is left out (secrets):\n  /registry/secrets/shop/db-password\n";
     assert!(output.stderr.contains(omission), "{output}");
+    assert!(output.stderr.contains("--encryption-config FILE"), "{output}");
 }
 
 // Proves K100.
@@ -302,7 +303,7 @@ fn objects_that_a_controller_recreates_are_omitted() {
     ]);
     let output = get(&case, "-n shop").expect_success();
     assert_eq!(printed_names(&output, "yaml"), ["orphan", "web"]);
-    assert!(output.stderr.contains("Pod (1), ReplicaSet (1)"), "{output}");
+    assert!(output.stderr.contains("  Pod (1)\n  ReplicaSet (1)\n"), "{output}");
     let all = get(&case, "-n shop --all").expect_success();
     assert_eq!(printed_names(&all, "yaml"), ["orphan", "web", "web-1", "web-1-a"]);
 }

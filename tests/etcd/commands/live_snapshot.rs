@@ -151,7 +151,7 @@ fn a_running_etcd_whose_wal_is_elsewhere_or_deleted_is_not_sent_to_repair() {
     fs::remove_file(directory.join("wal/0000000000000000-0000000000000000.wal")).unwrap();
     for command in ["snapshot d out", "etcd status d --snapshot", "check d --snapshot"] {
         let output = boltfs(&format!("{command} --wal-dir wal"));
-        assert!(output.stderr.contains("Do NOT stop or restart etcd"), "{output}");
+        assert!(output.stderr.contains("do NOT stop or restart etcd"), "{output}");
     }
     etcd.kill();
 }

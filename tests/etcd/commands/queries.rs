@@ -71,9 +71,9 @@ fn a_deleted_object_is_selected_by_kind_and_name() {
         |selection: &[&str]| run(&["etcd", "get"], &file, selection).expect_failure().stderr;
     let report = missing(&["pod/pod-1", "-n", "default"]);
     let (what, rest) = report.split_once(" was deleted").expect("the deletion is reported");
-    assert_eq!(what, "boltfs: pod/pod-1 in namespace default");
+    assert_eq!(what, "boltfs: error: pod/pod-1 in namespace default");
     let (_, revision) = rest.split_once("--revision ").expect("a hint");
-    let revision = revision.split(' ').next().expect("a number");
+    let revision = revision.lines().next().expect("a number");
     let selection = ["pod/pod-1", "--revision", revision];
     let found = run(&["etcd", "get"], &file, &selection).expect_success();
     assert_eq!(found.text(), before);

@@ -108,8 +108,8 @@ fn get_explains_why_a_key_is_missing() {
     let get = |arguments: &[&str]| run_etcd_command(&[&["get"], arguments].concat(), &file);
     let deleted = get(&["/shop/gone", "/shop/app"]);
     assert_eq!((deleted.code(), &*deleted.text()), (Some(1), "---\n# /shop/app\n2\n"));
-    let report = "/shop/gone was deleted at revision 4; --revision 3 prints what it held";
-    assert!(deleted.stderr.contains(report), "{deleted}");
+    assert!(deleted.stderr.contains("/shop/gone was deleted at revision 4"), "{deleted}");
+    assert!(deleted.advice("it held").ends_with(" /shop/gone --revision 3"));
     assert_eq!(get(&["/shop/gone", "--revision", "3"]).expect_success().text(), "secret");
     let without_slash = get(&["shop/app"]);
     assert!(without_slash.stderr.contains("did you mean /shop/app?"), "{without_slash}");
@@ -121,15 +121,16 @@ fn get_explains_why_a_key_is_missing() {
     std::fs::remove_file(&file).unwrap();
     save_snapshot(&etcd, &file);
     for key in [&["/s"][..], &["/s/"], &["--prefix", "/s/"]] {
-        let report =
-            "start with /s/ were deleted, the last at revision 9; --revision 7 prints what";
+        let report = "start with /s/ were deleted, the last at revision 9";
         let deleted = get(key);
         assert!(deleted.stderr.contains(report), "{deleted}");
+        assert!(deleted.advice("they held").ends_with(" --revision 7"));
         let before = get(&[key, &["--revision", "7", "-o", "keys"]].concat());
         assert_eq!(before.expect_success().text(), "/s/a\n/s/b\n");
     }
     let never = get(&["/nothing"]);
     assert!(never.stderr.contains("no key /nothing at revision 9"), "{never}");
+    assert!(never.advice("list the keys").ends_with("snapshot.db -o keys"));
 
     etcd.ask(&["compact", "9"]);
     std::fs::remove_file(&file).unwrap();
@@ -226,7 +227,7 @@ fn get_namespace_prints_manifests_for_kubectl_apply() {
     // The Pod's owner no longer exists, so no controller would recreate it.
     assert!(objects.iter().any(|object| object["kind"] == "Pod"));
     let report = &stream.stderr;
-    assert!(report.contains("the cluster recreates them: Event (2), Service (1)"), "{report}");
+    assert!(report.contains("the cluster recreates them:\n  Event (2)\n  Service (1)\n"), "{report}");
     let all = run_etcd_command(&["get", "--all", "--namespace", "default"], &file).expect_success();
     assert!(parse_documents(&all.text()).len() > objects.len());
     let secret = objects.iter().find(|object| object["kind"] == "Secret").unwrap();
@@ -288,8 +289,7 @@ fn edits_that_keep_etcd_from_starting_are_refused() {
     // A bucket can be replaced with an equal one.
     case.sh_ok("boltfs db -- sh -ec 'cd $BOLTFS_MOUNT; mv meta m; cp -r m meta; rm -r m'");
     let output = case.sh_ok("boltfs mv --force db members alarm");
-    let report =
-        "etcd can no longer start from this database: alarm/members: its key must be an alarm";
+    let report = "no longer start from this database\n  alarm/members: its key must be an alarm";
     assert!(output.stderr.contains(report), "{output}");
     // An edit that repairs the database needs no --force.
     case.sh_ok("boltfs mv db alarm/members members");

@@ -38,8 +38,8 @@ fn a_mount_raises_the_revision_once() {
         let report = mount.umount();
         let last = revision + BY + edits;
         if edits == 0 {
-            let raised = format!("etcd keys: unchanged, revision {last};");
-            assert!(report.contains(&raised), "{report}");
+            let raised = format!("etcd keys: unchanged, revision {last}\n");
+            assert!(report.contains(&raised) && report.contains("etcd compacts"), "{report}");
         } else {
             assert!(report.contains("nothing more to commit"), "{report}");
         }

@@ -106,7 +106,8 @@ fn objects_are_edited_without_a_mount_too() {
     ))
     .expect_failure();
     assert!(refused.stderr.contains("could not use these edits"), "{refused}");
-    assert!(refused.stderr.ends_with("anyway with --force. Nothing was changed.\n"), "{refused}");
+    assert!(refused.stderr.contains("nothing was changed"), "{refused}");
+    assert!(refused.stderr.ends_with("anyway with --force\n"), "{refused}");
     assert!(fs::read(&copy).unwrap() == before);
 }
 
@@ -227,7 +228,7 @@ fn encrypted_values_are_not_copied_and_not_mixed_with_others() {
     let path = format!(".etcd{key}");
     mount.sh(&format!("cp {path} {path}-copy"));
     let refused = mount.umount_with(&[]).expect_failure();
-    assert!(refused.stderr.contains("give the cluster's key file"), "{refused}");
+    assert!(refused.stderr.contains("copy with --encryption-config"), "{refused}");
     let secret = "apiVersion: v1\nkind: Secret\nmetadata:\n  name: new\n  namespace: default\n";
     fs::write(mount.join(&format!("{path}-copy")), secret).unwrap();
     let refused = mount.umount_with(&[]).expect_failure();

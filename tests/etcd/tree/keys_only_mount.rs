@@ -77,7 +77,7 @@ fn tools_status_and_recovery_work_as_in_any_mount() {
     mount.sh("sed -i s/10.0.0.99/10.0.0.11/ registry/configmaps/default/cm-1");
     mount.sh("not diff -r .boltfs/base/registry/configmaps registry/configmaps");
     let status = boltfs().arg("status").arg(mount.path()).run().expect_success().text();
-    let place = format!("etcd's keys are in {}/: ", mount.path().display());
+    let place = format!("etcd's keys are in {}: ", mount.path().display());
     assert!(status.contains(&place), "{status}");
     assert!(status.contains("changed  registry/configmaps/default/cm-1 "), "{status}");
     mount.sh("sed -i 's/^data:/dota:/' registry/configmaps/default/cm-1");

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::{Cluster, assert_contains_all};
+use super::{Cluster, assert_contains_all, rest_of_line};
 use crate::etcd::support::keys::from_base64;
 use crate::etcd::wal::history::purge_wal_before;
 
@@ -73,16 +73,46 @@ fn a_hint_names_a_revision_that_has_the_value_or_the_old_member() {
     );
     let hint = cluster.run_offline_with_status(1, "boltfs etcd get d /app/a").stderr;
     assert!(!hint.contains("--revision"), "{hint}");
-    let (_, command) = hint.split_once("last edit: ").expect("a command");
-    let command = command.lines().next().unwrap().replace('…', "/app/a");
-    assert_eq!(cluster.run_offline(&command).text(), "value");
+    assert_eq!(cluster.run_offline(rest_of_line(&hint, "last edit: ")).text(), "value");
 
     // Only the update that marks the namespace is in the WAL.
     let hint = cluster.run_offline_with_status(1, "boltfs etcd get d ns/shop").stderr;
-    let (_, rest) = hint.split_once("--revision ").expect("a revision");
-    let revision = rest.split(' ').next().unwrap();
-    let shown = cluster.run_offline(&format!("boltfs etcd get d ns/shop --revision {revision}"));
+    let shown = cluster.run_offline(rest_of_line(&hint, "what it held: "));
     assert_contains_all(&shown.text(), &["name: shop"]);
+}
+
+#[test]
+fn the_hints_for_a_deleted_key_print_it_and_bring_it_back() {
+    let mut cluster = Cluster::new();
+    cluster.run_online(
+        "put '/a b' plain
+         ns shop
+         cm shop app shop-value
+         ns ci
+         cm ci app ci-value",
+    );
+    cluster.run_online(
+        "etcdctl del '/a b'
+         del configmaps/shop/app
+         terminate ci
+         del configmaps/ci/app namespaces/ci
+         etcdctl snapshot save backup.db
+         gzip backup.db",
+    );
+    for (database, selection, result, value) in [
+        ("backup.db.gz", "'/a b'", "OUT", "plain"),
+        ("copy", "--prefix '/a b'", "copy", "plain"),
+        ("copy", "cm app -n shop", "copy", "shop-value"),
+        ("copy", "-n ci", "copy", "ci-value"),
+    ] {
+        let line = format!("zcat backup.db.gz >copy; boltfs etcd get {database} {selection}");
+        let hints = cluster.run_offline_with_status(1, &line).stderr;
+        let shown = cluster.run_offline(rest_of_line(&hints, "what it held: "));
+        assert_contains_all(&shown.text(), &[value]);
+        cluster.run_offline(rest_of_line(&hints, "bring it back: "));
+        let restored = cluster.run_offline(&format!("boltfs etcd get {result} {selection}"));
+        assert_eq!(restored.text(), shown.text());
+    }
 }
 
 /// Returns the keys and values of the writes that `boltfs etcd log` lists as not applied.

@@ -1,6 +1,6 @@
 //! The list of incidents, dependents, Helm releases, and the order of the sources.
 
-use super::{Cluster, assert_contains_all, rest_of_line};
+use super::{Cluster, assert_contains_all, keys_after, rest_of_line};
 
 /// More shell functions, for custom resources, Pods and Helm releases.
 const OBJECTS: &str = include_str!("incidents.sh");
@@ -257,9 +257,7 @@ fn a_backup_supplies_only_the_values_that_the_history_lacks() {
             assert_contains_all(&cluster.undelete(1, "ns/shop"), &["--from SNAPSHOT"]);
         }
         let report = cluster.undelete(0, "ns/shop --from backup.db");
-        let (_, listed) = report.split_once("only the backup").expect("a note");
-        let listed = listed.lines().filter(|line| line.starts_with("    "));
-        assert!(listed.eq(["    /registry/configmaps/shop/old"]), "{report}");
+        assert_eq!(keys_after(&report, "only the backup"), ["configmaps/shop/old"]);
         let mut after = cluster.values();
         // The newest value of the namespace is the marked one, without its mark.
         for values in [&mut before, &mut after] {
@@ -317,7 +315,9 @@ fn a_backup_names_the_keys_of_a_deleted_range() {
     let notes = cluster.undelete(0, "");
     assert!(!notes.contains("not listed"), "{notes}");
     cluster.run_online("compact");
-    assert_contains_all(&cluster.undelete(0, ""), &["not listed", "range deletion of /app/ may"]);
+    let notes = cluster.undelete(0, "");
+    assert_contains_all(&notes, &["not listed"]);
+    assert_eq!(keys_after(&notes, "range deletion may"), ["/app/"]);
     let entry = cluster.incidents("").remove(0);
     let report =
         cluster.run_offline_with_status(1, &format!("{} --dry-run", undo_command(&entry))).stderr;

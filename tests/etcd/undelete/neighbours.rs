@@ -116,7 +116,7 @@ fn a_request_that_deletes_a_range_is_an_incident_of_its_own() {
     assert_contains_all(&cluster.undelete(0, "/loop --dry-run"), &["2 keys to"]);
     let report = cluster.undelete(0, "/app");
     assert!(cluster.values().keys().eq(["/app/a", "/app/b"]));
-    cluster.run_offline(rest_of_line(&report, "To undo those too: "));
+    cluster.run_offline(rest_of_line(&report, "undo those incidents too: "));
     assert_eq!(cluster.values(), before);
     let report = cluster.undelete(0, "-n nope");
     assert_contains_all(&report, &["no deletion to undo in namespace nope"]);
@@ -158,7 +158,7 @@ fn the_command_for_a_refused_value_runs_whichever_source_has_the_value() {
         let shown = cluster.run_offline(rest_of_line(&report, "to see an old value: "));
         assert_contains_all(&shown.text(), &[value]);
         assert!(!report.contains("undelete the owners"), "{report}");
-        let has_orphan = report.contains("owners cannot be brought back");
+        let has_orphan = report.contains("owners cannot come back");
         assert_eq!(has_orphan, arguments == "d svc/web", "{report}");
     }
 }

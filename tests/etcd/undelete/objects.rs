@@ -1,6 +1,6 @@
 //! Undeleting Kubernetes objects, which are written here as kube-apiserver writes them.
 
-use super::{Cluster, assert_contains_all};
+use super::{Cluster, assert_contains_all, keys_after};
 
 const SHOP: &str = r"
     ns shop
@@ -87,9 +87,9 @@ fn live_objects_stay_and_a_terminating_one_loses_its_mark() {
     );
     let before = cluster.values();
     let report = cluster.undelete(2, "cm/app");
-    assert_contains_all(&report, &["Undelete namespace/shop"]);
+    assert_contains_all(&report, &["undelete namespace/shop"]);
     let report = cluster.undelete(1, "ns shop");
-    assert_contains_all(&report, &["exist again", "\n    /registry/configmaps/shop/reborn"]);
+    assert!(keys_after(&report, "exist again").contains(&"configmaps/shop/reborn"), "{report}");
     let shown = cluster.run_offline("boltfs etcd get d ns/shop cm/held").text();
     assert!(!shown.contains("deletion") && !shown.contains("foreground"), "{shown}");
     assert_contains_all(&shown, &["phase: Active", "- kubernetes", "- a.io/one", "v: newer"]);
@@ -155,8 +155,8 @@ fn values_that_are_older_than_the_wal_are_named_and_come_from_the_old_member() {
          compact",
     );
     let report = cluster.undelete(1, "namespace/shop");
-    let missing = "\n    /registry/configmaps/shop/old\n    /registry/secrets/shop/s\n";
-    assert_contains_all(&report, &["not found", missing, "--from", "member.old-"]);
+    assert_eq!(keys_after(&report, "not found"), ["configmaps/shop/old", "secrets/shop/s"]);
+    assert_contains_all(&report, &["--from", "member.old-"]);
     // The namespace itself is only in the WAL with its mark.
     let shown = cluster.run_offline("boltfs etcd get d ns/shop cm/new").text();
     assert!(shown.contains("phase: Active") && !shown.contains("deletion"), "{shown}");
@@ -227,13 +227,13 @@ fn objects_are_named_as_in_kubectl_and_checked_against_the_cluster() {
         service other 10.0.0.5"#,
     );
     for (arguments, words) in [
-        ("cm/app", "Add -n NAMESPACE"),
+        ("cm/app", "add -n NAMESPACE"),
         ("cm/live", "no deletion"),
         ("cm/nothing", "there is no cm/nothing"),
         ("configmaps", "is a kind"),
         ("cm/app -n shop --revision 2", "did not exist at revision 2"),
         ("cm/app -n shop --revision 999", "no revision 999"),
-        ("cm/app -n shop --from d", "Omit --from"),
+        ("cm/app -n shop --from d", "omit --from"),
         ("/registry/configmaps -n shop", "not in namespace shop"),
         ("/registry/configmaps/ci/app -n shop", "not in namespace shop"),
         ("cm/app cm/nothing -n shop", "there is no cm/nothing"),
@@ -295,7 +295,7 @@ fn encrypted_objects_need_the_key_only_to_show_a_deletion_mark() {
          compact",
     );
     let report = cluster.undelete(2, "ns/shop");
-    assert_contains_all(&report, &["--encryption-config FILE, or --revision"]);
+    assert_contains_all(&report, &["--encryption-config FILE, or a --revision"]);
     let report = cluster.undelete(2, "ns/shop --revision 3 --encryption-config other.yaml");
     assert_contains_all(&report, &["the key file has only"]);
     cluster.undelete(0, "ns/shop --revision 3 --output keyless.db");

@@ -1,16 +1,7 @@
 //! Going back to a revision: all deletions since a moment, and live values that differ.
 
 use super::objects::STORAGE;
-use super::{Cluster, assert_contains_all, rest_of_line};
-
-/// Returns the keys that `report` lists below the line with `words`.
-#[track_caller]
-fn keys_after<'r>(report: &'r str, words: &str) -> Vec<&'r str> {
-    assert_contains_all(report, &[words]);
-    let lines = report.lines().skip_while(|line| !line.contains(words));
-    let keys = lines.skip(1).map_while(|line| line.strip_prefix("    "));
-    keys.map(|key| key.trim_start_matches("/registry/")).collect()
-}
+use super::{Cluster, assert_contains_all, keys_after, rest_of_line};
 
 // Proves K50.
 #[test]
@@ -34,7 +25,7 @@ fn one_listed_command_undoes_a_prune_across_namespaces() {
     for entry in &list[1..] {
         let line = format!("{} --dry-run", rest_of_line(entry, "undo:"));
         let report = cluster.run_offline(&line);
-        let rest = rest_of_line(&report.stderr, "To undo those too: ");
+        let rest = rest_of_line(&report.stderr, "undo those incidents too: ");
         let rest = cluster.run_offline(&format!("{rest} --dry-run")).text();
         assert_eq!(report.text().lines().count() + rest.lines().count(), 5, "{report}");
     }
@@ -57,7 +48,7 @@ fn a_key_that_was_created_and_deleted_since_the_revision_is_counted() {
     cluster.run_online("put /a 1; etcdctl del /a; put /b 2; etcdctl del /b");
     let report = cluster.undelete(0, "--revision 2");
     assert_contains_all(&report, &["1 key to bring back", "deleted 1 more key"]);
-    cluster.run_offline(rest_of_line(&report, "To undo those too: "));
+    cluster.run_offline(rest_of_line(&report, "undo those incidents too: "));
     assert!(cluster.values().keys().eq(["/a", "/b"]));
 }
 

@@ -120,7 +120,7 @@ fn the_journal_has_no_plaintext_and_is_recovered_with_the_key_file() {
 
     let refused = Mount::try_new(&cluster.database, &["--recover"]);
     let refused = refused.err().expect("recovery needs the key file");
-    assert!(refused.stderr.contains("Give the same key file"), "{refused}");
+    assert!(refused.stderr.contains("give the same key file"), "{refused}");
     let other = cluster.dir.join("other");
     fs::write(&other, read_fixture("providers.wrong.keys.yaml")).expect("a file can be written");
     let option = format!("-oencryption-config={}", other.display());
