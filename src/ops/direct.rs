@@ -156,6 +156,10 @@ pub fn vfs_failure(store: &Store, path: &str, e: &vfs::Error) -> Failure {
         vfs::Error::NotPermitted => {
             Note::hint("the top level can hold only buckets: give the key as BUCKET/KEY")
         }
+        vfs::Error::IsDirectory => Note::hint("give the path of a key, as BUCKET/KEY"),
+        vfs::Error::NotDirectory => {
+            Note::hint("give a bucket instead, because a key cannot contain other keys")
+        }
         vfs::Error::Damaged(_) | vfs::Error::Incomplete | vfs::Error::Lost => {
             Note::hint("see what is damaged").run(on_database("check"))
         }

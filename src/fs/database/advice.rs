@@ -120,15 +120,17 @@ fn advice_for_open_error(path: &Path, map: &Map, meta: Option<u8>, e: OpenError)
             Note::hint(ANOTHER),
         ],
         OpenError::Truncated { other_fits, .. } => {
-            let browse = match usable_slot {
-                Some(slot) if other_fits => Note::hint(format!(
-                    "the other state of the file, of meta page {slot}, is complete"
-                ))
-                .run(read_only_mount_command(path, Some(slot))),
-                _ => Note::hint("to browse it").run(read_only_mount_command(path, meta)),
-            };
-            let check = Note::hint("see what can be saved").run(CommandLine::on("check", path));
-            vec![copy_again(), check, browse]
+            let mut notes = vec![
+                Note::fact("it cannot be edited as it is"),
+                copy_again(),
+                Note::hint("see what can be saved").run(CommandLine::on("check", path)),
+                Note::hint("to browse it").run(read_only_mount_command(path, meta)),
+            ];
+            notes.extend(usable_slot.filter(|_| other_fits).map(|slot| {
+                Note::hint(format!("the other state of the file, of meta page {slot}, is complete"))
+                    .run(read_only_mount_command(path, Some(slot)))
+            }));
+            notes
         }
         OpenError::PageSize(_)
         | OpenError::PageSizeConflict(..)

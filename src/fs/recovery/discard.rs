@@ -63,6 +63,7 @@ pub fn discard(database: &Path) -> Result<Message> {
         }
         _ => {
             let Summary { count, paths } = summary(&bytes, NameStyle::default());
+            let count = count.as_deref().unwrap_or("no edit");
             Message::outcome(format!("discarded {count} of an earlier mount")).with_all(paths)
         }
     };

@@ -11,8 +11,8 @@ use crate::value::name::NameStyle;
 
 /// The changes in a journal, as the user sees them: a tool's temporary files are not among them.
 pub struct Summary {
-    /// Their number, with its noun: "1 change".
-    pub count: String,
+    /// Their number, with its noun: "1 change". `None` if no operation can be read.
+    pub count: Option<String>,
     /// The first changed paths, as details.
     pub paths: Vec<Note>,
 }
@@ -31,10 +31,10 @@ pub fn summary(journal: &[u8], names: NameStyle) -> Summary {
         changed.map(|((dir, key), _)| printer.path(&DirKey { dir, key: key.into() })).collect();
     paths.sort_unstable();
     let count = match (paths.len(), touched.operations) {
-        (0, 0) => "no edit".to_owned(),
+        (0, 0) => None,
         // A journal of format 1 does not show whether a rename has replaced a value.
-        (0, operations) => plural::count(operations, "operation"),
-        (changes, _) => plural::count(changes as u64, "change"),
+        (0, operations) => Some(plural::count(operations, "operation")),
+        (changes, _) => Some(plural::count(changes as u64, "change")),
     };
     if paths.len() > SHOWN {
         let more = paths.drain(SHOWN..).count();

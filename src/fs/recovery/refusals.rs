@@ -231,8 +231,11 @@ pub fn encryption_differs(path: &Path, store: &Store, encrypted: bool) -> Failur
 pub(super) fn uncommitted_edits(database: &Path, journal: &[u8], names: NameStyle) -> Failure {
     let Summary { count, paths } = summary(journal, names);
     let database = database.maybe_quote();
-    Failure::of(format!("{database} has uncommitted edits of an earlier mount: {count}"))
-        .with_all(paths)
+    let what = match count {
+        Some(count) => format!("{database} has uncommitted edits of an earlier mount: {count}"),
+        None => format!("{database} has the journal of an earlier mount, with no recoverable edit"),
+    };
+    Failure::of(what).with_all(paths)
 }
 
 // Prompts the user to recover or discard the edits of an earlier mount.

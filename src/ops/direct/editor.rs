@@ -34,7 +34,7 @@ use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::command::{Exit, Running};
 use crate::host::process::signals;
-use crate::host::terminal::message::Note;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::terminal::prompt;
 use crate::host::text::quote::{Quotable, always_quoted};
@@ -286,17 +286,20 @@ impl<'a> Editor<'a> {
             return Next::Finish(if status == 0 { Ending::Commit } else { Ending::EditorFailed });
         }
         let refusal = store.refusal(&store.vfs().staged_snapshot(), CommitPolicy::default());
-        let mut reasons = Vec::new();
-        if status != 0 {
-            reasons.push(format!("the editor ended with exit status {status}, after it had saved"));
-        }
-        reasons.extend(match &refusal {
-            Some(refusal) => Some(refusal.to_string()),
-            None => store.unsafe_edits_to_confirm_at_end().map(|edits| edits.to_string()),
-        });
-        if reasons.is_empty() {
-            return Next::Finish(Ending::Commit);
-        }
+        let problem =
+            refusal.as_ref().map(Message::from).or_else(|| store.unsafe_edits_to_confirm_at_end());
+        let situation = match problem {
+            None if status == 0 => return Next::Finish(Ending::Commit),
+            Some(problem) if status == 0 => problem,
+            _ => {
+                let ended = format!("the editor ended with exit status {status}, after it had saved");
+                let mut situation = Message::warning(ended);
+                if let Some(problem) = problem {
+                    situation = situation.with(Note::warning(problem.text)).with_all(problem.notes);
+                }
+                situation
+            }
+        };
         let keep = Next::Finish(Ending::Keep);
         let mut choices = vec![
             ("edit", Next::EditAgain),
@@ -311,7 +314,7 @@ impl<'a> Editor<'a> {
         }
         question.push_str("discard [d], or keep the edit in the journal for later [k]?");
         let is_interrupted = || events.try_recv().is_ok();
-        prompt::choose(&reasons.join("\n"), &question, choices, is_interrupted).unwrap_or(keep)
+        prompt::choose(&situation, &question, choices, is_interrupted).unwrap_or(keep)
     }
 }
 

@@ -101,8 +101,10 @@ impl ExportedDir {
         if !metadata_dir.is_same_file(BASE, base.file()) {
             return Err(Failure::new(
                 format!("{} is a symbolic link, or was replaced", source.database.maybe_quote()),
-                "nothing was changed; another user may have created this directory: export again",
-            ));
+                "export again, to a new directory",
+            )
+            .with(Note::detail("another user may have created this directory"))
+            .with(Note::fact("nothing was changed")));
         }
         Ok(ExportedDir {
             directory: directory.to_owned(),

@@ -198,7 +198,8 @@ fn rebuild_base(exported: &ExportedDir, store: &Store) -> Result<()> {
     renew_base(store, &exported.metadata_dir).map_err(|failure| {
         Failure::of(format!("{shown} lacks the last commit, and cannot be updated"))
             .with(Note::detail(failure.what()))
-            .with(Note::hint("nothing was changed; make room on its disk, and apply again"))
+            .with(Note::fact("nothing was changed"))
+            .with(Note::hint("make room on its disk, and apply again"))
     })
 }
 

@@ -56,8 +56,9 @@ pub fn stage(store: &Store, directory: &Path, stamps: &StatCache) -> Result<Scan
     }
     Err(Failure::new(
         format!("{} was changed while it was read", directory.maybe_quote()),
-        "nothing was changed; try again",
-    ))
+        "try again when no program writes to it",
+    )
+    .with(Note::fact("nothing was committed")))
 }
 
 struct Scanner<'a> {

@@ -246,17 +246,20 @@ pub fn renew_base(store: &Store, metadata_dir: &MetadataDir) -> Result<()> {
 }
 
 fn write_failure(path: &Path, e: &io::Error) -> Failure {
-    let next = match e.kind() {
-        io::ErrorKind::AlreadyExists => {
-            "two names collide on that file system, which may be case-insensitive: export to another"
-        }
+    let failure = Failure::of(format!("cannot write {}: {e}", path.maybe_quote()));
+    let other_file_system = |cause| [Note::fact(cause), Note::hint("export to another file system")];
+    match e.kind() {
+        io::ErrorKind::AlreadyExists => failure.with_all(other_file_system(
+            "two names collide on that file system, which may be case-insensitive",
+        )),
         io::ErrorKind::InvalidInput | io::ErrorKind::InvalidFilename => {
-            "that file system does not allow this name: export to another file system"
+            failure.with_all(other_file_system("that file system does not allow this name"))
         }
-        io::ErrorKind::ResourceBusy => "wait for that export, or give another name",
-        _ => "give a writable directory on a disk with enough space",
-    };
-    Failure::new(format!("cannot write {}: {e}", path.maybe_quote()), next)
+        io::ErrorKind::ResourceBusy => {
+            failure.with(Note::hint("wait for that export, or give another name"))
+        }
+        _ => failure.with(Note::hint("give a writable directory on a disk with enough space")),
+    }
 }
 
 struct Export<'a> {

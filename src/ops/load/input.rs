@@ -175,8 +175,9 @@ impl<R: BufRead> Lines<'_, R> {
                 "{} is truncated at line {line}: the last line of the dump is missing",
                 self.name
             ),
-            "nothing was written; dump again",
+            "dump again",
         )
+        .with(Note::fact("nothing was written"))
         .with(Note::hint("to load a part on purpose, remove the line with \"format\""))
     }
 
@@ -211,6 +212,7 @@ pub fn read_failure(name: &str, e: &io::Error) -> Failure {
     let load = CommandLine::new("load").placeholder("DB").placeholder("FILE");
     Failure::new(
         format!("cannot read {name}: {e}"),
-        Note::hint("nothing was written; give the database first, then the file").run(load),
+        Note::hint("give the database first, then the file").run(load),
     )
+    .with(Note::fact("nothing was written"))
 }

@@ -411,6 +411,7 @@ impl SpoolWriter {
 pub(super) fn spool_failure(e: &dyn Display) -> Failure {
     Failure::new(
         format!("cannot keep a temporary copy of the input: {e}"),
-        "nothing was written; free as much space as the input has, next to the database",
+        "free as much space as the input has, next to the database",
     )
+    .with(Note::fact("nothing was written"))
 }
