@@ -150,7 +150,7 @@ fn a_mount_outlives_the_truncation_of_its_database() {
         assert_eq!(output.code(), Some(1), "{output}");
         assert!(output.stderr.contains("NOT COMMITTED"), "{output}");
         assert!(output.stderr.contains("was truncated from"), "{output}");
-        assert!(output.stderr.contains("Your edits are safe in"), "{output}");
+        assert!(output.stderr.contains("your edits are safe in"), "{output}");
         mount.wait_until_gone();
     }
 }
@@ -296,7 +296,7 @@ fn a_commit_is_refused_after_an_external_write() {
         assert_eq!(output.code(), Some(1), "{name}: {output}");
         assert!(output.stderr.contains("NOT COMMITTED"), "{name}: {output}");
         assert!(output.stderr.contains(message), "{name}: {output}");
-        assert!(output.stderr.contains("Your edits are safe"), "{name}: {output}");
+        assert!(output.stderr.contains("your edits are safe"), "{name}: {output}");
         mount.wait_until_gone();
         assert_eq!(fs::read(&file).ok(), before, "{name}: it was written to");
         if name == "gone" {

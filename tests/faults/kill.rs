@@ -227,7 +227,7 @@ fn the_edits_of_a_killed_mount_wait_for_a_decision() {
         .run()
         .expect_failure();
     assert_eq!(output.code(), Some(1));
-    for word in ["never committed", "--recover", "--discard", "boltfs journal"] {
+    for word in ["uncommitted edits", "--recover", "boltfs discard", "boltfs journal"] {
         assert!(output.stderr.contains(word), "{output}");
     }
     assert_eq!(fs::read(&killed.journal).unwrap(), journal);
@@ -237,7 +237,7 @@ fn the_edits_of_a_killed_mount_wait_for_a_decision() {
 
     // A read-only mount is always possible, and warns about the uncommitted edits.
     let mount = Mount::new(&killed.database, &["--raw", "-r"]);
-    assert!(mount.stderr.contains("never committed"), "{}", mount.stderr);
+    assert!(mount.stderr.contains("uncommitted edits"), "{}", mount.stderr);
     mount.umount();
     assert_eq!(fs::read(&killed.journal).unwrap(), journal);
 
@@ -265,7 +265,7 @@ fn edits_are_not_mixed_with_a_database_that_was_changed_since() {
         .arg(mountpoint.path())
         .run()
         .expect_failure();
-    for word in ["changed since", "cannot be combined", "boltfs journal"] {
+    for word in ["changed since", "--recover-partial", "boltfs journal"] {
         assert!(output.stderr.contains(word), "{output}");
     }
     assert!(killed.journal.exists(), "the journal was not kept");

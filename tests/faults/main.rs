@@ -17,6 +17,8 @@ mod syscall_errors;
 mod truncation;
 mod writer_corruption;
 
+use crate::common::case::assert_failed;
+use crate::common::process::Output;
 use crate::common::{Node, Options, Oracle, Tree};
 use std::path::Path;
 
@@ -40,4 +42,12 @@ fn create_database(db: &Path) {
     };
     let edits = [vec![put(b"once")], vec![put(b"twice")]];
     Oracle::shared().edit(db, &edits, Options::default()).unwrap();
+}
+
+/// Asserts that an unmount has failed, names the journal as the place of the edits, and gives the
+/// command that recovers them.
+#[track_caller]
+fn assert_edits_are_in_journal(output: &Output, journal: &Path) {
+    assert_failed(output, 1, &format!("your edits are safe in {}", journal.display()));
+    assert!(output.advice("mount again").contains(" --recover "), "{output}");
 }

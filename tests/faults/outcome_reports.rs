@@ -50,7 +50,7 @@ fn a_failed_sync_of_a_copy_is_no_commit() {
         let output = case.sh(&format!(
             "strace -f -o trace -e inject=fdatasync:error=ENOSPC:when=2 boltfs {command}"
         ));
-        assert_failed(&output, 1, "as it was");
+        assert_failed(&output, 1, "nothing was changed");
         assert!(!output.stderr.contains("not known"), "{output}");
         assert!(fs::read(case.db()).unwrap() == before, "{command}");
         assert!(!case.join("out").exists(), "{command}");
@@ -69,8 +69,8 @@ fn a_disk_error_at_the_meta_page_is_reported_as_an_unknown_outcome() {
                  cp before db
                  strace -f -o trace -e inject={call}:error=EIO:when=$last -P db boltfs {command}"
             ));
-            assert_failed(&output, status, "boltfs: OUTCOME UNKNOWN: ");
-            for untrue in ["NOT COMMITTED", "Nothing was changed"] {
+            assert_failed(&output, status, "boltfs: error: OUTCOME UNKNOWN: ");
+            for untrue in ["NOT COMMITTED", "nothing was changed"] {
                 assert!(!output.stderr.contains(untrue), "{command}, {call}: {output}");
             }
         }
@@ -153,8 +153,8 @@ fn a_replaced_file_that_stays_valid_fails_the_command() {
              strace -f -o trace -e inject=pwrite64:error=EIO:when=$last boltfs {command}"
         ));
         assert_failed(&output, 1, "is committed, but a later step failed");
-        assert_failed(&output, 1, "cannot be invalidated");
-        for untrue in ["NOT COMMITTED", "Nothing was changed"] {
+        assert_failed(&output, 1, "cannot invalidate");
+        for untrue in ["NOT COMMITTED", "nothing was changed"] {
             assert!(!output.stderr.contains(untrue), "{output}");
         }
         assert_eq!(case.value("b", "k").as_deref(), Some(value));

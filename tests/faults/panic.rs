@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::common::case::{Case, assert_failed};
-use crate::create_database;
+use crate::{assert_edits_are_in_journal, create_database};
 use crate::syscall_errors::inject;
 
 /// The first `HashSet` of each thread calls `getrandom`, and panics if that fails.
@@ -34,11 +34,9 @@ fn a_panic_fails_one_request_and_commits_nothing() {
         assert!(failed.stderr.contains("Input/output error"), "{failed}");
         // The mount becomes read-only, and still shows the acknowledged edits.
         assert_read_only_with_edits(&case);
-        let journal = format!("{}.boltfs-journal", case.db().display());
         let ended = case.boltfs(&["umount", "mnt"]);
-        assert_failed(&ended, 1, "boltfs: NOT COMMITTED: internal error in boltfs ");
-        assert_failed(&ended, 1, &format!("safe in {journal}"));
-        assert_failed(&ended, 1, "--recover");
+        assert_failed(&ended, 1, "boltfs: error: NOT COMMITTED: internal error in boltfs ");
+        assert_edits_are_in_journal(&ended, &case.join("db.boltfs-journal"));
         assert!(fs::read(case.db()).unwrap() == before, "{request}: the database was written to");
         case.sh_ok(
             r#"boltfs --recover db mnt
@@ -60,10 +58,10 @@ fn assert_read_only_with_edits(case: &Case) {
 
     case.sh("echo commit > mnt/.boltfs/control").expect_failure();
     let refusal = case.sh_ok("cat mnt/.boltfs/control").text();
-    assert_eq!(refusal.lines().count(), 1, "{refusal}");
+    assert_eq!(refusal.matches("NOT COMMITTED").count(), 1, "{refusal}");
     assert!(refusal.starts_with("NOT COMMITTED: internal error"), "{refusal}");
     let journal = format!("{}.boltfs-journal", case.db().display());
-    for part in ["Nothing was written", &journal, "No more edits are accepted: unmount"] {
+    for part in ["nothing was written", &journal, "no more edits are accepted", "boltfs umount "] {
         assert!(refusal.contains(part), "{refusal}");
     }
     let unedited = case.sh_ok("cat mnt/b/key000");

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::common::case::{Case, assert_failed};
 use crate::common::{Oracle, Tree};
-use crate::create_database;
+use crate::{assert_edits_are_in_journal, create_database};
 
 fn dump(file: &Path) -> Tree {
     Oracle::shared().assert_sound(file);
@@ -52,8 +52,8 @@ fn a_file_size_limit_gives_an_error_and_no_signal() {
     ));
     assert_failed(&output, 1, "NOT COMMITTED: ");
     assert_failed(&output, 1, "File too large");
-    assert_failed(&output, 1, "Try again with a higher limit (ulimit -f). Your edits are safe in ");
-    assert_failed(&output, 1, "db.boltfs-journal: mount again with --recover.");
+    assert_failed(&output, 1, "a higher limit (ulimit -f)");
+    assert_edits_are_in_journal(&output, &case.join("db.boltfs-journal"));
     grown.assert_same(&dump(&case.db()), "after the commit that failed");
     let output = case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
     assert!(output.stderr.contains("30 keys added"), "{output}");
@@ -316,12 +316,8 @@ fn a_snapshot_is_unchanged_on_a_full_disk_as_root() {
     ));
     assert!(output.text().starts_with("1\n"), "{output}");
     assert!(output.stderr.contains("NOT COMMITTED: "), "{output}");
-    assert!(
-        output
-            .stderr
-            .contains("Make room on its disk. Or, once it is unmounted, put the edits into a copy"),
-        "{output}"
-    );
+    assert!(output.stderr.contains("make room on its disk"), "{output}");
+    assert!(output.advice("on another disk").contains(" --output FILE"), "{output}");
     assert!(output.stderr.contains("1 bucket added"), "{output}");
 }
 

@@ -30,6 +30,8 @@ fn start_until_blocked(case: &Case, command: &str) -> Running {
     wait_until("the command is blocked", WAIT_LIMIT, || {
         // The status counts context switches, so it changes whenever the process wakes up.
         let status = fs::read_to_string(format!("/proc/{}/status", process.id())).unwrap();
+        // `SigQ` counts the signals of all processes of the user, so it changes on a busy machine.
+        let status: String = status.lines().filter(|line| !line.starts_with("SigQ:")).collect();
         let is_quiet = status == previous && !status.contains("(running)");
         quiet_polls = if is_quiet { quiet_polls + 1 } else { 0 };
         previous = status;
@@ -49,11 +51,8 @@ fn a_slow_commit_prints_a_notice_as_root() {
     drop(strace);
     let lines: Vec<_> = output.stderr.lines().collect();
     assert_eq!(lines.len(), 2, "{output}");
-    assert!(
-        // A small database is checked at once, so the message must not blame the check.
-        lines[0].starts_with("boltfs: still at work on ") && lines[0].ends_with("/db"),
-        "{output}"
-    );
+    // A small database is checked at once, so the message must not blame the check.
+    assert_eq!(lines[0], "boltfs: still at work on db", "{output}");
     assert!(lines[1].starts_with("boltfs: committed transaction "), "{output}");
 }
 
@@ -216,5 +215,5 @@ fn a_database_that_is_replaced_during_a_commit_is_left_alone_as_root() {
     let (status, stderr) = umount.end();
     assert_eq!(status, 1, "{stderr}");
     assert!(stderr.contains("it was moved or replaced meanwhile"), "{stderr}");
-    assert!(stderr.contains("Your edits are safe"), "{stderr}");
+    assert!(stderr.contains("your edits are safe"), "{stderr}");
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::common::case::{Case, Running, assert_failed};
 use crate::common::process::needs_root;
 use crate::common::{Oracle, Tree};
-use crate::create_database;
+use crate::{assert_edits_are_in_journal, create_database};
 
 /// The system calls with which a commit changes the disk.
 const CALLS: [&str; 6] = ["pwrite64", "ftruncate", "fallocate", "fdatasync", "fsync", "unlink"];
@@ -64,15 +64,15 @@ impl States {
     /// only possible if the message says that the outcome is unknown.
     #[track_caller]
     fn assert_old_unless_unknown(&self, found: &Tree, message: &str, what: &str) {
-        let outcome = message.rsplit("boltfs: ").next().unwrap();
-        if !message.contains("it is not known whether the commit of transaction ") {
+        let outcome = message.rsplit("boltfs: error: ").next().unwrap();
+        if !message.contains("it is not known whether transaction ") {
             assert!(outcome.starts_with("NOT COMMITTED: "), "{what}: {message}");
-            assert!(message.contains(" is as it was."), "{what}: {message}");
+            assert!(message.contains(" is as it was"), "{what}: {message}");
             self.old.assert_same(found, what);
             return;
         }
         assert!(outcome.starts_with("OUTCOME UNKNOWN: "), "{what}: {message}");
-        if message.contains("The file shows transaction 4;") {
+        if message.contains("the file shows transaction 4\n") {
             self.old.assert_same(found, what);
         } else {
             self.new.assert_same(found, what);
@@ -208,8 +208,8 @@ fn an_error_at_any_step_keeps_the_edits_as_root() {
     for commit in COMMITS {
         for (call, error, reason) in [
             ("pwrite64", "EIO", "Input/output error"),
-            ("pwrite64", "ENOSPC", "Make room on its disk."),
-            ("pwrite64", "EDQUOT", "Make room on its disk."),
+            ("pwrite64", "ENOSPC", "make room on its disk"),
+            ("pwrite64", "EDQUOT", "make room on its disk"),
             ("ftruncate", "EIO", "Input/output error"),
             ("fdatasync", "EIO", "Input/output error"),
             ("fsync", "EIO", "Input/output error"),
@@ -246,7 +246,7 @@ fn an_error_at_any_step_keeps_the_edits_as_root() {
                     unknown += u32::from(message.contains("it is not known whether"));
                 } else {
                     assert_failed(&output, 1, reason);
-                    assert_failed(&output, 1, "/db.boltfs-journal: mount again with --recover.");
+                    assert_edits_are_in_journal(&output, &case.join("db.boltfs-journal"));
                     states.assert_old_unless_unknown(&found, &output.stderr, &what);
                     case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
                 }
@@ -271,11 +271,11 @@ fn verify_failed_commit(
     let text = case.sh_ok("cat mnt/.boltfs/control").text();
     assert!(text.contains(reason), "{what}: {text}");
     // If the last step failed, the commit can neither be undone nor serve as a base.
-    let is_visible = text.contains("The file shows transaction 5;");
+    let is_visible = text.contains("the file shows transaction 5\n");
     let kept = if is_visible {
-        " Your edits are still visible, and kept in "
+        "your edits are still visible, and kept in "
     } else {
-        " Your edits are still pending, and kept in "
+        "your edits are still pending, and kept in "
     };
     assert!(text.contains(kept), "{what}: {text}");
     let pending = case.sh_ok("cat mnt/.boltfs/pending").text();

@@ -249,6 +249,8 @@ fn await_idle(mount: &Mount) {
             .expect("the daemon runs")
             .flatten()
             .filter_map(|thread| fs::read_to_string(thread.path().join("status")).ok())
+            // `SigQ` counts the signals of all processes of the user.
+            .map(|text| text.lines().filter(|line| !line.starts_with("SigQ:")).collect::<String>())
             .collect();
         let all_sleep = statuses.iter().all(|status| status.contains("(sleeping)"));
         let is_idle = all_sleep && statuses == previous;

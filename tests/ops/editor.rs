@@ -131,6 +131,19 @@ fn the_plaintext_of_an_encrypted_object_stays_in_memory() {
     assert_eq!(output.text(), "tmpfs\n");
 }
 
+#[test]
+fn ciphertext_is_opened_with_a_warning() {
+    let keys = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/encryption.yaml");
+    let case = Case::cluster();
+    let edit = "EDITOR=true boltfs edit db /registry/secrets/shop/db-password";
+    let output = sh(&case, edit).expect_success();
+    let warning = "boltfs: warning: .etcd/registry/secrets/shop/db-password is encrypted";
+    assert!(output.stderr.contains(warning), "{output}");
+    assert!(output.stderr.contains("--encryption-config"), "{output}");
+    let output = sh(&case, &format!("{edit} --encryption-config '{keys}'")).expect_success();
+    assert!(!output.stderr.contains("warning"), "{output}");
+}
+
 // Proves U77.
 #[test]
 fn typing_that_is_not_committed_stays_in_a_named_directory() {

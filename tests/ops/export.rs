@@ -67,7 +67,7 @@ fn apply_commits_the_same_as_a_mount() {
          boltfs other mnt
          (cd mnt; {edits})
          boltfs umount mnt 2> committed
-         diff <(sed 's,/db:,,' applied) <(sed 's,/other:,,' committed)
+         diff <(sed 's, to db:,,' applied) <(sed 's, to /.*/other:,,' committed)
          boltfs apply out"
     ));
     let stderr = output.expect_success().stderr;
@@ -344,7 +344,7 @@ fn mount_commands_on_an_exported_directory_suggest_apply() {
     case.sh_ok("boltfs export db out");
     for command in ["commit", "discard", "umount"] {
         let output = case.boltfs(&[command, "out"]);
-        assert_failed(&output, 1, "boltfs apply out;");
+        assert_failed(&output, 1, "boltfs apply out\n");
     }
 }
 
@@ -386,7 +386,7 @@ fn colliding_file_names_are_reported() {
     let case = Case::rich();
     let output =
         case.sh("strace -qq -o trace -e inject=mkdir:error=EEXIST:when=3 boltfs export db out");
-    assert_failed(&output, 1, "Two names collide");
+    assert_failed(&output, 1, "two names collide");
     assert!(!case.join("out").exists());
     assert!(!case.join("out.boltfs-partial").exists());
 }

@@ -35,8 +35,8 @@ fn a_late_undo_is_refused() {
     let undo = make_mistake(&case);
     for order in 1..=3 {
         application_commits(&case, order);
-        assert_refused(&case, &undo, "last");
-        assert_refused(&case, &format!("{undo} --force"), "last");
+        assert_refused(&case, &undo, "has been written since");
+        assert_refused(&case, &format!("{undo} --force"), "has been written since");
     }
 }
 
@@ -50,7 +50,7 @@ fn an_undo_works_once_and_its_number_is_not_reused() {
     before.assert_same(&case.content(), "after the undo");
     assert_refused(&case, "undo db", "nothing to undo");
     for order in 1..=3 {
-        assert_refused(&case, &undo, "last");
+        assert_refused(&case, &undo, "has been written since");
         application_commits(&case, order);
     }
 }

@@ -46,7 +46,7 @@ fn replaced_pages_are_added_to_the_freelist() {
         boltfs umount mnt";
     let output = case.sh_ok(line);
     assert!(
-        output.stderr.contains("note: 1 page is neither in use nor in the freelist"),
+        output.stderr.contains("note: 1 page is kept out of the freelist"),
         "{output}"
     );
     let errors = Oracle::shared().check(&case.db()).unwrap();

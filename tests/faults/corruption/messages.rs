@@ -81,7 +81,7 @@ fn a_large_database_is_checked_in_the_background() {
     let line = format!("\n  damage: bucket bucket-000000: page {page} is all zeros");
     assert!(status().contains(&line), "{}", status());
     wait_until("the daemon warns", WAIT_LIMIT, || daemon_stderr(&case).ends_with('\n'));
-    let expected = format!("is damaged: bucket bucket-000000: page {page} is all zeros");
+    let expected = format!("\n  bucket bucket-000000: page {page} is all zeros");
     assert!(daemon_stderr(&case).contains(&expected), "{}", daemon_stderr(&case));
     // The warning is not repeated when the page is read, or at a commit.
     assert_failed(&case.sh("ls mnt/bucket-000000"), 2, "Input/output error");
@@ -123,7 +123,7 @@ fn each_damaged_place_is_reported_once() {
     }
     let db = case.db().display().to_string();
     let stderr = daemon_stderr(&case);
-    assert_eq!(stderr.lines().count(), 1, "{stderr}");
+    assert_eq!(stderr.matches("boltfs: ").count(), 1, "{stderr}");
     let place = "boltfs: warning: damage in bucket bad: page 9 is all zeros";
     assert!(stderr.starts_with(place), "{stderr}");
     assert!(stderr.contains("input/output error"), "{stderr}");
@@ -159,7 +159,8 @@ fn an_unreadable_page_affects_only_its_keys() {
     let mount = Mount::new(disk.path(), &["--raw"]);
     let expected = format!(": page {bad} cannot be read from the disk (input/output error)");
     assert!(mount.stderr.contains(&expected), "{}", mount.stderr);
-    assert!(mount.stderr.contains(" is damaged: bucket bucket-00000"), "{}", mount.stderr);
+    assert!(mount.stderr.contains(" is damaged"), "{}", mount.stderr);
+    assert!(mount.stderr.contains("\n  bucket bucket-00000"), "{}", mount.stderr);
     let (found, failed) = read_files(mount.path());
     assert!(failed > 0 && disk.failed_reads() > 0);
     assert!(found.len() < 800 && found.len() > 780, "{}", found.len());
@@ -197,8 +198,8 @@ fn assert_copy_fails_and_keeps_edits(case: &Case, bad: u64) {
     let mount = Mount::new(disk.path(), &["--output", out.to_str().unwrap()]);
     fs::write(mount.join("new/key"), "again").unwrap();
     let output = mount.umount_with(&[]).expect_failure();
-    assert!(output.stderr.contains("NOT COMMITTED: cannot create a new file for"), "{output}");
-    assert!(output.stderr.contains("Your edits are safe in"), "{output}");
+    assert!(output.stderr.contains("NOT COMMITTED: cannot write a new file in"), "{output}");
+    assert!(output.stderr.contains("your edits are safe in"), "{output}");
     assert!(!out.exists() && case.join("out.boltfs-journal").exists());
 }
 
@@ -226,12 +227,12 @@ fn an_unreadable_journal_is_neither_recovered_nor_discarded() {
         let out = out.to_str().unwrap();
         for option in ["--recover", "--discard"] {
             let refused = case.boltfs(&[option, "--output", out, "db", "mnt"]);
-            let what = format!("boltfs: {out}.boltfs-journal, which may hold edits of");
+            let what = format!("boltfs: error: {out}.boltfs-journal, which may hold edits of");
             assert_failed(&refused, 1, &what);
-            assert_failed(&refused, 1, "cannot be read completely: its disk fails");
+            assert_failed(&refused, 1, "cannot be read completely\n  its disk fails");
         }
         assert!(disk.bytes() == journal);
         let shown = case.boltfs(&["journal", disk.path().to_str().unwrap()]);
-        assert_failed(&shown, 1, "db can be read: it was truncated, or its disk is failing.");
+        assert_failed(&shown, 1, "db can be read: it was truncated, or its disk is failing");
     }
 }

@@ -62,14 +62,14 @@ fn a_page_that_hides_all_its_keys_is_kept() {
     let case = Case::with(|db| fs::write(db, fixture()).unwrap());
     let lost = fixture()[LEAF * PAGE_SIZE..][..PAGE_SIZE].to_vec();
     let words = "bucket bad: page 6 says it is empty but holds data";
-    let keys = "; the keys from \"key-010\" to before \"key-021\" of this bucket cannot be read";
+    let keys = ";\n  the keys from \"key-010\" to before \"key-021\" of this bucket cannot be read";
     let check = case.boltfs(&["check", "db"]);
     assert_eq!(check.code(), Some(1), "{check}");
-    assert!(check.text().lines().nth(1) == Some(&format!("error: {words}{keys}")), "{check}");
-    assert!(!check.text().contains("All content"), "{check}");
+    assert!(check.text().contains(&format!("\nerror: {words}{keys}\n")), "{check}");
+    assert!(!check.text().contains("all content"), "{check}");
     mount(&case, "");
     assert!(
-        daemon_stderr(&case).contains(&format!(" is damaged: {words}")),
+        daemon_stderr(&case).contains(&format!("\n  {words}")),
         "{}",
         daemon_stderr(&case)
     );

@@ -52,8 +52,7 @@ fn the_rest_of_the_file_can_be_read() {
         for options in ["", "--dry-run", "--output out"] {
             let output = case.sh(&format!("boltfs {options} db mnt"));
             assert_failed(&output, 1, "truncated: the meta page says");
-            let advice = format!("To browse it: boltfs -r {} MOUNTPOINT", case.db().display());
-            assert_failed(&output, 1, &advice);
+            assert!(output.advice("to browse it").starts_with("boltfs -r db "), "{output}");
             assert!(case.mount_entry().is_none() && !case.join("out").exists());
         }
         mount(&case, "-r");
@@ -66,10 +65,9 @@ fn the_rest_of_the_file_can_be_read() {
         assert!(again == (found.clone(), failed));
         let _ = case.sh("grep -r nothing mnt mnt/.boltfs/base");
         let stderr = daemon_stderr(&case);
-        let start = format!("boltfs: warning: {} is truncated: ", case.db().display());
-        assert!(stderr.starts_with(&start), "{stderr}");
-        assert_eq!(stderr.lines().count(), 1, "{stderr}");
-        assert!(stderr.contains(&format!("but it has only {len}. ")), "{stderr}");
+        assert!(stderr.starts_with("boltfs: warning: db is truncated: "), "{stderr}");
+        assert_eq!(stderr.matches("boltfs: ").count(), 1, "{stderr}");
+        assert!(stderr.contains(&format!("but it has only {len}\n")), "{stderr}");
         let status = case.boltfs(&["status", "mnt"]).expect_success().text();
         assert!(status.contains("\n  damage: file: ends after "), "{status}");
         assert_failed(&case.sh("echo x > mnt/new"), 1, "Read-only file system");
@@ -85,10 +83,10 @@ fn the_rest_of_the_file_can_be_read() {
 #[test]
 fn a_file_with_only_meta_pages_mounts_read_only() {
     let case = Case::of_fixture("truncated-2-pages.db");
-    assert_failed(&case.boltfs(&["db", "mnt"]), 1, "It cannot be edited as it is");
+    assert_failed(&case.boltfs(&["db", "mnt"]), 1, "it cannot be edited as it is");
     let output = case.boltfs(&["-r", "db", "mnt"]).expect_success();
     assert!(
-        output.stderr.contains(" is truncated: 18432 bytes are in use, but it has only 2048."),
+        output.stderr.contains(" is truncated: 18432 bytes are in use, but it has only 2048\n"),
         "{output}"
     );
     assert_failed(&case.sh("ls mnt"), 2, "Input/output error");
@@ -106,14 +104,10 @@ fn the_message_names_a_complete_older_state() {
         Edit::Put { path: vec![b"b".to_vec()], key: b"large".to_vec(), value: vec![1; 100_000] };
     Oracle::shared().edit(&case.db(), &[vec![put]], Options::default()).unwrap();
     truncate(&case, len.max(16384));
-    let advice = format!("is complete: boltfs --meta 0 -r {} MOUNTPOINT", case.db().display());
-    assert_failed(&case.boltfs(&["db", "mnt"]), 1, &advice);
+    assert_failed(&case.boltfs(&["db", "mnt"]), 1, "is complete: boltfs --meta 0 -r db ");
     let output = case.boltfs(&["-r", "db", "mnt"]).expect_success();
-    let advice = format!(
-        "meta page 0, has no such error: boltfs --meta 0 -r {} MOUNTPOINT",
-        case.db().display()
-    );
-    assert!(output.stderr.contains(&advice), "{output}");
+    let advice = output.advice("meta page 0, has no such error");
+    assert!(advice.starts_with("boltfs --meta 0 -r db "), "{output}");
     let output = case.sh_ok(
         "boltfs umount mnt
              boltfs --meta 0 db mnt
@@ -144,8 +138,7 @@ fn the_message_names_a_complete_older_state_in_slot_1() {
     truncate(&case, len - 100_000);
     let output = case.boltfs(&["db", "mnt"]);
     for command in ["boltfs -r", "complete: boltfs --meta 1 -r"] {
-        let advice = format!("{command} {} MOUNTPOINT", case.db().display());
-        assert_failed(&output, 1, &advice);
+        assert_failed(&output, 1, &format!("{command} db "));
     }
     case.sh_ok(
         "boltfs --meta 1 db mnt

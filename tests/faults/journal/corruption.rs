@@ -67,16 +67,15 @@ fn a_journal_whose_first_record_is_damaged_is_kept() {
     journal[IN_FIRST_PAYLOAD] ^= 0x20;
     write_journal(&case, &journal);
     let refused = case.boltfs(&["db", "mnt"]);
-    let path = case.join("db.boltfs-journal");
     for part in [
-        format!("boltfs: {} is damaged at byte 48", path.display()),
-        format!("{} bytes from there on 20 edits", journal.len() - HEADER_LEN),
-        "holds no edit".to_owned(),
-        "--recover".to_owned(),
-        "--discard".to_owned(),
-        format!("boltfs journal {}\n", path.display()),
+        "db.boltfs-journal is damaged at byte 48",
+        &format!("{} bytes from there on 20 edits", journal.len() - HEADER_LEN),
+        "no recoverable edit",
+        "boltfs --recover db ",
+        "boltfs discard db\n",
+        "boltfs journal db.boltfs-journal\n",
     ] {
-        assert_failed(&refused, 1, &part);
+        assert_failed(&refused, 1, part);
     }
     assert_file(&case, "db.boltfs-journal", &journal);
 
@@ -97,9 +96,7 @@ fn a_journal_whose_first_record_is_damaged_is_kept() {
         );
         assert!(output.text().starts_with("600\n"), "{output}");
         let kept = format!("db.boltfs-journal.{kept}");
-        let path = case.join(&kept);
-        let expected = format!("kept as {}", path.display());
-        assert!(output.stderr.contains(&expected), "{output}");
+        assert!(output.stderr.contains(&format!("kept as {kept}\n")), "{output}");
         assert!(output.stderr.contains("recovered 0 operations"), "{output}");
         assert_file(&case, &kept, &journal);
         assert!(!fs::exists(case.join("db.boltfs-journal")).unwrap());
@@ -122,7 +119,7 @@ fn edits_before_the_damage_are_recovered() {
         write_journal(&case, &journal);
         let output = case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
         let expected = format!(
-            "is damaged at byte {}; in the {} bytes from there on 10 edits can still be seen",
+            "is damaged at byte {}\n  in the {} bytes from there on 10 edits can still be seen",
             record.start,
             journal.len() - record.start
         );
@@ -197,7 +194,7 @@ fn a_commit_after_the_damage_is_found() {
              ls",
     );
     assert_eq!(output.text(), "db\ndb.boltfs-journal.damaged\nmnt\n");
-    assert!(output.stderr.contains("its journal was damaged at byte 48"), "{output}");
+    assert!(output.stderr.contains("journal was damaged at byte 48"), "{output}");
     assert_file(&case, "db.boltfs-journal.damaged", &journal);
     assert!(fs::read(case.db()).unwrap() == committed);
 }
@@ -214,7 +211,7 @@ fn a_damaged_journal_can_be_discarded() {
              ls",
     );
     assert_eq!(output.text(), "db\nmnt\n");
-    let expected = "db.boltfs-journal, which was damaged at byte 48; in the ";
+    let expected = "db.boltfs-journal, which was damaged at byte 48\n  in the ";
     assert!(output.stderr.contains(expected), "{output}");
 }
 
@@ -259,7 +256,7 @@ fn without_disk_space_for_a_copy_nothing_changes_as_root() {
              $as_root umount -l full",
     );
     assert_eq!(output.text(), "db\ndb.boltfs-journal\nfiller\n");
-    let expected = "is damaged, and no copy of it can be kept next to it: No space left on device";
+    let expected = "is damaged, and no copy of it can be kept next to it\n  No space left on device";
     assert!(output.stderr.contains(expected), "{output}");
     assert_file(&case, "db.boltfs-journal", &journal);
 }

@@ -37,7 +37,7 @@ fn lost_content_stops_the_commit_as_root() {
                   cat mnt/.boltfs/control"
         ));
         let text = output.text();
-        let lines: Vec<_> = text.lines().collect();
+        let lines: Vec<_> = text.splitn(3, '\n').collect();
         let [read_error, short, refusal] = lines[..] else {
             panic!("{damage}: {text}");
         };
@@ -78,14 +78,14 @@ fn a_journal_damaged_at_the_end_is_kept() {
         assert_failed(
             &ended,
             1,
-            "boltfs: NOT COMMITTED: cannot read what was written to b/k back from the journal: ",
+            "boltfs: error: NOT COMMITTED: cannot read what was written to b/k back from the journal: ",
         );
         // The truncation removes the content of both keys.
         let lost = if damage.starts_with("truncate") { "b/k, b/long" } else { "b/k" };
         for part in [
-            format!("except the content written to {lost}, which is lost"),
+            format!("warning: the content written to {lost} is lost"),
             format!("in place of {}", case.db().display()),
-            format!("`boltfs journal {journal}`"),
+            format!("boltfs journal {journal}\n"),
             "--recover".to_owned(),
         ] {
             assert_failed(&ended, 1, &part);
@@ -135,7 +135,7 @@ fn edits_after_lost_content_are_not_safe() {
     let ended = case.boltfs(&["umount", "mnt"]);
     assert_failed(&ended, 1, "NOT COMMITTED: another program wrote to ");
     let replace = format!("in place of {}", case.db().display());
-    for part in ["plus your edits. ", &replace, "journal is also kept"] {
+    for part in ["plus your edits\n", &replace, "journal is also kept"] {
         assert_failed(&ended, 1, part);
     }
     case.sh_ok("mv db.rescued-* db");
@@ -172,21 +172,21 @@ fn each_lost_key_is_named_once_as_root() {
               boltfs status mnt > status
               boltfs umount mnt
               wait
-              grep 'the data written' log
               grep -c lost status || true"
         ));
         let second = "the journal was truncated by another program";
-        let text = output.expect_success().text();
-        let lines: Vec<_> = text.lines().collect();
-        let [one, two, lost_in_status] = lines[..] else {
-            panic!("{damage}: {text}");
+        assert_eq!(output.expect_success().text(), "0\n", "{damage}: status reports a loss");
+        let log = fs::read_to_string(case.join("log")).unwrap();
+        let errors: Vec<_> =
+            log.split("boltfs: ").filter(|message| message.contains("the data written")).collect();
+        let [one, two] = errors[..] else {
+            panic!("{damage}: {log}");
         };
-        for (line, key, reason) in [(one, "b/one", cause), (two, "b/two", second)] {
-            for part in [key, reason, "Nothing is committed", ".boltfs/base"] {
-                assert!(line.contains(part), "{damage}: {line}");
+        for (error, key, reason) in [(one, "b/one", cause), (two, "b/two", second)] {
+            for part in [key, reason, "nothing is committed", ".boltfs/base"] {
+                assert!(error.contains(part), "{damage}: {error}");
             }
         }
-        assert_eq!(lost_in_status, "0", "{damage}");
         assert_eq!(case.value("b", "two").as_deref(), Some("again\n"));
     }
 }

@@ -43,9 +43,10 @@ fn edits_in_a_journal_that_cannot_be_read_are_not_called_lost_as_root() {
     let case = Case::with(create_database);
     let output = unmount_on_failing_disk(&case, READ_AND_WRITE_CALLS);
     assert_failed(&output, 1, "NOT COMMITTED: ");
-    let kept = "The edits that fsync has acknowledged are in ";
+    let kept = "the edits that fsync has acknowledged are in ";
     assert_failed(&output, 1, kept);
-    assert_failed(&output, 1, "Once it works, mount again with --recover.");
+    assert_failed(&output, 1, "its disk fails");
+    assert!(output.advice("mount again").starts_with("boltfs --recover "), "{output}");
     assert!(!output.stderr.contains("lost"), "{output}");
     // The disk works again.
     case.sh_ok(
@@ -63,9 +64,9 @@ fn edits_are_rescued_to_another_disk_if_their_own_fails_as_root() {
     let case = Case::with(create_database);
     let output = unmount_on_failing_disk(&case, WRITE_CALLS);
     assert_failed(&output, 1, "NOT COMMITTED: ");
-    let rescued = format!("Your edits are safe: {}/db", case.join("spare").display());
+    let rescued = format!("your edits are safe: {}/db", case.join("spare").display());
     assert_failed(&output, 1, &rescued);
-    assert_failed(&output, 1, "put that file in place of ");
+    assert_failed(&output, 1, &format!(" in place of {}", case.join("disk/db").display()));
     case.sh_ok("mv spare/db.rescued-* db");
     assert_eq!(case.value("b", "k").as_deref(), Some("synced"));
 }

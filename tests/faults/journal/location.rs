@@ -74,7 +74,7 @@ fn the_journal_of_another_name_is_found() {
         let name = other.rsplit(' ').next().unwrap();
         case.sh_ok(other);
         let output = case.boltfs(&[name, "mnt"]);
-        assert!(output.stderr.contains("db.boltfs-journal holds "), "{output}");
+        assert!(output.advice("to see the edits").ends_with("db.boltfs-journal"), "{output}");
         // A renamed database cannot be distinguished from a copy, so there is only a warning.
         assert_eq!(output.is_success(), other.starts_with("mv"), "{output}");
         let _ = case.boltfs(&["umount", "mnt"]);
@@ -105,7 +105,8 @@ fn the_edits_of_a_killed_mount_can_be_put_into_a_copy() {
     );
     case.kill();
     let refused = case.boltfs(&["--output", "elsewhere/x.db", "db", "mnt"]);
-    assert_failed(&refused, 1, "db.boltfs-journal holds ");
+    assert_failed(&refused, 1, "db has uncommitted edits");
+    assert_eq!(refused.advice("to see the edits"), "boltfs journal db.boltfs-journal");
     let journal = fs::read(case.join("db.boltfs-journal")).unwrap();
     case.sh_ok(
         "boltfs --recover --output elsewhere/x.db db mnt

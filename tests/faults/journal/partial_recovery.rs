@@ -92,11 +92,11 @@ fn a_recovery_after_a_change_explains_its_choices() {
          cp away db.boltfs-journal
          boltfs --recover db -- true");
     let find = |option| refused.stderr.find(option).expect(option);
-    assert!(find("--recover-partial") < find("mount with --meta "), "{refused}");
+    assert!(find("--recover-partial") < find("to recover all of them"), "{refused}");
 
     let output = case.sh_ok("boltfs --recover-partial db -- true; boltfs ls db config");
     assert_eq!(output.text(), "config/new\n");
-    assert!(output.stderr.contains("is still recovered"), "{output}");
+    assert!(output.stderr.contains("unlisted removals are recovered"), "{output}");
 
     let output = case.sh_ok(
         "printf 3 | boltfs put before b/other
@@ -155,11 +155,11 @@ fn recovering_edits_for_a_copy_into_the_original_warns() {
     let case = Case::with(crate::create_database);
     case.sh_ok("boltfs --output out db mnt; printf mine > mnt/b/k");
     case.kill();
-    let for_copy = format!("boltfs --output {} --recover ", case.join("out").display());
     for line in ["boltfs check db", "boltfs --recover db mnt"] {
-        let stderr = case.sh_ok(line).stderr;
-        assert!(stderr.contains(&for_copy), "{stderr}");
-        assert!(stderr.contains("was renamed to"), "{stderr}");
+        let output = case.sh_ok(line);
+        let for_copy = output.advice("meant for a copy");
+        assert!(for_copy.contains(" --recover ") && for_copy.contains(" --output "), "{output}");
+        assert!(output.stderr.contains("out was renamed to"), "{output}");
     }
     case.sh_ok(
         "cp out.boltfs-journal saved

@@ -109,7 +109,7 @@ fn the_advised_conversion_of_utf_16_gives_text_that_loads() {
                 printf "$start"'{"path":"b/k","text":"grün"}\n' | iconv -f UTF-8 -t $encoding >in
                 not boltfs load new in 2>msgs
                 # Run the iconv command from the error message.
-                $(sed 's/.*convert it: //; s/).*//' msgs) in | boltfs load new
+                $(sed -n 's/^hint: convert it: //p' msgs) in | boltfs load new
                 test "$(boltfs cat new b/k)" = grün
                 rm new
             done

@@ -20,9 +20,9 @@ fn a_partial_export_on_a_full_disk_must_be_repeated_as_root() {
          cmp db before
          umount full");
     let stderr = output.expect_success().stderr;
-    assert!(stderr.contains("Export it again"), "{stderr}");
+    assert!(stderr.contains("export it again"), "{stderr}");
     // No other program changed the database, and the buckets b and d were never exported.
-    let refusal = stderr.lines().last().unwrap();
+    let (_, refusal) = stderr.split_once("boltfs: error: ").expect(&stderr);
     assert!(refusal.contains("no room"), "{refusal}");
     let blames_others = refusal.contains("others") || refusal.contains("has changed");
     assert!(!blames_others, "{refusal}");
@@ -45,7 +45,7 @@ fn a_commit_is_reported_even_if_the_directory_is_full_as_root() {
     assert!(stderr.contains("committed transaction 3"), "{stderr}");
     assert!(stderr.contains("the changes are committed, but "), "{stderr}");
     assert!(!stderr.contains("NOT COMMITTED"), "{stderr}");
-    assert!(!stderr.contains("Nothing was changed"), "{stderr}");
+    assert!(!stderr.contains("nothing was changed"), "{stderr}");
     assert_eq!(case.value("b", "text").as_deref(), Some("two"));
 
     case.sh_ok("printf six > full/out/b/text");

@@ -69,7 +69,7 @@ fn an_edit_reverted_after_an_interrupted_apply_is_committed() {
             let output = case.sh(&lines);
             // After an I/O error in the directory, apply cannot tell its own changes from external
             // ones.
-            let is_refused = output.stderr.contains("it is unknown which of them");
+            let is_refused = output.stderr.contains("it is unknown whether that apply");
             assert!(output.is_success() || is_refused && !step.is_kill, "{step:?}: {output}");
             refused += u32::from(is_refused);
             let mut expected = content.clone();

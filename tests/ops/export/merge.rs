@@ -13,7 +13,7 @@ fn a_new_key_in_a_deleted_bucket_is_a_conflict() {
          printf F > out/c/deep/new
          boltfs rm -r db c",
     );
-    assert_refused(&case, "apply --merge out", "Move out/c/ out of");
+    assert_refused(&case, "apply --merge out", "move out/c/ out of");
     let output = case.sh("mv out/c saved
          boltfs apply --merge out
          mkdir -p out/c/deep

@@ -47,7 +47,7 @@ fn an_apply_that_cannot_write_the_database_does_not_count_as_interrupted() {
     case.sh_ok(&format!(
         "not strace -f -o trace -P $PWD/db -e inject=pwrite64,pwritev:error=ENOSPC \\
              boltfs apply out 2>msgs
-         grep 'Nothing was changed' msgs
+         grep 'nothing was changed' msgs
          {MERGE}"
     ));
     assert_eq!(case.value("b", "text").as_deref(), Some("ours"));

@@ -43,7 +43,7 @@ fn status_and_diff_show_what_was_changed() {
         "Nothing was changed",
         "\n2 changes are pending:\n",
         ":\n  deleted  b/binary  3 bytes\n  changed  b/text    9 → 9 bytes\n",
-        "boltfs diff out;",
+        "boltfs diff out\n",
         "boltfs apply out\n",
         "[2,\"b/binary\",\"b/text\"]\n",
         "--- a/b/text\n+++ b/b/text\n@@ -1 +1 @@\n-some text\n",

@@ -3,6 +3,7 @@
 use std::fs;
 
 use super::{assert_live_pages_kept, error_kinds};
+use crate::assert_edits_are_in_journal;
 use crate::common::case::{Case, assert_failed};
 use crate::common::commits::findings;
 use crate::common::{Fixture, Mount, read};
@@ -73,9 +74,9 @@ fn a_commit_refused_for_corruption_gives_the_next_step() {
     let before = fs::read(case.db()).unwrap();
     case.sh_ok("boltfs db mnt; echo x > mnt/good/x; echo x > mnt/bad/zz");
     let output = case.boltfs(&["umount", "mnt"]);
-    assert_failed(&output, 1, "NOT COMMITTED: bucket bad: page 10 is used in two places.");
-    assert_failed(&output, 1, "Copy its readable keys to a new bucket (cp -r BUCKET/* NEW/)");
-    assert_failed(&output, 1, "db.boltfs-journal: mount again with --recover.");
+    assert_failed(&output, 1, "NOT COMMITTED: bucket bad: page 10 is used in two places");
+    assert_failed(&output, 1, "cp -r BUCKET/* NEW/");
+    assert_edits_are_in_journal(&output, &case.join("db.boltfs-journal"));
     assert_live_pages_kept(
         &before,
         &fs::read(case.db()).unwrap(),
