@@ -41,11 +41,12 @@ const MAX_REQUEST: usize = 1536 * 1024;
 impl fmt::Display for Unmet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Unmet::Unassigned(field) if field == "spec.clusterIP" => {
-                write!(f, "only a running kube-apiserver can assign {field}: give a free address")
-            }
             Unmet::Unassigned(field) => {
-                write!(f, "only a running kube-apiserver can assign {field}: use kubectl")
+                write!(f, "only kube-apiserver can assign {field}: apply it with kubectl")?;
+                if field == "spec.clusterIP" {
+                    f.write_str(", or give a free address")?;
+                }
+                Ok(())
             }
             Unmet::Admission => f.write_str(
                 "a Pod needs admission by a running kube-apiserver: apply it with kubectl",

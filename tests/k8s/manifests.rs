@@ -66,7 +66,7 @@ fn every_command_makes_the_same_decision() {
             (
                 manifest("v1 Service", "new", "spec: {ports: [{port: 80}]}"),
                 "/registry/services/specs/shop/new",
-                "can assign spec.clusterIP: apply the manifest with kubectl",
+                "can assign spec.clusterIP: apply it with kubectl",
             ),
             (
                 manifest("v1 ConfigMap", "shop/new", ""),

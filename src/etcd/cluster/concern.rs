@@ -94,7 +94,8 @@ impl fmt::Display for Concern {
                  --encryption-config FILE",
             ),
             Concern::NotEncrypted => f.write_str(
-                "the value is not encrypted, but all others next to it are: add --encryption-config",
+                "not encrypted, but all others here are, so it may be unreadable: add \
+                 --encryption-config FILE",
             ),
             Concern::Undecryptable(error) => error.fmt(f),
             Concern::Unreadable(why) => f.write_str(why),
@@ -130,7 +131,8 @@ impl fmt::Display for Concern {
                 "the new object has no metadata.uid: controllers need one to identify it",
             ),
             Concern::Terminating => f.write_str(
-                "the cluster will continue to delete it: remove metadata.deletionTimestamp",
+                "the cluster will continue to delete it and its contents: remove \
+                 metadata.deletionTimestamp",
             ),
             Concern::Finalizer => f.write_str(
                 "the pod is being deleted and loses a finalizer: its containers may still run",
