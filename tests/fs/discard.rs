@@ -27,7 +27,9 @@ fn a_refused_write_through_a_mapping_is_reported() {
     let file = fs.at("b/k").unwrap();
     fs.vfs.note_refused_mapping(file, &Error::ReadOnly);
 
-    let reports: Vec<_> = fs.vfs.take_refused_mappings().into_iter().collect();
-    assert_eq!(reports.len(), 1);
-    assert!(reports[0].text.starts_with("b/k: "), "{reports:?}");
+    let notes = fs.vfs.take_refused_mappings();
+    let [warning, _hint] = &notes[..] else {
+        panic!("{notes:?}");
+    };
+    assert!(warning.to_string().starts_with("warning: b/k: "), "{notes:?}");
 }
