@@ -358,6 +358,5 @@ fn prompt_for_action(
         ("keep", FinalAction::Keep),
     ];
     let is_interrupted = || event_rx.try_iter().any(|event| matches!(event, Event::Signal(_)));
-    prompt::choose(situation, question, choices, is_interrupted)
-        .unwrap_or(FinalAction::Keep)
+    prompt::choose(situation, question, choices, is_interrupted).unwrap_or(FinalAction::Keep)
 }

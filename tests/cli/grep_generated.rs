@@ -161,7 +161,8 @@ fn unusual_patterns_with_one_meaning_are_accepted() {
     assert!(twins.compare(&["-aE", "--only-matching", "a|al|alice"]));
     assert!(twins.compare(&["-aw", "--only-matching", "a[a-z]*"]));
     assert!(twins.compare(&["-q", "a", "b/absent"]));
-    for args in [["-a", "-o", "al"], ["-ao", "-e", "-o"], ["-oaE", "-e", "a."], ["-a", "-oe", "a."]] {
+    for args in [["-a", "-o", "al"], ["-ao", "-e", "-o"], ["-oaE", "-e", "a."], ["-a", "-oe", "a."]]
+    {
         assert!(twins.compare(&args), "{args:?}");
     }
     assert_eq!(twins.case.sh_ok("boltfs grep -o names=text -c db alicealice").text(), "b/000:1\n");

@@ -5,7 +5,8 @@ use crate::common::case::Case;
 const COLUMNS: usize = 80;
 
 /// A bucket whose name alone makes a command wider than the terminal.
-const BUCKET: &str = "a bucket with a name that is too long for one line of a terminal of 80 columns";
+const BUCKET: &str =
+    "a bucket with a name that is too long for one line of a terminal of 80 columns";
 
 /// Returns the output of the shell command `line` in a terminal of [`COLUMNS`] columns.
 fn in_terminal(case: &Case, line: &str) -> String {

@@ -253,9 +253,14 @@ fn unusable_fixtures_are_refused_with_advice() {
 fn corruption_is_reported_when_mounting() {
     let (_dir, file) = Fixture::named("page-zeroed.db").copy();
     let mount = Mount::new(&file, &[]);
-    for words in
-        [" is damaged; ", "bucket bad: ", "all zeros", "if this is a copy", "boltfs salvage", "/.boltfs/damage"]
-    {
+    for words in [
+        " is damaged; ",
+        "bucket bad: ",
+        "all zeros",
+        "if this is a copy",
+        "boltfs salvage",
+        "/.boltfs/damage",
+    ] {
         assert!(mount.stderr.contains(words), "{}", mount.stderr);
     }
     mount.umount();

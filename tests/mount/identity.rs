@@ -89,7 +89,10 @@ impl ReusedDevice {
 fn a_stale_daemon_does_not_answer_for_another_mount_as_root() {
     needs_root!();
     for (options, kept) in [(&["--discard"][..], None), (&[][..], Some("of-b"))] {
-        let reused = reuse_device_number("boltfs -f a ma", "kill -STOP $A; until umount -i ma; do sleep 0.1; done");
+        let reused = reuse_device_number(
+            "boltfs -f a ma",
+            "kill -STOP $A; until umount -i ma; do sleep 0.1; done",
+        );
         let case = &reused.case;
         let status = case.boltfs(&["status", "mb"]).expect_success().text();
         assert!(status.starts_with("b is mounted on "), "{status}");
@@ -113,7 +116,10 @@ fn a_stale_daemon_does_not_answer_for_another_mount_as_root() {
 #[ignore = "slow: scripts/test --all"]
 fn a_signal_to_a_stale_daemon_spares_other_mounts_as_root() {
     needs_root!();
-    let reused = reuse_device_number("boltfs -f a ma", "kill -STOP $A; until umount -i ma; do sleep 0.1; done");
+    let reused = reuse_device_number(
+        "boltfs -f a ma",
+        "kill -STOP $A; until umount -i ma; do sleep 0.1; done",
+    );
     let case = &reused.case;
     let user = case.start("env -C mb/b sleep 600");
     let cwd = format!("/proc/{}/cwd", user.id());

@@ -34,7 +34,8 @@ fn under_a_memory_limit_a_mount_works_or_fails_cleanly() {
         let line = format!("ulimit -v {kilobytes}; exec boltfs --version");
         !run(case.command("bash").args(["-c", &line])).is_success()
     };
-    for kilobytes in (30..300).step_by(10).map(|megabytes| megabytes << 10).skip_while(is_too_small) {
+    for kilobytes in (30..300).step_by(10).map(|megabytes| megabytes << 10).skip_while(is_too_small)
+    {
         let line = format!("ulimit -v {kilobytes}; exec boltfs db mnt");
         if try_mount(&case, &line) {
             mounted += 1;

@@ -125,9 +125,9 @@ fn a_failed_commit_is_in_syslog_as_root() {
     let syslog = SyslogCase::new();
     let log = syslog
         .log_of(&until_daemon_exits("echo new > mnt/b/k; cp db other; mv other db; umount -i mnt"));
-    let failed = log
-        .iter()
-        .any(|line| line.starts_with("<27>boltfs[PID]: error: NOT COMMITTED: another file was put"));
+    let failed = log.iter().any(|line| {
+        line.starts_with("<27>boltfs[PID]: error: NOT COMMITTED: another file was put")
+    });
     assert!(failed, "{log:?}");
 }
 

@@ -90,7 +90,11 @@ fn a_journal_in_use_and_a_foreign_file_stay() {
 #[test]
 fn the_journal_of_a_mount_is_dropped_only_if_its_daemon_has_died() {
     let case = Case::new();
-    assert_failed(&case.sh("boltfs db mnt; rm mnt/b/k; boltfs discard db"), 1, "boltfs discard mnt");
+    assert_failed(
+        &case.sh("boltfs db mnt; rm mnt/b/k; boltfs discard db"),
+        1,
+        "boltfs discard mnt",
+    );
     case.sh_ok(
         "kill -9 $(jq .pid mnt/.boltfs/info); flock db true
          [ -s db.boltfs-journal ]; flock db.boltfs-journal true

@@ -111,10 +111,9 @@ impl fmt::Display for Concern {
             }
             Concern::Misplaced(misplaced) => misplaced.fmt(f),
             Concern::Unmet(unmet) => unmet.fmt(f),
-            Concern::Allocated { what, other, .. } => write!(
-                f,
-                "the Service {other} has the same {what}: choose another"
-            ),
+            Concern::Allocated { what, other, .. } => {
+                write!(f, "the Service {other} has the same {what}: choose another")
+            }
             Concern::SharedUid(other) => {
                 write!(f, "{other} has the same metadata.uid: remove metadata.uid from the copy")
             }

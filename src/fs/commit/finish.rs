@@ -147,8 +147,7 @@ fn with_target(outcome: &str, store: &Store) -> Message {
     if is_outcome_unknown(store) {
         let mount = CommandLine::mount().flag("-r").database(store.target());
         let text = format!("{outcome}, {target} may have edits of the commit that failed");
-        return Message::warning(text)
-            .with(Note::hint("look").run(mount.mount_point(None)));
+        return Message::warning(text).with(Note::hint("look").run(mount.mount_point(None)));
     }
     let state = match (store.vfs().committed_txid(), store.destination()) {
         (Some(txid), _) => format!("stays at transaction {txid}, which this mount committed"),

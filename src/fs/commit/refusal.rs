@@ -129,7 +129,11 @@ impl Store {
                 } else {
                     Note::hint(format!("fix the edits, or commit them{way}"))
                 };
-                Some(Failure::of(format!("--strict refuses {edits}")).with_all(notes).with(other_way))
+                Some(
+                    Failure::of(format!("--strict refuses {edits}"))
+                        .with_all(notes)
+                        .with(other_way),
+                )
             }
             Err(e) => Some(
                 Failure::of("--strict commits nothing that cannot be inspected")

@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
+use super::command::{RECOVER, RECOVER_PARTIAL, recover_command};
 use super::journal_file::{find_other_journals, is_in_use};
 use super::journal_state::{JournalRelation, open_to_read, relation_of};
 use super::journal_xattr::{self, RecordedJournal};
-use super::command::{RECOVER, RECOVER_PARTIAL, recover_command};
 use super::refusals::{discard_advice, journal_advice, uncommitted_edits};
 use crate::bolt::{Map, OpenOptions, Snapshot};
 use crate::fs::database::OpenMode;

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use rustix::fs::{Mode, OFlags, major, minor};
 
 use crate::host::command_line::CommandLine;
-use crate::host::invocation;
 use crate::host::failure::{Failure, FailureKind, Result};
+use crate::host::invocation;
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::process::procfs::{self, Holder};
 use crate::host::process::timeout;

@@ -292,7 +292,8 @@ impl<'a> Editor<'a> {
             None if status == 0 => return Next::Finish(Ending::Commit),
             Some(problem) if status == 0 => problem,
             _ => {
-                let ended = format!("the editor ended with exit status {status}, after it had saved");
+                let ended =
+                    format!("the editor ended with exit status {status}, after it had saved");
                 let mut situation = Message::warning(ended);
                 if let Some(problem) = problem {
                     situation = situation.with(Note::warning(problem.text)).with_all(problem.notes);

@@ -247,7 +247,8 @@ pub fn renew_base(store: &Store, metadata_dir: &MetadataDir) -> Result<()> {
 
 fn write_failure(path: &Path, e: &io::Error) -> Failure {
     let failure = Failure::of(format!("cannot write {}: {e}", path.maybe_quote()));
-    let other_file_system = |cause| [Note::fact(cause), Note::hint("export to another file system")];
+    let other_file_system =
+        |cause| [Note::fact(cause), Note::hint("export to another file system")];
     match e.kind() {
         io::ErrorKind::AlreadyExists => failure.with_all(other_file_system(
             "two names collide on that file system, which may be case-insensitive",

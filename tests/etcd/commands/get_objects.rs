@@ -283,7 +283,8 @@ fn objects_that_cannot_be_applied_are_omitted_with_exit_status_1() {
     assert_eq!(output.code(), Some(1), "{output}");
     assert!(output.text().contains("kind: ConfigMap"), "{output}");
     assert!(!output.text().contains("kind: Secret"), "{output}");
-    let omission = "encrypted object is left out (secrets):\n  /registry/secrets/shop/db-password\n";
+    let omission =
+        "encrypted object is left out (secrets):\n  /registry/secrets/shop/db-password\n";
     assert!(output.stderr.contains(omission), "{output}");
     assert!(output.stderr.contains("--encryption-config FILE"), "{output}");
 }

@@ -227,7 +227,10 @@ fn get_namespace_prints_manifests_for_kubectl_apply() {
     // The Pod's owner no longer exists, so no controller would recreate it.
     assert!(objects.iter().any(|object| object["kind"] == "Pod"));
     let report = &stream.stderr;
-    assert!(report.contains("the cluster recreates them:\n  Event (2)\n  Service (1)\n"), "{report}");
+    assert!(
+        report.contains("the cluster recreates them:\n  Event (2)\n  Service (1)\n"),
+        "{report}"
+    );
     let all = run_etcd_command(&["get", "--all", "--namespace", "default"], &file).expect_success();
     assert!(parse_documents(&all.text()).len() > objects.len());
     let secret = objects.iter().find(|object| object["kind"] == "Secret").unwrap();

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use super::damage::{MemberFiles, PAGE, flip, overwrite, remove};
 use super::load::{Source, small_etcd};
 use super::{
-    printed_command, WAIT_LIMIT, assert_exact, assert_healthy, boltfs, call, exits_unchanged, fill, fingerprint,
-    put, wrong_values,
+    WAIT_LIMIT, assert_exact, assert_healthy, boltfs, call, exits_unchanged, fill, fingerprint,
+    printed_command, put, wrong_values,
 };
 use crate::common::process::wait_until;
 use crate::etcd::support::assert_contains;

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use super::damage::{MemberFiles, overwrite, remove};
 use super::options::enable_authentication;
 use super::{
-    printed_after, printed_command, assert_exact, call, exits_unchanged, fill, keys_in_response, put, read, read_keys, save,
-    wrong_values,
+    assert_exact, call, exits_unchanged, fill, keys_in_response, printed_after, printed_command,
+    put, read, read_keys, save, wrong_values,
 };
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;

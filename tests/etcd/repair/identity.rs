@@ -2,7 +2,7 @@
 
 use super::damage::{MemberFiles, contains, flip};
 use super::load::small_etcd;
-use super::{printed_command, exits, exits_unchanged, fill, wrong_values};
+use super::{exits, exits_unchanged, fill, printed_command, wrong_values};
 use crate::etcd::datadir::cluster::Cluster;
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;

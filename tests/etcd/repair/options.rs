@@ -5,8 +5,8 @@ use serde_json::json;
 use super::damage::{MemberFiles, remove};
 use super::load::{Source, small_etcd};
 use super::{
-    printed_after, assert_exact, assert_healthy, boltfs, call, exits_unchanged, fill, fingerprint, put, read_keys,
-    save, wrong_values,
+    assert_exact, assert_healthy, boltfs, call, exits_unchanged, fill, fingerprint, printed_after,
+    put, read_keys, save, wrong_values,
 };
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;

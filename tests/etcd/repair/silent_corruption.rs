@@ -6,8 +6,8 @@ use super::damage::{MemberFiles, PAGE, PAGE_ID_LEN, flip, overwrite, remove, tru
 use super::load::{Source, small_etcd};
 use super::options::enable_authentication;
 use super::{
-    printed_after, WAIT_LIMIT, assert_exact, call, exits_unchanged, fill, put, read, read_keys, read_revision,
-    save,
+    WAIT_LIMIT, assert_exact, call, exits_unchanged, fill, printed_after, put, read, read_keys,
+    read_revision, save,
 };
 use crate::common::process::wait_until;
 use crate::etcd::support::assert_contains;

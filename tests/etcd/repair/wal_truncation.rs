@@ -2,7 +2,9 @@
 
 use super::damage::{MemberFiles, overwrite};
 use super::load::Source;
-use super::{printed_after, assert_exact, assert_healthy, exits_unchanged, fill, put, wrong_values};
+use super::{
+    assert_exact, assert_healthy, exits_unchanged, fill, printed_after, put, wrong_values,
+};
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;
 use crate::etcd::support::gateway::Gateway;

@@ -76,7 +76,10 @@ fn several_members_start_from_one_snapshot() {
     let cluster = members.each_ref().map(|(name, url)| format!("{name}={url}")).join(",");
     let refused =
         restore(&["--initial-cluster", &cluster], &file, &dir.join("x")).expect_failure().stderr;
-    assert!(refused.contains("several members: a, b\nhint: say whose directory this is"), "{refused}");
+    assert!(
+        refused.contains("several members: a, b\nhint: say whose directory this is"),
+        "{refused}"
+    );
     assert!(!dir.join("x").exists());
     for (name, _) in &members {
         let options = ["--initial-cluster", &cluster, "--name", name, "--token", "new"];

@@ -45,10 +45,7 @@ fn replaced_pages_are_added_to_the_freelist() {
         rm -r mnt/bucket-000000 2> /dev/null || rmdir mnt/bucket-000000
         boltfs umount mnt";
     let output = case.sh_ok(line);
-    assert!(
-        output.stderr.contains("note: 1 page is kept out of the freelist"),
-        "{output}"
-    );
+    assert!(output.stderr.contains("note: 1 page is kept out of the freelist"), "{output}");
     let errors = Oracle::shared().check(&case.db()).unwrap();
     assert_eq!(errors, [format!("page {zeroed}: unreachable unfreed")]);
     case.boltfs(&["repair", "db"]).expect_success();

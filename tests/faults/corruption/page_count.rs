@@ -68,11 +68,7 @@ fn a_page_that_hides_all_its_keys_is_kept() {
     assert!(check.text().contains(&format!("\nerror: {words}{keys}\n")), "{check}");
     assert!(!check.text().contains("all content"), "{check}");
     mount(&case, "");
-    assert!(
-        daemon_stderr(&case).contains(&format!("\n  {words}")),
-        "{}",
-        daemon_stderr(&case)
-    );
+    assert!(daemon_stderr(&case).contains(&format!("\n  {words}")), "{}", daemon_stderr(&case));
     let status = case.boltfs(&["status", "mnt"]).expect_success().text();
     assert!(status.contains(&format!("\n  damage: {words}")), "{status}");
     assert_failed(&case.sh("ls mnt/bad > listed"), 2, "Input/output error");

@@ -256,7 +256,8 @@ fn without_disk_space_for_a_copy_nothing_changes_as_root() {
              $as_root umount -l full",
     );
     assert_eq!(output.text(), "db\ndb.boltfs-journal\nfiller\n");
-    let expected = "is damaged, and no copy of it can be kept next to it\n  No space left on device";
+    let expected =
+        "is damaged, and no copy of it can be kept next to it\n  No space left on device";
     assert!(output.stderr.contains(expected), "{output}");
     assert_file(&case, "db.boltfs-journal", &journal);
 }

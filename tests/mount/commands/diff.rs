@@ -169,7 +169,8 @@ fn control_characters_are_escaped() {
     let output = case.sh_ok("script -qec 'boltfs diff mnt; boltfs status mnt' /dev/null");
     let text = output.text();
     let mut rest = text.clone();
-    for colour in ["\x1b[1m", "\x1b[31m", "\x1b[32m", "\x1b[36m", "\x1b[1;36m", "\x1b[m", "\x1b[0m"] {
+    for colour in ["\x1b[1m", "\x1b[31m", "\x1b[32m", "\x1b[36m", "\x1b[1;36m", "\x1b[m", "\x1b[0m"]
+    {
         rest = rest.replace(colour, "");
     }
     let is_terminal_control = |c: char| c.is_control() && !matches!(c, '\n' | '\r' | '\t');

@@ -1,10 +1,10 @@
 //! `boltfs umount --discard`, and unmounting a busy mount.
 
-use std::mem;
 use std::fs;
+use std::mem;
 
-use crate::common::masks::deterministic;
 use crate::common::case::{Case, assert_failed};
+use crate::common::masks::deterministic;
 use crate::common::{Oracle, Tree};
 
 // Proves T3.

@@ -293,10 +293,9 @@ fn a_dry_run_writes_nothing() {
 // Proves T10.
 #[test]
 fn a_full_disk_leaves_the_edits_safe_as_root() {
-    for (option, message) in [
-        ("--backup /full/bak", "the backup"),
-        ("--output /full/out", "cannot write a new file in"),
-    ] {
+    for (option, message) in
+        [("--backup /full/bak", "the backup"), ("--output /full/out", "cannot write a new file in")]
+    {
         let case = Case::rich();
         let option = option.replace("/full", &case.join("full").display().to_string());
         case.sh_ok(&format!(

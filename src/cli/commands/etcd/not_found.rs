@@ -234,9 +234,12 @@ pub(super) fn explain_empty_namespace(
     let request = Request { key: None, by_prefix: false, namespace: Some(namespace) };
     let name = line(namespace);
     match history.find_deletion(is_namespace, index) {
-        Some(deleted) => {
-            history.describe(request, &deleted, &format!("namespace {name} was deleted"), Subject::One)
-        }
+        Some(deleted) => history.describe(
+            request,
+            &deleted,
+            &format!("namespace {name} was deleted"),
+            Subject::One,
+        ),
         None => history.without_trace(request, format!("there is no object of namespace {name}")),
     }
 }

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::fs::journal;
-use crate::fs::recovery::journal_file::abandoned_output;
 use crate::fs::recovery::command::{RECOVER, origin_of, recover_command_for};
+use crate::fs::recovery::journal_file::abandoned_output;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount, PathLocation};

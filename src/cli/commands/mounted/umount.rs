@@ -115,8 +115,9 @@ fn wait_for_report(
             MountPhase::Progress { doing, percent } => listener(doing, percent),
             MountPhase::InUse => notice.wait_for(move || {
                 let point = mount.point.maybe_quote();
-                let what =
-                    format!("{point} is still in use elsewhere; another mount namespace may have it");
+                let what = format!(
+                    "{point} is still in use elsewhere; another mount namespace may have it"
+                );
                 let then = Note::fact("edits from there will be refused in a few seconds");
                 Some(Message::outcome(what).with(then))
             }),

@@ -405,7 +405,8 @@ impl Plan {
         let outcome = format!("{lead} {}", self.outcome());
         let losses = self.losses();
         let is_lossless = self.is_complete() && losses.is_empty();
-        let mut notes = split(if is_lossless { Note::fact(outcome) } else { Note::warning(outcome) });
+        let mut notes =
+            split(if is_lossless { Note::fact(outcome) } else { Note::warning(outcome) });
         notes.extend(losses.into_iter().map(|loss| Note::detail(loss.text)));
         notes
     }
