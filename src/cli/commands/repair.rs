@@ -118,7 +118,7 @@ impl RepairArgs {
         };
         let result = repair.run();
         match &result {
-            Ok(Repaired::File { file, .. }) => say(&describe_file_repair(file)),
+            Ok(Repaired::File { file, .. }) => say(describe_file_repair(file)),
             // Standard output is for the JSON alone.
             Ok(Repaired::Done { report, .. }) if self.json => say(&report.summary),
             Ok(Repaired::Done { report, .. }) => print_report(&report.summary)?,

@@ -76,7 +76,7 @@ impl DecodeArgs {
             match render_value(&keys, pair, form) {
                 Ok(text) if out.is_terminal() && !text::is_text(&text) => {
                     let what = format!("{} is binary", pair.name());
-                    say(&Failure::new(what, "redirect the output, or add: | xxd"));
+                    say(Failure::new(what, "redirect the output, or add: | xxd"));
                     status = FAILURE;
                 }
                 Ok(mut text) => {
