@@ -89,7 +89,7 @@ impl Model<'_> {
 pub fn hash_left_out() -> [Note; 2] {
     [
         Note::warning(
-            "the snapshot's SHA-256 is wrong, and is left out: the result no longer shows that",
+            "the snapshot's SHA-256 is wrong, and is left out: a check of the result cannot see that",
         ),
         Note::fact("etcdutl restores the result only with --skip-hash-check"),
     ]

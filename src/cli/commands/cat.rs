@@ -40,7 +40,8 @@ pub struct CatArgs {
     #[command(flatten)]
     read: ReadArgs,
 
-    /// Keys, as a mount names them; '*', '?' and '[…]' match names and key bytes
+    /// Keys, as ls prints them: the integer key 2 is 0x0000000000000002. '*', '?' and '[…]' match
+    /// names and key bytes
     #[arg(value_name = "PATH", required = true)]
     paths: Vec<OsString>,
 }

@@ -33,7 +33,7 @@ pub struct ExportArgs {
     #[arg(value_name = "DIRECTORY")]
     directory: PathBuf,
 
-    /// Export only these buckets, as a mount names them
+    /// Export only these buckets, as ls prints them
     #[arg(value_name = "BUCKET")]
     buckets: Vec<OsString>,
 

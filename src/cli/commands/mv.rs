@@ -19,7 +19,7 @@ pub struct MvArgs {
     #[command(flatten)]
     source: SourceArgs,
 
-    /// Keys and buckets, as a mount names them; '*', '?' and '[…]' match names and key bytes
+    /// Keys and buckets, as ls prints them; '*', '?' and '[…]' match names and key bytes
     #[arg(value_name = "FROM")]
     from: OsString,
 

@@ -27,7 +27,7 @@ pub struct PutArgs {
     #[command(flatten)]
     source: SourceArgs,
 
-    /// The key: BUCKET/KEY, as a mount names it
+    /// The key: BUCKET/KEY, as ls prints it
     #[arg(value_name = "PATH")]
     path: OsString,
 

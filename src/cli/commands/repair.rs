@@ -274,9 +274,9 @@ fn describe_doubt(commit: &RepairCommit, trust: Trust) -> Vec<Note> {
     match (&commit.rollback, trust) {
         (_, Trust::Stale) => vec![Note::warning("the result has stale content")],
         (Some(rollback), _) => vec![
-            Note::warning("the result is not proved: the disk has lost writes"),
+            Note::warning("the result is not proved, because the file had lost writes"),
             Note::detail(format!("this state {}", lost_writes::describe_evidence(rollback))),
-            Note::detail("a stale page that fits its place cannot be seen"),
+            Note::detail("pages have no checksums, so an outdated one can go unnoticed"),
         ],
         (None, _) => vec![
             Note::warning("the content is not verified: any bucket may have a stale page"),

@@ -26,7 +26,8 @@ pub struct RmArgs {
     #[command(flatten)]
     source: SourceArgs,
 
-    /// Keys, as a mount names them; '*', '?' and '[…]' match names and key bytes
+    /// Keys, as ls prints them, or etcd keys with their leading slash; '*', '?' and '[…]' match
+    /// names and key bytes
     #[arg(value_name = "PATH", required_unless_present = "files_from")]
     paths: Vec<OsString>,
 

@@ -32,7 +32,7 @@ pub struct SequenceArgs {
     #[command(flatten)]
     source: SourceArgs,
 
-    /// The bucket, as a mount names it
+    /// The bucket, as ls prints it
     #[arg(value_name = "BUCKET")]
     bucket: OsString,
 

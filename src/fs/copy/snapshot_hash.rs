@@ -8,8 +8,8 @@
 //! finds a hash that other bytes follow, such as the text of a redirected command. Otherwise those
 //! bytes would switch off the verification.
 
-use crate::bolt::Snapshot;
 use crate::bolt::check::{self, Kind, Options, Report};
+use crate::bolt::{Metas, Snapshot};
 use crate::host::terminal::progress::{Phase, Progress};
 use sha2::{Digest, Sha256};
 
@@ -116,10 +116,13 @@ fn split_trailer(snapshot: &Snapshot) -> Option<(&[u8], &[u8; LEN])> {
     Some((file.get(..start)?, hash_at(start)?.0))
 }
 
-/// Returns the number of bytes in use; `None` if the file is shorter.
+/// Returns the number of bytes in use; `None` if the file is truncated. The state of a rollback can
+/// fit a truncated file, whose last bytes are no hash, so the newest meta page counts too.
 fn in_use(snapshot: &Snapshot) -> Option<usize> {
     let in_use = snapshot.meta().bytes_in_use()?;
-    (in_use <= snapshot.file_len()).then_some(in_use as usize)
+    let newest = Metas::find(snapshot.map()).ok().and_then(|metas| metas.get(metas.current()?));
+    let needed = newest.and_then(|meta| meta.bytes_in_use()).unwrap_or(0).max(in_use);
+    (needed <= snapshot.file_len()).then_some(in_use as usize)
 }
 
 /// Returns the last possible end of a page, from `in_use` on, that has no more than one partial

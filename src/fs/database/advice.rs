@@ -108,9 +108,7 @@ fn advice_for_open_error(path: &Path, map: &Map, meta: Option<u8>, e: OpenError)
         OpenError::MetasLost { .. } | OpenError::Checksum => vec![Note::hint(ANOTHER), salvage()],
         OpenError::NotBolt => vec![
             Note::background("bbolt databases have the bytes ED DA 0C ED at offset 16"),
-            Note::hint(
-                "check the path; for a backup, see \"snapshot missing hash\" in troubleshooting.md",
-            ),
+            Note::hint("check the path; if this is a backup, decode it first, or take another"),
         ],
         OpenError::BigEndian => vec![Note::hint("open it on a big-endian machine")],
         OpenError::Version(_) => vec![

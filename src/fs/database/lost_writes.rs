@@ -144,10 +144,12 @@ pub fn describe_evidence(rollback: &Rollback) -> &'static str {
 /// Says what `rollback` costs, in keys.
 pub fn describe_cost(rollback: &Rollback) -> String {
     let cost = &rollback.cost;
+    let (after, now) = (rollback.keys_after(), rollback.keys_now);
+    let comparison =
+        if after == now { ", as before".to_owned() } else { format!(" instead of {now}") };
     format!(
-        "{} instead of {}: {} restored, {} lost, {} changed",
-        count(rollback.keys_after(), "key"),
-        rollback.keys_now,
+        "{}{comparison}: {} restored, {} lost, {} changed",
+        count(after, "key"),
         cost.added,
         cost.removed,
         cost.changed

@@ -370,7 +370,7 @@ impl Situation<'_> {
 
     fn advise_rollback(&self, rollback: &Rollback, notes: &mut Vec<Note>) {
         notes.extend(split(Note::fact(format!(
-            "writes were lost, but {} {}",
+            "writes were lost; {} {}",
             lost_writes::describe_state(rollback),
             lost_writes::describe_evidence(rollback)
         ))));
