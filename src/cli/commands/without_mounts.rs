@@ -49,7 +49,7 @@ pub fn cannot_mount() -> Failure {
     } else {
         "boltfs can only mount on Linux"
     };
-    Failure::new(why, "use `boltfs ls`, cat, put, mv and rm, or `boltfs export` and apply")
+    Failure::new(why, "use `ls`, `cat`, `put`, `mv` and `rm` of boltfs, or `export` and `apply`")
 }
 
 fn no_mount_at(path: &Path) -> Failure {
