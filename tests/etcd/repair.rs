@@ -36,7 +36,7 @@ use crate::etcd::support::sparse;
 
 const WAIT_LIMIT: Duration = Duration::from_secs(120);
 /// The most lines that `check` or `repair` may print for a data directory.
-const MAX_LINES: usize = 20;
+const MAX_LINES: usize = 17;
 
 /// The checks of a directory by `boltfs check` and by etcd itself.
 impl DataDirs {
