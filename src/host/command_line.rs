@@ -36,6 +36,14 @@ enum Argument {
     Repeated(OsString),
 }
 
+impl Argument {
+    /// Returns true for an operand such as the key `-x`. A lone `-` is no option.
+    fn looks_like_option(&self) -> bool {
+        let Argument::Operand(Word::Text(text)) = self else { return false };
+        text.len() > 1 && text.as_encoded_bytes().starts_with(b"-")
+    }
+}
+
 impl CommandLine {
     /// Starts the subcommand `name`, such as `umount` or `etcd restore`.
     pub fn new(name: &'static str) -> Self {
@@ -187,8 +195,7 @@ impl CommandLine {
 
     /// Returns the words after `boltfs`. If an operand looks like an option, all follow a `--`.
     fn words(&self) -> Vec<Word> {
-        let looks_like_option = |arg: &Argument| matches!(arg, Argument::Operand(Word::Text(text)) if matches!(text.as_encoded_bytes(), [b'-', _, ..]));
-        let needs_separator = self.args.iter().any(looks_like_option);
+        let needs_separator = self.args.iter().any(Argument::looks_like_option);
         let mut words: Vec<_> =
             self.name.split_whitespace().map(|w| Word::Text(w.into())).collect();
         let mut separated = vec![Word::Text("--".into())];
