@@ -91,6 +91,25 @@ pub fn seeded(first_seed: u64, cases: usize, mut case: impl FnMut(u64, &mut Rng)
     }
 }
 
+/// The lowest acceptable value of a count over all cases of [`seeded`], in each tier.
+#[derive(Clone, Copy, Debug)]
+pub struct Floor {
+    pub quick: usize,
+    pub full: usize,
+}
+
+/// Asserts that `count`, the number of `what`, reaches `floor`, so that a test cannot pass by
+/// skipping its comparison. No floor applies if `BOLTFS_SEED=n` or `BOLTFS_CASES` selects the cases.
+#[track_caller]
+pub fn assert_floor(what: &str, count: usize, floor: Floor) {
+    let floor = if tier::is_full() { floor.full } else { floor.quick };
+    println!("{what}: {count} (floor: {floor})");
+    let is_one_seed = std::env::var("BOLTFS_SEED").is_ok_and(|seed| seed != "random");
+    if !is_one_seed && std::env::var_os("BOLTFS_CASES").is_none() {
+        assert!(count >= floor, "too few {what}: {count}, expected at least {floor}");
+    }
+}
+
 /// Returns true if [`seeded`] runs the number of cases that the test names. A floor for a count
 /// over all cases means nothing otherwise.
 pub fn runs_all_cases() -> bool {
