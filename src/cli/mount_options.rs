@@ -114,8 +114,12 @@ pub fn parse(mut boltfs: Command, args: &[OsString]) -> Result<ArgMatches> {
 fn effective_words<'a>(boltfs: &'a Command, typed: &ArgMatches) -> Result<Vec<Given<'a>>> {
     let invalid = |message: String| Err(clap::Error::raw(ErrorKind::InvalidValue, message));
     let lists = typed.get_many::<OsString>("options").into_iter().flatten();
+    let mut items: Vec<_> = lists.flat_map(|list| split(list.as_bytes())).collect();
+    // For a remount, mount(8) adds the options of the mount table, such as `user_id=0`. The user
+    // did not type those, so the remount is reported first.
+    items.sort_by_key(|item| !matches!(interpret(boltfs, item), Item::Remount));
     let mut words: Vec<Given<'_>> = Vec::new();
-    for item in lists.flat_map(|list| split(list.as_bytes())) {
+    for item in items {
         match interpret(boltfs, &item) {
             Item::Sets(given) => {
                 words.retain(|earlier| earlier.flag != given.flag || is_repeatable(given.flag));

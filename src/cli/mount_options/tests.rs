@@ -158,6 +158,7 @@ fn unknown_options_are_refused() {
         ("ro,alow_other", "unknown mount option 'alow_other'"),
         ("ro=1", "unknown mount option 'ro=1'"),
         ("remount,ro", "remount is not supported"),
+        ("rw,user_id=0,group_id=0,default_permissions,remount", "remount is not supported"),
     ] {
         let message = parse_line(&format!("-o {list}")).unwrap_err().to_string();
         assert!(message.contains(expected), "{message}");
