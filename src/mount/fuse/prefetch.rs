@@ -301,12 +301,18 @@ impl Prefetch {
     pub(super) fn before_read(&self, ino: Ino) -> Option<Ticket> {
         let mut state = self.state.lock();
         // The file that is being stored is spent, so its READ never waits.
-        if !self.strike(&mut state, ino) || state.new_jobs.len() == MAX_JOBS {
+        if !self.strike(&mut state, ino) {
             return None;
         }
-        let around = state.listed.position(ino)?;
-        self.wake.notify_one();
-        Some(state.queue_job(around))
+        let around = state.listed.position(ino).filter(|_| state.new_jobs.len() < MAX_JOBS);
+        let ticket = around.map(|around| state.queue_job(around));
+        let event = if state.is_stalled { "stall" } else { "miss" };
+        drop(state);
+        log::debug!("prefetch {event}: inode {:#x} is read before it was stored", ino.0);
+        if ticket.is_some() {
+            self.wake.notify_one();
+        }
+        ticket
     }
 
     /// Waits until the first batch of a job is over.
@@ -452,9 +458,10 @@ impl Prefetch {
                 memory.fill(&batch.bytes)?;
             }
             match stored {
-                // ENOENT: the kernel has forgotten the inode.
-                Ok(())
-                | Err(Errno::NOENT | Errno::FAULT | Errno::INTR | Errno::AGAIN | Errno::NOMEM) => {}
+                Ok(()) | Err(Errno::FAULT | Errno::INTR | Errno::AGAIN | Errno::NOMEM) => {}
+                Err(Errno::NOENT) => {
+                    log::debug!("prefetch miss: the kernel does not know inode {:#x}", ino.0);
+                }
                 Err(e) => return Err(e.into()),
             }
         }

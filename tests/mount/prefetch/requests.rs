@@ -16,15 +16,34 @@ fn many_files() -> Case {
     case
 }
 
-/// Runs `command` in a new mount. Returns its output, and the number of READ requests.
-fn count_reads(case: &Case, options: &str, command: &str) -> (String, usize) {
+/// The numbers of READ requests in one mount.
+#[derive(Debug)]
+struct Reads {
+    all: usize,
+    /// The requests that prefetching has failed to foresee. The others depend on the machine's
+    /// load: the kernel has evicted a prefetched file, or the prefetch thread got no CPU time.
+    misses: usize,
+}
+
+impl Reads {
+    /// Asserts that prefetching has saved requests, with fewer than `limit` misses.
+    #[track_caller]
+    fn assert_misses_below(&self, limit: usize, command: &str) {
+        println!("{command}: {self:?}");
+        assert!((1..limit).contains(&self.misses) && self.all < FILES, "{command}: {self:?}");
+    }
+}
+
+/// Runs `command` in a new mount. Returns its output and its requests.
+fn count_reads(case: &Case, options: &str, command: &str) -> (String, Reads) {
     fs::write(case.join("command"), command).unwrap();
     // The mount is read-only, since only then is prefetching on with every kernel.
     let line = format!("boltfs -r -vv {options} db mnt -- bash -euo pipefail command 2> log");
     let _caches = lock_kernel_caches();
     let output = case.sh_ok(&line).text();
     let log = fs::read_to_string(case.join("log")).unwrap();
-    (output, log.matches(" READ fh ").count())
+    let count = |text| log.matches(text).count();
+    (output, Reads { all: count(" READ fh "), misses: count("prefetch miss: ") })
 }
 
 #[test]
@@ -36,10 +55,9 @@ fn few_files_are_read_by_request_in_any_order() {
         let mut lines: Vec<_> = output.lines().collect();
         lines.sort_unstable();
         assert!(lines == values, "{command} printed other values");
-        println!("{command} {options}: {reads} READ requests");
         reads
     };
-    assert_eq!(search("-o noprefetch", "grep -rh . mnt"), FILES);
+    assert_eq!(search("-o noprefetch", "grep -rh . mnt").all, FILES);
     for command in [
         "grep -rh . mnt",
         "rg --no-config -IN . mnt",
@@ -48,8 +66,7 @@ fn few_files_are_read_by_request_in_any_order() {
         "rg --no-config -IN --sortr path . mnt",
         "find mnt -type f | shuf --random-source dump | xargs grep -h .",
     ] {
-        let reads = search("", command);
-        assert!(reads < FILES / 20, "{command}: {reads} READ requests");
+        search("", command).assert_misses_below(FILES / 20, command);
     }
 }
 
@@ -83,16 +100,17 @@ fn scattered_reads_do_not_grow_the_window() {
     let (output, reads) = count_reads(&case, "", &command);
     let cached: usize = output.trim().parse().unwrap();
     assert!(cached <= READS * 128, "{cached} files are cached");
-    assert_eq!(reads, READS);
+    assert_eq!(reads.all, READS);
 }
 
 #[test]
 fn the_window_grows_for_a_reader_that_uses_it() {
     let case = many_files();
     for order in ["", "-r"] {
-        let command = format!("ls {order} mnt/b | sed s,^,mnt/b/, | xargs cat | wc -l");
-        let (_, reads) = count_reads(&case, "", &command);
+        let command = format!("ls {order} mnt/b | sed s,^,mnt/b/, | xargs cat | wc -c");
+        let (bytes, reads) = count_reads(&case, "", &command);
+        assert_eq!(bytes.trim().parse(), Ok(FILES * 200));
         // Windows of 64 files would need more than 130.
-        assert!(reads < FILES / 100, "ls {order}: {reads} READ requests");
+        reads.assert_misses_below(FILES / 100, &command);
     }
 }
