@@ -341,10 +341,13 @@ fn copies_of_a_sparse_file_are_sparse() {
     let kept = directory.join("kept");
     repair(&path, &["--output", made.to_str().unwrap()]).expect_success();
     repair(&path, &["--backup", kept.to_str().unwrap()]).expect_success();
+    // tmpfs allocates each hole that is read through a memory map, so the original may have grown.
+    let allocated = file.metadata().unwrap().blocks() * 512;
+    assert!(allocated < len / 100, "the original takes {allocated} bytes");
     for copy in [&made, &kept] {
         let metadata = fs::metadata(copy).unwrap();
         assert_eq!(metadata.len(), len);
-        assert!(metadata.blocks() * 512 < 8 << 20, "{} blocks", metadata.blocks());
+        assert!(metadata.blocks() * 512 < allocated + (1 << 20), "{} blocks", metadata.blocks());
         let mut far = [0; 3];
         File::open(copy).unwrap().read_exact_at(&mut far, 3 << 30).unwrap();
         assert_eq!(&far, b"far");

@@ -14,8 +14,8 @@ use super::fs::{bucket, tree, value};
 use super::mount::{BOLTFS, mount_table};
 use super::oracle::{Options, Oracle};
 use super::process::{
-    Output, WAIT_LIMIT, as_root, assert_says_as_root, is_root, processes_with, run, script,
-    wait_until,
+    Output, WAIT_LIMIT, as_root, assert_says_as_root, is_root, kill_if_running, processes_with,
+    run, script, wait_until,
 };
 use super::temp::TempDir;
 use super::tree::Tree;
@@ -251,7 +251,7 @@ impl Drop for Case {
     fn drop(&mut self) {
         // Kill the daemons before unmounting, so that a failed test does not commit.
         for pid in self.daemons() {
-            let _ = run(new_command("kill").args(["-9", &pid.to_string()]));
+            kill_if_running(pid);
         }
         let table = mount_table();
         for point in table.lines().filter_map(|line| line.split(' ').nth(4)) {
@@ -356,7 +356,8 @@ impl Drop for Running {
 /// Sends the signal `name` to `pid`.
 #[track_caller]
 pub fn signal(name: &str, pid: &str) {
-    run(new_command("kill").args(["-s", name, "--", pid])).expect_success();
+    // The shell's builtin: a minimal system has no program `kill`.
+    run(new_command("bash").args(["-c", &format!("kill -s {name} -- {pid}")])).expect_success();
 }
 
 /// Runs `act` while the database is locked, as if by another program. The lock is released

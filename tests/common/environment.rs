@@ -44,10 +44,12 @@ pub fn new_command(program: impl AsRef<OsStr>) -> Command {
 }
 
 /// Returns the `PATH` of a child.
-fn search_path() -> OsString {
+pub fn search_path() -> OsString {
     let mut path = Path::new(BOLTFS).parent().unwrap().as_os_str().to_owned();
     path.push(":");
     path.push(env::var_os("PATH").unwrap_or_default());
+    // On Debian, only the `PATH` of root has these.
+    path.push(":/usr/sbin:/sbin");
     path
 }
 

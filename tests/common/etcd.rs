@@ -1,15 +1,15 @@
-//! A real etcd (Debian's etcd-server and etcd-client), with its own ports on 127.0.0.1.
+//! A real etcd 3.4 or 3.5 from `PATH`, with its own ports on 127.0.0.1.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use super::case::signal;
 use super::environment::new_command;
 use super::process::{KillOnDrop, Output, WAIT_LIMIT, free_url, run, wait_until};
 
-const NEEDS: &str =
-    "the tests run a real etcd: apt-get install etcd-server etcd-client (scripts/test does it)";
+const NEEDS: &str = "run this test through scripts/test, which puts an etcd on PATH";
 
 /// Flags with which a single member elects itself at once, instead of after up to a second.
 pub const QUICK_ELECTION: [&str; 2] = ["--heartbeat-interval=10", "--election-timeout=100"];
@@ -79,7 +79,7 @@ impl Etcd {
         let log = data.with_extension("log");
         let out =
             File::create(&log).unwrap_or_else(|e| panic!("cannot create {}: {e}", log.display()));
-        let mut command = new_command("etcd");
+        let mut command = server();
         command
             .args(["--name", name, "--data-dir"])
             .arg(data)
@@ -88,9 +88,6 @@ impl Etcd {
             .stdin(Stdio::null())
             .stderr(out.try_clone().expect("the descriptor can be duplicated"))
             .stdout(out);
-        if cfg!(target_arch = "aarch64") {
-            command.env("ETCD_UNSUPPORTED_ARCH", "arm64");
-        }
         command.args(options);
         let child = command.spawn().unwrap_or_else(|e| panic!("cannot run etcd: {e}; {NEEDS}"));
         Etcd {
@@ -185,7 +182,7 @@ impl Etcd {
     /// Shuts the process down gracefully.
     #[track_caller]
     pub fn stop(self) {
-        run(new_command("kill").arg(self.pid().to_string())).expect_success();
+        signal("TERM", &self.pid().to_string());
         self.wait_for_exit();
     }
 
@@ -264,6 +261,21 @@ impl Drop for Etcd {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
+}
+
+fn server() -> Command {
+    let mut command = new_command("etcd");
+    if cfg!(target_arch = "aarch64") {
+        command.env("ETCD_UNSUPPORTED_ARCH", "arm64");
+    }
+    command
+}
+
+/// Returns the minor release of the etcd on `PATH`, such as `3.5`.
+pub fn release() -> String {
+    let text = run(server().arg("--version")).expect_success().text();
+    let (_, version) = text.split_once("etcd Version: ").expect("etcd prints its version");
+    version.split('.').take(2).collect::<Vec<_>>().join(".")
 }
 
 /// Returns an etcdctl command that uses the v3 API.

@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use super::environment::new_command;
-use super::process::{Output, processes_with, run, wait_until};
+use super::process::{Output, kill_if_running, processes_with, run, wait_until};
 use super::temp::TempDir;
 
 /// The program under test.
@@ -112,7 +112,7 @@ impl Drop for Mount {
         if is_mounted(&self.point) {
             // Kill the daemon before unmounting, so that a failed test does not commit.
             for pid in self.processes() {
-                let _ = run(new_command("kill").args(["-9", &pid.to_string()]));
+                kill_if_running(pid);
             }
             let unmounted =
                 run(new_command("fusermount3").args(["-u", "-z", "-q"]).arg(&self.point));
@@ -121,7 +121,7 @@ impl Drop for Mount {
             }
         }
         for pid in self.processes() {
-            let _ = run(new_command("kill").args(["-9", &pid.to_string()]));
+            kill_if_running(pid);
         }
     }
 }
@@ -170,8 +170,10 @@ pub fn mount_table() -> String {
     String::from_utf8_lossy(&table).into_owned()
 }
 
-/// Excludes the other tests that drop the kernel's caches, or that rely on their content.
-pub fn lock_kernel_caches() -> std::sync::MutexGuard<'static, ()> {
-    static LOCK: std::sync::Mutex<()> = std::sync::Mutex::new(());
-    LOCK.lock().unwrap_or_else(|e| e.into_inner())
+/// Excludes the other tests that drop the kernel's caches, or that rely on their content, until the
+/// returned file is closed. A mutex would miss a test that sudo reruns in another process.
+pub fn lock_kernel_caches() -> fs::File {
+    let lock = fs::File::open(BOLTFS).unwrap();
+    lock.lock().unwrap();
+    lock
 }

@@ -9,7 +9,10 @@ use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use super::environment::new_command;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use super::environment::{new_command, search_path};
 
 /// The time limit that ends a hanging test. It is far above the duration of any working step, even
 /// on a busy machine.
@@ -239,6 +242,7 @@ pub fn again_as_root(inside: &str) {
     let test_binary = std::env::current_exe().unwrap();
     // sudo clears the environment.
     let mut command = as_root("env");
+    command.arg([OsStr::new("PATH"), &search_path()].join(OsStr::new("=")));
     if super::tier::is_full() {
         command.arg("BOLTFS_TIER=full");
     }
@@ -288,6 +292,11 @@ pub fn processes_with(words: &[&OsStr]) -> Vec<i32> {
         words.iter().all(|word| arguments.contains(&word.as_encoded_bytes()))
     })
     .collect()
+}
+
+/// Sends SIGKILL to a process that may have exited already.
+pub fn kill_if_running(pid: i32) {
+    let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
 }
 
 /// Returns a free port on 127.0.0.1. No port is returned twice, so a stopped server can be

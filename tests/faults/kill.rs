@@ -9,10 +9,9 @@ use std::time::Duration;
 
 use rustix::io::Errno;
 
-use crate::common::case::Case;
-use crate::common::environment::new_command;
+use crate::common::case::{Case, signal};
 use crate::common::mount::boltfs;
-use crate::common::process::{WAIT_LIMIT, needs_root, run, wait_until};
+use crate::common::process::{WAIT_LIMIT, needs_root, wait_until};
 use crate::common::rng::seeded;
 use crate::common::{Mount, Node, Options, Oracle, Rng, TempDir, Tree};
 use operation::{Op, random_op};
@@ -127,7 +126,7 @@ fn run_until_killed(seed: u64, rng: &mut Rng, fsync: Fsync, after: KillAfter) ->
     }
     std::thread::sleep(Duration::from_micros(rng.below(60_000) as u64));
     for pid in mount.processes() {
-        run(new_command("kill").args(["-9", &pid.to_string()])).expect_success();
+        signal("KILL", &pid.to_string());
     }
     let script = script
         .recv_timeout(Duration::from_secs(60))

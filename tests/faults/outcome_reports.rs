@@ -7,7 +7,7 @@ use sha2::{Digest, Sha256};
 use crate::common::Oracle;
 use crate::common::case::{Case, assert_failed};
 use crate::common::fs::{bucket, database, tree, value};
-use crate::common::process::failure_status;
+use crate::common::process::{failure_status, needs_root};
 use crate::common::steps::at_each_step;
 
 /// Makes the database an etcd snapshot: a file that ends in its SHA-256.
@@ -59,7 +59,9 @@ fn a_failed_sync_of_a_copy_is_no_commit() {
 
 /// The last write is that of the meta page, and the last sync makes the meta page durable.
 #[test]
-fn a_disk_error_at_the_meta_page_is_reported_as_an_unknown_outcome() {
+fn a_disk_error_at_the_meta_page_is_reported_as_an_unknown_outcome_as_root() {
+    // Under an ordinary user's strace, `fusermount3` loses its set-user-ID bit and cannot mount.
+    needs_root!();
     for (command, status) in [("put db b/k /dev/null", 1), ("db mnt -- rm mnt/b/k", 125)] {
         for call in ["pwrite64", "fdatasync"] {
             let output = Case::new().sh(&format!(

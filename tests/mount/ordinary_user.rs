@@ -5,13 +5,19 @@ use std::fs;
 use crate::common::case::Case;
 use crate::common::process::{Output, needs_root};
 
-/// Makes /dev/fuse accessible to everyone, as on an ordinary system. Defines `user COMMAND`, which
-/// runs a command as the owner of the directory `user`, with `db` and `mnt` in it. A background
-/// job uses `$user COMMAND`, so that `$!` is the PID of the command and not of a subshell.
+/// Makes /dev/fuse accessible to everyone in a mount namespace, as on an ordinary system. The
+/// device gets a tmpfs of its own, because /tmp may be mounted with `nodev`.
+pub const FUSE_FOR_EVERYONE: &str = "
+mkdir devices
+mount -t tmpfs none devices
+mknod -m 666 devices/fuse c 10 229
+mount --bind devices/fuse /dev/fuse
+";
+
+/// Defines `user COMMAND`, which runs a command as the owner of the directory `user`, with `db` and
+/// `mnt` in it. A background job uses `$user COMMAND`, so that `$!` is the PID of the command and
+/// not of a subshell.
 const WITH_USER: &str = r#"
-mknod fuse c 10 229
-chmod 666 fuse
-mount --bind fuse /dev/fuse
 cp "$(command -v boltfs)" .
 mkdir user user/mnt
 mv db user/db
@@ -23,7 +29,12 @@ user() { $user "$@"; }
 
 #[track_caller]
 fn run_with_user(case: &Case, lines: &str) -> Output {
-    case.sh_in_namespace(&[WITH_USER, lines].concat()).expect_success()
+    run_with_fuse(case, &[WITH_USER, lines].concat())
+}
+
+#[track_caller]
+fn run_with_fuse(case: &Case, lines: &str) -> Output {
+    case.sh_in_namespace(&[FUSE_FOR_EVERYONE, lines].concat()).expect_success()
 }
 
 /// Defines `kill_and_recover [RUNNER...]`, which leaves a killed daemon stuck in the kernel, and
@@ -103,18 +114,16 @@ fn a_daemon_outside_the_user_namespace_is_recognised_as_root() {
 fn a_user_without_a_name_gets_a_reason_as_root() {
     needs_root!();
     let case = Case::new();
-    let output = case.sh_in_namespace(
+    let output = run_with_fuse(
+        &case,
         r#"
-        mknod fuse c 10 229
-        chmod 666 fuse
-        mount --bind fuse /dev/fuse
         cp "$boltfs" boltfs
         chmod 755 . boltfs
         chown -R 4321 .
         not setpriv --reuid=4321 --regid=4321 --clear-groups ./boltfs db mnt
         "#,
     );
-    let stderr = output.expect_success().stderr;
+    let stderr = output.stderr;
     assert!(stderr.contains("4321 is not in /etc/passwd"), "{stderr}");
     assert_eq!(stderr.matches("boltfs: ").count(), 1, "{stderr}");
 }
@@ -124,20 +133,16 @@ fn a_user_without_a_name_gets_a_reason_as_root() {
 fn a_fusermount3_that_is_not_setuid_is_reported_as_root() {
     needs_root!();
     let case = Case::new();
-    let output = case
-        .sh_in_namespace(
-            r#"
-            mknod fuse c 10 229
-            chmod 666 fuse
-            mount --bind fuse /dev/fuse
-            cp "$boltfs" "$(command -v fusermount3)" .
-            chmod 755 . boltfs fusermount3
-            chown -R nobody db mnt
-            not setpriv --reuid=nobody --regid=nogroup --clear-groups \
-                env "PATH=$PWD:$PATH" boltfs db mnt
-            "#,
-        )
-        .expect_success();
+    let output = run_with_fuse(
+        &case,
+        r#"
+        cp "$boltfs" "$(command -v fusermount3)" .
+        chmod 755 . boltfs fusermount3
+        chown -R nobody db mnt
+        not setpriv --reuid=nobody --regid=nogroup --clear-groups \
+            env "PATH=$PWD:$PATH" boltfs db mnt
+        "#,
+    );
     let expected = "chmod u+s \"$(command -v fusermount3)\"";
     assert!(output.stderr.contains(expected), "{output}");
 }
@@ -202,7 +207,7 @@ fn an_ordinary_user_is_told_which_permission_is_missing_as_root() {
         &case,
         "
         not user ./boltfs -o allow_other user/db user/mnt 2>&1
-        chmod 600 fuse
+        chmod 600 devices/fuse
         not user ./boltfs user/db user/mnt 2>&1
         chown 0 user/db
         chmod 644 user/db

@@ -22,8 +22,10 @@ fn options_and_help_are_accepted_in_any_position() {
     }
 }
 
+/// An ordinary user cannot nest mounts: `fusermount3` runs as root, who may not enter the outer one.
 #[test]
-fn a_nested_mount_must_be_unmounted_first() {
+fn a_nested_mount_must_be_unmounted_first_as_root() {
+    needs_root!();
     let case = Case::new();
     case.sh_ok(
         "

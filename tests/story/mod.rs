@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::common::etcd::{Etcd, restore};
+use crate::common::etcd::{Etcd, release, restore};
 use crate::common::process::free_url;
 use crate::common::{Edit, Mount, Options, Oracle, TempDir};
 
@@ -74,9 +74,13 @@ impl BrokenCluster {
         etcd.ask(&["put", "/registry/again", "writable"]);
         let database = etcd.database();
         etcd.kill();
-        let dead =
-            members_of(&database).into_iter().find(|(_, value)| value.contains(&self.dead_peer));
-        assert_eq!(dead, None, "the dead member was restored");
+        assert_eq!(self.dead_member_in(&database), None, "the dead member was restored");
+    }
+
+    /// Returns the ID of the dead member, if `database` lists that member.
+    fn dead_member_in(&self, database: &Path) -> Option<String> {
+        let mut members = members_of(database).into_iter();
+        members.find(|(_, value)| value.contains(&self.dead_peer)).map(|(id, _)| id)
     }
 }
 
@@ -96,6 +100,7 @@ fn members_of(database: &Path) -> Vec<(String, String)> {
         .collect()
 }
 
+// Quick tier: needs bbolt, etcd, fuse.
 #[test]
 fn removing_a_dead_member_restores_quorum() {
     let broken = BrokenCluster::new();
@@ -128,6 +133,7 @@ fn removing_a_dead_member_restores_quorum() {
     broken.assert_recovers(&broken.copy);
 }
 
+// Quick tier: needs bbolt, etcd, fuse.
 #[test]
 fn a_database_is_refused_while_etcd_runs_and_left_unchanged_afterwards() {
     let dir = TempDir::new("in-use");
@@ -192,20 +198,19 @@ fn etcd_starts_after_vim_has_saved_each_of_its_values() {
     broken.assert_recovers(&broken.copy);
 }
 
-/// The control experiment: without the edit the dead member survives the restore, and with the same
-/// edit made by bbolt it does not.
+/// The control experiment: without the edit the dead member survives the restore of etcd 3.4, and
+/// with the same edit made by bbolt it does not. Since 3.5, a restore clears the bucket itself.
 #[test]
 fn without_the_edit_the_dead_member_comes_back() {
     let broken = BrokenCluster::new();
     let peer = free_url();
     let data = broken.dir.join("unedited");
     restore(&broken.copy, &data, NAME, &peer);
-    let members = members_of(&data.join("member/snap/db"));
-    let dead = members.iter().find(|(_, value)| value.contains(&broken.dead_peer));
-    let (id, _) = dead.expect("a restore keeps bucket members as it was");
+    let survivor = broken.dead_member_in(&data.join("member/snap/db"));
+    assert_eq!(survivor.is_some(), release() == "3.4", "{survivor:?}");
 
-    let path = vec![b"members".to_vec()];
-    let edit = Edit::Delete { path, key: id.clone().into_bytes() };
+    let id = broken.dead_member_in(&broken.copy).expect("the copy has the dead member");
+    let edit = Edit::Delete { path: vec![b"members".to_vec()], key: id.into_bytes() };
     Oracle::shared().edit(&broken.copy, &[vec![edit]], Options::default()).unwrap();
     broken.assert_recovers(&broken.copy);
 }

@@ -6,7 +6,7 @@ use boltfs::bolt::Meta;
 
 use super::{Database, PAGE, advised_command, assert_output, boltfs, bucket, put, users};
 use crate::common::Tree;
-use crate::common::process::{Output, sh};
+use crate::common::process::{Output, needs_root, sh};
 
 /// Returns a database with a stale page, and its content one transaction earlier.
 fn with_stale_page() -> (Database, Tree) {
@@ -175,6 +175,7 @@ fn content_is_kept_and_called_unverified_after_a_lost_freelist() {
 // Proves D22.
 #[test]
 fn without_disk_space_for_the_original_a_repair_needs_force_as_root() {
+    needs_root!();
     let (db, before) = with_stale_page();
     let damaged = db.bytes();
     let disk_size = damaged.len() + 16 * PAGE;
@@ -186,9 +187,8 @@ fn without_disk_space_for_the_original_a_repair_needs_force_as_root() {
          boltfs repair small/db --force || cp small/db forced"
     );
     fs::write(db.directory.join("script"), lines).unwrap();
-    let sudo = if crate::common::process::is_root() { "" } else { "sudo -n" };
-    let line = format!("{sudo} unshare --mount bash -e -c '. ./script; chmod a+rw forced'");
-    assert_output(&sh(db.directory.path(), &line), 0, "the original is not kept");
+    let output = sh(db.directory.path(), "unshare --mount --propagation slave bash -e script");
+    assert_output(&output, 0, "the original is not kept");
     let refusal = fs::read_to_string(db.directory.join("refusal")).unwrap();
     let needed = format!("needs {} KiB", damaged.len() / 1024);
     assert!(refusal.contains(&needed), "{refusal}");

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use crate::common::case::{Case, assert_failed};
+use crate::common::process::needs_root;
 use crate::common::rng::seeded;
 
 /// Makes each form of backup from `db`. `rke1.zip` also has a state file.
@@ -363,6 +364,7 @@ sys.stdout.buffer.write(member.tobuf(tarfile.GNU_FORMAT))" | gzip >huge.tgz
 // Proves K128.
 #[test]
 fn too_little_space_is_refused_with_the_numbers_as_root() {
+    needs_root!();
     let output = case_with_backups().sh_in_namespace(
         "mkdir small
         mount -t tmpfs -o size=16k tmpfs small

@@ -10,6 +10,7 @@ use boltfs::etcd::tree::directories::{self, Directory, TreeNode};
 use boltfs::fs::program::names::{self, KeyKind};
 use boltfs::value::name::NameStyle;
 
+use crate::common::etcd::release;
 use crate::common::{Etcd, Fixture, Rng, TempDir};
 use crate::etcd::support::keys::{
     indexed_keys, open, save_snapshot, send_random_changes, served_keys_at, served_revision,
@@ -108,7 +109,7 @@ fn cluster_metadata_is_read_from_the_other_buckets() {
         panic!("one member: {:?}", cluster.members);
     };
     assert_eq!((&*member.name, &member.peer_urls), ("one", &vec![peer]));
-    assert_eq!(cluster.cluster_version.as_deref(), Some("3.4.0"));
+    assert_eq!(cluster.cluster_version, Some(format!("{}.0", release())));
 }
 
 #[test]

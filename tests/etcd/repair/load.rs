@@ -77,8 +77,7 @@ impl Source {
     ///
     /// `LIVE=1` runs the load instead, and `UPDATE=1` also saves the result as the fixture.
     pub fn saved_with_recent_wal(dirs: &DataDirs, seed: u64) -> Source {
-        let is_old = dirs.sh("etcd --version").contains("etcd Version: 3.4.");
-        let version = if is_old { "3.4" } else { "3.5" };
+        let version = crate::common::etcd::release();
         let root = env!("CARGO_MANIFEST_DIR");
         let fixture = format!("'{root}/tests/fixtures/etcd/load-{version}.tar.xz'");
         let is_update = env::var_os("UPDATE").is_some();

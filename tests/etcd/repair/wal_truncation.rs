@@ -82,7 +82,7 @@ fn only_the_damaged_entries_are_lost_and_the_repair_is_not_called_exact() {
 
     dirs.sh(&advised_command(&dirs, "check again"));
     let report = dirs.exits(1, "repair d --output earlier");
-    if dirs.sh("etcd --version").contains("etcd Version: 3.4.") {
+    if crate::common::etcd::release() == "3.4" {
         assert_eq!(dirs.keys_served("earlier").len(), 30);
     } else {
         // Later releases have counted their two new entries as applied, which hides the gap.

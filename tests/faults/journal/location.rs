@@ -29,11 +29,11 @@ fn fsync_fails_as_long_as_no_journal_can_be_written_as_root() {
          boltfs -f db mnt 2> stderr &
          pid=$!
          until mountpoint -q mnt; do sleep 0.01; done
-         $as_root chattr +i . 2> /dev/null || $as_root mount -o bind,ro . .
+         $as_root chattr +i .
          echo one > mnt/b/first
          synced mnt/b/k
          boltfs status mnt | grep journal
-         $as_root chattr -i . 2> /dev/null || $as_root umount .
+         $as_root chattr -i .
          synced mnt/b/l
          ls -A | grep journal$
          cat stderr

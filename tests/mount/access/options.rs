@@ -4,17 +4,15 @@ use std::fs;
 
 use crate::common::process::needs_root;
 use crate::mount::access::case;
+use crate::mount::ordinary_user::FUSE_FOR_EVERYONE;
 
 const NOTHING: &str = "";
 const READING: &str = "stat list read mmap getxattr listxattr control base relative reopen";
 const EVERYTHING: &str =
     "stat list read mmap getxattr listxattr control base relative reopen write create";
 
-/// Lets ordinary users mount, also with `allow_other`. Defines `as UID COMMAND`.
+/// Lets ordinary users mount with `allow_other`. Defines `as UID COMMAND`.
 const SETUP: &str = r#"
-mknod fuse c 10 229
-chmod 666 fuse
-mount --bind fuse /dev/fuse
 echo user_allow_other > fuse.conf
 mount --bind fuse.conf /etc/fuse.conf
 as() { setpriv --reuid=$1 --regid=$1 --clear-groups env PATH=/usr/bin:/bin "${@:2}"; }
@@ -37,7 +35,7 @@ const PERMISSIONS: [(&str, &str, &str, &str); 7] = [
 fn operations_that_work(owner: u32, allow: &str) -> Vec<[String; 3]> {
     let case = case();
     fs::write(case.join("attempts"), include_str!("options/attempts.py")).unwrap();
-    let mut script = format!("{SETUP}\nmkdir home; chown {owner} home mnt\n");
+    let mut script = format!("{FUSE_FOR_EVERYONE}{SETUP}\nmkdir home; chown {owner} home mnt\n");
     for (mode, options, command, _) in PERMISSIONS {
         script.push_str(&format!(
             "install -o {owner} -g {owner} -m {mode} orig home/db

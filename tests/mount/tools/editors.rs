@@ -347,7 +347,10 @@ as_everybody! {
         let mut vi = Terminal::start(&mount, "busybox vi cluster/clusterVersion");
         vi.wait_for("3.5.0").send_keys("rX:wq\r");
         vi.expect_exit();
-        mount.assert_pending(&["changed cluster/clusterVersion 5 5"]);
+        // The vi of BusyBox 1.37 adds a final newline, and that of 1.35 does not.
+        let has_newline = mount.sh("cat cluster/clusterVersion").ends_with('\n');
+        let note = if has_newline { " final newline left off" } else { "" };
+        mount.assert_pending(&[&format!("changed cluster/clusterVersion 5 5{note}")]);
         mount.expect_value("cluster/clusterVersion", "X.5.0");
         mount.commit();
     }

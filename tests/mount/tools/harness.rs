@@ -12,7 +12,8 @@ use std::time::{Duration, SystemTime};
 use crate::common::environment::new_command;
 use crate::common::mount::{BOLTFS, is_mounted};
 use crate::common::process::{
-    Output, WAIT_LIMIT, is_root, processes_with, run, run_within, script, wait_until,
+    Output, WAIT_LIMIT, is_root, kill_if_running, processes_with, run, run_within, script,
+    wait_until,
 };
 use crate::common::tree::{Edit, Tree};
 use crate::common::{Bulk, Options, Oracle, TempDir};
@@ -316,7 +317,7 @@ impl Drop for TestMount {
         if is_mounted(&point) {
             // Kill the daemon before unmounting, so that a failed test does not commit.
             for pid in processes() {
-                let _ = run(new_command("kill").args(["-9", &pid.to_string()]));
+                kill_if_running(pid);
             }
             let unmounted = run(new_command("fusermount3").args(["-u", "-z", "-q"]).arg(&point));
             if !unmounted.is_success() {

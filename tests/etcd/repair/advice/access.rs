@@ -19,7 +19,9 @@ fn debian_layout() -> DataDirs {
     dirs.sh("mkdir lib
          mv d lib/default
          cp \"$boltfs\" .
-         chmod 755 . lib boltfs");
+         # An ordinary user may not be able to reach the directory of etcd.
+         cp \"$(command -v etcd)\" etcd-program
+         chmod 755 . lib boltfs etcd-program");
     dirs
 }
 
@@ -30,7 +32,7 @@ fn count_keys_served_to_user(dirs: &DataDirs) -> Option<usize> {
     let report = dirs.sh(&format!(
         r"export ETCD_UNSUPPORTED_ARCH=$(dpkg --print-architecture) ETCDCTL_API=3
          rm -f user.log
-         {as_user} etcd --name one --data-dir lib/default {election} \
+         {as_user} ./etcd-program --name one --data-dir lib/default {election} \
              --listen-peer-urls {peer} --listen-client-urls {client} \
              --advertise-client-urls {client} >user.log 2>&1 &
          etcd=$!
