@@ -177,7 +177,7 @@ impl Etcd {
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
-            .expect("etcd runs: apt-get install etcd-server etcd-client");
+            .expect("scripts/bench has put an etcd on PATH");
         let etcd = Etcd { child, client };
         let is_ready = || {
             let mut health = etcdctl();

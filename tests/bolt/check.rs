@@ -3,6 +3,7 @@
 mod changed;
 mod command;
 mod fields;
+// Quick tier.
 mod findings;
 mod mutations;
 mod pathological_files;

@@ -118,6 +118,7 @@ fn first_edits() -> Vec<Edit> {
     vec![bucket, Edit::Put { path, key, value }]
 }
 
+// Quick tier: needs bbolt.
 #[test]
 fn db_and_bbolt_edit_the_same_file_in_turn() {
     let oracle = Oracle::shared();

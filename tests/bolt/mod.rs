@@ -4,6 +4,7 @@ mod assertions;
 mod check;
 mod compact;
 mod db;
+// Quick tier.
 mod fixtures;
 mod full_disk;
 mod live;

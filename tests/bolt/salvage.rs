@@ -216,6 +216,7 @@ fn filled_key_ranges_are_reported() {
 
 /// A deleted key appears in `lost+found` until its page is reused or the file is compacted.
 // Proves R4.
+// Quick tier: needs bbolt.
 #[test]
 fn deleted_keys_are_recovered_from_free_pages() {
     let directory = TempDir::new("deleted");
@@ -309,6 +310,7 @@ fn invalid_input_is_refused_with_a_reason() {
     assert_output(&output, 2, "a higher limit (ulimit -f)");
 }
 
+// Quick tier: needs bbolt.
 #[test]
 fn the_rest_of_a_truncated_file_is_salvaged() {
     let (directory, path) = Fixture::named("three-levels.db").copy();

@@ -1,7 +1,9 @@
 //! Random commits to an in-memory disk. After each one the content matches the model, the file
 //! follows the format, and no page of an older state was overwritten.
 
+// Quick tier: needs bbolt.
 mod interop;
+// Quick tier.
 mod limits;
 mod tree_shapes;
 

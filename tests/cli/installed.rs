@@ -4,9 +4,6 @@ mod completions;
 mod install;
 mod manual;
 
-use std::os::unix::fs::symlink;
-
-use crate::common::TempDir;
 use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::run;
@@ -44,20 +41,6 @@ fn the_scripts_have_a_help() {
             assert!(output.text().contains(&usage), "{output}");
         }
     }
-}
-
-/// With an almost empty `PATH`, packages are missing, and no program can change the machine.
-#[test]
-fn the_test_script_lists_its_changes() {
-    let dir = TempDir::new("plan");
-    for program in ["dirname", "nproc", "mktemp", "stat", "rm"] {
-        symlink(format!("/usr/bin/{program}"), dir.join(program)).unwrap();
-    }
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/test");
-    let output = run(new_command(script).arg("--plan").env("PATH", dir.path()));
-    let plan = output.expect_success().text();
-    let line = plan.lines().find(|line| line.contains("apt-get"));
-    assert!(line.is_some_and(|line| line.contains(" golang-go ")), "{plan}");
 }
 
 #[test]

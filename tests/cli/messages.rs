@@ -5,7 +5,7 @@
 //! stderr, and a nonzero exit status in brackets.
 //!
 //! After changing a message or adding a command line, update the snapshots:
-//! `UPDATE=1 cargo test --test suite cli::messages`
+//! `UPDATE=1 scripts/test --test suite cli::messages`
 
 use std::fs;
 use std::path::Path;
@@ -57,7 +57,7 @@ fn assert_matches_snapshot(command: &str) {
     let difference = expected.lines().zip(found.lines()).find(|(a, b)| a != b);
     assert!(
         expected == found,
-        "{}: the output differs. To accept it: UPDATE=1 cargo test --test suite cli::messages\n\
+        "{}: the output differs. To accept it: UPDATE=1 scripts/test --test suite cli::messages\n\
          expected: {}\nfound:    {}\nfull output:\n{found}",
         path.display(),
         difference.map_or("(another number of lines)", |(expected, _)| expected),

@@ -27,6 +27,8 @@ mod printer;
 #[path = "../released/program.rs"]
 mod released;
 #[cfg(feature = "mount")]
+mod scripts;
+#[cfg(feature = "mount")]
 mod suggestions;
 #[cfg(feature = "mount")]
 mod system_calls;

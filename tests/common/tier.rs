@@ -1,8 +1,7 @@
-//! The two tiers of the tests: the quick one (`cargo test`, `scripts/test`) and the full one
-//! (`scripts/test --all`).
+//! The two tiers of the tests: the quick one (`scripts/test`, with or without a filter) and the
+//! full one (`scripts/test --all`). CONTRIBUTING.md says which tests each tier runs.
 //!
-//! A test that only the full tier runs has `#[ignore = "slow: scripts/test --all"]`. A test that
-//! both run takes its size from [`scaled`], as `rng::seeded` does.
+//! A test takes its size from [`scaled`], as `rng::seeded` does.
 
 /// The quick tier runs one of this many cases.
 const FACTOR: usize = 10;

@@ -14,6 +14,7 @@ transcripts! {
     #[test]
     #[ignore = "slow: scripts/test --all"]
     lost_quorum: "2. Lost quorum",
+    // Quick tier: needs bbolt, etcd, fuse, jq.
     #[test]
     a_member_is_removed_from_a_copy: "3. Remove a member from a copied database",
     #[test]

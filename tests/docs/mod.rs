@@ -6,6 +6,7 @@ mod etcd_recovery;
 mod guide;
 mod kubernetes;
 mod programs;
+// Quick tier: needs bbolt, fuse, jq.
 mod readme;
 mod recipes;
 mod transcript;

@@ -3,7 +3,7 @@
 //! A transcript is a fenced block in the language `console`. A line that starts with `$ ` is a
 //! command, which lines that start with `> ` continue. The other lines are its stdout and stderr,
 //! and `(exit status N)` unless N is 0. A line `…` stands for any number of lines. To write the
-//! output into the page: `UPDATE=1 cargo test --test suite docs:: -- --include-ignored`
+//! output into the page: `UPDATE=1 scripts/test --test suite docs:: -- --include-ignored`
 //!
 //! The transcripts of one `## ` section run in one bash, in a new directory with a copy of
 //! `examples/`. A comment `<!-- before: LINE -->` or `<!-- after: LINE -->` runs LINE at its place,

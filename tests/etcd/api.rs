@@ -4,6 +4,7 @@
 mod client;
 mod lifecycle;
 mod reads;
+// Quick tier.
 mod selectors;
 mod startup;
 mod versions;

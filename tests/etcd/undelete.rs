@@ -2,6 +2,7 @@
 
 mod history;
 mod incidents;
+// Quick tier: needs etcd.
 mod keys;
 mod neighbours;
 mod objects;

@@ -5,6 +5,7 @@ use crate::common;
 mod auth;
 mod continuity;
 mod differential;
+// Quick tier: needs etcd.
 mod edit;
 mod encode;
 mod failed_requests;

@@ -8,6 +8,7 @@ mod free_pages;
 mod messages;
 mod misplaced_key;
 mod page_count;
+// Quick tier: needs bbolt, fuse.
 mod truncated_file;
 
 use std::collections::BTreeMap;

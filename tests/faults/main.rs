@@ -6,6 +6,7 @@ mod common;
 mod corruption;
 mod external_writes;
 mod journal;
+// Quick tier: needs bbolt, fuse.
 mod kill;
 mod lost_commit;
 mod outcome_reports;
@@ -15,6 +16,7 @@ mod resource_limits;
 mod slow_disk;
 mod syscall_errors;
 mod truncation;
+// Quick tier: needs bbolt.
 mod writer_corruption;
 
 use crate::common::case::assert_failed;

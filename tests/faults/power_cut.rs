@@ -323,6 +323,7 @@ fn every_power_cut_leaves_the_old_content_or_the_new() {
 }
 
 /// Tests the test: a writer that omits a sync, or writes the meta page first, must fail it.
+// Quick tier.
 #[test]
 fn a_writer_without_syncs_is_detected() {
     type Sabotage = fn(Vec<Op>) -> Vec<Op>;
@@ -393,6 +394,7 @@ fn options_reusing(free: Option<&FreePages>) -> CommitOptions<'_> {
 
 /// A commit based on the older state leaves the newest state, the new one, or, if its meta page is
 /// torn, the older one. Neither it nor a second commit overwrites a page of the newest state.
+// Quick tier.
 #[test]
 fn a_commit_on_the_older_state_survives_power_cuts() {
     let mut states = 0;

@@ -1,15 +1,19 @@
 //! Objects of a real kube-apiserver: decoding, and round trips through YAML and JSON.
 
 mod cbor;
+// Quick tier.
 mod custom_resources;
 mod encryption;
 mod manifests;
+// Quick tier.
 mod manual_edits;
 mod prefixes;
 mod records;
 mod redact;
 mod replace;
+// Quick tier.
 mod server_fields;
+// Quick tier.
 mod yaml_input;
 
 use std::collections::BTreeMap;

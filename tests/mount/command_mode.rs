@@ -11,6 +11,7 @@ use crate::common::case::{Case, assert_failed};
 use crate::common::process::script;
 
 // Proves T29.
+// Quick tier: needs bbolt.
 #[test]
 fn edits_are_committed_only_if_the_command_succeeds() {
     let case = Case::new();

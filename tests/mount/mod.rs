@@ -9,6 +9,7 @@ mod fixtures;
 mod fstab;
 mod identity;
 mod kernel_cache;
+// Quick tier: needs bbolt, fuse.
 mod lifecycle;
 mod lock_holder;
 mod options;
@@ -17,11 +18,13 @@ mod path_names;
 mod posix;
 mod prefetch;
 mod races;
+// Quick tier: needs bbolt, fuse.
 mod random_edits;
 mod refusals;
 mod salvage;
 mod snapshot;
 mod startup;
 mod syslog;
+// Quick tier: needs bbolt, fuse.
 mod system_calls;
 mod tools;

@@ -5,4 +5,5 @@ mod meta;
 mod names;
 mod output_and_backup;
 mod output_journal;
+// Quick tier: needs bbolt, fuse.
 mod strict;

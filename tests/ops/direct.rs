@@ -46,6 +46,7 @@ fn ls_json_prints_exact_values() {
 }
 
 // Proves U1.
+// Quick tier: needs bbolt.
 #[test]
 fn each_edit_command_commits_one_transaction() {
     let case = Case::rich();
@@ -80,6 +81,7 @@ fn each_edit_command_commits_one_transaction() {
 }
 
 // Proves U1.
+// Quick tier: needs bbolt.
 #[test]
 fn a_command_that_fails_changes_nothing() {
     let case = Case::rich();
@@ -120,6 +122,7 @@ fn a_command_that_fails_changes_nothing() {
 }
 
 // Proves T14.
+// Quick tier: needs bbolt.
 #[test]
 fn a_dry_run_changes_nothing() {
     let case = Case::rich();
@@ -130,6 +133,7 @@ fn a_dry_run_changes_nothing() {
 }
 
 // Proves U1.
+// Quick tier: needs bbolt.
 #[test]
 fn output_and_backup_preserve_the_original() {
     let case = Case::rich();

@@ -1,6 +1,7 @@
 //! `boltfs dump` and `boltfs load`, verified by bbolt.
 
 mod fixtures;
+// Quick tier.
 mod lines;
 mod load;
 mod refusals;

@@ -5,4 +5,3 @@ mod environment;
 mod messages;
 mod semantics;
 mod sources;
-mod tiers;

@@ -10,9 +10,13 @@
 //! | c657931 | 0.3.0 | `0.3.0`: also a dump, and format 3 of exports |
 //! | 63d6d7b | 0.4.0 | `0.4.0`: its journal and export have `--values json` and an edited gob value |
 
+// Quick tier: needs bbolt.
 mod dumps;
+// Quick tier: needs bbolt, jq.
 mod exports;
+// Quick tier.
 mod flags;
+// Quick tier: needs bbolt, fuse.
 #[cfg(feature = "mount")]
 mod journals;
 #[cfg(feature = "mount")]

@@ -447,6 +447,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs CAP_SYS_ADMIN or fusermount3: scripts/test --all"]
     fn unmounting_a_plain_directory_reports_not_mounted() {
         let refused = unmount(Path::new("/proc/self"), UnmountMode::Plain).unwrap_err();
         assert_eq!(refused, Refused::NotMounted);

@@ -65,6 +65,7 @@ fn writes_that_the_database_counts_as_applied_but_lacks_come_from_the_wal() {
     }
 }
 
+// Quick tier: needs etcd.
 #[test]
 fn a_wal_that_etcd_has_recreated_is_replaced() {
     let (dirs, source, d) = small_etcd(Whole);

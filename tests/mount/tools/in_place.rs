@@ -15,6 +15,7 @@ const WARNINGS: [(&str, &str); 8] = [
 ];
 
 as_everybody! {
+    // Quick tier: needs bbolt, fuse.
     fn sed_in_place(user) {
         let mut mount = TestMount::new(user);
         mount.sh(&format!("sed -i s/10.0.0.12/10.0.0.99/ {PATH_A}"));
@@ -68,6 +69,7 @@ as_everybody! {
     }
 
     // Proves V5.
+    // Quick tier: needs bbolt, fuse, jq.
     fn jq_and_a_temporary_file(user) {
         let mut mount = TestMount::new(user);
         // Use a temporary file in the mount, one outside, and a shell variable.
@@ -121,6 +123,7 @@ as_everybody! {
     }
 
     // Proves F2.
+    // Quick tier: needs bbolt, fuse.
     fn redirections(user) {
         let mut mount = TestMount::new(user);
         mount.sh("echo 3.4.27 >cluster/clusterVersion");
@@ -325,6 +328,7 @@ as_everybody! {
 
     /// A value that is no longer valid JSON is stored as written, with a warning.
     // Proves V6.
+    // Quick tier: needs bbolt, fuse.
     fn broken_json(user) {
         let mut mount = TestMount::new(user);
         mount.sh(&format!("sed -i '$d' {PATH_A}"));
