@@ -17,7 +17,7 @@ use boltfs::fs::vfs::{Vfs, VfsOptions};
 
 use crate::common::build::{Build, paged, plain};
 use crate::common::commits::findings;
-use crate::common::rng::{Rng, runs_all_cases, seeded};
+use crate::common::rng::{Floor, Rng, assert_floor, seeded};
 use crate::common::staged::{Item, Staged};
 use crate::common::{TempDir, Tree};
 
@@ -167,10 +167,9 @@ fn truncated_pages_are_never_committed() {
         }
         fs::remove_file(&path).unwrap();
     });
-    println!("{refused} refused, {committed} committed, {unknown} not known");
-    if runs_all_cases() {
-        assert!(refused > 50 && committed > 30 && unknown > 5);
-    }
+    assert_floor("refused commits", refused, Floor { quick: 4, full: 51 });
+    assert_floor("successful commits", committed, Floor { quick: 2, full: 31 });
+    assert_floor("unknown outcomes", unknown, Floor { quick: 1, full: 6 });
 }
 
 /// Walks the file system. Returns the content of each readable file by path, and the error count.
@@ -213,6 +212,7 @@ fn walk(vfs: &Vfs) -> (Vec<(String, Vec<u8>)>, usize) {
 #[ignore = "slow: scripts/test --all"]
 fn the_rest_of_a_shrinking_file_is_served() {
     let dir = TempDir::new("shrink");
+    let mut compared = 0;
     seeded(0xccbc_adba_8e0a, 6, |seed, rng| {
         let path = dir.join(&format!("{seed}.db"));
         create_random_database(rng, &path, 4096);
@@ -224,6 +224,14 @@ fn the_rest_of_a_shrinking_file_is_served() {
         assert!(errors == 0 && original.len() > 50);
         let original: std::collections::BTreeMap<_, _> = original.into_iter().collect();
         let should_stop = AtomicBool::default();
+        // The walkers may never be scheduled, and find nothing once the root page is lost. So the
+        // truncating thread reads each file by its inode, as a process with an open file does.
+        let child = |dir, name: &str| vfs.lookup(dir, name.as_bytes()).unwrap().ino;
+        let inodes: Vec<_> = original
+            .keys()
+            .map(|path| (path, path.split('/').skip(1).fold(Ino::ROOT, child)))
+            .collect();
+        let mut served = Vec::new();
         std::thread::scope(|scope| {
             for _ in 0..2 {
                 scope.spawn(|| {
@@ -240,15 +248,25 @@ fn the_rest_of_a_shrinking_file_is_served() {
                 current_len -= rng.range(1, 9000) as u64;
                 other.set_len(current_len).unwrap();
                 std::thread::sleep(Duration::from_millis(2));
+                for &(path, ino) in &inodes {
+                    if let Ok(bytes) = vfs.read(ino, 0, 1 << 20, <[u8]>::to_vec) {
+                        served.push((path, bytes));
+                    }
+                }
             }
             should_stop.store(true, Ordering::Relaxed);
         });
+        for (path, bytes) in &served {
+            assert_eq!(original.get(*path), Some(bytes), "{path}");
+        }
+        compared += served.len();
         let (left, errors) = walk(&vfs);
         assert!(errors > 0, "something is gone");
         assert!(left.len() < original.len());
         assert!(vfs.create(Ino::ROOT, b"x", 0o600, 0, 0).is_err());
         assert!(vfs.mkdir(Ino::ROOT, b"x", 0o700, 0, 0).is_err());
     });
+    assert_floor("files read after a truncation", compared, Floor { quick: 200, full: 2000 });
 }
 
 #[test]

@@ -45,6 +45,9 @@ fn status_matches_the_running_etcd() {
     let mut rng = Rng::new(29);
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     send_random_changes(&etcd, &mut rng, 20);
+    // The random deletions may all miss.
+    etcd.ask(&["put", "/deleted", "1"]);
+    etcd.ask(&["del", "/deleted"]);
     let (keys, revision) = served_state(&etcd);
     etcd.ask(&["compact", &(revision - 5).to_string()]);
     let file = dir.join("snapshot.db");

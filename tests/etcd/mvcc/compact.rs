@@ -144,6 +144,9 @@ fn the_command_compacts_in_place_into_a_copy_or_as_a_dry_run() {
     let mut rng = Rng::new(41);
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     send_random_changes(&etcd, &mut rng, 30);
+    // The random deletions may all miss.
+    etcd.ask(&["put", "/deleted", "1"]);
+    etcd.ask(&["del", "/deleted"]);
     let (keys, revision) = served_state(&etcd);
     let file = dir.join("snapshot.db");
     save_snapshot(&etcd, &file);
