@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use crate::common::case::{Case, while_in_use};
-use crate::common::rng::seeded;
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::{Node, Options, Oracle, Rng, Tree};
 
 /// The command as `--help` lists it, and its arguments.
@@ -139,6 +139,7 @@ fn random_path(rng: &mut Rng, listed: &[&str]) -> String {
 // Proves R7.
 #[test]
 fn a_copy_of_the_paths_alone_gives_the_same_output() {
+    let mut with_output = 0;
     seeded(6500, 10, |_, rng| {
         let bucket = |rng: &mut Rng, name: &str| (name.into(), Node::Bucket(random_bucket(rng, 2)));
         let tree =
@@ -167,8 +168,10 @@ fn a_copy_of_the_paths_alone_gives_the_same_output() {
             let stderr = copied.stderr.replace(" --snapshot", "");
             assert_eq!((copied.code(), &stderr), (idle.code(), &idle.stderr), "{arguments:?}");
             assert!(copied.stdout == idle.stdout, "{arguments:?}");
+            with_output += usize::from(copied.is_success() && !copied.stdout.is_empty());
         }
     });
+    assert_floor("commands with output", with_output, Floor { quick: 8, full: 80 });
 }
 
 // Proves R7, R22.

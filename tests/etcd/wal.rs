@@ -1,6 +1,7 @@
 //! etcd's WAL, which after a crash has the writes that the database lacks.
 
 use crate::common;
+use crate::common::rng::{Floor, assert_floor, seeded};
 
 mod auth;
 mod continuity;
@@ -9,6 +10,7 @@ mod differential;
 mod edit;
 mod encode;
 mod failed_requests;
+#[allow(dead_code)]
 #[path = "../fuzz/src/wal.rs"]
 mod fuzzed;
 pub mod history;
@@ -29,8 +31,12 @@ mod undelete;
 
 #[test]
 fn reading_arbitrary_bytes_as_a_wal_never_panics() {
-    common::rng::seeded(0x882b_7271_876d, 300, |_, rng| {
-        let length = rng.range(1, 2000);
-        fuzzed::run(&rng.bytes(length));
+    let mut replayed = 0;
+    seeded(0x882b_7271_876d, 3000, |_, rng| {
+        // Long inputs almost never give a replay with writes.
+        let max_length = *rng.pick(&[40, 2000]);
+        let length = rng.range(1, max_length);
+        replayed += usize::from(fuzzed::verify(&rng.bytes(length)));
     });
+    assert_floor("replays with writes", replayed, Floor { quick: 3, full: 30 });
 }

@@ -18,7 +18,7 @@ use boltfs::bolt::{
 
 use crate::common::commits::{findings, pages};
 use crate::common::disk::{MemDisk, Op};
-use crate::common::rng::{Rng, runs_all_cases, seeded};
+use crate::common::rng::{Floor, Rng, assert_floor, seeded};
 use crate::common::staged::{Item, Staged};
 use crate::common::{Options, Oracle, TempDir, Tree};
 use states::State;
@@ -315,11 +315,15 @@ fn every_power_cut_leaves_the_old_content_or_the_new() {
         case.tree = old;
     });
     println!("{counters:?}");
-    if runs_all_cases() {
-        assert!(counters.states >= 20_000, "{counters:?}");
-        assert!(counters.old > 1000 && counters.new > 1000, "{counters:?}");
-        assert!(counters.by_bbolt > 400 && counters.written_by_bbolt > 50, "{counters:?}");
-    }
+    assert_floor("states", counters.states, Floor { quick: 1500, full: 20_000 });
+    assert_floor("old states", counters.old, Floor { quick: 100, full: 1001 });
+    assert_floor("new states", counters.new, Floor { quick: 100, full: 1001 });
+    assert_floor("states read by bbolt", counters.by_bbolt, Floor { quick: 30, full: 401 });
+    assert_floor(
+        "states written by bbolt",
+        counters.written_by_bbolt,
+        Floor { quick: 3, full: 51 },
+    );
 }
 
 /// Tests the test: a writer that omits a sync, or writes the meta page first, must fail it.

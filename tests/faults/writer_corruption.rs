@@ -9,7 +9,7 @@ use crate::common::build::{Build, paged, plain};
 use crate::common::commits::{Db, findings};
 use crate::common::disk::MemDisk;
 use crate::common::read::{Reading, read, show};
-use crate::common::rng::{Rng, seeded};
+use crate::common::rng::{Floor, Rng, assert_floor, seeded};
 use crate::common::staged::{Item, Staged};
 use crate::common::{Fixture, Node, Oracle, TempDir, Tree};
 use boltfs::bolt::check::{Kind, Report};
@@ -122,6 +122,8 @@ fn is_small_enough(reading: &Reading) -> bool {
 fn commits_to_any_fixture_lose_nothing() {
     let dir = TempDir::new("damage");
     let oracle = Oracle::shared();
+    let mut committed = 0;
+    let mut by_bbolt = 0;
     for fixture in Fixture::all() {
         let file = fixture.copy_to(dir.path());
         let bytes = fs::read(&file).unwrap();
@@ -143,6 +145,7 @@ fn commits_to_any_fixture_lose_nothing() {
                 Outcome::Committed(bytes) if passes_bbolt_check && seed % 5 == 0 => {
                     fs::write(&file, &bytes).unwrap();
                     oracle.assert_sound(&file);
+                    by_bbolt += 1;
                     let found = read(&open(&bytes).unwrap()).tree;
                     let has_root_keys = found.nodes.values().any(|n| matches!(n, Node::Value(_)));
                     if !has_root_keys {
@@ -152,11 +155,14 @@ fn commits_to_any_fixture_lose_nothing() {
                 Outcome::Committed(_) => {}
             }
         }
+        committed += seeds as usize - refused.len();
         if !refused.is_empty() {
             println!("    {} of {seeds} refused: {}", refused.len(), refused[0]);
         }
         assert!(refused.is_empty() || class == "corrupt", "{}: {refused:?}", fixture.name());
     }
+    assert_floor("commits to fixtures", committed, Floor { quick: 2000, full: 2000 });
+    assert_floor("commits checked by bbolt", by_bbolt, Floor { quick: 200, full: 200 });
 }
 
 /// A bucket lies above the high-water mark, as under an older or a wrong meta page. A commit must
@@ -306,5 +312,6 @@ fn mutations_lose_nothing() {
             }
         }
     });
-    println!("{committed} committed, {refused} refused, {unopened} not opened");
+    println!("{refused} refused, {unopened} not opened");
+    assert_floor("commits to mutated files", committed, Floor { quick: 80, full: 800 });
 }

@@ -8,7 +8,7 @@ use boltfs::fs::overlay::Ino;
 use boltfs::fs::vfs::{RenameMode, SetXattr, VfsOptions};
 
 use crate::common::fs::{Fs, bucket, database, options, tree, value};
-use crate::common::rng::{Rng, seeded};
+use crate::common::rng::{Floor, Rng, assert_floor, seeded};
 
 /// The content of each path. That of a directory is its sequence number.
 type View = BTreeMap<String, Vec<u8>>;
@@ -68,9 +68,10 @@ impl Recorder {
     }
 
     /// Replays each prefix of the journal, and compares the result with the recorded state.
-    fn verify(&self) {
+    /// Returns the number of prefixes that were replayed.
+    fn verify(&self) -> usize {
         let Some(journal) = self.fs.journal() else {
-            return;
+            return 0;
         };
         let journal = journal.bytes();
         let database = self.fs.disk.bytes();
@@ -100,6 +101,7 @@ impl Recorder {
                 difference(view, acknowledged)
             );
         }
+        views_by_len.len()
     }
 }
 
@@ -166,6 +168,7 @@ fn sample_database() -> Vec<u8> {
 // Proves T36.
 #[test]
 fn any_prefix_of_a_journal_gives_the_acknowledged_state() {
+    let mut replayed = 0;
     seeded(0x4117_a5f4_7985, 30, |_, rng| {
         let mut recorder = Recorder::new(Fs::over(sample_database(), raw_options()), "");
         let mut open = Vec::new();
@@ -174,7 +177,7 @@ fn any_prefix_of_a_journal_gives_the_acknowledged_state() {
                 run_random_operation(&recorder.fs, rng, &["p", "q", "q/d", "p/c"], &mut open);
                 recorder.record();
             }
-            recorder.verify();
+            replayed += recorder.verify();
             match rng.below(4) {
                 0 => {
                     recorder.fs.vfs.discard().unwrap();
@@ -189,6 +192,7 @@ fn any_prefix_of_a_journal_gives_the_acknowledged_state() {
             }
         }
     });
+    assert_floor("replayed prefixes", replayed, Floor { quick: 20, full: 200 });
 }
 
 // Proves T36.
@@ -196,6 +200,7 @@ fn any_prefix_of_a_journal_gives_the_acknowledged_state() {
 fn any_prefix_of_a_journal_gives_the_acknowledged_etcd_keys() {
     const TOP: &str = ".etcd/cut";
     let sample = include_bytes!("../fixtures/etcd-sample.db");
+    let mut replayed = 0;
     seeded(0x82cd_02e6_aaea, 6, |_, rng| {
         let mut fs = Fs::over(sample.to_vec(), options());
         fs.mkdir(TOP).unwrap();
@@ -213,9 +218,10 @@ fn any_prefix_of_a_journal_gives_the_acknowledged_etcd_keys() {
                 run_random_operation(&recorder.fs, rng, &dirs, &mut open);
                 recorder.record();
             }
-            recorder.verify();
+            replayed += recorder.verify();
             recorder.fs.try_commit().unwrap();
             recorder.reset();
         }
     });
+    assert_floor("replayed prefixes", replayed, Floor { quick: 3, full: 20 });
 }

@@ -14,7 +14,7 @@ use boltfs::value::object::{MapMember, Node, Value};
 
 use super::{fixture_values, mutate};
 use crate::common::mount::boltfs;
-use crate::common::rng::seeded;
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::{Mount, Rng, TempDir};
 use crate::etcd::support::keys::{live_values, open, unpack};
 
@@ -226,6 +226,7 @@ fn random_node(rng: &mut Rng, depth: usize) -> Node {
 #[test]
 fn any_value_round_trips_through_cbor_and_damage_never_panics() {
     let gadgets: Vec<Vec<u8>> = gadgets().into_values().collect();
+    let mut readable = 0;
     seeded(0x4611_fca8_e309, 500, |_, rng| {
         let node = random_node(rng, 0);
         let stored = cbor::write(&node).unwrap();
@@ -240,6 +241,8 @@ fn any_value_round_trips_through_cbor_and_damage_never_panics() {
             assert_eq!(save(text.as_bytes(), Some(&damaged)), Ok(Saved::Same), "{text}");
             let stored = cbor::write(&node).unwrap();
             assert_eq!(cbor::read(&stored), Ok(node));
+            readable += 1;
         }
     });
+    assert_floor("damaged objects that are readable", readable, Floor { quick: 2, full: 25 });
 }

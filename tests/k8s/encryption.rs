@@ -11,7 +11,7 @@ use boltfs::k8s::encryption::{DecryptError, ENCRYPTED, EncryptionKeys};
 use sha2::{Digest, Sha256};
 
 use crate::common::TempDir;
-use crate::common::rng::seeded;
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::etcd::support::keys::{open, unpack};
 
 /// Reads a file of the encryption fixtures.
@@ -244,6 +244,8 @@ fn a_new_object_is_encrypted_with_the_key_that_the_server_would_use() {
 fn decryption_never_panics_and_detects_changes_to_authenticated_ciphertext() {
     let keys = read_key_file("providers.keys.yaml");
     let stored = recorded_values("damaged");
+    let mut round_trips = 0;
+    let mut detected = 0;
     seeded(0x3b6b_7ac6_4d2e, 5000, |_, rng| {
         let value = &stored[rng.below(stored.len())];
         let mut bytes = value.stored.clone();
@@ -259,11 +261,15 @@ fn decryption_never_panics_and_detects_changes_to_authenticated_ciphertext() {
         if let Ok(text) = &decrypted {
             let encrypted = keys.encrypt(value.key.as_bytes(), text, Some(&bytes));
             assert_eq!(encrypted.as_deref(), Ok(&bytes[..]), "{}", value.key);
+            round_trips += 1;
         }
         // aescbc is not authenticated, so it cannot detect a change.
         let is_authenticated = ["aesgcm", "secretbox"].contains(&&*value.provider);
         if bytes != value.stored && is_authenticated && bytes.starts_with(ENCRYPTED) {
             assert!(decrypted.is_err(), "{}", value.key);
+            detected += 1;
         }
     });
+    assert_floor("round trips", round_trips, Floor { quick: 80, full: 800 });
+    assert_floor("detected changes", detected, Floor { quick: 40, full: 400 });
 }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::common::rng::seeded;
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::targets;
 
 #[test]
@@ -12,6 +12,7 @@ fn mutated_values_and_edits_round_trip_or_are_refused() {
     let read = |entry: std::io::Result<fs::DirEntry>| fs::read(entry.unwrap().path()).unwrap();
     let mut inputs: Vec<_> = fs::read_dir(corpus).unwrap().map(read).collect();
     inputs.sort();
+    let mut shown = 0;
     seeded(0xdb70_d55f_a33c, 5000, |_, rng| {
         let mut input = rng.pick(&inputs).clone();
         for _ in 0..rng.range(1, 3) {
@@ -22,6 +23,7 @@ fn mutated_values_and_edits_round_trip_or_are_refused() {
                 _ => *rng.pick(b"\"{}[],:-0.e\n\0"),
             };
         }
-        targets::values::run(&input);
+        shown += usize::from(targets::values::verify(&input));
     });
+    assert_floor("values shown as JSON", shown, Floor { quick: 100, full: 1000 });
 }

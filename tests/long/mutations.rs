@@ -13,6 +13,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::common::fs::{Fs, bucket, tree, value};
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::{Fixture, Rng};
 use crate::targets::commit::{Outcome, mount_and_edit};
 use crate::targets::input::Input;
@@ -162,7 +163,7 @@ fn nothing_readable_is_lost_by_50_000_mutations_of_sound_databases() {
     let work = |thread: usize| {
         let mut stats = Stats::default();
         let cases = MUTATIONS / THREADS;
-        crate::common::rng::seeded((thread * cases) as u64, cases, |seed, rng| {
+        seeded((thread * cases) as u64, cases, |seed, rng| {
             let among = if rng.one_in(LARGE_INTERVAL) { &large } else { &small };
             let fixture = *rng.pick(among);
             let input = random_input(rng, fixture);
@@ -187,14 +188,14 @@ fn nothing_readable_is_lost_by_50_000_mutations_of_sound_databases() {
         }
     });
     stats.print("mutations of sound databases");
-    if stats.cases == MUTATIONS {
-        assert!(stats.committed > MUTATIONS / 4, "hardly anything was committed");
-        assert!(
-            stats.refused.values().sum::<usize>() > MUTATIONS / 1000,
-            "hardly anything was refused"
-        );
-        assert!(stats.too_large < MUTATIONS / 100, "too many cases were skipped");
-    }
+    let refused = stats.refused.values().sum();
+    assert_floor(
+        "commits",
+        stats.committed,
+        Floor { quick: MUTATIONS / 40, full: MUTATIONS / 4 + 1 },
+    );
+    assert_floor("refusals", refused, Floor { quick: 5, full: MUTATIONS / 1000 + 1 });
+    assert!(stats.too_large < stats.cases.max(MUTATIONS) / 100, "too many cases were skipped");
 }
 
 #[test]
@@ -219,6 +220,7 @@ fn nothing_readable_is_lost_by_edits_of_any_fixture() {
         }
     }
     stats.print("edits of fixtures");
+    assert_floor("commits to fixtures", stats.committed, Floor { quick: 2000, full: 2000 });
 }
 
 /// Committed content is immutable, so a truncation copies the part that remains, and no more.

@@ -4,7 +4,7 @@ use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
 use boltfs::value::codec::protobuf::{put_bytes, put_number};
 
-use crate::common::rng::seeded;
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::growth::run_within_limit;
 use crate::targets;
 use crate::targets::proto;
@@ -14,10 +14,12 @@ const SIZE: usize = 16 << 20;
 
 #[test]
 fn random_damage_invents_no_entry_and_hides_no_intact_one() {
+    let mut verified = 0;
     seeded(0x521d_05cb_0c88, 10_000, |_, rng| {
         let len = rng.range(20, 300);
-        targets::wal_damage::run(&rng.bytes(len));
+        verified += usize::from(targets::wal_damage::verify(&rng.bytes(len)));
     });
+    assert_floor("damaged WALs verified", verified, Floor { quick: 80, full: 800 });
 }
 
 fn entry(index: u64) -> Vec<u8> {

@@ -8,7 +8,7 @@ use boltfs::value::name::{NameStyle, Parent};
 
 use crate::common::case::Case;
 use crate::common::fs::{options, tree, value};
-use crate::common::rng::seeded;
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::{Fs, Node, Options, Oracle, Rng, Tree};
 use crate::ops::assert_refused;
 
@@ -27,6 +27,7 @@ fn random_patterns_match_as_in_bash() {
     let case = Case::new();
     let names = ["a", "b", "ab", "é", "^", "!", "[", "]", "[a", "a]", "*", "[]", "-"];
     let parts = ["a", "é", "*", "*", "?", "[", "[", "]", "]", "^", "!", "[a-c]", "[^a]"];
+    let mut matched = 0;
     seeded(0xba54, 30, |_, rng| {
         let mut script = format!(
             "LC_ALL=C.UTF-8; try() {{ for n in '{}'; do
@@ -43,9 +44,11 @@ fn random_patterns_match_as_in_bash() {
                 expected.extend(matches.map(|name| format!("{typed} {name}\n")));
             }
         }
+        matched += expected.lines().count();
         fs::write(case.join("expected"), expected).unwrap();
         case.sh_ok(&format!("({script}) | diff - expected"));
     });
+    assert_floor("matches compared with bash", matched, Floor { quick: 400, full: 4000 });
 }
 
 fn random_key(rng: &mut Rng) -> Vec<u8> {

@@ -2,7 +2,7 @@
 
 use crate::common::commits::{Db, findings};
 use crate::common::disk::MemDisk;
-use crate::common::rng::seeded;
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::staged::Staged;
 use crate::common::tree::Tree;
 use boltfs::bolt::check::{Severity, check_changed, check_changed_since};
@@ -14,6 +14,7 @@ const PAGE: usize = 512;
 // Proves T65.
 #[test]
 fn corruption_in_new_pages_is_found() {
+    let mut found = 0;
     seeded(0xd4e1_1237_773f, 150, |_, rng| {
         let mut db = Db {
             disk: MemDisk::new(empty_database(PAGE as u32)),
@@ -53,7 +54,9 @@ fn corruption_in_new_pages_is_found() {
             assert!(since == changed, "byte {at}: {since:?}, {changed:?}");
             if full.findings.count(Severity::Error) > 0 {
                 assert!(changed.is_err(), "byte {at}: {texts:#?}");
+                found += 1;
             }
         }
     });
+    assert_floor("corruptions found", found, Floor { quick: 40, full: 400 });
 }

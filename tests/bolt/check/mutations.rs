@@ -7,7 +7,7 @@ use boltfs::bolt::check::Severity;
 use boltfs::bolt::{Bucket, Cursor, Snapshot};
 
 use super::{check_consistently, findings_text, open, read};
-use crate::common::rng::{runs_all_cases, seeded};
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::{Fixture, Oracle, Rng, TempDir};
 
 /// The total number of mutated files.
@@ -167,10 +167,9 @@ fn the_check_finds_every_error_that_bbolt_finds() {
             }
         }
     });
-    println!("{verdicts:?}, {checked_by_bbolt} also checked by bbolt");
-    if runs_all_cases() {
-        for verdict in ["refused", "errors", "warnings", "sound"] {
-            assert!(verdicts.contains_key(verdict), "no mutation was {verdict}: {verdicts:?}");
-        }
+    for verdict in ["refused", "errors", "warnings", "sound"] {
+        let count = verdicts.get(verdict).copied().unwrap_or(0);
+        assert_floor(&format!("verdicts {verdict:?}"), count, Floor { quick: 1, full: 10 });
     }
+    assert_floor("files checked by bbolt", checked_by_bbolt, Floor { quick: 80, full: 800 });
 }

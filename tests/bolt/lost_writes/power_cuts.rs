@@ -8,7 +8,7 @@ use boltfs::bolt::{Map, OpenOptions, Snapshot};
 
 use super::workloads::{Commit, PAGE, Workload, distance, record};
 use super::{advised_command, boltfs};
-use crate::common::rng::seeded;
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::tier::{is_full, scaled};
 use crate::common::{Options, Oracle, Rng, TempDir, Tree};
 
@@ -123,10 +123,12 @@ fn no_advice_vouches_for_a_state_that_never_existed() {
         }
         tally.mixtures.sort_unstable();
         println!("{tally:?}");
+        assert_floor("damaged files", tally.damaged, Floor { quick: 10, full: 101 });
+        assert_floor("recoverable files", tally.recoverable, Floor { quick: 4, full: 41 });
+        // The quick tier has too few cases for percentages.
         if !is_full() {
             return;
         }
-        assert!(tally.damaged > 100 && tally.recoverable > 40, "{tally:?}");
         assert!(tally.missed * 100 <= tally.damaged * 10, "{tally:?}");
         assert!(tally.recovered * 100 >= tally.recoverable * 85, "{tally:?}");
         assert!(tally.mixtures[tally.mixtures.len() / 2] <= 20, "{tally:?}");

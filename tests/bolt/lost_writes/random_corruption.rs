@@ -4,7 +4,7 @@ use std::fs;
 
 use super::boltfs;
 use super::workloads::{PAGE, Workload, record};
-use crate::common::rng::{runs_all_cases, seeded};
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::tier::scaled;
 use crate::common::{Options, Oracle, Rng, TempDir};
 
@@ -56,10 +56,8 @@ fn every_scrambled_file_gives_a_database_that_bbolt_can_check() {
             }
         }
     });
-    println!("bbolt has checked {repairs} repaired files and {salvages} salvaged ones");
-    assert!(salvages > 0);
-    if runs_all_cases() {
-        // Most of these files have no complete state, so `repair` rightly refuses them.
-        assert!(repairs >= 4 && salvages >= 140);
-    }
+    assert_floor("salvaged files", salvages, Floor { quick: 3, full: 140 });
+    // Most of these files have no complete state, so `repair` rightly refuses them. The five
+    // files of the quick tier may all be refused.
+    assert_floor("repaired files", repairs, Floor { quick: 0, full: 4 });
 }

@@ -12,7 +12,7 @@ use boltfs::bolt::{Map, OpenOptions, Snapshot};
 use super::{Content, Salvaged, elements};
 use crate::common::disk::MemDisk;
 use crate::common::read::read;
-use crate::common::rng::seeded;
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::tree::Edit;
 use crate::common::{Options, Oracle, Rng, TempDir, Tree};
 
@@ -330,4 +330,5 @@ fn one_lost_page_loses_only_its_own_keys() {
         }
     });
     println!("{damaged:?}");
+    assert_floor("lost pages", damaged.values().sum(), Floor { quick: 20, full: 200 });
 }

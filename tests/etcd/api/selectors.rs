@@ -8,7 +8,7 @@ use boltfs::value::object::json;
 use serde_json::{Map, Value, json};
 
 use crate::common::Rng;
-use crate::common::rng::seeded;
+use crate::common::rng::{Floor, assert_floor, seeded};
 
 fn to_node(value: &Value) -> Node {
     json::read(&value.to_string()).unwrap()
@@ -138,12 +138,22 @@ fn no_text_makes_a_parser_panic() {
     let pieces = "a|ü| |\u{a0}|,|=|!|<|(|)|in|\\|.|[|]|[?(|)]|@|'|\"|*|:|-|1|-9223372036854775808";
     let pieces: Vec<&str> = pieces.split('|').collect();
     let object = to_node(&json!({"metadata": {"labels": {"a": "1"}}, "a": [{"a": [1]}, 2]}));
+    let mut labels = 0;
+    let mut fields = 0;
+    let mut paths = 0;
     seeded(0x1e1e_e21e_9217, 20_000, |_, rng| {
         let text: String = (0..rng.below(10)).map(|_| *rng.pick(&pieces)).collect();
-        let _ = LabelSelector::parse(&text).map(|selector| selector.matches(&object));
-        let _ = FieldSelector::parse(&text, "a/v1", "A").map(|selector| selector.matches(&object));
+        let by_label = LabelSelector::parse(&text).map(|selector| selector.matches(&object));
+        labels += usize::from(by_label.is_ok());
+        let by_field =
+            FieldSelector::parse(&text, "a/v1", "A").map(|selector| selector.matches(&object));
+        fields += usize::from(by_field.is_ok());
         for path in [format!(".a{text}"), format!(".a[{text}]"), format!(".a[?(@{text})]")] {
-            JsonPath::parse(&path).map(|path| path.first(&object));
+            let found = JsonPath::parse(&path).map(|path| path.first(&object));
+            paths += usize::from(found.is_some());
         }
     });
+    assert_floor("label selectors evaluated", labels, Floor { quick: 100, full: 1000 });
+    assert_floor("field selectors evaluated", fields, Floor { quick: 100, full: 1000 });
+    assert_floor("paths evaluated", paths, Floor { quick: 300, full: 3000 });
 }

@@ -206,8 +206,13 @@ fn each_format_yields_the_same_bytes_and_leaves_no_file() {
 fn a_damaged_archive_is_refused_or_yields_the_same_bytes() {
     let case = case_with_backups();
     let database = fs::read(case.db()).unwrap();
+    let names = ["db.gz", "db.zst", "db.tar.gz", "rke1.zip", "stored.zip"];
+    // A refusal proves something only if the intact archive is accepted.
+    for name in names {
+        case.sh_ok(&format!("cp {name} bad; rm -f out; boltfs snapshot bad out; cmp db out"));
+    }
     seeded(0xc23f_9825_1651, 8, |_, rng| {
-        for name in ["db.gz", "db.zst", "db.tar.gz", "rke1.zip", "stored.zip"] {
+        for name in names {
             let mut bytes = fs::read(case.join(name)).unwrap();
             // The checksums and directories are at the end.
             let reach = *rng.pick(&[12, 200, bytes.len()]);

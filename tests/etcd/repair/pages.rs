@@ -9,7 +9,7 @@ use boltfs::etcd::repair::rebuild::{JoinOptions, Rebuilder};
 use boltfs::etcd::wal::read::{Segment, Wal};
 
 use super::damage::{MemberFiles, PAGE, PAGE_ID_LEN};
-use crate::common::rng::{runs_all_cases, seeded};
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::etcd::support::data_dirs::DataDirs;
 
 /// Returns the database and the WAL of an etcd whose last put is `last`, to the key `/last`.
@@ -65,9 +65,7 @@ fn arbitrary_damage_never_makes_a_rebuild_panic() {
         assert!(content.records.is_sorted_by(|one, other| one.key < other.key));
         with_keys += usize::from(!content.records.is_empty());
     });
-    if runs_all_cases() {
-        assert!(with_keys > 300, "{with_keys}");
-    }
+    assert_floor("rebuilds with keys", with_keys, Floor { quick: 20, full: 301 });
 }
 
 #[test]

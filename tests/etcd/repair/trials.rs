@@ -10,7 +10,7 @@ use super::damage::{LostPage, MemberFiles, PAGE, contains, flip, overwrite, remo
 use super::load::{Load, Source};
 use super::{assert_exact, assert_healthy, boltfs, exits_unchanged, quoted, wrong_values};
 use crate::common::Rng;
-use crate::common::rng::seeded;
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::tier::{is_full, sampled, scaled};
 use crate::etcd::support::data_dirs::{DataDirs, WalSpan};
 
@@ -339,10 +339,16 @@ fn after_power_failures_no_loss_is_silent_and_most_repairs_keep_all_values() {
             counts.exact += usize::from(repaired.is_exact);
         }
         println!("seed {seed}: {counts:?}");
+        assert_floor("damaged members", counts.damaged, Floor { quick: 1, full: CUTS / 2 });
+        assert_floor(
+            "repairs that keep all values",
+            counts.same_values,
+            Floor { quick: 2, full: 14 },
+        );
+        // The quick tier has too few cases for percentages.
         if !is_full() {
             return;
         }
-        assert!(counts.damaged >= CUTS / 2, "{counts:?}");
         assert!(counts.exact * 2 >= counts.damaged, "{counts:?}");
         assert!(counts.same_values * 100 >= counts.damaged * 70, "{counts:?}");
         assert!(counts.same_values * 100 >= counts.curable * 80, "{counts:?}");

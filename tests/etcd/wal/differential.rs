@@ -16,7 +16,7 @@ use boltfs::etcd::wal::replay::ReplayLimit;
 use self::member::{Member, PAGE, State, read_wal, write_content};
 use super::history::clients::Words;
 use crate::common::Rng;
-use crate::common::rng::{runs_all_cases, seeded};
+use crate::common::rng::{Floor, assert_floor, seeded};
 
 fn random_words(rng: &mut Rng) -> Words {
     let mut words = Words::new();
@@ -64,10 +64,12 @@ fn an_exact_rebuild_equals_the_replay() {
             }
         }
     });
-    println!("{exact} of {damaged} damaged databases are rebuilt exactly");
-    if runs_all_cases() {
-        assert!(exact * 100 >= damaged * 30, "{exact} of {damaged}");
-    }
+    assert_floor("damaged databases", damaged, Floor { quick: 25, full: 250 });
+    assert_floor(
+        "exact rebuilds, in percent",
+        exact * 100 / damaged.max(1),
+        Floor { quick: 15, full: 30 },
+    );
 }
 
 #[test]
@@ -119,10 +121,16 @@ fn a_changed_value_is_found_and_an_intact_one_is_not_reported() {
             }
         }
     });
-    println!("{found} of {changed} changed values are found with a WAL that lacks its start");
-    if runs_all_cases() {
-        assert!(found * 100 >= changed * 80, "{found} of {changed}");
-    }
+    assert_floor(
+        "changed values with a WAL that lacks its start",
+        changed,
+        Floor { quick: 25, full: 250 },
+    );
+    assert_floor(
+        "changes found, in percent",
+        found * 100 / changed.max(1),
+        Floor { quick: 60, full: 80 },
+    );
 }
 
 #[test]
@@ -161,10 +169,8 @@ fn a_state_without_doubtful_keys_is_one_that_the_member_had() {
             }
         }
     });
-    println!("{cuts} states stop before a hole, and {with_base} start from a snapshot");
-    if runs_all_cases() {
-        assert!(cuts >= 30 && with_base >= 30, "{cuts}, {with_base}");
-    }
+    assert_floor("states that stop before a hole", cuts, Floor { quick: 1, full: 30 });
+    assert_floor("states that start from a snapshot", with_base, Floor { quick: 1, full: 30 });
 }
 
 /// Returns the value of each live key.
@@ -219,10 +225,9 @@ fn most_keys_are_right_after_a_gap_although_requests_conflict() {
             wrong_after_lost_pages += wrong_keys(&truth, &rebuilt).len();
         }
     });
-    println!("{wrong_after_gap} of {written} keys are wrong after a gap");
     println!("{wrong_after_lost_pages} keys are wrong after lost pages");
-    if runs_all_cases() {
-        // Many of these random compares fail, or name a value that was written in the gap.
-        assert!(wrong_after_gap * 100 <= written * 28);
-    }
+    assert_floor("keys written after a gap", written, Floor { quick: 100, full: 1000 });
+    // Many of these random compares fail, or name a value that was written in the gap.
+    let right = (written - wrong_after_gap) * 100 / written.max(1);
+    assert_floor("right keys, in percent", right, Floor { quick: 55, full: 72 });
 }

@@ -13,7 +13,7 @@ use boltfs::value::codec::protobuf::{put_bytes, put_number};
 
 use super::encode::{self, request_field};
 use super::recovery::save_backup;
-use crate::common::rng::seeded;
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::{Etcd, Rng, TempDir};
 use crate::etcd::support::keys::open;
 
@@ -99,5 +99,5 @@ fn arbitrary_entries_are_applied_refused_or_reported() {
             completed += 1;
         }
     });
-    assert!(completed > 0);
+    assert_floor("completed replays", completed, Floor { quick: 20, full: 200 });
 }

@@ -6,7 +6,7 @@ use rustix::io::Errno;
 use super::{Allowed, Bbolt, Case, Counters, PowerCuts, verify_content};
 use crate::common::commits::findings;
 use crate::common::disk::{Fail, MemDisk};
-use crate::common::rng::{runs_all_cases, seeded};
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::{Oracle, TempDir};
 
 // Proves R2.
@@ -51,7 +51,6 @@ fn a_compaction_in_place_has_all_content_at_any_moment() {
         }
     });
     println!("{counters:?}");
-    if runs_all_cases() {
-        assert!(counters.states > 2000, "{counters:?}");
-    }
+    assert_floor("states", counters.states, Floor { quick: 200, full: 2001 });
+    assert_floor("failed compactions", counters.failures, Floor { quick: 7, full: 70 });
 }

@@ -9,7 +9,7 @@ use boltfs::fs::vfs::{Error, RenameMode, SetXattr};
 
 use super::model::View;
 use crate::common::fs::{Fs, bucket, tree, value};
-use crate::common::rng::{Rng, runs_all_cases, seeded};
+use crate::common::rng::{Floor, Rng, assert_floor, seeded};
 use crate::common::tree::{Node, Tree};
 use crate::fs::partial_recovery::merge_into;
 
@@ -245,9 +245,7 @@ fn a_recovered_mount_matches_the_live_one() {
         kill_and_compare(&fs);
         fs.recover().commit();
     });
-    if runs_all_cases() {
-        assert!(removed_objects > 0, "no commit removed an object");
-    }
+    assert_floor("objects removed by a commit", removed_objects, Floor { quick: 1, full: 1 });
 }
 
 /// The first key after a missing prefix can have the same segment at the same offset.

@@ -19,18 +19,21 @@ pub fn run(input: &[u8]) {
 }
 
 /// Parses arbitrary bytes. An accepted entry must be JSON by serde_json's judgement as well.
-pub fn as_line(line: &[u8]) {
-    if let Ok(Line::Entry(entry)) = parse(line) {
-        let text = str::from_utf8(line).expect("an accepted line is UTF-8");
-        if let Err(e) = serde_json::from_str::<serde_json::Value>(text.trim_matches('\u{feff}')) {
-            // Valid JSON for which serde_json has no tree.
-            let limits = ["out of range", "recursion limit", "surrogate", "hex escape"];
-            let why = e.to_string();
-            assert!(limits.iter().any(|limit| why.contains(limit)), "{why}: {text}");
-        }
-        assert!(entry.path.iter().all(|key| !key.is_empty()));
-        round_trip(&entry);
+/// Returns true if the line is accepted as an entry.
+pub fn as_line(line: &[u8]) -> bool {
+    let Ok(Line::Entry(entry)) = parse(line) else {
+        return false;
+    };
+    let text = str::from_utf8(line).expect("an accepted line is UTF-8");
+    if let Err(e) = serde_json::from_str::<serde_json::Value>(text.trim_matches('\u{feff}')) {
+        // Valid JSON for which serde_json has no tree.
+        let limits = ["out of range", "recursion limit", "surrogate", "hex escape"];
+        let why = e.to_string();
+        assert!(limits.iter().any(|limit| why.contains(limit)), "{why}: {text}");
     }
+    assert!(entry.path.iter().all(|key| !key.is_empty()));
+    round_trip(&entry);
+    true
 }
 
 /// Writes `entry`, and parses the line.

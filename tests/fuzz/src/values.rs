@@ -9,11 +9,15 @@ use boltfs::value::text::is_text;
 use super::input::Input;
 
 pub fn run(input: &[u8]) {
-    run_in_form(input, Values::Json);
-    run_in_form(input, Values::All);
+    verify(input);
 }
 
-fn run_in_form(input: &[u8], values: Values) {
+/// Runs one case. Returns true if the value is shown as JSON in some form, and so was verified.
+pub fn verify(input: &[u8]) -> bool {
+    [Values::Json, Values::All].map(|values| run_in_form(input, values)).contains(&true)
+}
+
+fn run_in_form(input: &[u8], values: Values) -> bool {
     let shown = |value: &[u8]| shown(value, values);
     let mut input = Input::new(input);
     let offset = input.u16();
@@ -23,7 +27,7 @@ fn run_in_form(input: &[u8], values: Values) {
     let value = input.rest();
     let _ = fields(value);
     let Some(text) = shown(value) else {
-        return;
+        return false;
     };
     let mut catalog = Catalog::new(values);
     let at = |key: &'static [u8]| Address { bucket: None, key };
@@ -52,4 +56,5 @@ fn run_in_form(input: &[u8], values: Values) {
         SaveOutcome::Other => assert!(!is_text(&edited) || shown(&edited).is_some()),
         SaveOutcome::EncodedAlike(_) => panic!("the key has a pattern of its own"),
     }
+    true
 }

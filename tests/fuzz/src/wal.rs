@@ -17,13 +17,18 @@ use super::proto::{
 };
 
 pub fn run(input: &[u8]) {
+    verify(input);
+}
+
+/// Runs one case. Returns true if the replay wrote a revision, which was then verified.
+pub fn verify(input: &[u8]) -> bool {
     let mut input = Input::new(input);
     let bytes = &match input.byte() % 3 {
         0 => input.rest().to_vec(),
         1 => segment(&mut input, raw_request),
         _ => segment(&mut input, request),
     };
-    verify_replay(&Wal::read(vec![Segment { name: "wal", bytes }]));
+    verify_replay(&Wal::read(vec![Segment { name: "wal", bytes }]))
 }
 
 /// Returns a segment with one entry for each request that `next_request` takes from `input`.
@@ -43,8 +48,9 @@ fn raw_request(input: &mut Input<'_>) -> Vec<u8> {
     input.take(len).to_vec()
 }
 
-/// Replays `wal` into an empty etcd database, and verifies the result.
-fn verify_replay(wal: &Wal<'_>) {
+/// Replays `wal` into an empty etcd database, and verifies the result. Returns true if the replay
+/// wrote a revision.
+fn verify_replay(wal: &Wal<'_>) -> bool {
     let disk = MemDisk::new(empty_database(4096));
     let base = disk.snapshot();
     let buckets = ["key", "lease", "meta"].map(|name| {
@@ -59,7 +65,7 @@ fn verify_replay(wal: &Wal<'_>) {
     let base = Snapshot::open(Map::from(disk.bytes()), OpenOptions::default()).unwrap();
     let index = Index::latest(&base).unwrap();
     let Ok(replayed) = replay(&base, &index, wal, ReplayLimit::default()) else {
-        return;
+        return false;
     };
     write(&disk, &base, replayed.edits());
     let after = disk.snapshot();
@@ -71,6 +77,7 @@ fn verify_replay(wal: &Wal<'_>) {
         kv.create_revision <= kv.mod_revision && kv.version > 0 && kv.mod_revision > 1
     };
     assert!(index.iter(&after).all(is_sound));
+    replayed.revision > replayed.revision_before
 }
 
 pub fn write<'a>(disk: &'a MemDisk, base: &'a Snapshot, edits: boltfs::bolt::Edits<'a>) {

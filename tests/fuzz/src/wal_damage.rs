@@ -57,6 +57,11 @@ struct History {
 }
 
 pub fn run(input: &[u8]) {
+    verify(input);
+}
+
+/// Runs one case. Returns true if the WAL was damaged, and its entries were verified.
+pub fn verify(input: &[u8]) -> bool {
     let mut input = Input::new(input);
     let faults: Vec<&[u8]> = (0..input.byte() % 5).map(|_| input.take(5)).collect();
     let mut history = History::new();
@@ -79,7 +84,7 @@ pub fn run(input: &[u8]) {
     };
     let intact: Vec<bool> = history.records.iter().map(is_intact).collect();
     if history.is_deceptive(&written, &damaged, &intact) {
-        return;
+        return false;
     }
     history.verify_nothing_is_invented(&wal);
     history.verify_intact_entries_are_found(&wal, &intact);
@@ -87,6 +92,7 @@ pub fn run(input: &[u8]) {
     if damaged == written {
         assert_eq!(wal.damage, []);
     }
+    damaged != written
 }
 
 fn encode_entry(index: u64, term: u64, value: &[u8]) -> Vec<u8> {

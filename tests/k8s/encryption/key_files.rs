@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use boltfs::k8s::encryption::{EncryptionKeys, KeyFileError};
 
 use super::{read_fixture, read_key_file};
-use crate::common::rng::{runs_all_cases, seeded};
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::etcd::support::assert_contains;
 
 // Secrets of the fixtures `providers.keys.yaml` and `talos.keys.yaml`, which hold them in base64.
@@ -206,7 +206,5 @@ fn a_damaged_key_file_never_causes_a_panic() {
         }
         accepted += usize::from(EncryptionKeys::read(&file).is_ok());
     });
-    if runs_all_cases() {
-        assert!(accepted > 10, "{accepted}");
-    }
+    assert_floor("accepted key files", accepted, Floor { quick: 2, full: 11 });
 }

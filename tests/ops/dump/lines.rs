@@ -6,7 +6,7 @@ mod target;
 use boltfs::value::dump::parse::{DumpContent, DumpEntry};
 
 use crate::common::Rng;
-use crate::common::rng::seeded;
+use crate::common::rng::{Floor, assert_floor, seeded};
 
 #[rustfmt::skip]
 const KEY_PARTS: [&[u8]; 14] = [
@@ -69,6 +69,7 @@ fn any_key_and_value_round_trip_through_a_dump_line() {
 
 #[test]
 fn a_mutated_line_is_refused_or_valid() {
+    let mut accepted = 0;
     seeded(0x4614_7117_37a5, 5000, |_, rng| {
         let value = random_json(rng, 2, " ");
         let mut line = format!(r#"{{"path":"b/0x00ff","json":{value}}}"#).into_bytes();
@@ -76,6 +77,7 @@ fn a_mutated_line_is_refused_or_valid() {
             let at = rng.below(line.len());
             line.splice(at..at + rng.below(2), rng.pick(&LINE_PARTS).bytes());
         }
-        target::as_line(&line);
+        accepted += usize::from(target::as_line(&line));
     });
+    assert_floor("accepted lines", accepted, Floor { quick: 80, full: 800 });
 }

@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::common::case::{Case, signal};
-use crate::common::rng::{runs_all_cases, seeded};
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::round_trip::round_trip;
 use crate::common::steps::{at_each_step, stopped_at};
 use crate::common::tree::{Node, Tree};
@@ -97,16 +97,20 @@ fn an_edit_reverted_after_an_interrupted_apply_is_committed() {
 // Proves U5.
 #[test]
 fn random_round_trips_lose_nothing() {
+    const ROUNDS: usize = 3;
     let mut total_killed = 0;
     let mut total_refused = 0;
+    let mut rounds = 0;
     seeded(0xe5c7_0487_4847, 8, |_, rng| {
-        let [killed, refused] = round_trip(rng, 3);
+        let [killed, refused] = round_trip(rng, ROUNDS);
+        rounds += ROUNDS;
         total_killed += killed;
         total_refused += refused;
     });
-    eprintln!("{total_killed} applies were killed, {total_refused} refused");
-    assert!(total_killed > 0);
-    if runs_all_cases() {
-        assert!(total_killed >= 6 && total_refused < 12);
-    }
+    assert_floor("killed applies", total_killed, Floor { quick: 1, full: 6 });
+    assert_floor(
+        "applies that were not refused",
+        rounds - total_refused,
+        Floor { quick: 1, full: 13 },
+    );
 }

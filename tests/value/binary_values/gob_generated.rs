@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::common::environment::new_command;
 use crate::common::oracle;
 use crate::common::process::run;
-use crate::common::rng::{runs_all_cases, seeded};
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::tree::{from_hex, to_hex};
 
 fn ask_go(command: &str, seed: u64, values: &[String]) -> Vec<Value> {
@@ -75,11 +75,12 @@ fn go_reads_each_edit_as_it_was_written() {
         let read: Vec<_> = ask_go("gob-read", seed, &encoded).iter().map(normalized).collect();
         assert_eq!(read, wanted);
     });
-    assert!(!runs_all_cases() || changed > 500, "{changed}");
+    assert_floor("edits that changed a value", changed, Floor { quick: 50, full: 501 });
 }
 
 #[test]
 fn damaged_gob_is_not_shown_or_saves_unchanged() {
+    let mut saves = 0;
     seeded(0x60b0_1001, 100, |seed, rng| {
         for state in ask_go("gob-generate", seed, &[]) {
             let stored = from_hex(state["hex"].as_str().unwrap());
@@ -97,8 +98,10 @@ fn damaged_gob_is_not_shown_or_saves_unchanged() {
                     let saved = save(&text, Some(&damaged), Values::All, &|_| Lookup::Unknown);
                     assert_eq!(saved, SaveOutcome::Encoded(damaged.clone()));
                     save_over(&damaged, &state["shown"]);
+                    saves += 1;
                 }
             }
         }
     });
+    assert_floor("damaged values that are shown", saves, Floor { quick: 100, full: 1000 });
 }

@@ -110,6 +110,7 @@ impl Tree {
 fn random_documents_in_every_style() {
     let mut rng = Rng::new(10);
     let mut long_values = 0;
+    let mut by_serde = 0;
     for _ in 0..5_000 {
         let tree = Tree::Array(vec![Tree::random(&mut rng, 6)]);
         let want = tree.printed(",", ": ", Some(0), "\n");
@@ -135,9 +136,10 @@ fn random_documents_in_every_style() {
         let parsed: serde_json::Value = serde_json::from_slice(&compact).expect("valid");
         if serde_json::to_vec(&parsed).is_ok_and(|again| again == compact) {
             assert_eq!(serde_json::to_vec_pretty(&parsed).expect("prints"), want[..want.len() - 1]);
+            by_serde += 1;
         }
     }
-    assert!(long_values > 500, "{long_values}");
+    assert!(long_values > 500 && by_serde > 500, "{long_values} {by_serde}");
 }
 
 /// Parses `text` with serde_json. Returns `None` if that rejects its meaning and not its grammar.

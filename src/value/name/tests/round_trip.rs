@@ -43,6 +43,7 @@ fn every_short_key_has_a_name_of_its_own() {
 #[ignore = "slow: scripts/test --all"]
 fn names_round_trip_in_each_style() {
     let mut rng = Rng::new(4);
+    let mut compared = 0;
     for _ in 0..10_000 {
         let key = random_key(&mut rng);
         for style in [NameStyle::Mostly, NameStyle::Hex, NameStyle::Text] {
@@ -66,8 +67,10 @@ fn names_round_trip_in_each_style() {
                 NameStyle::Mostly => is_hex,
             };
             assert_eq!(is_hex, wanted, "{style:?}: {key:?}");
+            compared += 1;
         }
     }
+    assert!(compared > 10_000, "{compared}");
 }
 
 // Proves N3.

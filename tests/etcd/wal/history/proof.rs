@@ -10,7 +10,7 @@ use boltfs::etcd::wal::request::{KeyRange, Operation};
 use super::clients::{Clients, Words};
 use super::model::{Model, single_key, state_at};
 use crate::common::Rng;
-use crate::common::rng::{runs_all_cases, seeded};
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::etcd::support::data_dirs::WalSpan::{self, Recent, Whole};
 
 /// Counts compacted revisions in the WAL, and those of them that were rebuilt as certain.
@@ -22,11 +22,9 @@ struct Share {
 
 impl Share {
     #[track_caller]
-    fn assert_percent_at_least(&self, least: usize) {
+    fn assert_percent_at_least(&self, floor: Floor) {
         println!("{} of {} revisions are certain", self.certain, self.all);
-        if runs_all_cases() {
-            assert!(self.certain * 100 >= self.all * least, "{self:?}");
-        }
+        assert_floor("certain revisions, in percent", self.certain * 100 / self.all.max(1), floor);
     }
 }
 
@@ -160,29 +158,31 @@ fn send_any_request(clients: &mut Clients<'_, '_>) {
 #[test]
 fn kubernetes_history_is_mostly_certain() {
     run_cases(0x115c_3ed5_2b74, 30, 600, Recent, |clients| clients.act_as_apiserver())
-        .assert_percent_at_least(85);
+        .assert_percent_at_least(Floor { quick: 65, full: 85 });
 }
 
 #[test]
 fn a_whole_wal_makes_most_revisions_certain() {
     run_cases(0xfa39_887b_f449, 10, 400, Whole, |clients| clients.act_as_apiserver())
-        .assert_percent_at_least(100);
+        .assert_percent_at_least(Floor { quick: 100, full: 100 });
     run_cases(0xfa39_887b_f449, 100, 100, Whole, |clients| clients.send_random())
-        .assert_percent_at_least(80);
+        .assert_percent_at_least(Floor { quick: 60, full: 80 });
 }
 
 // Proves K29, K114.
 #[test]
 fn random_requests_are_never_certain_and_wrong() {
     run_cases(0xf1a6_001c_31f8, 800, 40, Recent, |clients| clients.send_random())
-        .assert_percent_at_least(55);
+        .assert_percent_at_least(Floor { quick: 35, full: 55 });
 }
 
 // Proves K29.
 #[test]
 fn alarms_and_denied_requests_are_never_certain_and_wrong() {
-    run_cases(0x4188_fdce_db6f, 60, 300, Recent, send_any_request).assert_percent_at_least(50);
-    run_cases(0x4188_fdce_db6f, 40, 300, Whole, send_any_request).assert_percent_at_least(55);
+    run_cases(0x4188_fdce_db6f, 60, 300, Recent, send_any_request)
+        .assert_percent_at_least(Floor { quick: 25, full: 50 });
+    run_cases(0x4188_fdce_db6f, 40, 300, Whole, send_any_request)
+        .assert_percent_at_least(Floor { quick: 35, full: 55 });
 }
 
 // Proves K29.
@@ -219,9 +219,8 @@ fn a_deleted_namespace_is_rebuilt_from_a_wal_that_begins_later() {
         }
     });
     println!("{restored} of {objects} objects are certain");
-    if runs_all_cases() {
-        assert!(restored * 100 >= objects * 97, "{restored} of {objects}");
-    }
+    let percent = restored * 100 / objects.max(1);
+    assert_floor("certain objects, in percent", percent, Floor { quick: 70, full: 97 });
 }
 
 #[test]
