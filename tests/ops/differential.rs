@@ -3,7 +3,8 @@
 //! fails must leave the file unchanged.
 //!
 //! The shell has `dotglob`, because no key is hidden. It does not expand the path of `put` or the
-//! destination of `mv`, which need not exist.
+//! destination of `mv`, which need not exist. A model expands the patterns that a shell cannot:
+//! those that match the bytes of an encoded key, and those that are a name in some buckets.
 
 mod generate;
 
@@ -13,43 +14,41 @@ use std::fs;
 use self::generate::{Content, Line, Operand};
 use crate::common::case::Case;
 use crate::common::process::{Output, run_with_input};
-use crate::common::rng::seeded;
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::{Options, Oracle, Tree};
 
-/// An intended difference from the GNU tools, and the test for an instance of it.
+/// An intended difference from the GNU tools, and the test for an instance of it. Each test
+/// determines the exit status, the output and the content.
 type Difference = (&'static str, fn(&Trial<'_>) -> bool);
 
 const DIFFERENCES: &[Difference] = &[
     ("a command that fails changes nothing, where GNU's does a part of the job", |t| {
         t.is_refused() && t.gnu.status == t.ours.status && t.gnu.printed == t.ours.printed
     }),
-    ("`..` is refused", |t| t.is_refused() && t.has_operand(|o| o.typed.contains("/.."))),
-    ("a named class such as [:digit:] is refused", |t| {
-        t.is_refused() && t.has_operand(|o| o.typed.contains("[:"))
+    ("an edit refuses the empty path, `..` and a named class such as [:digit:]", |t| {
+        t.line.is_edit()
+            && t.is_refused()
+            && t.ours.printed.is_empty()
+            && t.has_operand(|o| o.typed.is_empty() || o.is_unsupported())
     }),
-    ("the empty path is the root, as in a dump, but no edit takes it", |t| {
-        t.ours.content.is_none() && t.has_operand(|o| o.typed.is_empty())
+    ("a read takes the empty path for the root, and fails at `..` and a named class", |t| {
+        t.agrees_with_substitutes
     }),
     ("rm accepts operands that overlap", |t| {
-        t.line.command == "rm" && t.selects_twice && t.ours.status == 0 && t.has_same_content()
+        t.line.command == "rm" && t.selects_twice && t.succeeds_with_same_result()
     }),
     ("a move of an entry to its own place succeeds", |t| {
-        t.gnu_says_only("are the same file") && t.ours.status == 0 && t.has_same_content()
+        t.gnu_says_only("are the same file") && t.succeeds_with_same_result()
     }),
     ("put and mv create the directories of an etcd key, which are only a prefix", |t| {
         t.agrees_after_mkdir
-    }),
-    ("a pattern also matches the bytes of a key whose name is encoded", |t| {
-        t.has_operand(|o| o.patterns.iter().any(|pattern| t.content.depends_on_bytes(pattern)))
-    }),
-    ("each bucket decides whether `a*` is the name of its entry, or a pattern", |t| {
-        t.has_operand(|o| t.content.has_name_after_pattern(o))
     }),
 ];
 
 /// The commands that run on each database.
 const COMMANDS: [&str; 9] = ["ls", "cat", "grep", "put", "mv", "mv", "mv", "rm", "rm"];
 const ROUNDS: usize = 5;
+const DATABASES: usize = 120;
 
 // Proves U1, U63, U64.
 #[test]
@@ -57,9 +56,8 @@ fn commands_agree_with_the_gnu_tools_in_a_mount() {
     let etcd_buckets = Case::cluster().content();
     let mut counts = BTreeMap::<String, usize>::new();
     let mut failures = Vec::new();
-    let mut databases = 0;
-    seeded(0x9a70, 120, |seed, rng| {
-        databases += 1;
+    let mut modelled = 0;
+    seeded(0x9a70, DATABASES, |seed, rng| {
         let content = Content::random(rng, seed % 4 == 0);
         let bench = Bench::new(&content, &etcd_buckets);
         for command in COMMANDS.repeat(ROUNDS) {
@@ -70,18 +68,21 @@ fn commands_agree_with_the_gnu_tools_in_a_mount() {
                 format!("{command} differs")
             });
             *counts.entry(verdict).or_default() += 1;
+            modelled += usize::from(
+                trial.has_same_effect() && trial.has_operand(|o| content.needs_model(o)),
+            );
         }
     });
     println!("{counts:#?}");
     assert!(failures.is_empty(), "{}", failures.join("\n"));
-    // Failures agree easily. The floor applies in both tiers, but not to a replay of a few seeds.
-    if databases >= 10 {
-        for command in COMMANDS {
-            let lines = databases * ROUNDS * COMMANDS.iter().filter(|c| **c == command).count();
-            let count = counts.get(&format!("{command} has the same effect")).unwrap_or(&0);
-            assert!(count * 10 >= lines, "{command} had an effect in {count} of {lines} lines");
-        }
+    // Failures agree easily. Each command must have an effect in a tenth of its lines.
+    for same in COMMANDS.chunk_by(|one, other| one == other) {
+        let command = same[0];
+        let count = *counts.get(&format!("{command} has the same effect")).unwrap_or(&0);
+        let full = DATABASES * ROUNDS * same.len() / 10;
+        assert_floor(&format!("effects of {command}"), count, Floor { quick: full / 10, full });
     }
+    assert_floor("effects of modelled patterns", modelled, Floor { quick: 3, full: 60 });
 }
 
 /// The effect of a command.
@@ -95,7 +96,6 @@ struct Effect {
 
 /// One command line, run in both ways.
 struct Trial<'a> {
-    content: &'a Content,
     line: &'a Line,
     ours: Effect,
     our_output: Output,
@@ -105,20 +105,31 @@ struct Trial<'a> {
     selects_twice: bool,
     /// The effects agree if the directories of an etcd key are created first.
     agrees_after_mkdir: bool,
+    /// The effects of a read agree if GNU's tool gets [`Line::with_substitutes`].
+    agrees_with_substitutes: bool,
 }
 
 impl Trial<'_> {
     /// Returns the kind of agreement or of intended difference; `None` for a fault.
     fn verdict(&self) -> Option<String> {
-        let Effect { status, printed, content } = &self.ours;
         if self.ours != self.gnu {
             let difference = DIFFERENCES.iter().find(|(_, applies)| applies(self));
             difference.map(|(text, _)| format!("intended: {text}"))
-        } else if *status == 0 && (content.is_some() || !printed.is_empty()) {
+        } else if self.has_same_effect() {
             Some(format!("{} has the same effect", self.line.command))
         } else {
             Some("both fail or do nothing".to_owned())
         }
+    }
+
+    /// Returns true if both succeed, and print or change the same, which is not nothing.
+    fn has_same_effect(&self) -> bool {
+        let Effect { status, printed, content } = &self.ours;
+        self.ours == self.gnu && *status == 0 && (content.is_some() || !printed.is_empty())
+    }
+
+    fn succeeds_with_same_result(&self) -> bool {
+        self.ours.status == 0 && self.ours.printed == self.gnu.printed && self.has_same_content()
     }
 
     fn is_refused(&self) -> bool {
@@ -190,9 +201,10 @@ impl<'a> Bench<'a> {
             && self.content.is_etcd
             && matches!(line.command, "put" | "mv")
             && [with_mkdir, with_parent].iter().any(|job| self.run_gnu(line, job).0 == ours);
-        let content = self.content;
+        let agrees_with_substitutes = ours != gnu
+            && !line.is_edit()
+            && self.run_gnu(&line.with_substitutes(), line.form.shell).0 == ours;
         Trial {
-            content,
             line,
             ours,
             our_output,
@@ -200,6 +212,7 @@ impl<'a> Bench<'a> {
             gnu_output,
             selects_twice,
             agrees_after_mkdir,
+            agrees_with_substitutes,
         }
     }
 
@@ -223,7 +236,8 @@ impl<'a> Bench<'a> {
     }
 
     fn run_gnu(&self, line: &Line, job: &str) -> (Effect, Output) {
-        let words: Vec<_> = line.operands.iter().map(|operand| &*operand.word).collect();
+        let words: Vec<_> =
+            line.operands.iter().map(|operand| self.content.shell_words(operand)).collect();
         let script = format!("shopt -s dotglob; set -- {}; {job}", words.join(" "));
         let mut command = self.case.command("bash");
         command.args(["-c", &script]).current_dir(self.case.join("mnt"));

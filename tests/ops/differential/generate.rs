@@ -10,26 +10,67 @@ const PLAIN: &[&str] =
 const ENCODED: &[(&[u8], &str)] =
     &[(b"\0\xff", "0x00ff"), (b"a\0", "0x6100"), (b"a%", "a%25"), (b"..", "%2E%2E")];
 
+/// A pattern, and the test for a text that it matches.
+type Pattern = (&'static str, fn(&str) -> bool);
+
 /// None starts with a dot: an old shell would match `..`, and leave the mount.
-const PATTERNS: &[&str] = &[
-    "*",
-    "*",
-    "*",
-    "a*",
-    "*b",
-    "?",
-    "a?",
-    "[a]",
-    "[a-c]*",
-    "[!a]*",
-    "[^a]*",
-    "a**",
-    "[*",
-    "[*]",
-    "[]a]",
-    "[[:digit:]]",
-    "z*",
+const PATTERNS: &[Pattern] = &[
+    ("*", |_| true),
+    ("*", |_| true),
+    ("*", |_| true),
+    ("a*", |text| text.starts_with('a')),
+    ("*b", |text| text.ends_with('b')),
+    ("?", |text| text.chars().count() == 1),
+    ("a?", |text| text.starts_with('a') && text.chars().count() == 2),
+    ("[a]", |text| text == "a"),
+    ("[a-c]*", |text| text.starts_with(['a', 'b', 'c'])),
+    ("[!a]*", |text| !text.starts_with('a')),
+    ("[^a]*", |text| !text.starts_with('a')),
+    ("a**", |text| text.starts_with('a')),
+    ("[*", |text| text.starts_with('[')),
+    ("[*]", |text| text == "*"),
+    ("[]a]", |text| matches!(text, "]" | "a")),
+    ("[[:digit:]]", |text| matches!(text.as_bytes(), [b'0'..=b'9'])),
+    ("z*", |text| text.starts_with('z')),
 ];
+
+/// Returns the file name of `key`.
+fn name_of(key: &[u8]) -> &str {
+    let encoded = ENCODED.iter().find(|(bytes, _)| *bytes == key);
+    encoded.map_or_else(|| str::from_utf8(key).unwrap(), |(_, name)| name)
+}
+
+/// Returns true if the path component `typed` selects `key` in `bucket`. The name of an entry is no
+/// pattern. A pattern matches the bytes of a key, and also its name unless the pattern has a class.
+fn selects(typed: &str, bucket: &Tree, key: &[u8]) -> bool {
+    match PATTERNS.iter().find(|(pattern, _)| *pattern == typed) {
+        Some((_, matches)) if !bucket.nodes.contains_key(typed.as_bytes()) => {
+            matches(&String::from_utf8_lossy(key))
+                || (!typed.contains('[') && matches(name_of(key)))
+        }
+        _ => name_of(key) == typed,
+    }
+}
+
+/// Returns the paths that `components` select in `bucket`, whose own path is `path`.
+fn expand(path: &str, bucket: &Tree, components: &[&str]) -> Vec<String> {
+    let [typed, rest @ ..] = components else {
+        return vec![path.to_owned()];
+    };
+    // The content of an etcd database is that of `.etcd`.
+    if matches!(*typed, "" | "." | ".etcd") {
+        return expand(&format!("{path}/{typed}"), bucket, rest);
+    }
+    let mut paths = Vec::new();
+    for (key, node) in bucket.nodes.iter().filter(|(key, _)| selects(typed, bucket, key)) {
+        let path = format!("{path}/{}", name_of(key));
+        match node {
+            Node::Bucket(bucket) => paths.extend(expand(&path, bucket, rest)),
+            Node::Value(_) => paths.extend(rest.is_empty().then_some(path)),
+        }
+    }
+    paths
+}
 
 /// The options of a command, and the same job in a shell.
 pub struct Form {
@@ -102,14 +143,32 @@ impl Content {
         stored
     }
 
+    /// Returns true if a shell may select other entries for `operand` than boltfs must.
+    pub fn needs_model(&self, operand: &Operand) -> bool {
+        operand.patterns.iter().any(|pattern| self.depends_on_bytes(pattern))
+            || self.has_name_after_pattern(operand)
+    }
+
+    /// Returns the words with which a shell selects the entries that boltfs must for `operand`.
+    pub fn shell_words(&self, operand: &Operand) -> String {
+        if !self.needs_model(operand) {
+            return operand.word.clone();
+        }
+        let unquoted = operand.word.replace('\'', "");
+        let components: Vec<_> = unquoted.split('/').skip(1).collect();
+        let paths = expand(".", &self.tree, &components);
+        // A shell passes on a pattern that matches nothing.
+        format!("'{}'", if paths.is_empty() { unquoted } else { paths.join("' '") })
+    }
+
     /// Returns true if `pattern` can select other keys by their bytes than by their names.
-    pub fn depends_on_bytes(&self, pattern: &str) -> bool {
+    fn depends_on_bytes(&self, pattern: &str) -> bool {
         self.has_encoded_names && pattern.contains('a') && pattern.contains(['*', '?'])
     }
 
     /// Returns true if a pattern in `operand` is followed by a name with a wildcard that some
     /// bucket has. No quoting tells a shell to expand that name only in the other buckets.
-    pub fn has_name_after_pattern(&self, operand: &Operand) -> bool {
+    fn has_name_after_pattern(&self, operand: &Operand) -> bool {
         let exists = |name: &str| {
             let has_name =
                 |path: &Vec<_>| self.tree.bucket(path).unwrap().nodes.contains_key(name.as_bytes());
@@ -162,6 +221,11 @@ pub struct Operand {
 }
 
 impl Operand {
+    /// Returns true if the path has `..` or a named class.
+    pub fn is_unsupported(&self) -> bool {
+        self.typed.contains("/..") || self.typed.contains("[:")
+    }
+
     /// Walks down the content from its root.
     fn random(rng: &mut Rng, content: &Content, habits: Habits) -> Operand {
         let Habits { has_mistakes, stop, .. } = habits;
@@ -211,13 +275,12 @@ impl Operand {
             return None;
         }
         let (mut key, mut node) = *rng.pick(&nodes);
-        let mut pattern = (habits.has_patterns && rng.one_in(5)).then(|| *rng.pick(PATTERNS));
+        let mut pattern = (habits.has_patterns && rng.one_in(5)).then(|| rng.pick(PATTERNS).0);
         if let Some(exact) = nodes.iter().find(|(key, _)| pattern.map(str::as_bytes) == Some(key)) {
             (key, node) = *exact;
             pattern = None;
         }
-        let encoded = ENCODED.iter().find(|(bytes, _)| bytes == key);
-        let name = encoded.map_or_else(|| str::from_utf8(key).unwrap(), |(_, name)| name);
+        let name = name_of(key);
         if let Some(pattern) = pattern {
             self.typed += pattern;
             self.word += pattern;
@@ -267,6 +330,24 @@ impl Line {
             line.operands.push(Operand::random(rng, content, habits));
         }
         line
+    }
+
+    pub fn is_edit(&self) -> bool {
+        matches!(self.command, "put" | "mv" | "rm")
+    }
+
+    /// Returns the line with the root for each empty path, and a missing name for each unsupported
+    /// one.
+    pub fn with_substitutes(&self) -> Line {
+        let mut operands = self.operands.clone();
+        for operand in &mut operands {
+            if operand.typed.is_empty() {
+                operand.word = "./".into();
+            } else if operand.is_unsupported() {
+                operand.word = "./missing".into();
+            }
+        }
+        Line { operands, ..*self }
     }
 
     /// Returns true if boltfs reads the operands from standard input.
