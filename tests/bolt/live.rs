@@ -13,7 +13,7 @@ use boltfs::bolt::live::{Below, Outcome, Selection, Source, Step, follow};
 use boltfs::bolt::{DbFile, Map, OpenOptions, Snapshot};
 
 use crate::common::read::{open, read_at_most};
-use crate::common::rng::{runs_all_cases, seeded};
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::{Edit, Options, Oracle, Rng, TempDir, Tree};
 
 const PAGE_SIZE: u32 = 1024;
@@ -126,6 +126,11 @@ impl<'a> Replay<'a> {
         Replay { images, rng, period, burst, steps: Cell::new(0) }
     }
 
+    /// Returns true if the writer has made some of its commits, but not all.
+    fn is_between_commits(&self) -> bool {
+        (2..2 * COMMITS - 2).contains(&self.steps.get())
+    }
+
     /// Copies the `selection` to the file `copy`, which first gets the content `start`.
     fn copy(&self, copy: &Path, start: &[u8], selection: &Selection, wait: Duration) -> Outcome {
         fs::write(copy, start).unwrap();
@@ -154,16 +159,17 @@ fn each_copy_is_one_transaction_wherever_commits_fall() {
             let txid = open(&copy).unwrap().meta().txid;
             Oracle::shared().assert_sound(&copy);
             history.trees[&txid].assert_same(&Oracle::shared().dump(&copy).unwrap(), "the copy");
-            while_committing += usize::from((2..2 * COMMITS - 2).contains(&replay.steps.get()));
+            while_committing += usize::from(replay.is_between_commits());
         }
     });
     // A copy that waited for the writer's end would prove nothing.
-    assert!(!runs_all_cases() || while_committing >= 20, "{while_committing}");
+    assert_floor("copies between commits", while_committing, Floor { quick: 2, full: 20 });
 }
 
 // Proves R7.
 #[test]
 fn a_copy_of_one_key_has_its_value_and_few_pages() {
+    let mut while_committing = 0;
     seeded(6200, 10, |_, rng| {
         let directory = TempDir::new("live-key");
         let history = History::write(&directory.join("db"), rng);
@@ -187,8 +193,10 @@ fn a_copy_of_one_key_has_its_value_and_few_pages() {
             }
             assert_eq!(bucket.get(&key).unwrap().map(|element| element.value), expected);
             assert!(state.root().bucket(b"a").unwrap().unwrap().get(&key).is_err());
+            while_committing += usize::from(expected.is_some() && replay.is_between_commits());
         }
     });
+    assert_floor("values copied between commits", while_committing, Floor { quick: 5, full: 50 });
 }
 
 // Proves R6.
@@ -217,6 +225,7 @@ fn hostile_pages_are_copied_as_they_are() {
     let state = Snapshot::open(Map::from(sound.clone()), OpenOptions::default()).unwrap();
     let pages = state.meta().hwm as usize;
     let copy = directory.join("copy");
+    let mut partly_readable = 0;
     seeded(6400, 300, |_, rng| {
         let mut image = sound.clone();
         for _ in 0..rng.range(1, 60) {
@@ -227,9 +236,13 @@ fn hostile_pages_are_copied_as_they_are() {
         }
         let images = [image];
         let replay = Replay::new(&images, rng, 1, 1);
-        let outcome = replay.copy(&copy, &images[0], &Selection::everything(), Duration::ZERO);
+        let outcome = replay.copy(&copy, &[], &Selection::everything(), Duration::ZERO);
         assert_eq!(outcome, Outcome::Copied);
         let [image] = images;
-        assert!(readable(fs::read(&copy).unwrap()) == readable(image));
+        let expected = readable(image);
+        assert!(readable(fs::read(&copy).unwrap()) == expected);
+        let has_keys_and_errors = |(tree, errors): (Tree, usize)| tree.count().0 > 0 && errors > 0;
+        partly_readable += usize::from(expected.is_some_and(has_keys_and_errors));
     });
+    assert_floor("copies with keys and errors", partly_readable, Floor { quick: 15, full: 200 });
 }
