@@ -4,9 +4,18 @@ use std::fs;
 
 use crate::common::case::Case;
 use crate::common::fs::{database, tree, value};
-use crate::common::process::run;
-use crate::common::rng::{Rng, seeded};
+use crate::common::process::{run, run_with_input};
+use crate::common::rng::{Floor, Rng, assert_floor, seeded};
 use crate::common::tree::{Node, Tree};
+
+/// An acceptable result of a comparison with GNU grep.
+#[derive(Clone, Copy, PartialEq)]
+enum Verdict {
+    BothMatch,
+    /// Both find no match, or both fail.
+    NeitherMatches,
+    OnlyBoltfsRefuses,
+}
 
 /// The same values as keys of the bucket `b`, and as files of the directory `b`.
 struct Twins {
@@ -28,17 +37,25 @@ impl Twins {
         Twins { case, paths }
     }
 
-    /// Asserts that boltfs refuses the pattern, or does what GNU grep does. Returns false if only
-    /// boltfs refuses.
+    /// Like [`judge`](Self::judge). Returns false if only boltfs refuses.
     #[track_caller]
     fn compare(&self, args: &[&str]) -> bool {
+        self.judge(args) != Verdict::OnlyBoltfsRefuses
+    }
+
+    /// Asserts that boltfs refuses the pattern, or does what GNU grep does.
+    #[track_caller]
+    fn judge(&self, args: &[&str]) -> Verdict {
         let mut gnu = self.case.command("grep");
         let expected = run(gnu.args(args).args(&self.paths));
         let path = if let [only] = &self.paths[..] { only } else { "b" };
         let found = self.case.boltfs(&[&["grep", "--raw", "db"], args, &[path]].concat());
         if found.stderr.contains("invalid pattern") {
             assert_eq!((found.code(), found.stdout.len()), (Some(2), 0), "{args:?}");
-            return expected.code() == Some(2);
+            return match expected.code() {
+                Some(2) => Verdict::NeitherMatches,
+                _ => Verdict::OnlyBoltfsRefuses,
+            };
         }
         let binary = |stderr: &str| -> Vec<String> {
             let lines = stderr.lines().filter(|line| line.ends_with("binary file matches"));
@@ -48,7 +65,13 @@ impl Twins {
             && found.stdout == expected.stdout
             && binary(&found.stderr) == binary(&expected.stderr);
         assert!(is_same, "{args:?}: {found}\nGNU grep: {expected}");
-        true
+        if found.is_success() { Verdict::BothMatch } else { Verdict::NeitherMatches }
+    }
+
+    /// Returns true if `pattern` matches an empty line in GNU grep.
+    fn matches_empty_line(&self, syntax: &str, pattern: &str) -> bool {
+        let mut gnu = self.case.command("grep");
+        run_with_input(gnu.args([syntax, "-e", pattern, "-"]), b"\n").is_success()
     }
 }
 
@@ -96,13 +119,14 @@ fn valid_pattern(rng: &mut Rng, depth: usize) -> String {
             pattern += word(rng, "* %+ %? %+%? %{2%} %{,1%} %{1,2%} %{1,%}");
         }
     }
-    if depth == 0 && rng.one_in(3) {
-        pattern.insert_str(0, word(rng, r"^ \< \b \B \`"));
-    }
-    if depth == 0 && rng.one_in(3) {
-        pattern += word(rng, r"$ \> \b \B \'");
-    }
     pattern
+}
+
+/// Returns `pattern`, sometimes with an anchor or a word boundary at either end.
+fn with_anchors(rng: &mut Rng, pattern: &str) -> String {
+    let start = if rng.one_in(3) { word(rng, r"^ \< \b \B \`") } else { "" };
+    let end = if rng.one_in(3) { word(rng, r"$ \> \b \B \'") } else { "" };
+    [start, pattern, end].concat()
 }
 
 // Proves U70.
@@ -110,23 +134,40 @@ fn valid_pattern(rng: &mut Rng, depth: usize) -> String {
 fn valid_patterns_and_flags_give_the_output_of_gnu_grep() {
     const FLAGS: &str = "-i -i -v -w -w -x -a -a -n -n -h -H -Z -l -L -c -q -m0 -m1 -m2 -A0 -A1 -A3 \
                          -B1 -B2 -C1 -o -o --only-matching";
+    let mut matches = 0;
+    let mut word_matches = 0;
     seeded(0x67e9, 100, |_, rng| {
         let twins = Twins::new(&random_values(rng));
         for _ in 0..6 {
             let (syntax, escape) = *rng.pick(&[("-r", "\\"), ("-E", "")]);
-            let patterns = [(); 2].map(|()| valid_pattern(rng, 0).replace('%', escape));
-            let mut args = vec![syntax, "-e", &patterns[0]];
-            if rng.one_in(5) {
-                args.extend(["-e", &patterns[1]]);
-            }
+            let count = if rng.one_in(5) { 2 } else { 1 };
+            let unanchored: Vec<_> =
+                (0..count).map(|_| valid_pattern(rng, 0).replace('%', escape)).collect();
+            let patterns: Vec<_> =
+                unanchored.iter().map(|inner| with_anchors(rng, inner)).collect();
+            let mut args = vec![syntax];
+            args.extend(patterns.iter().flat_map(|pattern| ["-e", pattern]));
             args.extend((0..rng.below(5)).map(|_| word(rng, FLAGS)));
             // With both flags, GNU grep 3.8 misses some matches after the first one of a line.
             if args.contains(&"-o") || args.contains(&"--only-matching") {
                 args.retain(|&flag| flag != "-w");
             }
-            assert!(twins.compare(&args) || args.contains(&"-w"), "{args:?} is refused");
+            match twins.judge(&args) {
+                Verdict::BothMatch => {
+                    matches += 1;
+                    word_matches += usize::from(args.contains(&"-w"));
+                }
+                Verdict::NeitherMatches => {}
+                // With -w, a pattern must not match the empty string.
+                Verdict::OnlyBoltfsRefuses => {
+                    let may_be_empty = twins.matches_empty_line(syntax, &unanchored.join("\n"));
+                    assert!(args.contains(&"-w") && may_be_empty, "{args:?} is refused");
+                }
+            }
         }
     });
+    assert_floor("searches with a match", matches, Floor { quick: 20, full: 250 });
+    assert_floor("searches with -w and a match", word_matches, Floor { quick: 1, full: 15 });
 }
 
 // Proves U70.
@@ -134,15 +175,21 @@ fn valid_patterns_and_flags_give_the_output_of_gnu_grep() {
 fn arbitrary_patterns_match_as_in_gnu_grep_or_are_refused() {
     const TOKENS: &str = r"a a b 1 , . * + ? | ^ $ ( ) { } {1} \+ \? \| \( \) \{ \} \< \b \w \ [ ]";
     const MEMBERS: &str = r"a c Z _ ä - - : : ^ ] [ \ . = [:alpha:] [.a.] [=a=]";
+    let mut compared = 0;
+    let mut matches = 0;
     seeded(0x67ea, 100, |_, rng| {
         let twins = Twins::new(&random_values(rng));
         for _ in 0..6 {
             let (open, words, close) = *rng.pick(&[("", TOKENS, ""), ("[", MEMBERS, "]")]);
             let inner: String = (0..rng.range(1, 5)).map(|_| word(rng, words)).collect();
             let flags = word(rng, "-an -anE -anE -ani -anx -anEw -anF -anFiw");
-            twins.compare(&[flags, "-e", &[open, &inner, close].concat()]);
+            let verdict = twins.judge(&[flags, "-e", &[open, &inner, close].concat()]);
+            compared += usize::from(verdict != Verdict::OnlyBoltfsRefuses);
+            matches += usize::from(verdict == Verdict::BothMatch);
         }
     });
+    assert_floor("patterns treated as in GNU grep", compared, Floor { quick: 40, full: 450 });
+    assert_floor("patterns with a match", matches, Floor { quick: 8, full: 120 });
 }
 
 // Proves U70.
