@@ -67,6 +67,7 @@ fn corrupted_content_is_refused_without_an_output_file() {
         for target in [copy.to_str().unwrap(), "--in-place"] {
             let output = compact(&[&path, &target]);
             assert_eq!(output.code(), Some(1), "{name}: {output}");
+            assert!(output.stderr.contains("error: "), "{name}: {output}");
         }
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1, "{name}");
         assert!(bytes == fs::read(&path).unwrap(), "{name} was changed");

@@ -138,15 +138,15 @@ fn printed_after<'a>(report: &'a str, words: &str) -> &'a str {
     rest.unwrap_or_else(|| panic!("no {lead:?} in:\n{report}"))
 }
 
-/// Runs boltfs with arguments that spaces separate. `check` and `repair` must be brief, whatever
-/// the damage.
+/// Runs boltfs with arguments that spaces separate. `check` and `repair` must print a verdict, and
+/// be brief, whatever the damage.
 #[track_caller]
 fn boltfs(case: &Case, arguments: &str) -> Output {
     let words: Vec<_> = arguments.split_whitespace().collect();
     let output = case.boltfs(&words);
     if matches!(words[0], "check" | "repair") && !words.contains(&"--json") {
         let lines = output.text().lines().count() + output.stderr.lines().count();
-        assert!(lines <= MAX_LINES, "{lines} lines: {output}");
+        assert!((1..=MAX_LINES).contains(&lines), "{lines} lines: {output}");
     }
     output
 }

@@ -59,6 +59,8 @@ fn a_namespace_comes_back_with_its_content_below_any_prefix() {
         case.sh_ok(&format!(
             "boltfs etcd get db >before
              boltfs rm -r db {prefix}/{{namespaces,configmaps,deployments}}/shop
+             boltfs etcd get db >after
+             not cmp -s before after
              cp db by-key
              boltfs etcd undelete db namespace/shop
              boltfs etcd get db | diff before -

@@ -113,6 +113,7 @@ fn a_database_named_like_a_command_can_be_given_as_a_path() {
         "
         mv db umount
         boltfs ./umount mnt
+        grep -qx value mnt/b/k
         boltfs umount mnt
         mv umount db
     ",
@@ -293,6 +294,7 @@ fn no_file_of_the_caller_stays_open() {
         echo "[$out]"
         exec 9>&-
         flock -n lock echo free
+        grep -qx value mnt/b/k
         boltfs umount mnt
     "#);
     assert_eq!(output.expect_success().text(), "[]\nfree\n");

@@ -178,7 +178,8 @@ fn no_command_complains_of_a_closed_pipe() {
              # Descriptor 3 is a pipe whose only reader is closed.
              exec 4<>../pipe 3>../pipe 4<&-
              rm ../pipe
-             {{ {script}; }} >&3 2>../msgs || true
+             # The script succeeds, or ends with the status of SIGPIPE.
+             {{ {script}; }} >&3 2>../msgs || [ $? = 141 ]
              not grep -E 'Broken pipe|cannot write|panicked' ../msgs >&2"
         )
     });

@@ -195,6 +195,7 @@ fn foreground_mounts_do_not_use_syslog_as_root() {
     needs_root!();
     let syslog = SyslogCase::new();
     let log = syslog.log_of("boltfs db mnt -- sh -c 'echo x > mnt/b/k'; boltfs umount mnt || true");
+    assert_eq!(syslog.case.value("b", "k").as_deref().map(str::trim_end), Some("x"));
     assert!(log.is_empty(), "{log:?}");
 }
 

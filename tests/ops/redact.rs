@@ -76,10 +76,11 @@ fn redacted_values_leave_no_trace_in_the_file() {
 #[test]
 fn redacting_all_values_keeps_their_names_and_lengths() {
     let case = Case::rich();
-    let unmasked = case.sh("boltfs redact --all db all
+    let masked = case.sh("boltfs redact --all db all
          boltfs ls -lR --raw db | cmp - <(boltfs ls -lR --raw all)
-         boltfs cat --raw all b/json | tr -d x");
-    assert_eq!(unmasked.expect_success().text(), "");
+         boltfs cat --raw all b/json");
+    let length = case.value("b", "json").unwrap().len();
+    assert_eq!(masked.expect_success().text(), "x".repeat(length));
 }
 
 /// The fixtures are objects that a real kube-apiserver encrypted, and its key file.

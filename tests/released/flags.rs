@@ -8,14 +8,15 @@ fn rejected_flags(flags: &str) -> Vec<&str> {
     let is_rejected = |line: &&str| {
         // An unknown option or a wrong value is an error before the help is shown.
         let mut command = new_command(env!("CARGO_BIN_EXE_boltfs"));
-        !run(command.args(line.split(' ')).arg("--help")).is_success()
+        let output = run(command.args(line.split(' ')).arg("--help"));
+        !(output.is_success() && output.text().contains("Usage:"))
     };
     flags.lines().filter(is_rejected).collect()
 }
 
 #[test]
 fn an_unknown_option_is_rejected() {
-    assert_eq!(rejected_flags("ls --no-such-option"), ["ls --no-such-option"]);
+    assert_eq!(rejected_flags("ls --json\nls --no-such-option"), ["ls --no-such-option"]);
 }
 
 #[test]

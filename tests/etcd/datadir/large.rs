@@ -33,7 +33,7 @@ fn the_early_copy_gets_the_writes_of_the_wal_and_the_edit() {
 fn a_refused_edit_leaves_no_copy() {
     let dirs = large_directory();
     dirs.sh("find d | sort >before");
-    dirs.refused("boltfs rm d .etcd/missing");
+    assert_contains(&dirs.refused("boltfs rm d .etcd/missing"), "has no");
     dirs.sh("find d | sort | cmp - before");
 }
 

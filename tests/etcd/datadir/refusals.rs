@@ -213,8 +213,11 @@ fn a_rollback_to_a_state_of_another_wal_needs_force() {
 #[test]
 fn a_rollback_of_a_commit_by_etcd_needs_no_force() {
     let dirs = DataDirs::stopped_after(&[], |etcd| put_keys(etcd, "/old", 2));
-    let older_meta = 1 - open(&dirs.case.join("d/member/snap/db")).unwrap().slot();
+    let state = || open(&dirs.case.join("d/member/snap/db")).unwrap();
+    let older_meta = 1 - state().slot();
+    let newer_txid = state().meta().txid;
     dirs.sh(&format!("boltfs repair d --meta {older_meta}"));
+    assert_ne!(state().meta().txid, newer_txid);
     assert_eq!(key_names(&dirs.start("d")), ["/old/1", "/old/2"]);
 }
 

@@ -46,7 +46,7 @@ fn a_wal_that_etcd_has_started_beside_the_database_does_not_replace_it() {
     dirs.sh("cp -a --sparse=always other/member/wal d/member/wal");
     let served = dirs.keys_served("d");
     assert!(!dirs.exits(1, "check d").contains("nothing is lost"));
-    dirs.exits(1, "repair d --force");
+    assert_contains(&dirs.exits(1, "repair d --force"), "Repaired");
     let keys = dirs.keys_served("d");
     assert!(served.keys().all(|key| keys.contains_key(key)), "{keys:?}");
 }

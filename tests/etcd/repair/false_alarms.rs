@@ -14,6 +14,7 @@ use super::{
 use crate::common::process::{free_port, wait_until};
 use crate::common::rng::seeded;
 use crate::common::{Etcd, Rng};
+use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::{DataDirs, RARE_COMMITS};
 use crate::etcd::support::gateway::{Gateway, text};
 use crate::etcd::support::traffic::Random;
@@ -333,6 +334,6 @@ fn check_accepts_a_torn_last_record_and_an_unreadable_raft_snapshot() {
         dirs.copy("d", "torn");
         fault(&MemberFiles(dirs.case.join("torn")));
         assert_exact(&source.keys, &dirs.keys_served("torn"));
-        dirs.exits(0, "check torn");
+        assert_contains(&dirs.exits(0, "check torn"), "etcd will start");
     }
 }

@@ -369,6 +369,7 @@ fn the_member_that_a_restore_has_replaced_is_no_part_of_the_history() {
          etcdctl del /a",
     );
     cluster.run_online("put /c 1; etcdctl del /c");
+    assert_ne!(cluster.incidents(""), [""; 0]);
     cluster.run_offline("boltfs etcd restore backup.db d");
     assert_eq!(cluster.incidents(""), [""; 0]);
 }

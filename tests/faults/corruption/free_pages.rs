@@ -83,6 +83,7 @@ fn a_commit_from_the_older_state_stores_a_freelist() {
     let older = r"slot=$(boltfs check db | sed -n 's/.*(meta \([01]\)).*/\1/p')
         boltfs --meta $((1 - slot)) db -- sh -c 'mkdir $BOLTFS_MOUNT/new'";
     case.sh_ok(older);
+    assert!(case.content().bucket(&["new".into()]).is_some());
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
     Oracle::shared().assert_sound(&case.db());
     Oracle::shared().assert_sound_for_original(&case.db());

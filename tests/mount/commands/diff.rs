@@ -17,6 +17,7 @@ fn diff_is_empty_without_pending_changes() {
     let case = Case::rich();
     for options in [&["db", "mnt"][..], &["-r", "db", "mnt"]] {
         case.boltfs(options).expect_success();
+        assert!(case.mount_entry().is_some());
         let output = case.boltfs(&["diff", "mnt"]).expect_success();
         assert_eq!((output.text(), output.stderr), (String::new(), String::new()));
         case.boltfs(&["umount", "mnt"]).expect_success();

@@ -219,6 +219,6 @@ fn the_journal_of_a_live_mount_is_not_reported_as_abandoned() {
 #[test]
 fn an_empty_journal_causes_no_warning() {
     let case = Case::rich();
-    let output = case.sh(": > db.boltfs-journal; boltfs -r db mnt; boltfs umount mnt");
+    let output = case.sh(": > db.boltfs-journal; boltfs -r db mnt; ls mnt/b; boltfs umount mnt");
     assert_eq!(output.expect_success().stderr.matches("warning").count(), 0);
 }

@@ -100,7 +100,8 @@ fn the_reading_commands_show_gob_as_json() {
 #[test]
 fn values_json_leaves_gob_binary() {
     run_on_jobs(
-        r#"boltfs cat --values json db $k | cmp - <(boltfs cat --raw db $k)
+        r#"go_reads $k failed
+           boltfs cat --values json db $k | cmp - <(boltfs cat --raw db $k)
            boltfs ls -R --json --values json db | cmp - <(boltfs ls -R --json db)"#,
     );
 }
