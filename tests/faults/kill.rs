@@ -4,7 +4,8 @@ mod operation;
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::sync::mpsc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use rustix::io::Errno;
@@ -12,7 +13,7 @@ use rustix::io::Errno;
 use crate::common::case::{Case, signal};
 use crate::common::mount::boltfs;
 use crate::common::process::{WAIT_LIMIT, needs_root, wait_until};
-use crate::common::rng::seeded;
+use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::{Mount, Node, Options, Oracle, Rng, TempDir, Tree};
 use operation::{Op, random_op};
 
@@ -53,7 +54,15 @@ enum Fsync {
 }
 
 /// Runs random operations below `root` until the file system is gone.
-fn run_script(seed: u64, start: Tree, root: &Path, journal: &Path, fsync: Fsync) -> Script {
+/// Sets `is_acknowledged` once an edit has returned and, if the script syncs, has been synced.
+fn run_script(
+    seed: u64,
+    start: Tree,
+    root: &Path,
+    journal: &Path,
+    fsync: Fsync,
+    is_acknowledged: &AtomicBool,
+) -> Script {
     let mut rng = Rng::new(seed);
     let mut serial = 0;
     let mut script =
@@ -75,6 +84,9 @@ fn run_script(seed: u64, start: Tree, root: &Path, journal: &Path, fsync: Fsync)
         if should_sync && File::open(root).and_then(|dir| dir.sync_all()).is_ok() {
             script.synced_state = script.states.len() - 1;
             script.synced_len = fs::metadata(journal).map_or(0, |m| m.len());
+        }
+        if fsync == Fsync::Never || script.synced_state > 0 {
+            is_acknowledged.store(true, Ordering::Relaxed);
         }
     }
 }
@@ -105,6 +117,14 @@ struct Killed {
 enum KillAfter {
     Mount,
     FirstEdit,
+    FirstAcknowledgement,
+}
+
+impl KillAfter {
+    /// Lets every fourth case wait for an edit that must survive, however slow the machine is.
+    fn for_seed(seed: u64) -> KillAfter {
+        if seed.is_multiple_of(4) { KillAfter::FirstAcknowledgement } else { KillAfter::Mount }
+    }
 }
 
 fn run_until_killed(seed: u64, rng: &mut Rng, fsync: Fsync, after: KillAfter) -> Killed {
@@ -118,11 +138,19 @@ fn run_until_killed(seed: u64, rng: &mut Rng, fsync: Fsync, after: KillAfter) ->
     let root = mount.path().to_owned();
     let (done, script) = mpsc::channel();
     let path = journal.clone();
-    std::thread::spawn(move || done.send(run_script(seed, tree, &root, &path, fsync)));
-    if after == KillAfter::FirstEdit {
-        wait_until("the journal has an edit", WAIT_LIMIT, || {
+    let is_acknowledged = Arc::new(AtomicBool::default());
+    let flag = Arc::clone(&is_acknowledged);
+    std::thread::spawn(move || done.send(run_script(seed, tree, &root, &path, fsync, &flag)));
+    match after {
+        KillAfter::Mount => {}
+        KillAfter::FirstEdit => wait_until("the journal has an edit", WAIT_LIMIT, || {
             fs::metadata(&journal).is_ok_and(|m| m.len() > JOURNAL_HEADER)
-        });
+        }),
+        KillAfter::FirstAcknowledgement => {
+            wait_until("an edit is acknowledged", WAIT_LIMIT, || {
+                is_acknowledged.load(Ordering::Relaxed)
+            })
+        }
     }
     std::thread::sleep(Duration::from_micros(rng.below(60_000) as u64));
     for pid in mount.processes() {
@@ -160,16 +188,17 @@ fn acknowledged_edits_survive_a_kill() {
     let mut kills = 0;
     let mut operations = 0;
     seeded(0x6588_b9bf_ee3a, 200, |seed, rng| {
-        let killed = run_until_killed(seed, rng, Fsync::Never, KillAfter::Mount);
+        let killed = run_until_killed(seed, rng, Fsync::Never, KillAfter::for_seed(seed));
         let found = killed.recover();
         if found != *killed.script.last_state() {
             let after = killed.script.state_after_interrupted();
             after.assert_same(&found, "neither before nor after the interrupted operation");
         }
-        kills += 1;
+        kills += usize::from(killed.script.states.len() > 1);
         operations += killed.script.states.len() - 1;
     });
-    println!("{kills} kills, {operations} operations that had returned, none lost");
+    println!("{operations} operations that had returned, none lost");
+    assert_floor("kills after an edit", kills, Floor { quick: 5, full: 50 });
 }
 
 // Proves T6.
@@ -178,7 +207,7 @@ fn edits_before_fsync_survive_a_power_cut() {
     let mut cuts = 0;
     let mut lost = 0;
     seeded(0x0857_e9b7_3b84, 40, |seed, rng| {
-        let killed = run_until_killed(seed, rng, Fsync::Sometimes, KillAfter::Mount);
+        let killed = run_until_killed(seed, rng, Fsync::Sometimes, KillAfter::for_seed(seed));
         let synced_state = killed.script.synced_state;
         let journal = fs::read(&killed.journal).unwrap_or_default();
         if journal.len() < JOURNAL_HEADER as usize {
@@ -207,10 +236,11 @@ fn edits_before_fsync_survive_a_power_cut() {
             let last = killed.script.state_after_interrupted();
             last.assert_same(&found, "no state since the last fsync");
         }
-        cuts += 1;
+        cuts += usize::from(synced_state > 0);
         lost += killed.script.states.len() - 1 - synced_state - steps_after_sync.unwrap_or(0);
     });
-    println!("{cuts} power cuts, {lost} operations after the last fsync lost, none before it");
+    println!("{lost} operations after the last fsync lost, none before it");
+    assert_floor("power cuts after an fsync", cuts, Floor { quick: 1, full: 10 });
 }
 
 #[test]
