@@ -110,13 +110,6 @@ pub fn assert_floor(what: &str, count: usize, floor: Floor) {
     }
 }
 
-/// Returns true if [`seeded`] runs the number of cases that the test names. A floor for a count
-/// over all cases means nothing otherwise.
-pub fn runs_all_cases() -> bool {
-    let is_one_seed = std::env::var("BOLTFS_SEED").is_ok_and(|seed| seed != "random");
-    tier::is_full() && !is_one_seed && std::env::var_os("BOLTFS_CASES").is_none()
-}
-
 fn parse_variable(name: &str, text: &str) -> u64 {
     text.parse().unwrap_or_else(|_| panic!("{name} must be a number, not {text:?}"))
 }
