@@ -185,6 +185,7 @@ fn a_sound_file_is_not_modified() {
     assert!(unchanged > 30, "{unchanged}");
 }
 
+// Quick tier: needs bbolt.
 #[test]
 fn the_older_state_becomes_the_current_one() {
     for name in OLDER_IS_SOUND {

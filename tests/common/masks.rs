@@ -5,7 +5,7 @@ const OPTIONAL_MESSAGES: [&str; 4] = [
     ": still at work on ",
     ": waiting for boltfs (pid ",
     " is still in use elsewhere; ",
-    " as they are not read ahead: ",
+    " are not read ahead: ",
 ];
 
 /// Returns `text` with `N` for each PID, and without the lines and words that depend on the machine

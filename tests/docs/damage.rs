@@ -5,7 +5,6 @@ use super::transcript::transcripts;
 transcripts! {
     page: "docs/damage.md",
     not_run: [],
-    // Quick tier: needs bbolt, jq.
     #[test]
     check_and_repair: "Check and repair",
     #[test]
