@@ -254,6 +254,7 @@ impl RoundTrip<'_> {
         let found = self.read_database();
         if expected.is_none() && self.compare_trees(&self.stored, &found).is_err() {
             // Both sides changed the same path.
+            self.assert_external_values_are_kept(&found);
             self.stored = found;
             self.export();
         } else if expected.is_some_and(|expected| self.compare_trees(&expected, &found).is_ok()) {
@@ -286,6 +287,7 @@ impl RoundTrip<'_> {
         }
         let Some(expected) = expected else {
             // Both sides made the same change, or one without effect.
+            self.assert_external_values_are_kept(&found);
             self.stored = found;
             self.export();
             return true;
@@ -301,6 +303,16 @@ impl RoundTrip<'_> {
             self.fail(&format!("a second apply found changes: {again}"));
         }
         true
+    }
+
+    /// Asserts that an apply has not overwritten or deleted a value of the other program.
+    fn assert_external_values_are_kept(&self, found: &Tree) {
+        for path in changed_paths(&self.synced, &self.stored) {
+            let theirs = node_at(&self.stored, &path);
+            if matches!(theirs, Some(Node::Value(_))) && node_at(found, &path) != theirs {
+                self.fail(&format!("the other program's {} is lost", display_path(&path)));
+            }
+        }
     }
 
     /// Returns the content that bbolt reads.
