@@ -72,7 +72,7 @@ fn read_state(snapshot: &Snapshot) {
         );
     }
     let mut options = VfsOptions::of_file(0, 0, 0o644, UNIX_EPOCH);
-    std::sync::Arc::make_mut(&mut options.view).program = Etcd::of(&snapshot);
+    std::sync::Arc::make_mut(&mut options.view).program = Etcd::of(snapshot);
     Walk { vfs: Vfs::new(snapshot.clone(), options), left: MAX_ENTRIES }.visit_all();
 }
 

@@ -173,7 +173,7 @@ impl History {
                 self.push(RecordType::Snapshot, encode_numbers(&[commit, term]));
                 self.snapshots.push(commit);
             }
-            _ if number % 4 == 0 => {
+            _ if number.is_multiple_of(4) => {
                 self.segment += 1;
                 self.start_segment();
             }
