@@ -58,7 +58,7 @@ fn proofs(source: &str) -> Vec<(String, Vec<String>)> {
             found.push((function.to_owned(), labels.map(str::to_owned).collect()));
             pending_labels.clear();
         } else {
-            let is_above_a_test = line.starts_with("#[") || line.starts_with("///");
+            let is_above_a_test = line.starts_with("#[") || line.starts_with("//");
             assert!(
                 pending_labels.is_empty() || is_above_a_test,
                 "no test follows `Proves {pending_labels}`: {line}"
