@@ -91,6 +91,7 @@ pub fn request(cli: &Cli) -> Option<CommandRequest> {
     Some(CommandRequest {
         source: source(cli),
         command: cli.run.clone(),
+        point: cli.point.clone(),
         apply: ApplyRequest {
             destination: destination(cli.output.clone(), cli.backup.clone(), cli.dry_run),
             policy: commit_policy(cli),

@@ -153,3 +153,52 @@ fn a_temporary_directory_without_locks_is_refused() {
     assert_failed(&output, 125, "TMPDIR=");
     assert_eq!(count_leftovers(&case), 0);
 }
+
+// Proves U6.
+#[test]
+fn the_files_are_at_the_given_mount_point() {
+    let case = Case::rich();
+    let as_user = as_ordinary_user();
+    case.sh_ok(&format!(
+        r#"{NO_MOUNT}
+           chmod 751 mnt
+           echo 'rm -f mnt/b/line; printf new >"$BOLTFS_MOUNT"/b/text' >script
+           no_mount boltfs db mnt -- sh script
+           test "$(stat -c %a mnt; ls -A mnt)" = 751
+           cp "$boltfs" .
+           chown -R $({as_user} id -u) .
+           {as_user} setpriv --no-new-privs ./boltfs -r db mnt -- grep new mnt/b/text
+           test "$(stat -c %a mnt; ls -A mnt)" = 751"#
+    ));
+    assert_eq!(case.value("b", "line"), None);
+    assert_eq!(case.value("b", "text").as_deref(), Some("new"));
+}
+
+// Proves U6.
+#[test]
+fn the_command_does_not_run_if_the_mount_point_has_other_files() {
+    Case::rich().sh_ok(&format!(
+        "{NO_MOUNT}
+         touch mnt/mine
+         not 125 no_mount boltfs db mnt -- touch ran
+         not test -e ran
+         test $(ls -A mnt) = mine"
+    ));
+}
+
+// Proves U6.
+#[test]
+fn a_hangup_keeps_the_files_even_if_the_command_succeeds() {
+    let case = Case::rich();
+    let output = case.sh(&format!(
+        r#"{NO_MOUNT}
+           no_mount boltfs db mnt -- sh -c 'trap "exit 0" HUP; printf half >"$BOLTFS_MOUNT"/b/text
+               kill -HUP $PPID; while :; do sleep 0.02; done'"#
+    ));
+    assert_failed(&output, 125, "cut off");
+    assert_eq!(case.value("b", "text").as_deref(), Some("some text"));
+    assert_failed(&case.sh(&format!("{NO_MOUNT}; no_mount boltfs db mnt -- true")), 125, "earlier");
+    case.sh_ok(output.advice("to commit them"));
+    assert_eq!(case.value("b", "text").as_deref(), Some("half"));
+    case.sh_ok(&format!("{}; rmdir mnt", output.advice("to drop them")));
+}

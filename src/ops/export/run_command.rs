@@ -1,18 +1,22 @@
 //! The fallback of `boltfs DB -- COMMAND` without FUSE: the command runs on a temporary export.
+//! If a mount point was given, the command finds the files there, or does not run.
 
 use std::ffi::OsString;
 use std::fs::{self, File, Permissions};
 use std::io::{self, IsTerminal};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::mpsc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
 
+use nix::sys::signal::Signal;
 use rustix::fs::{FlockOperation, Mode, OFlags, flock};
 use rustix::io::{FdFlags, fcntl_setfd};
 
 use super::advice::apply_command;
 use super::apply::{ApplyRequest, run_apply};
 use super::exported::ExportedDir;
+use super::origin::{BASE, DIRECTORY};
 use super::scan::has_unknown_files;
 use super::status::is_exported;
 use super::write::{Exported, export_to};
@@ -34,6 +38,8 @@ pub struct CommandRequest {
     pub source: DatabaseSource,
     /// The command, with its arguments.
     pub command: Vec<OsString>,
+    /// The mount point, if one was given.
+    pub point: Option<PathBuf>,
     /// The options for the commit, if the command exits with 0.
     pub apply: ApplyRequest,
 }
@@ -56,12 +62,15 @@ pub enum CommandOutcome {
 /// # Errors
 /// The export fails, or the command cannot be started.
 pub fn run_command(request: &CommandRequest, path: &Path) -> Result<CommandOutcome> {
-    let export = TempExport::new(path, request.source.opener)?;
+    let export = match &request.point {
+        Some(point) => TempExport::at_mount_point(point, request)?,
+        None => TempExport::new(path, request.source.opener)?,
+    };
     say(format!(
         "nothing can be mounted here: the command works on plain files in {}",
         export.directory.maybe_quote()
     ));
-    let Exported { interrupt, warning, .. } = export_to(&request.source, &export.directory, &[])?;
+    let Exported { interrupt, warning, .. } = export.fill(&request.source)?;
     warning.iter().for_each(logging::log);
     let to_failure =
         |e| Failure::new(format!("cannot run the command: {e}"), Note::fact("nothing was changed"));
@@ -69,6 +78,7 @@ pub fn run_command(request: &CommandRequest, path: &Path) -> Result<CommandOutco
         set_modes(&export.directory, 0o500).map_err(to_failure)?;
     }
 
+    let had_terminal = io::stdin().is_terminal();
     let (sender, receiver) = mpsc::channel();
     let on_exit = move |status| {
         let _ = sender.send(status);
@@ -76,9 +86,18 @@ pub fn run_command(request: &CommandRequest, path: &Path) -> Result<CommandOutco
     let running =
         Running::start(&request.command, &export.directory, on_exit).map_err(to_failure)?;
     // Ctrl-C ends the command, not boltfs.
-    interrupt.set_handler(move |signal| running.signal(signal));
+    let got_hangup = Arc::new(AtomicBool::new(false));
+    let hangup_flag = Arc::clone(&got_hangup);
+    interrupt.set_handler(move |signal| {
+        hangup_flag.fetch_or(signal == Signal::SIGHUP, Ordering::SeqCst);
+        running.signal(signal);
+    });
     let status = receiver.recv().map_err(|e| to_failure(io::Error::other(e)))?;
     let Exit { status, hung_up } = Exit::of(status);
+    // A shell whose terminal was closed can exit as if the user had typed `exit`.
+    let hung_up = hung_up
+        || got_hangup.load(Ordering::SeqCst)
+        || (had_terminal && !io::stdin().is_terminal());
 
     if request.source.view.read_only {
         let has_edited = export.report_dropped_edits();
@@ -87,6 +106,11 @@ pub fn run_command(request: &CommandRequest, path: &Path) -> Result<CommandOutco
         } else {
             CommandOutcome::Exited(status)
         });
+    }
+    if status == 0 && hung_up {
+        say(Message::error("nothing was committed: the command was cut off by a closed terminal"));
+        export.keep(&request.apply.wal);
+        return Ok(CommandOutcome::NotCommitted);
     }
     if status == 0 {
         return Ok(apply_or_keep(export, request));
@@ -126,17 +150,97 @@ fn apply_or_keep(export: TempExport, request: &CommandRequest) -> CommandOutcome
 /// Prefix of the names of the temporary directories.
 const DIRECTORY_PREFIX: &str = "boltfs-files-";
 
-/// A private temporary directory. It is removed on drop, unless [`TempExport::keep`] is called.
+/// The files of a command. They are removed on drop, unless [`TempExport::keep`] is called.
 struct TempExport {
-    private_dir: PathBuf,
-    /// The export, inside `private_dir`.
+    place: Place,
+    /// The export.
     directory: PathBuf,
-    /// Held by boltfs and inherited by the command, which may outlive it.
-    _lock: File,
+    /// The locked directory of `place`. A command, which may outlive boltfs, inherits the lock of a
+    /// private directory.
+    lock: File,
     opener: Opener,
 }
 
+/// The location of a [`TempExport`].
+enum Place {
+    /// Inside this private temporary directory.
+    Private(PathBuf),
+    /// The mount point, which was empty and had these permissions.
+    MountPoint(Permissions),
+}
+
 impl TempExport {
+    /// Takes the directory `point` for the export, and closes it to other users like a mount.
+    fn at_mount_point(point: &Path, request: &CommandRequest) -> Result<TempExport> {
+        let shown = point.maybe_quote();
+        let refusal = |why: String| {
+            Failure::of(format!("the command was not run: nothing can be mounted here, and {shown} cannot take the files"))
+                .with(Note::detail(why))
+        };
+        let unusable = |why: String| {
+            refusal(why).with(Note::hint("give an empty directory of your own, or omit the mount point and use $BOLTFS_MOUNT"))
+        };
+        let to_failure = |e: io::Error| unusable(e.to_string());
+        let directory = point.canonicalize().map_err(to_failure)?;
+        let lock = try_lock_directory(&directory).ok_or_else(|| {
+            unusable("it is not a directory of this user, or another command uses it".to_owned())
+        })?;
+        let place = Place::MountPoint(lock.metadata().map_err(to_failure)?.permissions());
+        if is_exported(&directory) {
+            let next = commit_or_drop(&directory, &place, &request.apply.wal);
+            return Err(refusal("it has the files of an earlier export".to_owned()).with_all(next));
+        }
+        if fs::read_dir(&directory).map_err(to_failure)?.next().is_some() {
+            return Err(unusable("it is not empty".to_owned()));
+        }
+        lock.set_permissions(Permissions::from_mode(0o700)).map_err(to_failure)?;
+        Ok(TempExport { place, directory, lock, opener: request.source.opener })
+    }
+
+    /// Exports `source`.
+    fn fill(&self, source: &DatabaseSource) -> Result<Exported> {
+        if matches!(self.place, Place::Private(_)) {
+            return export_to(source, &self.directory, &[]);
+        }
+        // An export creates its directory. No key has this name.
+        let inner = self.directory.join("%export");
+        let exported = export_to(source, &inner, &[])?;
+        let move_up = || {
+            let mut entries = fs::read_dir(&inner)?.collect::<io::Result<Vec<_>>>()?;
+            // The metadata goes last: with it, `apply` would take a missing bucket for a deletion.
+            entries.sort_by_key(|entry| entry.file_name() == DIRECTORY);
+            for entry in entries {
+                fs::rename(entry.path(), self.directory.join(entry.file_name()))?;
+            }
+            fs::remove_dir(&inner)
+        };
+        move_up().map_err(|e| {
+            let what = format!("cannot write {}: {e}", self.directory.maybe_quote());
+            Failure::new(what, Note::fact("the command was not run"))
+        })?;
+        Ok(exported)
+    }
+
+    /// Empties the mount point, and gives it its `permissions` back.
+    fn restore_mount_point(&self, permissions: Permissions) -> io::Result<()> {
+        let (ours, now) = (self.lock.metadata()?, self.directory.symlink_metadata()?);
+        if (ours.dev(), ours.ino()) != (now.dev(), now.ino()) {
+            return Err(io::Error::other("the directory was replaced"));
+        }
+        set_modes(&self.directory, 0o700)?;
+        let mut entries = fs::read_dir(&self.directory)?.collect::<io::Result<Vec<_>>>()?;
+        // The metadata goes first, so that a remainder cannot be applied.
+        entries.sort_by_key(|entry| entry.file_name() != DIRECTORY);
+        for entry in entries {
+            if entry.file_type()?.is_dir() {
+                fs::remove_dir_all(entry.path())?;
+            } else {
+                fs::remove_file(entry.path())?;
+            }
+        }
+        self.lock.set_permissions(permissions)
+    }
+
     fn new(database: &Path, opener: Opener) -> Result<TempExport> {
         let temp_dir = std::env::temp_dir();
         clean_up_stale(&temp_dir, opener);
@@ -147,8 +251,8 @@ impl TempExport {
         Ok(TempExport {
             opener,
             directory: private_dir.join(database.file_name().unwrap_or_default()),
-            private_dir,
-            _lock: lock,
+            place: Place::Private(private_dir),
+            lock,
         })
     }
 
@@ -168,26 +272,41 @@ impl TempExport {
     /// Keeps the directory, and prints its path. `wal` is for the database.
     fn keep(self, wal: &WalOptions) {
         let kept = format!("the command's edits are in {}", self.directory.maybe_quote());
-        say(Message::outcome(kept).with_all(commit_or_drop(
-            &self.directory,
-            &self.private_dir,
-            wal,
-        )));
+        say(Message::outcome(kept).with_all(commit_or_drop(&self.directory, &self.place, wal)));
         std::mem::forget(self);
     }
 }
 
 impl Drop for TempExport {
     fn drop(&mut self) {
-        remove_directory(&self.private_dir);
+        match &self.place {
+            Place::Private(private_dir) => remove_directory(private_dir),
+            Place::MountPoint(permissions) => {
+                if let Err(e) = self.restore_mount_point(permissions.clone()) {
+                    log::warn!(
+                        "cannot remove the files from {}: {e}",
+                        self.directory.maybe_quote()
+                    );
+                }
+            }
+        }
     }
 }
 
-/// Returns the hints for the edits in `directory`, which is in `private_dir`.
-fn commit_or_drop(directory: &Path, private_dir: &Path, wal: &WalOptions) -> [Note; 2] {
+/// Returns the hints for the edits in `directory`, which is at `place`.
+fn commit_or_drop(directory: &Path, place: &Place, wal: &WalOptions) -> [Note; 2] {
+    let remove = match place {
+        Place::Private(private_dir) => format!("rm -r {}", private_dir.maybe_quote()),
+        // If a database is mounted there by then, `rm` fails, and no key is deleted.
+        Place::MountPoint(_) => format!(
+            "rm {} && find {} -mindepth 1 -delete",
+            directory.join(DIRECTORY).join(BASE).as_os_str().maybe_quote(),
+            directory.as_os_str().maybe_quote()
+        ),
+    };
     [
         Note::hint("to commit them").run(apply_command(directory, wal)),
-        Note::hint("to drop them").run(format!("rm -r {}", private_dir.maybe_quote())),
+        Note::hint("to drop them").run(remove),
     ]
 }
 
@@ -255,7 +374,11 @@ fn clean_up_stale(temp_dir: &Path, opener: Opener) {
                 ));
                 // The options of that command are unknown.
                 let wal = WalOptions::default();
-                say(warning.with_all(commit_or_drop(&directory, &private_dir, &wal)));
+                say(warning.with_all(commit_or_drop(
+                    &directory,
+                    &Place::Private(private_dir),
+                    &wal,
+                )));
             }
             None => remove_directory(&private_dir),
         }
