@@ -123,6 +123,18 @@ fn a_closed_terminal_keeps_the_saved_text() {
 
 // Proves U51.
 #[test]
+fn a_hangup_commits_nothing_even_if_the_editor_succeeds() {
+    let case = Case::rich();
+    let editor =
+        "trap 'exit 0' HUP; echo new >$1; kill -HUP $(cat pid); while :; do sleep 0.02; done";
+    fs::write(case.join("editor"), editor).unwrap();
+    let output = sh(&case, "echo $$ >pid; EDITOR='sh editor' exec boltfs edit db b/text");
+    assert_failed(&output, 125, "--recover");
+    assert_eq!(case.value("b", "text").as_deref(), Some("some text"));
+}
+
+// Proves U51.
+#[test]
 fn the_plaintext_of_an_encrypted_object_stays_in_memory() {
     let keys = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/encryption.yaml");
     let edit = "EDITOR='stat -f -c %T' boltfs edit db /registry/configmaps/shop/app";

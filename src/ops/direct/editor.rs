@@ -234,10 +234,16 @@ impl<'a> Editor<'a> {
         let command = command::to_edit(&self.draft.file);
         let on_exit = move |status| drop(sender.send(Event::EditorExited(Exit::of(status))));
         let editor = Running::start_with(&command, &[], on_exit)?;
+        let mut hung_up = false;
         loop {
             match events.recv().map_err(io::Error::other)? {
-                Event::Signal(signal) => editor.signal(signal),
-                Event::EditorExited(exit) => return Ok(exit),
+                Event::Signal(signal) => {
+                    hung_up |= signal == Signal::SIGHUP;
+                    editor.signal(signal);
+                }
+                Event::EditorExited(exit) => {
+                    return Ok(Exit { hung_up: hung_up || exit.hung_up, ..exit });
+                }
             }
         }
     }
