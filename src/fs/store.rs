@@ -390,7 +390,9 @@ impl Store {
         let file = self.file_at_path(&written);
         // If a disk error hides the file, it was probably not moved.
         let is_recoverable = self.vfs.has_journal() && file.is_in_place().unwrap_or(true);
-        if is_recoverable { self.vfs.journal_path() } else { None }
+        drop(written);
+        // A deleted journal is still open and intact, but ends with this process.
+        self.vfs.journal_path().filter(|path| is_recoverable && path.try_exists().unwrap_or(true))
     }
 
     /// Drops the edits of this mount, but keeps those that it recovered from an earlier one.
