@@ -308,10 +308,28 @@ fn is_derived(name: &[u8], parent: Parent, style: NameStyle) -> bool {
         return false;
     }
     (1..name.len()).filter_map(|at| name.split_at_checked(at)).any(|(stem, suffix)| {
-        matches!(suffix, [b'~', ..] | [b'.', _, ..])
-            && is_its_own_name(suffix, Parent::Other)
+        is_suffix(stem, suffix)
             && matches!(decode_escaped(stem, parent, style), Ok(Decoded::Key(_)))
     })
+}
+
+/// Returns true if a tool may append `suffix` to the name `stem`.
+fn is_suffix(stem: &[u8], suffix: &[u8]) -> bool {
+    if matches!(suffix, [b'~', ..] | [b'.', _, ..]) {
+        return is_its_own_name(suffix, Parent::Other);
+    }
+    // Hex digits alone are a misspelled key: in upper case, or with a digit too many or too few.
+    stem.starts_with(HEX_PREFIX)
+        && suffix.iter().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(byte))
+        && !suffix.iter().all(u8::is_ascii_hexdigit)
+}
+
+/// Returns `NAME` if mkstemp(3) can have made `name` from `NAMEXXXXXX` by drawing only hex digits.
+/// Such digits are no suffix of a name in hex.
+#[cfg(mounts)]
+pub fn stem_of_hex_temporary(name: &[u8]) -> Option<&[u8]> {
+    let (stem, random) = name.split_last_chunk::<6>()?;
+    (stem.starts_with(HEX_PREFIX) && random.iter().all(u8::is_ascii_hexdigit)).then_some(stem)
 }
 
 /// Appends the name that rules 1 to 3 give to `key`.
