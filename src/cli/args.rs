@@ -90,6 +90,9 @@ pub struct Cli {
     pub edit: Option<OsString>,
 
     /// Stay in the foreground; Ctrl-C unmounts and commits
+    ///
+    /// A closed terminal, or a signal while a program writes, commits nothing: the edits stay in
+    /// the journal, and the exit status is 1.
     #[arg(short, long, hide_short_help = true)]
     pub foreground: bool,
 

@@ -6,11 +6,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender};
 use std::sync::{Arc, OnceLock};
 
+use nix::sys::signal::Signal;
+
 use super::control::protocol::MountPhase;
 use super::control::server::{Server, Socket, Waiters};
 use super::control_handler::{CommitDiscardHandler, ControlHandler};
 use super::session::{self, Session, Undo};
-use super::watch::{Event, MountEnd, SessionEnd, wait_for_end};
+use super::watch::{CutOff, Event, MountEnd, SessionEnd, Watch};
 use super::{fuse, ready};
 use crate::fs::commit::finish::{self, FinalAction};
 use crate::fs::commit::report::CommitReport;
@@ -63,6 +65,7 @@ struct LiveMount {
     server: Option<Server>,
     command: Option<Running>,
     accessed: Arc<AtomicBool>,
+    edited: Arc<AtomicBool>,
 }
 
 /// Mounts `store` as planned, and serves it until an unmount, a signal, or the exit of its command.
@@ -84,8 +87,15 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
     let mut live = announce_and_start(mode, plan, store, session, blocked_signals, &undo)?;
     let background_check = damage::check_in_background(store);
 
-    let MountEnd { session, exit, interrupted } =
-        wait_for_end(&live.event_rx, &mount, &live.own_mount, store, live.command.take());
+    let watch = Watch {
+        mount: &mount,
+        own_mount: &live.own_mount,
+        store,
+        edited: &live.edited,
+        cut_off: None,
+    };
+    let mut end = watch.wait_for_end(&live.event_rx, live.command.take());
+    let exit = end.exit;
     drop(background_check);
     // The report on a command is for the user who typed it. Any other may go to a client or a log.
     if exit.is_some() {
@@ -101,14 +111,23 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
     {
         say(not_accessed_note(store));
     }
-    let mut chosen_action = exit
-        .and_then(|exit| decide_on_command_exit(exit, command_has_terminal, store, &live.event_rx));
-    // Prompt only after the command has exited, or after Ctrl-C. A user who has unmounted from
-    // elsewhere is not at this terminal.
-    if chosen_action.is_none() && can_prompt && (exit.is_some() || interrupted) {
-        chosen_action = confirm_unsafe_edits(store, &live.event_rx);
+    // In a script, the edits of a failed command are dropped, unless an abort made it fail.
+    if !command_has_terminal && exit.is_some_and(|exit| exit.status != 0) {
+        end.cut_off.take_if(|reason| !matches!(reason, CutOff::Aborted));
     }
-    let report = conclude(session, live, store, chosen_action, in_background);
+    let mut chosen_action = None;
+    if end.cut_off.is_none() {
+        chosen_action = exit.and_then(|exit| {
+            decide_on_command_exit(exit, command_has_terminal, store, &live.event_rx)
+        });
+        // Prompt only after the command has exited, or after Ctrl-C. A user who has unmounted from
+        // elsewhere is not at this terminal.
+        let is_at_terminal = exit.is_some() || end.signal == Some(Signal::SIGINT);
+        if chosen_action.is_none() && can_prompt && is_at_terminal {
+            chosen_action = confirm_unsafe_edits(store, &live.event_rx);
+        }
+    }
+    let report = conclude(&end, live, store, chosen_action, in_background);
     Ok(Ended { report, command: exit.map(|exit| exit.status) })
 }
 
@@ -121,7 +140,8 @@ fn announce_and_start(
     blocked_signals: Blocked,
     undo: &Undo<'_>,
 ) -> Result<LiveMount> {
-    let Session { own_mount, commits, socket, accessed, no_prefetch, events, event_rx } = session;
+    let Session { own_mount, commits, socket, accessed, edited, no_prefetch, events, event_rx } =
+        session;
     let command_pid = matches!(mode, ServeMode::Command(_)).then(Arc::<OnceLock<u32>>::default);
     let handler = ControlHandler {
         vfs: store.vfs(),
@@ -159,7 +179,7 @@ fn announce_and_start(
             Some(running)
         }
     };
-    Ok(LiveMount { event_rx, own_mount, commits, server, command, accessed })
+    Ok(LiveMount { event_rx, own_mount, commits, server, command, accessed, edited })
 }
 
 /// Starts the thread that sends each terminating signal to `events`.
@@ -247,13 +267,13 @@ fn not_accessed_note(store: &Store) -> Message {
 /// Runs the final action on the edits, and reports the outcome to the user and to waiting commands.
 /// Without a `chosen_action`, the request of the client that unmounted decides.
 fn conclude(
-    end: SessionEnd,
+    end: &MountEnd,
     live: LiveMount,
     store: &Store,
     chosen_action: Option<FinalAction>,
     in_background: bool,
 ) -> CommitReport {
-    if let SessionEnd::Failed(e) = &end {
+    if let SessionEnd::Failed(e) = &end.session {
         log::error!("the FUSE session ended early: {e}");
         store.stop_edits();
         live.own_mount.detach_everywhere();
@@ -269,6 +289,7 @@ fn conclude(
         Some(action) => action,
         None if intent.keep => FinalAction::Keep,
         None if intent.discard => FinalAction::Discard,
+        None if end.cut_off.is_some() => FinalAction::KeepUnfinished,
         None => FinalAction::Commit(intent.policy),
     };
 
@@ -291,7 +312,7 @@ fn conclude(
             show_on_terminal(doing, percent);
         }
     });
-    let report = store.progress.during(listener, || finish::finish(store, action));
+    let report = store.progress.during(listener, || finish_and_explain(store, action, end));
     drop(slow_notice);
 
     let delivered = waiters.is_some_and(|waiters| waiters.send_report(&report));
@@ -301,6 +322,21 @@ fn conclude(
     }
     logging::record_end(report.failed, &report.message);
     fuse::end_notifications();
+    report
+}
+
+/// Runs `action`, and adds the notes on the `end` of the mount to its report.
+fn finish_and_explain(store: &Store, action: FinalAction, end: &MountEnd) -> CommitReport {
+    let txid_before = store.vfs().committed_txid();
+    let mut report = finish::finish(store, action);
+    let notes = &mut report.message.notes;
+    if let (FinalAction::KeepUnfinished, Some(cut_off)) = (action, &end.cut_off) {
+        notes.splice(..0, cut_off.notes());
+    }
+    // The signal may have killed a writer just before it reached the mount.
+    if end.signal.is_some() && !report.failed && store.vfs().committed_txid() != txid_before {
+        notes.extend(store.how_to_undo().filter(|undo| !notes.contains(undo)));
+    }
     report
 }
 

@@ -33,6 +33,8 @@ pub struct Session {
     pub socket: io::Result<Socket>,
     /// True once a process has accessed the content of the mount.
     pub accessed: Arc<AtomicBool>,
+    /// Set by each request for an edit.
+    pub edited: Arc<AtomicBool>,
     /// The reason why prefetching is off, if it is.
     pub no_prefetch: Option<String>,
     /// Sends the events that end the mount.
@@ -128,6 +130,7 @@ fn start(
     let fuse = Fuse::new(store.vfs(), commits.clone(), Arc::clone(&connection))
         .map_err(undo.on_error("cannot start a thread"))?;
     let accessed = fuse.accessed();
+    let edited = fuse.edited();
     let barrier = ReadyBarrier::new(EVENT_LOOPS);
     let filesystem = Guarded::new(fuse, poll, Arc::clone(&barrier));
     let prefetch = filesystem.prefetch();
@@ -164,6 +167,7 @@ fn start(
         commits,
         socket,
         accessed,
+        edited,
         events,
         event_rx,
     })

@@ -1,15 +1,20 @@
 //! Waits for the end of a mount: by an unmount, a signal, or the end of its command.
+//!
+//! Only finished work is committed. The kernel refuses to unmount while a file is open, so an
+//! unmount interrupts no write. Any other end may, and the mount is then [cut off](CutOff).
 
-use std::io;
 use std::process::ExitStatus;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
+use std::{io, thread};
 
 use nix::sys::signal::Signal;
 
+use super::fuse::MAX_TRANSFER;
 use crate::fs::store::Store;
-use crate::host::mount::busy::users;
-use crate::host::mount::mountinfo::Mount;
+use crate::host::mount::busy::{User, users};
+use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::own_mount::OwnMount;
 use crate::host::mount::syscall::Refused;
 use crate::host::process::command::{Exit, Running};
@@ -23,6 +28,10 @@ const END_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The time limit while no unmount is under way.
 const NO_TIMEOUT: Duration = Duration::MAX;
+
+/// The time without an edit after which no program counts as writing. A program such as `sed -i`
+/// has no file open between two files.
+const QUIET_TIME: Duration = Duration::from_millis(100);
 
 /// An event that can end a mount.
 pub enum Event {
@@ -44,79 +53,219 @@ pub enum SessionEnd {
     Failed(io::Error),
 }
 
+/// The reason why the edits of a mount may be unfinished, and are not committed.
+pub enum CutOff {
+    /// The mount got SIGHUP.
+    HungUp,
+    /// The FUSE connection was aborted, or has failed.
+    Aborted,
+    /// These processes had a file open for writing.
+    Writers(Vec<User>),
+    /// Edits kept arriving.
+    Editing,
+    /// The mount was busy, and no visible process used it.
+    HiddenUser,
+}
+
+impl CutOff {
+    /// Returns the notes that explain the report.
+    pub fn notes(&self) -> Vec<Note> {
+        let cause = match self {
+            CutOff::HungUp => "by SIGHUP (a closed terminal)",
+            CutOff::Aborted => "from the kernel: its FUSE connection was aborted",
+            CutOff::Writers(_) | CutOff::Editing => "while a program was writing",
+            CutOff::HiddenUser => "while a process that cannot be seen from here was using it",
+        };
+        let mut notes = vec![Note::detail(format!("the mount was cut off {cause}"))];
+        if let CutOff::Writers(writers) = self {
+            notes.extend(writers.iter().map(|writer| Note::detail(writer.to_string())));
+        }
+        notes
+    }
+}
+
 /// The way in which a mount ended.
 pub struct MountEnd {
     /// The end of the FUSE session.
     pub session: SessionEnd,
     /// The end of the command, if the mount has one.
     pub exit: Option<Exit>,
-    /// Ctrl-C has ended a mount without a command.
-    pub interrupted: bool,
+    /// The signal that has ended a mount without a command.
+    pub signal: Option<Signal>,
+    /// The reason why the edits may be unfinished.
+    pub cut_off: Option<CutOff>,
 }
 
-/// Waits until no more edits can arrive and the command, if any, has exited.
-pub fn wait_for_end(
-    event_rx: &Receiver<Event>,
-    mount: &Mount,
-    own_mount: &OwnMount,
-    store: &Store,
-    mut command: Option<Running>,
-) -> MountEnd {
-    let mut exit = None;
-    let mut hung_up = false;
-    let mut interrupted = false;
-    // The end of the session, if it came while the command was running.
-    let mut early_end = None;
-    let mut timeout = NO_TIMEOUT;
-    let session = loop {
-        match event_rx.recv_timeout(timeout) {
-            Ok(Event::Ended(end)) if command.is_none() => break end,
-            Ok(Event::Ended(end)) => {
-                warn_of_early_unmount(mount);
-                early_end = Some(end);
-                timeout = NO_TIMEOUT;
-            }
-            Ok(Event::Unmounted) => timeout = END_TIMEOUT,
-            Ok(Event::Signal(signal)) => {
-                if let Some(running) = &command {
-                    hung_up |= signal == Signal::SIGHUP;
-                    running.signal(signal);
-                    continue;
+/// A mount whose end is awaited.
+pub struct Watch<'a> {
+    pub mount: &'a Mount,
+    pub own_mount: &'a OwnMount,
+    pub store: &'a Store,
+    /// Set by each request for an edit.
+    pub edited: &'a AtomicBool,
+    /// The first reason found why the edits may be unfinished.
+    pub cut_off: Option<CutOff>,
+}
+
+impl Watch<'_> {
+    /// Waits until no more edits can arrive and the command, if any, has exited.
+    pub fn wait_for_end(
+        mut self,
+        event_rx: &Receiver<Event>,
+        mut command: Option<Running>,
+    ) -> MountEnd {
+        let mut exit = None;
+        let mut hung_up = false;
+        let mut last_signal = None;
+        // The end of the session, if it came while the command was running.
+        let mut early_end = None;
+        let mut timeout = NO_TIMEOUT;
+        let session = loop {
+            match event_rx.recv_timeout(timeout) {
+                Ok(Event::Ended(end)) => {
+                    if self.own_mount.was_aborted(self.mount, 2 * MAX_TRANSFER as usize) {
+                        self.cut(CutOff::Aborted);
+                    } else if command.is_some() {
+                        warn_of_early_unmount(self.mount);
+                    }
+                    if command.is_none() {
+                        break end;
+                    }
+                    early_end = Some(end);
+                    timeout = NO_TIMEOUT;
                 }
-                interrupted = signal == Signal::SIGINT;
-                let was_busy = unmount_everywhere(own_mount, store);
-                if was_busy {
+                Ok(Event::Unmounted) => timeout = END_TIMEOUT,
+                Ok(Event::Signal(signal)) => {
+                    if let Some(running) = &command {
+                        hung_up |= signal == Signal::SIGHUP;
+                        running.signal(signal);
+                        continue;
+                    }
+                    last_signal = Some(signal);
+                    if signal == Signal::SIGHUP && self.own_mount.is_alive() {
+                        self.cut(CutOff::HungUp);
+                    }
+                    self.look_for_writers();
+                    let was_busy = self.unmount_everywhere();
+                    if was_busy {
+                        break SessionEnd::Unmounted;
+                    }
+                    timeout = END_TIMEOUT;
+                }
+                Ok(Event::Command(status)) => {
+                    command = None;
+                    let mut command_exit = Exit::of(status);
+                    command_exit.hung_up |= hung_up;
+                    exit = Some(command_exit);
+                    if let Some(end) = early_end.take() {
+                        break end;
+                    }
+                    let was_busy = self.unmount_everywhere();
+                    if was_busy {
+                        break SessionEnd::Unmounted;
+                    }
+                    timeout = END_TIMEOUT;
+                }
+                Err(RecvTimeoutError::Timeout) if command.is_some() => timeout = NO_TIMEOUT,
+                Err(RecvTimeoutError::Timeout) => {
+                    warn_of_lingering_mount(self.mount);
+                    self.stop_edits();
                     break SessionEnd::Unmounted;
                 }
-                timeout = END_TIMEOUT;
-            }
-            Ok(Event::Command(status)) => {
-                command = None;
-                let mut command_exit = Exit::of(status);
-                command_exit.hung_up |= hung_up;
-                exit = Some(command_exit);
-                if let Some(end) = early_end.take() {
-                    break end;
+                Err(RecvTimeoutError::Disconnected) => {
+                    let e = io::Error::other("the session's thread is gone");
+                    break SessionEnd::Failed(e);
                 }
-                let was_busy = unmount_everywhere(own_mount, store);
-                if was_busy {
-                    break SessionEnd::Unmounted;
-                }
-                timeout = END_TIMEOUT;
             }
-            Err(RecvTimeoutError::Timeout) if command.is_some() => timeout = NO_TIMEOUT,
-            Err(RecvTimeoutError::Timeout) => {
-                warn_of_lingering_mount(mount);
-                store.stop_edits();
-                break SessionEnd::Unmounted;
+        };
+        if matches!(session, SessionEnd::Failed(_)) {
+            self.cut(CutOff::Aborted);
+        }
+        MountEnd { session, exit, signal: last_signal, cut_off: self.cut_off }
+    }
+
+    /// Records that the mount is cut off, unless it is read-only.
+    fn cut(&mut self, reason: CutOff) {
+        if !self.store.vfs().options().view.read_only {
+            self.cut_off.get_or_insert(reason);
+        }
+    }
+
+    /// Cuts the mount off if a program is writing. The kernel reports neither open(2) nor close(2)
+    /// to this file system, so open files are found in `/proc`.
+    fn look_for_writers(&mut self) {
+        if self.cut_off.is_some() {
+            return;
+        }
+        self.edited.store(false, Ordering::Relaxed);
+        let writers = self.own_mount.writers();
+        if !writers.is_empty() {
+            return self.cut(CutOff::Writers(writers));
+        }
+        thread::sleep(QUIET_TIME);
+        self.cut_if_edited();
+    }
+
+    fn cut_if_edited(&mut self) {
+        if self.edited.load(Ordering::Relaxed) {
+            self.cut(CutOff::Editing);
+        }
+    }
+
+    /// Refuses further edits of a mount that is still in use, after its dirty pages are written
+    /// back. Looks for writers first, because a writer exits when it gets an error.
+    fn stop_edits(&mut self) {
+        self.look_for_writers();
+        self.own_mount.flush();
+        self.store.stop_edits();
+        self.cut_if_edited();
+    }
+
+    /// Unmounts every mount point of this mount. A busy one is detached lazily; from then on edits
+    /// are refused.
+    ///
+    /// Returns true if a mount point was busy: the session may then continue.
+    fn unmount_everywhere(&mut self) -> bool {
+        let places = self.own_mount.places().unwrap_or_else(|e| {
+            log::warn!("cannot read /proc/self/mountinfo ({e}): the mount stays where it is");
+            Vec::new()
+        });
+        let mut was_busy = false;
+        for place in &places {
+            let reason = match self.own_mount.unmount(place) {
+                Ok(()) | Err(Refused::NotMounted) => continue,
+                Err(reason) => reason,
+            };
+            was_busy = true;
+            self.stop_edits();
+            if reason == Refused::Busy {
+                self.name_users(place);
+            } else {
+                log::warn!("{} cannot be unmounted: {reason}", place.point.maybe_quote());
             }
-            Err(RecvTimeoutError::Disconnected) => {
-                let e = io::Error::other("the session's thread is gone");
-                break SessionEnd::Failed(e);
+            if mountinfo::is_there(place) {
+                self.own_mount.detach_or_warn(place);
             }
         }
-    };
-    MountEnd { session, exit, interrupted }
+        was_busy
+    }
+
+    /// Warns of the processes that keep `place` busy. If nothing visible does, and a second unmount
+    /// fails too, cuts the mount off: a process of another user may be writing.
+    fn name_users(&mut self, place: &Mount) {
+        let users = users(place);
+        for user in &users {
+            log::warn!("{} is in use: {user}", place.point.maybe_quote());
+        }
+        let is_inside =
+            |other: &Mount| other.point != place.point && other.point.starts_with(&place.point);
+        if users.is_empty()
+            && !mountinfo::table().unwrap_or_default().iter().any(is_inside)
+            && self.own_mount.unmount(place) == Err(Refused::Busy)
+        {
+            self.cut(CutOff::HiddenUser);
+        }
+    }
 }
 
 /// Warns that the mount has ended while its command runs.
@@ -133,34 +282,4 @@ fn warn_of_lingering_mount(mount: &Mount) {
     let point = mount.point.maybe_quote();
     let what = format!("{point} is still used, or mounted in another mount namespace");
     logging::log(&Message::warning(what).with(Note::fact("no more changes are accepted")));
-}
-
-/// Unmounts every mount point of this mount. A busy one is detached lazily after its dirty pages
-/// are written back; from then on edits are refused.
-///
-/// Returns true if a mount point was busy: the session may then continue.
-fn unmount_everywhere(own_mount: &OwnMount, store: &Store) -> bool {
-    let places = own_mount.places().unwrap_or_else(|e| {
-        log::warn!("cannot read /proc/self/mountinfo ({e}): the mount stays where it is");
-        Vec::new()
-    });
-    let mut was_busy = false;
-    for place in &places {
-        match own_mount.unmount(place) {
-            Ok(()) | Err(Refused::NotMounted) => continue,
-            Err(Refused::Busy) => {
-                for user in users(place) {
-                    log::warn!("{} is in use: {user}", place.point.maybe_quote());
-                }
-            }
-            Err(reason) => {
-                log::warn!("{} cannot be unmounted: {reason}", place.point.maybe_quote());
-            }
-        }
-        own_mount.flush();
-        store.stop_edits();
-        was_busy = true;
-        own_mount.detach_or_warn(place);
-    }
-    was_busy
 }

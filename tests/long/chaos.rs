@@ -42,7 +42,7 @@ enum End {
     Fusermount,
     /// SIGTERM to the daemon.
     Terminate,
-    /// SIGTERM while a file is open, which is written to later.
+    /// SIGTERM while a file is open, which is written to later, and then `--recover`.
     TerminateBusy,
     /// A lazy unmount while a file is open, which is written to and closed later.
     Lazy,
@@ -262,19 +262,28 @@ impl Worker {
             }
             End::Terminate => {
                 signal("TERM", &self.case.daemon().to_string());
+                self.case.await_unlocked();
+                // Until its exec, a child of another thread has the files that this one wrote.
+                if self.case.join("db.boltfs-journal").exists() {
+                    self.recover();
+                }
                 self.stored = self.staged.clone();
             }
             End::TerminateBusy => {
                 let (key, mut open) = self.create_open_file();
                 signal("TERM", &self.case.daemon().to_string());
                 self.write_late(&key, &mut open);
+                self.case.await_unlocked();
                 drop(open);
+                assert_eq!(self.content(), self.stored, "cut off\n{}", self.history());
+                self.recover();
             }
             End::Lazy => {
                 let (key, mut open) = self.create_open_file();
                 self.run_until_success("fusermount3", &["-u", "-z", "mnt"]);
                 self.write_late(&key, &mut open);
                 drop(open);
+                self.stored = self.staged.clone();
             }
             End::Kill => self.kill_and_recover(),
             End::DeviceReused => self.reuse_device_number(),
@@ -306,7 +315,7 @@ impl Worker {
         (key, open)
     }
 
-    /// Writes to an open file of a mount that is ending. Acknowledged bytes must be committed.
+    /// Writes to an open file of a mount that is ending. Acknowledged bytes must not be lost.
     fn write_late(&mut self, key: &str, open: &mut File) {
         let more = [b" late ", &self.unique_value()[..]].concat();
         let written = open.write(&more);
@@ -316,7 +325,6 @@ impl Worker {
         {
             value.extend_from_slice(&more[..length]);
         }
-        self.stored = self.staged.clone();
     }
 
     fn kill_and_recover(&mut self) {
@@ -327,6 +335,10 @@ impl Worker {
         let output = self.case.boltfs(&["umount", "mnt"]);
         assert_eq!(output.code(), Some(1), "{output}\n{}", self.history());
         assert_eq!(self.content(), self.stored, "killed\n{}", self.history());
+        self.recover();
+    }
+
+    fn recover(&mut self) {
         // If everything was committed there is no journal, and `--recover` only warns.
         self.mount(&["--recover"]);
         self.run_until_success(BOLTFS, &["umount", "mnt"]);

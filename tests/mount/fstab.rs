@@ -339,6 +339,9 @@ fn forced_umount_as_root() {
     let printed = "does not answer";
     assert!(output.stderr.contains(printed), "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("forced"));
+    // The abort may have interrupted a writer.
+    assert_eq!(case.value("b", "hung"), None);
+    case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
     assert_eq!(case.value("b", "hung").as_deref(), Some("hung\n"));
 }
 

@@ -160,7 +160,7 @@ fn every_kind_of_unmount_commits() {
 #[ignore = "slow: scripts/test --all"]
 fn signals_commit() {
     let case = Case::new();
-    for name in ["INT", "TERM", "HUP"] {
+    for name in ["INT", "TERM"] {
         let foreground = case.start("boltfs -f db mnt");
         case.await_mounted();
         case.sh_ok(&format!("printf {name} > mnt/b/k"));
@@ -184,9 +184,9 @@ fn a_signal_ends_a_busy_mount_too() {
     let case = Case::new();
     let foreground = case.start("boltfs -f db mnt");
     case.await_mounted();
-    let user = case.start("sleep 600 > mnt/b/k");
+    let user = case.start("sleep 600 < mnt/b/k");
     case.sh_ok(&format!(
-        "until readlink /proc/{}/fd/1 | grep mnt/b/k; do sleep 0.05; done; echo more > mnt/b/more",
+        "until readlink /proc/{}/fd/0 | grep mnt/b/k; do sleep 0.05; done; echo more > mnt/b/more",
         user.id()
     ));
     foreground.signal("TERM");

@@ -3,6 +3,7 @@
 mod access;
 mod command_mode;
 mod commands;
+mod cut_off;
 mod edit_warnings;
 mod etcd_snapshot;
 mod fixtures;

@@ -247,6 +247,7 @@ fn a_mount_that_ends_during_a_refused_write_releases_the_writer_as_root() {
         wait";
     case.sh_ok(lines);
     case.await_end();
-    let stored = case.value("b", "new").expect("the key is committed");
+    case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
+    let stored = case.value("b", "new").expect("the key is recovered");
     assert!(stored.starts_with("first"), "{stored}");
 }

@@ -67,12 +67,11 @@ fn commands_in_messages_can_be_pasted() {
         paste 'create it'
         boltfs "it's" 'm p'
         rm 'm p/b/text'
+        not boltfs discard 'm p/b/text' 2> msgs
+        not grep -w rm msgs
+        not paste 'see the pending edits' > /dev/null
+        paste 'to drop all'
         echo 2 > 'm p/b/line'
-        echo 3 > 'm p/b/a b'
-        for edit in text 'a b'; do
-            not boltfs discard "m p/b/$edit" 2> msgs
-            paste 'undo this alone'
-        done
         wc -l < 'm p/.boltfs/pending'
         not boltfs rm "it's" b/text 2> msgs
         paste 'unmount it first' 2> /dev/null
@@ -126,4 +125,20 @@ fn missing_proc_and_dev_are_reported_as_root() {
         .expect_success();
     assert_eq!(case.value("b", "k").as_deref(), Some("new"));
     case.sh_ok("boltfs check small");
+}
+
+// Proves N7.
+#[test]
+fn a_hex_name_takes_the_suffix_of_busybox_sed_but_no_wrong_digits() {
+    let case = Case::new();
+    case.sh_ok(
+        "printf draft | boltfs put db b/0x0000000000000001
+         boltfs db mnt
+         busybox sed -i s/draft/done/ mnt/b/0x*
+         not touch mnt/b/0x00000000000000FF 2>&1 | grep 'Invalid argument'
+         not touch mnt/b/0x00000000000000001 2>&1 | grep 'Invalid argument'
+         not touch mnt/b/0x0000000000000001aB3dEf 2>&1 | grep 'File exists'
+         boltfs umount --strict mnt",
+    );
+    assert_eq!(case.value("b", "\0\0\0\0\0\0\0\x01").as_deref(), Some("done"));
 }

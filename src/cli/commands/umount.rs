@@ -10,6 +10,8 @@ use crate::cli::exit::reported;
 use crate::host::failure::Result;
 
 /// Commit pending edits and unmount (--discard: drop them)
+///
+/// After `umount -l`, give the database to see which processes still hold its mount.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs umount mnt")]
 pub struct UmountArgs {

@@ -26,6 +26,8 @@ pub enum FinalAction {
     Discard,
     /// Keep them in the journal for the next mount, because the user has not decided.
     Keep,
+    /// Keep them because the mount was cut off. This is a failure even without edits.
+    KeepUnfinished,
     /// Drop the edits of the mount's command, which failed. Edits that were recovered from an
     /// earlier mount stay in the journal.
     CommandFailed,
@@ -52,6 +54,7 @@ pub fn finish(store: &Store, action: FinalAction) -> CommitReport {
             }
         }),
         FinalAction::Keep => keep_edits(store),
+        FinalAction::KeepUnfinished => keep_unfinished(store),
         FinalAction::Discard => discard(store),
         FinalAction::CommandFailed => {
             let reason = "the command failed, so its edits are not committed";
@@ -97,6 +100,18 @@ fn keep_edits(store: &Store) -> CommitReport {
         return discard(store);
     }
     CommitReport::failed(with_target("nothing was committed", store).with_all(locate_edits(store)))
+}
+
+/// Keeps the edits of a mount that was cut off.
+fn keep_unfinished(store: &Store) -> CommitReport {
+    if store.staged_count() == Some(0) {
+        store.drop_edits();
+        return CommitReport::failed(with_target("nothing was pending", store));
+    }
+    let mut report = keep_edits(store);
+    let warning = Note::warning("the edits may be unfinished: check them before you use them");
+    report.message.notes.insert(0, warning);
+    report
 }
 
 /// Lists the first pending changes, and counts the rest.

@@ -206,7 +206,7 @@ impl Store {
     }
 
     /// Returns the hint on how to undo the last commit; `None` after a dry run.
-    pub(super) fn how_to_undo(&self) -> Option<Note> {
+    pub fn how_to_undo(&self) -> Option<Note> {
         if let Some(commit_target) = &self.commit_target {
             return commit_target.undo();
         }

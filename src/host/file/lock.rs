@@ -11,6 +11,8 @@ use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::invocation;
 use crate::host::mount::mountinfo::{self, Mount};
+#[cfg(mounts)]
+use crate::host::mount::{busy, stuck};
 use crate::host::process::procfs::{self, Holder};
 use crate::host::process::timeout;
 use crate::host::terminal::message::Note;
@@ -207,9 +209,25 @@ fn is_held_without_mount(file: &dyn Lockable) -> bool {
 /// Returns true if a process is known to hold a lock on the file at `path`, which need not be
 /// readable. Takes no lock itself, not even for a moment.
 pub fn is_held(path: &Path) -> bool {
+    !lockers_at(path).is_empty()
+}
+
+/// Lists the processes that took a lock on the file at `path`.
+pub fn lockers_at(path: &Path) -> Vec<u32> {
     let file =
         rustix::fs::open(path, IDENTIFY_ONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty());
-    file.is_ok_and(|file| !locking_pids(&File::from(file)).is_empty())
+    file.map_or(Vec::new(), |file| locking_pids(&File::from(file)))
+}
+
+/// Names the processes that hold the detached mount of the daemon `pid`.
+#[cfg(mounts)]
+pub fn describe_mount_holders(pid: u32) -> Vec<Note> {
+    let search = move || stuck::device_served_by(pid).map(busy::holders);
+    let holders = timeout::within(IDLE_LIMIT, search).flatten().unwrap_or_default();
+    if holders.is_empty() {
+        return vec![Note::detail("no process that uses the mount can be seen from here")];
+    }
+    holders.iter().map(|holder| Note::detail(holder.to_string())).collect()
 }
 
 /// Lists the processes that took a lock on `file`. One may have exited and left its lock to a
@@ -296,6 +314,10 @@ impl InUse {
             notes.push(Note::fact(
                 "it was unmounted; its daemon commits and exits when no process uses the mount",
             ));
+            #[cfg(mounts)]
+            for daemon in processes.iter().filter(|process| process.is_detached_daemon) {
+                notes.extend(describe_mount_holders(daemon.pid));
+            }
             notes.push(Note::hint(format!("end the processes that use the mount{or_wait}")));
         } else if !processes.is_empty() && processes.iter().all(|p| is_other_boltfs(p.pid)) {
             notes.push(Note::hint(format!("let it finish or stop it{or_wait}")));

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::fs;
+use std::path::{Path, PathBuf};
 
-use rustix::fs::{Mode, OFlags};
+use rustix::fs::{AtFlags, CWD, Mode, OFlags, StatxFlags};
 
-use crate::host::mount::mountinfo::{Device, Mount};
+use crate::host::mount::mountinfo::{self, Device, Mount};
 use crate::host::process::procfs::{
     DescriptorInfo, LEARN, argument, descriptor_info, descriptors, mount_of, name, other_pids,
 };
@@ -31,12 +32,64 @@ impl fmt::Display for User {
 
 /// Lists the other processes that use a mount.
 pub fn users(mount: &Mount) -> Vec<User> {
+    find(|pid| describe_usage(pid, mount))
+}
+
+/// Lists the processes that can write to an open file on `device`, through whichever mount.
+pub fn writers(device: Device) -> Vec<User> {
+    find(|pid| {
+        if let Some(link) = written_file(pid, device) {
+            let path = fs::read_link(&link).unwrap_or(link);
+            return Some(format!("has {} open for writing", path.maybe_quote()));
+        }
+        let is_mapped = mapped_by(pid, device).iter().any(|mapping| mapping.writes_file);
+        is_mapped.then(|| "has a file mapped for writing".to_owned())
+    })
+}
+
+/// Returns the link in `/proc` to a file on `device` that the process has open for writing.
+pub fn written_file(pid: u32, device: Device) -> Option<PathBuf> {
+    descriptors(pid).into_iter().find_map(|(number, link)| {
+        let is_written = is_on(&link, device)
+            && descriptor_info(&format!("/proc/{pid}/fdinfo/{number}"))?.is_writable;
+        is_written.then_some(link)
+    })
+}
+
+/// Lists the processes that keep the file system on `device` alive after it was unmounted here.
+pub fn holders(device: Device) -> Vec<User> {
+    find(|pid| {
+        let is_inside = |link| is_on(Path::new(&format!("/proc/{pid}/{link}")), device);
+        let usage = if is_inside("cwd") || is_inside("root") {
+            "has its working directory in it"
+        } else if descriptors(pid).iter().any(|(_, link)| is_on(link, device)) {
+            "has a file of it open"
+        } else if !mapped_by(pid, device).is_empty() {
+            "has a file of it mapped"
+        } else if mountinfo::of_process(pid).ok()?.iter().any(|mount| mount.device == device) {
+            "has it in another mount namespace"
+        } else {
+            return None;
+        };
+        Some(usage.to_owned())
+    })
+}
+
+/// Lists the other processes for which `usage` returns a description.
+fn find(usage: impl Fn(u32) -> Option<String>) -> Vec<User> {
     other_pids()
         .into_iter()
         // The helper that reads a mount's secret exits in a moment.
         .filter(|&pid| argument(pid, 1).is_none_or(|word| word != LEARN))
-        .filter_map(|pid| Some(User { pid, name: name(pid), usage: describe_usage(pid, mount)? }))
+        .filter_map(|pid| Some(User { pid, name: name(pid), usage: usage(pid)? }))
         .collect()
+}
+
+/// Returns true if a link in `/proc` leads to a file on `device`. Asks for no attribute, so that
+/// the kernel answers without the file's server.
+fn is_on(link: &Path, device: Device) -> bool {
+    rustix::fs::statx(CWD, link, AtFlags::STATX_DONT_SYNC, StatxFlags::empty())
+        .is_ok_and(|stat| Device { major: stat.stx_dev_major, minor: stat.stx_dev_minor } == device)
 }
 
 /// Returns how the process uses `mount`, if it does.
@@ -74,22 +127,34 @@ fn is_inspection(pid: u32, descriptor: DescriptorInfo) -> bool {
 
 /// Returns the inode numbers of the mount's files that visible processes have mapped.
 pub fn mapped(device: Device) -> BTreeSet<u64> {
-    other_pids().into_iter().flat_map(|pid| mapped_by(pid, device)).collect()
+    other_pids()
+        .into_iter()
+        .flat_map(|pid| mapped_by(pid, device))
+        .map(|mapping| mapping.inode)
+        .collect()
 }
 
-/// Lists the inodes on `device` that a process has mapped. A line of `/proc/PID/maps` reads
+/// A memory mapping of a file.
+struct Mapping {
+    inode: u64,
+    /// The mapping is shared and writable.
+    writes_file: bool,
+}
+
+/// Lists the files on `device` that a process has mapped. A line of `/proc/PID/maps` reads
 /// `7f5c1000-7f5c2000 rw-s 00000000 00:2f 1234 /mnt/b/k`.
-fn mapped_by(pid: u32, device: Device) -> Vec<u64> {
+fn mapped_by(pid: u32, device: Device) -> Vec<Mapping> {
     let maps = fs::read_to_string(format!("/proc/{pid}/maps")).unwrap_or_default();
     let device = format!("{:02x}:{:02x}", device.major, device.minor);
-    let inode_in = |line: &str| {
-        let mut fields = line.split_whitespace().skip(3);
-        if fields.next()? != device {
+    let mapping_in = |line: &str| {
+        let mut fields = line.split_whitespace();
+        let writes_file = matches!(fields.nth(1)?.as_bytes(), [_, b'w', _, b's']);
+        if fields.nth(1)? != device {
             return None;
         }
-        fields.next()?.parse().ok()
+        Some(Mapping { inode: fields.next()?.parse().ok()?, writes_file })
     };
-    maps.lines().filter_map(inode_in).collect()
+    maps.lines().filter_map(mapping_in).collect()
 }
 
 /// Returns the ID of the mount that a link in `/proc` leads to. `O_PATH` sends no FUSE request.
@@ -100,12 +165,10 @@ fn mount_behind(link: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
     use std::process::Command;
     use std::thread;
 
     use super::*;
-    use crate::host::mount::mountinfo;
 
     /// Runs `sleep` as `program`, and returns its entry among the users of `/proc`.
     fn user_of_proc(program: &str, configure: impl FnOnce(&mut Command)) -> Option<User> {

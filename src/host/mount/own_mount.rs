@@ -10,18 +10,24 @@ use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use rustix::fs::{AtFlags, Mode, OFlags, StatxFlags};
+use rustix::io::Errno;
 
 use super::{busy, mountinfo, mountpoint, stuck, syscall};
 use crate::host::failure::Failure;
 use crate::host::mount::mountinfo::{Device, Mount};
 use crate::host::mount::syscall::{Refused, UnmountMode};
-use crate::host::process::procfs;
+use crate::host::process::{procfs, timeout};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
+
+/// The time that `umount -f` gets to remove an idle mount after it has aborted the connection.
+const FORCED_UNMOUNT_TIME: Duration = Duration::from_millis(100);
 
 /// The mount that this process serves.
 pub struct OwnMount {
@@ -30,6 +36,8 @@ pub struct OwnMount {
     /// The [`stuck::marker`], which is open as long as the connection.
     marker: Mutex<Option<OwnedFd>>,
     device: Device,
+    /// This process is unmounting, or has done so.
+    is_unmounting: AtomicBool,
 }
 
 /// The reason why a mount point does not lead to our mount.
@@ -50,6 +58,7 @@ impl OwnMount {
             connection: Mutex::new(Some(connection)),
             marker: Mutex::new(stuck::marker(mount.device)),
             device: mount.device,
+            is_unmounting: AtomicBool::new(false),
         }
     }
 
@@ -57,6 +66,48 @@ impl OwnMount {
     pub fn is_alive(&self) -> bool {
         let connection = self.connection.lock();
         connection.as_ref().is_some_and(procfs::is_connected)
+    }
+
+    /// Returns true if the connection of `mount` has ended by an abort, and not by an unmount.
+    ///
+    /// The kernel reports only an abort through fusectl. That of `umount -f` shows in a file system
+    /// that outlives its connection; on an idle mount, `umount -f` is an ordinary unmount.
+    /// `max_request` is at least the size of the largest FUSE request.
+    pub fn was_aborted(&self, mount: &Mount, max_request: usize) -> bool {
+        let connection = self.connection.lock().clone();
+        let Some(connection) = connection.filter(|fd| !procfs::is_connected(fd)) else {
+            return false;
+        };
+        if self.marker.lock().as_ref().is_some_and(stuck::is_abort_announced) {
+            return true;
+        }
+        // The kernel first checks that the largest request fits into the buffer.
+        let mut buffer = vec![0_u8; max_request];
+        if rustix::io::read(&connection, buffer.as_mut_slice()) == Err(Errno::CONNABORTED) {
+            return true;
+        }
+        if self.is_unmounting.load(Ordering::SeqCst) {
+            return false;
+        }
+        // Another mount may have our device number by now. That one answers, or hangs.
+        let is_dead = |path: PathBuf| {
+            timeout::within(timeout::NOTICE_DELAY, move || mountpoint::is_dead(&path)) == Some(true)
+        };
+        let written_file = |pid| busy::written_file(pid, self.device);
+        if procfs::other_pids().into_iter().filter_map(written_file).any(is_dead) {
+            return true;
+        }
+        if !mountinfo::is_there(mount) {
+            return false;
+        }
+        std::thread::sleep(FORCED_UNMOUNT_TIME);
+        mountinfo::find(mount).ok().flatten().is_some_and(|place| is_dead(place.point))
+    }
+
+    /// Lists the visible processes that have a file open or mapped for writing.
+    pub fn writers(&self) -> Vec<busy::User> {
+        let writers = busy::writers(self.device);
+        if self.is_alive() { writers } else { Vec::new() }
     }
 
     /// Closes our descriptor of the connection, so that the kernel can end it.
@@ -80,7 +131,7 @@ impl OwnMount {
     /// Opens `place` with `O_PATH`, and verifies that it is our mount. While the descriptor is
     /// open, neither mount ID nor device number can be reused, and only a lazy unmount succeeds.
     fn open_verified(&self, place: &Mount) -> Result<OwnedFd, Hidden> {
-        let to_hidden = |e: rustix::io::Errno| Hidden::Other(io::Error::from(e).to_string());
+        let to_hidden = |e: Errno| Hidden::Other(io::Error::from(e).to_string());
         let root = rustix::fs::open(
             &place.point,
             OFlags::PATH | OFlags::CLOEXEC | OFlags::NOFOLLOW,
@@ -108,7 +159,10 @@ impl OwnMount {
     pub fn unmount(&self, place: &Mount) -> Result<(), Refused> {
         // Closed first: an open descriptor would make the unmount fail with EBUSY.
         drop(self.open_verified(place)?);
-        match syscall::unmount(&place.point, UnmountMode::Plain) {
+        self.is_unmounting.store(true, Ordering::SeqCst);
+        let result = syscall::unmount(&place.point, UnmountMode::Plain);
+        self.is_unmounting.store(result.is_ok(), Ordering::SeqCst);
+        match result {
             // The mount table has changed in between.
             Err(Refused::NotMounted) if self.is_alive() => {
                 let hidden = self.open_verified(place).err();

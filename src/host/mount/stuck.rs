@@ -29,12 +29,57 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval between the checks for that exit.
 const EXIT_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
-fn marker_name(device: Device) -> String {
-    format!("boltfs-serves-{device}")
-}
+/// The start of a marker's name. The device number follows.
+const MARKER_PREFIX: &str = "boltfs-serves-";
 
 fn abort_file(device: Device) -> PathBuf {
     Path::new(FUSECTL).join(device.minor.to_string()).join("abort")
+}
+
+/// Returns true if the `link` in `/proc` leads to a marker of `device`.
+fn is_marker(link: &Path, device: Device) -> bool {
+    marked_device(link) == Some(device)
+}
+
+fn marked_device(link: &Path) -> Option<Device> {
+    let target = fs::read_link(link).ok()?;
+    let name = target.to_str()?.strip_prefix("/memfd:")?.strip_suffix(" (deleted)")?;
+    let (major, minor) = name.strip_prefix(MARKER_PREFIX)?.split_once(':')?;
+    Some(Device { major: major.parse().ok()?, minor: minor.parse().ok()? })
+}
+
+/// Returns the device number in the marker of the daemon `pid`. For messages only: any process can
+/// open such a file.
+pub fn device_served_by(pid: u32) -> Option<Device> {
+    procfs::descriptors(pid).into_iter().find_map(|(_, link)| marked_device(&link))
+}
+
+/// Tells the unresponsive daemon of `mount` that its connection is being aborted, by a byte in its
+/// marker. When the daemon resumes, the kernel shows it only an unmount. Returns true if a marker
+/// was written.
+pub fn announce_abort(mount: &Mount) -> bool {
+    let write = |link: &Path| {
+        // Checked again on our own descriptor: the process can replace its file at any time.
+        let file = rustix::fs::open(link, OFlags::PATH | OFlags::CLOEXEC, Mode::empty());
+        file.is_ok_and(|file| {
+            let own_link = procfs::path_of_descriptor(&file);
+            is_marker(&own_link, mount.device) && fs::write(own_link, "1").is_ok()
+        })
+    };
+    let mut is_announced = false;
+    // The daemon of an earlier mount, of another database, may have had the same device number.
+    for pid in procfs::other_pids().into_iter().filter(|&pid| procfs::has_open(pid, &mount.source))
+    {
+        for (_, link) in procfs::descriptors(pid) {
+            is_announced |= is_marker(&link, mount.device) && write(&link);
+        }
+    }
+    is_announced
+}
+
+/// Returns true if [`announce_abort`] has written to `marker`.
+pub(super) fn is_abort_announced(marker: &OwnedFd) -> bool {
+    rustix::fs::fstat(marker).is_ok_and(|stat| stat.st_size > 0)
 }
 
 /// Opens the file that marks this process as the daemon of `device`, unless descriptors are scarce.
@@ -42,7 +87,7 @@ pub(super) fn marker(device: Device) -> Option<OwnedFd> {
     if limits::is_open_file_limit_low() {
         return None;
     }
-    rustix::fs::memfd_create(marker_name(device), MemfdFlags::CLOEXEC).ok()
+    rustix::fs::memfd_create(format!("{MARKER_PREFIX}{device}"), MemfdFlags::CLOEXEC).ok()
 }
 
 /// Returns true if this user has a way to abort the connection of `mount`.
@@ -53,13 +98,11 @@ pub fn can_abort(mount: &Mount) -> bool {
 
 /// Returns the directory in `/proc` of a thread that remains of the killed daemon of `mount`.
 pub fn remaining_thread(mount: &Mount) -> Option<PathBuf> {
-    let marker = PathBuf::from(format!("/memfd:{} (deleted)", marker_name(mount.device)));
     let list = |directory: PathBuf| {
         fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path())
     };
-    let has_marker = |thread: &PathBuf| {
-        list(thread.join("fd")).any(|link| fs::read_link(link).is_ok_and(|to| to == marker))
-    };
+    let has_marker =
+        |thread: &PathBuf| list(thread.join("fd")).any(|link| is_marker(&link, mount.device));
     // Any user can open a file with the marker's name.
     let is_of_owner = |thread: &PathBuf| {
         thread.metadata().is_ok_and(|metadata| Some(metadata.uid()) == mount.user_id())

@@ -257,10 +257,13 @@ pub(in crate::host) struct DescriptorInfo {
     pub mount_id: u64,
     /// The file was opened with `O_PATH`.
     pub is_path_only: bool,
+    /// The file is open for writing.
+    pub is_writable: bool,
 }
 
 /// Parses an `fdinfo` file, which has lines such as `flags: 012000000` (octal) and `mnt_id: 25`.
 pub(in crate::host) fn descriptor_info(fdinfo: &str) -> Option<DescriptorInfo> {
+    const O_ACCMODE: u32 = 0o3;
     const O_PATH: u32 = 0o10_000_000;
     let text = fs::read_to_string(fdinfo).ok()?;
     let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
@@ -268,6 +271,7 @@ pub(in crate::host) fn descriptor_info(fdinfo: &str) -> Option<DescriptorInfo> {
     Some(DescriptorInfo {
         mount_id: field("mnt_id:")?.trim().parse().ok()?,
         is_path_only: flags & O_PATH != 0,
+        is_writable: flags & O_ACCMODE != 0,
     })
 }
 

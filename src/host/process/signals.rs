@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use super::limits;
 
-/// The signals that unmount and commit.
+/// The signals that end a mount.
 const TERMINATING_SIGNALS: [Signal; 4] =
     [Signal::SIGINT, Signal::SIGQUIT, Signal::SIGTERM, Signal::SIGHUP];
 

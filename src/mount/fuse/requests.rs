@@ -27,6 +27,7 @@ use crate::fs::vfs::{
     may_open_tree,
 };
 use crate::host::mount::SECRET_XATTR;
+use crate::value::name::stem_of_hex_temporary;
 
 /// The capabilities that the kernel must have.
 const REQUIRED_CAPABILITIES: InitFlags =
@@ -39,6 +40,8 @@ const OPTIONAL_CAPABILITIES: InitFlags = InitFlags::FUSE_ASYNC_READ
     .union(InitFlags::FUSE_DO_READDIRPLUS)
     .union(InitFlags::FUSE_PARALLEL_DIROPS)
     .union(InitFlags::FUSE_AUTO_INVAL_DATA)
+    // An abort must not be taken for an unmount, which commits.
+    .union(InitFlags::FUSE_ABORT_ERROR)
     // The umask is applied here, so that `mkdir -m` and default modes come out right.
     .union(InitFlags::FUSE_DONT_MASK)
     // Set-user-id bits are dropped here, which saves a request for an attribute before each write.
@@ -84,6 +87,7 @@ pub struct Fuse {
     readers: Readers,
     device: Arc<OwnedFd>,
     accessed: Arc<AtomicBool>,
+    edited: Arc<AtomicBool>,
 }
 
 impl Fuse {
@@ -98,6 +102,7 @@ impl Fuse {
             readers: Readers::default(),
             device,
             accessed: Arc::default(),
+            edited: Arc::default(),
             vfs,
             control,
         })
@@ -111,6 +116,15 @@ impl Fuse {
     /// Returns the flag that is set by the first lookup or listing.
     pub fn accessed(&self) -> Arc<AtomicBool> {
         self.accessed.clone()
+    }
+
+    /// Returns the flag that is set by each request for an edit.
+    pub fn edited(&self) -> Arc<AtomicBool> {
+        self.edited.clone()
+    }
+
+    fn note_edit(&self) {
+        self.edited.store(true, Ordering::Relaxed);
     }
 
     /// Answers a lookup or a listing in the directory `node`.
@@ -128,6 +142,7 @@ impl Fuse {
         edit: impl Fn(&Vfs) -> Result<T> + Send + 'static,
         answer: impl FnOnce(&Vfs, Result<T>) + Send + 'static,
     ) {
+        self.note_edit();
         match edit(&self.vfs) {
             Err(Error::Busy) => self.workers.queue_edit(move |vfs| answer(vfs, edit(vfs))),
             result => answer(&self.vfs, result),
@@ -289,6 +304,7 @@ impl Filesystem for Fuse {
         drop_ids: bool,
         reply: ReplyAttr,
     ) {
+        self.note_edit();
         let set = SetAttr {
             mode,
             uid,
@@ -334,7 +350,16 @@ impl Filesystem for Fuse {
         let Owner { uid, gid } = owner;
         self.edit(
             self.with_alias_invalidation(parent, name, move |vfs, name| {
-                vfs.create(ino(parent), name, mode, uid, gid)
+                match vfs.create(ino(parent), name, mode, uid, gid) {
+                    // After EEXIST, mkstemp(3) tries another suffix.
+                    Err(Error::Invalid)
+                        if stem_of_hex_temporary(name)
+                            .is_some_and(|stem| vfs.lookup(ino(parent), stem).is_ok()) =>
+                    {
+                        Err(Error::Exists)
+                    }
+                    result => result,
+                }
             }),
             move |vfs, made| answer::entry(vfs, parent, made, reply),
         );
@@ -457,6 +482,7 @@ impl Filesystem for Fuse {
             return self.run_command(data.to_vec(), reply);
         }
         self.prefetch.before_write(ino(node));
+        self.note_edit();
         let set_ids = if write_flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
             SetIdBits::Clear
         } else {

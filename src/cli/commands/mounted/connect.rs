@@ -4,14 +4,16 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::etcd::datadir::path::find_file;
 use crate::fs::journal;
 use crate::fs::recovery::command::{RECOVER, origin_of, recover_command_for};
 use crate::fs::recovery::journal_file::abandoned_output;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::file::lock;
 use crate::host::mount::mountinfo::{self, Mount, PathLocation};
 use crate::host::mount::mountpoint::no_table;
-use crate::host::mount::own_mount;
+use crate::host::mount::{own_mount, stuck};
 use crate::host::process::procfs;
 use crate::host::process::timeout::{SlowNotice, unanswered};
 use crate::host::terminal::message::Note;
@@ -57,29 +59,16 @@ pub fn mount_at(path: &Path, command: &'static str) -> Result<Mount> {
 /// `path` is not the mount point.
 pub fn require_mount_point(path: &Path, mount: &Mount, command: CommandLine) -> Result<()> {
     let part = mountinfo::resolve(path).unwrap_or_else(|_| path.to_owned());
+    if part == mount.point {
+        return Ok(());
+    }
     let point = mount.point.maybe_quote();
-    let base = mount.point.join(".boltfs/base");
-    let undo = match part.strip_prefix(&mount.point) {
-        Ok(below) if below.as_os_str().is_empty() => return Ok(()),
-        Ok(below) => {
-            let original = base.join(below);
-            // Absolute, because the command may remove the working directory.
-            let part = part.as_os_str().maybe_quote();
-            // Without its extended attributes, a bucket would lose its sequence.
-            let options = if original.is_dir() { "-r --preserve=xattr" } else { "-r" };
-            let copy = if original.exists() {
-                format!("; cp {options} {} {part}", original.as_os_str().maybe_quote())
-            } else {
-                String::new()
-            };
-            Note::hint("to undo this alone").run(format!("rm -rf {part}{copy}"))
-        }
-        Err(_) => Note::fact(format!("the original content is in {}", base.maybe_quote())),
-    };
     let shown = path.maybe_quote();
     Err(Failure::of(format!("this command drops every edit in {point}, not only those in {shown}"))
         .with(Note::fact("nothing was dropped"))
-        .with(undo)
+        .with(
+            Note::hint("to see the pending edits").run(CommandLine::new("diff").path(&mount.point)),
+        )
         .with(Note::hint("to drop all").run(command.path(&mount.point))))
 }
 
@@ -101,6 +90,9 @@ fn not_mounted(path: &Path, command: &'static str, point: &Path, table: &[Mount]
         let hint = Note::hint(format!("{source} is mounted on {point}"));
         return Failure::new(what, hint.run(CommandLine::new(command).path(&mount.point)));
     }
+    if let Some(failure) = detached_mount(path, table) {
+        return failure;
+    }
     if let Some(notes) = status::export_advice(path) {
         return Failure::of(what).with_all(notes);
     }
@@ -120,6 +112,29 @@ fn not_mounted(path: &Path, command: &'static str, point: &Path, table: &[Mount]
     };
     let is_missing = path.symlink_metadata().is_err();
     Failure::new(what, Note::fact(next)).with_all(is_missing.then(|| Note::hint("check the path")))
+}
+
+/// Returns the failure for the database at `path` if its mount is not in `table`, but lives on:
+/// after `umount -l`, or in another mount namespace. No command can reach that daemon.
+fn detached_mount(path: &Path, table: &[Mount]) -> Option<Failure> {
+    let database = find_file(path).ok()?;
+    let is_detached = |&pid: &u32| {
+        stuck::device_served_by(pid).is_some_and(|device| table.iter().all(|m| m.device != device))
+    };
+    let pid = lock::lockers_at(&database).into_iter().find(is_detached)?;
+    let wait = format!("flock {} true", database.as_os_str().maybe_quote());
+    let what = format!("{} is not mounted here, but its mount is still in use", path.maybe_quote());
+    Some(
+        Failure::of(what).with_all(lock::describe_mount_holders(pid)).with_all([
+            Note::fact(
+                "its edits are still pending, and are committed when no process uses the mount",
+            ),
+            Note::hint("to commit now, unless a program is writing")
+                .run(format!("kill {pid}; {wait}")),
+            Note::hint("to commit nothing, and keep the journal")
+                .run(format!("kill -HUP {pid}; {wait}")),
+        ]),
+    )
 }
 
 /// The description of a mount whose daemon has died.

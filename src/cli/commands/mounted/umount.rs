@@ -261,6 +261,11 @@ fn abort_connection(mount: &Mount) -> Failure {
     let point = mount.point.maybe_quote();
     let source = mount.source.maybe_quote();
     let what = format!("the process that serves {point} does not answer");
+    let on_resume = if stuck::announce_abort(mount) {
+        "if it resumes, it commits nothing"
+    } else {
+        "if it resumes, it may commit the edits, even half-written ones"
+    };
     let mut result = syscall::unmount(&mount.point, UnmountMode::Force);
     for _ in 0..ATTEMPTS {
         if result != Err(Refused::Busy) {
@@ -272,9 +277,9 @@ fn abort_connection(mount: &Mount) -> Failure {
     match result {
         Ok(()) | Err(Refused::NotMounted) => Failure::of(format!("{what}, and was cut off"))
             .with_all([
-                Note::fact("if it resumes, it commits the edits"),
+                Note::fact(on_resume),
                 Note::fact(format!(
-                    "if it is killed, mounting {source} again finds them in the journal"
+                    "when it has ended, mounting {source} again finds uncommitted edits in the journal"
                 )),
             ]),
         Err(refused) => Failure::new(
