@@ -182,6 +182,9 @@ fn the_command_does_not_run_if_the_mount_point_has_other_files() {
          touch mnt/mine
          not 125 no_mount boltfs db mnt -- touch ran
          not test -e ran
+         no_mount boltfs --force db mnt -- sh -c 'cp $BOLTFS_MOUNT/b/text ran' 2>warning
+         grep 'some text' ran
+         grep 'not in mnt' warning
          test $(ls -A mnt) = mine"
     ));
 }

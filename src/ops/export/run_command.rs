@@ -1,5 +1,5 @@
 //! The fallback of `boltfs DB -- COMMAND` without FUSE: the command runs on a temporary export.
-//! If a mount point was given, the command finds the files there, or does not run.
+//! If a mount point was given, the command finds the files there, or runs only with `--force`.
 
 use std::ffi::OsString;
 use std::fs::{self, File, Permissions};
@@ -62,10 +62,7 @@ pub enum CommandOutcome {
 /// # Errors
 /// The export fails, or the command cannot be started.
 pub fn run_command(request: &CommandRequest, path: &Path) -> Result<CommandOutcome> {
-    let export = match &request.point {
-        Some(point) => TempExport::at_mount_point(point, request)?,
-        None => TempExport::new(path, request.source.opener)?,
-    };
+    let export = TempExport::for_request(request, path)?;
     say(format!(
         "nothing can be mounted here: the command works on plain files in {}",
         export.directory.maybe_quote()
@@ -170,15 +167,30 @@ enum Place {
 }
 
 impl TempExport {
+    /// Chooses the place for the files of `database`.
+    fn for_request(request: &CommandRequest, database: &Path) -> Result<TempExport> {
+        if let Some(point) = &request.point {
+            let export = TempExport::at_mount_point(point, request);
+            if export.is_ok() || !request.source.force {
+                return export;
+            }
+            log::warn!("the files are only in $BOLTFS_MOUNT, and not in {}", point.maybe_quote());
+        }
+        TempExport::new(database, request.source.opener)
+    }
+
     /// Takes the directory `point` for the export, and closes it to other users like a mount.
     fn at_mount_point(point: &Path, request: &CommandRequest) -> Result<TempExport> {
         let shown = point.maybe_quote();
         let refusal = |why: String| {
-            Failure::of(format!("the command was not run: nothing can be mounted here, and {shown} cannot take the files"))
-                .with(Note::detail(why))
+            Failure::of("the command was not run: nothing can be mounted here")
+                .with(Note::detail(format!("{shown} cannot take the files instead: {why}")))
         };
         let unusable = |why: String| {
-            refusal(why).with(Note::hint("give an empty directory of your own, or omit the mount point and use $BOLTFS_MOUNT"))
+            refusal(why).with_all([
+                Note::hint("give an empty directory of your own"),
+                Note::hint("if the command uses only $BOLTFS_MOUNT, omit the mount point"),
+            ])
         };
         let to_failure = |e: io::Error| unusable(e.to_string());
         let directory = point.canonicalize().map_err(to_failure)?;
