@@ -48,6 +48,7 @@ use without_mounts as mounted;
 
 /// Runs the command line of this process.
 pub fn run() -> ExitCode {
+    crate::fs::undo::save::enable();
     survive_lost_bytes();
     #[cfg(mounts)]
     crate::fs::commit::output_lock::set_holder_lookup(crate::mount::control::client::mount_with);

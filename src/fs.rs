@@ -11,6 +11,7 @@
 //! | `store`, `damage` | an open database with its file system; when it is checked for damage |
 //! | `commit`, `copy` | writes a transaction; creates a new database file atomically |
 //! | `recovery` | the edits of a killed mount |
+//! | `undo` | the saved inverse of each commit |
 
 pub(crate) mod commit;
 pub(crate) mod copy;
@@ -21,4 +22,6 @@ pub mod overlay;
 pub mod program;
 pub(crate) mod recovery;
 pub(crate) mod store;
+#[doc(hidden)]
+pub mod undo;
 pub mod vfs;

@@ -10,6 +10,7 @@ pub mod job;
 pub mod load;
 pub mod notes;
 pub mod repair;
+pub mod revert;
 pub mod salvage;
 pub mod snapshot;
 pub mod undo;

@@ -251,6 +251,21 @@ impl<'a> Cursor<'a> {
         }
     }
 
+    /// Skips the rest of the subtree in which both cursors are at the same position, if there is
+    /// one. The cursors belong to two intact states of one file.
+    #[cfg(feature = "cli")]
+    #[inline]
+    pub(crate) fn skip_shared(&mut self, other: &mut Cursor<'a>) {
+        let top =
+            |cursor: &Cursor<'a>| cursor.stack.last().map(|(page, next)| (page.offset(), *next));
+        while !self.stack.is_empty() && top(self) == top(other) {
+            for cursor in [&mut *self, &mut *other] {
+                cursor.stack.pop();
+                cursor.bounds.pop();
+            }
+        }
+    }
+
     /// Returns the leaf page and index of the element that the last `next` returned.
     pub fn position(&self) -> Option<(Page<'a>, usize)> {
         let &(page, next) = self.stack.last()?;

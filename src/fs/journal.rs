@@ -26,6 +26,7 @@
 
 mod reader;
 mod record;
+mod whole_mark;
 mod writer;
 
 use std::ffi::OsStr;
@@ -34,7 +35,9 @@ use std::path::{Path, PathBuf};
 
 use crate::host::file::side_file;
 pub use reader::{ContentReader, JournalSearch, Piece, ReadError, Reader, without_header};
+pub(super) use record::frame;
 pub use record::{DirKey, MARKED, MAX_BUMP, Op, Origin, ROOT, is_begun, mark, marked_len};
+pub use whole_mark::{BucketMark, BucketMarks, whole_mark};
 pub use writer::{ExpectedJournal, Journal, Mover, Need, NewName, Syncing};
 
 // The file name of a database's journal.

@@ -47,6 +47,10 @@ pub struct Store {
     pub(super) policy: CommitPolicy,
     /// The edits are the input of `boltfs load`.
     pub(super) is_load: AtomicBool,
+    /// The transaction that the edits undo.
+    pub(super) undone: Option<u64>,
+    /// The database is boltfs's own copy of another one.
+    pub(super) is_internal: bool,
     pub(super) vfs: Arc<Vfs>,
     pub(super) written: Mutex<CommitState>,
     /// The findings of the check of the mounted state, once it has run.
@@ -99,6 +103,8 @@ pub struct CommitState {
     pub prior: Option<Committed>,
     /// The file of `--backup` exists.
     pub backed_up: bool,
+    /// The last commit has an undo record.
+    pub has_undo_record: bool,
     /// Set if the file shows the last commit but a power cut may undo it. No further commit can be
     /// built on it.
     pub unknown: Option<Failure>,
@@ -156,12 +162,15 @@ impl Store {
                 stamp: FileStamp::of(&metadata),
                 prior: None,
                 backed_up: false,
+                has_undo_record: false,
                 unknown: None,
             }),
             base_check: OnceLock::new(),
             doubts,
             known_unsafe: Mutex::default(),
             is_load: AtomicBool::default(),
+            undone: None,
+            is_internal: false,
             trailer: OnceLock::new(),
             first_segments: Mutex::default(),
             progress: Progress::default(),
@@ -280,6 +289,16 @@ impl Store {
     /// Sets the options of a mount, which apply to each of its commits.
     pub fn set_policy(&mut self, policy: CommitPolicy) {
         self.policy = policy;
+    }
+
+    /// Records that the edits undo transaction `txid`, for the report.
+    pub fn set_undone(&mut self, txid: u64) {
+        self.undone = Some(txid);
+    }
+
+    /// Marks the database as boltfs's own copy, whose commits get no undo records.
+    pub fn set_internal(&mut self) {
+        self.is_internal = true;
     }
 
     /// Returns the mounted file.

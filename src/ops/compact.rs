@@ -8,6 +8,7 @@ use crate::bolt::check::Report;
 use crate::bolt::compact::{compact, compact_in_place};
 use crate::bolt::{Error, Snapshot};
 use crate::fs::database::lost_writes;
+use crate::fs::undo::history::History;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file;
@@ -35,11 +36,24 @@ pub fn prepare(job: &Job, force: bool) -> Result<()> {
 }
 
 /// Writes the compacted database, with pages that are `fill` percent full. The result must have as
-/// many keys and buckets as the old one.
+/// many keys and buckets as the old one. The undo records are carried over.
 ///
 /// # Errors
 /// The result cannot be written. The content of the database is unchanged.
 pub fn write(job: &Job, fill: u8) -> Result<Written<()>> {
+    // A compaction in place overwrites the state that the records are compared with.
+    let mut history = History::of(job.source.file.path()).unwrap_or_default();
+    let marked = history.mark_stale(job.base());
+    let mut written = write_pages(job, fill)?;
+    if let Err(e) = marked.and_then(|()| history.carry_over(job.target())) {
+        written.notes.push(Note::fact(format!("the undo records were not carried over: {e}")));
+    } else if !history.files().is_empty() {
+        written.notes.push(Note::fact("the undo records still hold deleted data, until a wipe"));
+    }
+    Ok(written)
+}
+
+fn write_pages(job: &Job, fill: u8) -> Result<Written<()>> {
     let keys_and_buckets = |report: &Report| {
         let counts = report.counts;
         (counts.keys, counts.buckets + counts.inline_buckets)

@@ -231,6 +231,9 @@ impl FileRepair {
         let base = self.job.base();
         let report = &self.job.report;
         let mut notes = Vec::new();
+        if self.is_requested_rollback(request) {
+            notes.push(interrupted_commit_warning());
+        }
         if let Some(note) = self.keep_original(request)? {
             notes.push(note);
         }
@@ -258,10 +261,17 @@ impl FileRepair {
         })
     }
 
-    /// Copies a damaged database to `DB.old-DATE` before it is repaired in place, unless the user
-    /// has named a backup. Returns a note on the copy. Only `--force` continues without one.
+    /// Returns true if the user has chosen the older meta page.
+    fn is_requested_rollback(&self, request: &TransactionRequest) -> bool {
+        request.meta.is_some() && self.job.base().newer().is_some()
+    }
+
+    /// Copies the database to `DB.old-DATE` before damage is repaired or a transaction is rolled
+    /// back in place, unless the user has named a backup. Returns a note on the copy. Only
+    /// `--force` continues without one.
     fn keep_original(&self, request: &TransactionRequest) -> Result<Option<Note>> {
-        if !self.is_damaged || self.job.destination != (Destination::Database { backup: None }) {
+        let needs_copy = self.is_damaged || self.is_requested_rollback(request);
+        if !needs_copy || self.job.destination != (Destination::Database { backup: None }) {
             return Ok(None);
         }
         let backup_path = backup_name(self.job.target());
@@ -273,6 +283,12 @@ impl FileRepair {
             Err(why) => Err(backup_failure(&self.job, &why)),
         }
     }
+}
+
+/// Returns the warning for a rollback to the older meta page. The pages of its state are free, so the
+/// next commit overwrites them before its own meta page, often with pages that pass every check.
+fn interrupted_commit_warning() -> Note {
+    Note::warning("an interrupted commit may have altered the older state; check its content")
 }
 
 fn has_findings(examination: &Examination) -> bool {
@@ -329,13 +345,13 @@ fn explain_refusal(path: &Path, refusal: &Refusal, salvage: &CommandLine) -> Fai
         .with(Note::hint("save what can be read in a new database").run(salvage))
 }
 
-/// Returns the refusal to repair a damaged file in place without a copy of it.
+/// Returns the refusal to change a file in place without a copy of it.
 fn backup_failure(job: &Job, why: &Failure) -> Failure {
     let shown = job.target().maybe_quote();
     let needed = size(job.base().file_len());
-    Failure::of(format!("a repair keeps a copy of the damaged {shown}, which needs {needed}"))
+    Failure::of(format!("a repair or rollback keeps a copy of {shown}, which needs {needed}"))
         .with(Note::detail(why.what()))
         .with(nothing_written())
         .with(Note::hint("make room, or add --backup FILE for a copy elsewhere"))
-        .with(Note::hint("--force repairs without a copy"))
+        .with(Note::hint("--force continues without a copy"))
 }

@@ -1,8 +1,8 @@
 //! Takes back the last transaction of a database file, by a [repair](super::repair) that rolls back
-//! to the other meta page.
+//! to the other meta page. This is the undo of a transaction without a [record](super::revert).
 //!
 //! The rollback is a transaction with a higher ID, and leaves the same tree in both meta pages. So
-//! the ID of an undone transaction is never the last one again, and an undo cannot be undone.
+//! the ID of an undone transaction is never the last one again, and a rollback cannot be undone.
 
 use std::path::Path;
 
@@ -43,19 +43,19 @@ pub fn state_before(path: &Path, current: &Snapshot, txid: u64) -> Result<Snapsh
             format!("the last transaction of {shown} is {last}")
         };
         let next = if has_one_state {
-            Note::fact("the file has no earlier state, as after an undo")
+            Note::fact("the file has no earlier state, as after a rollback")
         } else {
-            Note::hint(format!(
-                "only the last transaction can be undone; see the changes of {last}"
-            ))
-            .run(CommandLine::on("undo", path))
+            Note::hint(format!("transaction {txid} has no undo record; see what can be undone"))
+                .run(CommandLine::on("undo", path))
         };
         return Err(Failure::new(format!("cannot undo transaction {txid}: {why}"), next));
     }
     if has_one_state {
         return Err(Failure::new(
             format!("nothing to undo: {shown} has no other state than that of transaction {last}"),
-            Note::fact("that is so after undo, repair, compact, wipe, or an empty transaction"),
+            Note::fact(
+                "that is so after a rollback, repair, compact, wipe, or an empty transaction",
+            ),
         ));
     }
     let options = OpenOptions { meta: Some(slot), allow_truncated: true };

@@ -11,6 +11,7 @@ use crate::fs::commit::destination::Destination;
 use crate::fs::commit::errors::space_advice;
 use crate::fs::copy::snapshot_hash;
 use crate::fs::database::lost_writes;
+use crate::fs::undo::history::History;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file;
@@ -91,7 +92,30 @@ pub fn wipe(job: &Job, force: bool) -> Result<Wiped> {
         }
         commit_and_overwrite(job, &unused, &mut notes)?
     };
+    notes.extend(remove_undo_records(job)?);
     Ok(Wiped { database: path.to_owned(), effect, pages_with_slack: unused.slack, notes })
+}
+
+/// Removes the user's undo records of the database, even if records are turned off.
+fn remove_undo_records(job: &Job) -> Result<Option<Note>> {
+    let failure = |e| {
+        let what = format!("cannot remove the undo records of {}: {e}", job.path.maybe_quote());
+        Failure::new(what, "they hold deleted data: remove them from $XDG_STATE_HOME/boltfs")
+    };
+    let history = History::of(job.target()).map_err(failure)?;
+    let records = count(history.files().len() as u64, "undo record");
+    let outcome = if history.files().is_empty() {
+        if job.source.program.is_some() {
+            return Ok(None);
+        }
+        "you have no undo records of it".to_owned()
+    } else if job.destination == Destination::DryRun {
+        format!("would remove {records}")
+    } else {
+        history.remove().map_err(failure)?;
+        format!("removed {records}")
+    };
+    Ok(Some(Note::fact(format!("{outcome}; those of other users remain"))))
 }
 
 /// Commits the content again, and then overwrites the space that the new state does not use.

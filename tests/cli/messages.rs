@@ -19,6 +19,9 @@ use crate::common::process::run;
 /// The variables with which a command line names the files of the repository.
 const INPUTS: [(&str, &str); 2] = [("samples", "examples"), ("fixtures", "tests/fixtures")];
 
+/// The snapshots whose commits save undo records.
+const WITH_UNDO_RECORDS: [&str; 4] = ["commit", "umount", "undo", "wipe"];
+
 /// Defines one test for each snapshot file.
 macro_rules! files {
     ($($command:ident)*) => {
@@ -50,7 +53,7 @@ fn snapshot_dir() -> &'static Path {
 fn assert_matches_snapshot(command: &str) {
     let path = snapshot_dir().join(command).with_extension("txt");
     let expected = fs::read_to_string(&path).unwrap();
-    let found = replay(&expected);
+    let found = replay(&expected, WITH_UNDO_RECORDS.contains(&command));
     if std::env::var_os("UPDATE").is_some() {
         return fs::write(&path, found).unwrap();
     }
@@ -66,13 +69,14 @@ fn assert_matches_snapshot(command: &str) {
 }
 
 /// Runs the commands of a snapshot file, and returns the file with their current output.
-fn replay(file: &str) -> String {
+fn replay(file: &str, has_undo_records: bool) -> String {
     let mut replayed = String::new();
     let mut case = None;
     for line in file.lines() {
         if line.starts_with("== ") {
             replayed += &format!("\n{line}\n");
-            case = Some(Case::rich());
+            let rich = Case::rich();
+            case = Some(if has_undo_records { rich.with_undo_records() } else { rich });
         } else if let (Some(line), Some(case)) = (line.strip_prefix("$ "), &case) {
             replayed += &format!("$ {line}\n{}", masked_output(case, line));
         } else if case.is_none() && !line.is_empty() {
@@ -96,6 +100,8 @@ fn masked_output(case: &Case, line: &str) -> String {
     let text = output.text().replace(directory, "/case");
     let text = text.replace(repository, "/boltfs");
     let text = deterministic(&mask(&text, "db.old-", |c| c != '\n', "DATE"));
+    let time = regex::Regex::new(r"(transaction \d+  )[\d-]+ [\d:]+").unwrap();
+    let text = time.replace_all(&text, "${1}DATE").into_owned();
     match output.code() {
         Some(0) => text,
         code => format!("{text}[{}]\n", code.unwrap_or(-1)),

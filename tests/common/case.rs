@@ -23,6 +23,7 @@ use super::tree::Tree;
 /// A test directory. Dropping it kills its mount daemons and removes its mounts.
 pub struct Case {
     dir: TempDir,
+    has_undo_records: bool,
 }
 
 impl Case {
@@ -68,9 +69,15 @@ impl Case {
     pub fn with(make: impl FnOnce(&Path)) -> Case {
         let dir = TempDir::new("case");
         fs::create_dir(dir.join("mnt")).unwrap();
-        let case = Case { dir };
+        let case = Case { dir, has_undo_records: false };
         make(&case.db());
         case
+    }
+
+    /// Lets commits save undo records, as they do by default, in `.local/state/boltfs`.
+    pub fn with_undo_records(mut self) -> Case {
+        self.has_undo_records = true;
+        self
     }
 
     pub fn dir(&self) -> &Path {
@@ -90,6 +97,9 @@ impl Case {
     pub fn command(&self, program: &str) -> Command {
         let mut command = new_command(program);
         command.current_dir(self.dir()).env("boltfs", BOLTFS);
+        if self.has_undo_records {
+            command.env_remove("BOLTFS_UNDO").env("XDG_STATE_HOME", self.join(".local/state"));
+        }
         // Scripts put `$as_root` before a command that needs root.
         command.env("as_root", if is_root() { "" } else { "sudo -n" });
         command

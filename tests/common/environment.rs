@@ -13,9 +13,11 @@ use rustix::fs::Mode;
 use super::mount::BOLTFS;
 
 /// The variables that every child has, besides `HOME` and `PATH`.
-const FIXED: [(&str, &str); 6] = [
+const FIXED: [(&str, &str); 7] = [
     // Makes boltfs pass each command that it advises to its own argument parser.
     ("BOLTFS_CHECK_ADVICE", "1"),
+    // Undo records add a note and system calls to a commit; see `Case::with_undo_records`.
+    ("BOLTFS_UNDO", "0"),
     ("GIT_CONFIG_NOSYSTEM", "1"),
     ("LANG", "C.UTF-8"),
     ("SHELL", "/bin/bash"),

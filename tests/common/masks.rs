@@ -17,6 +17,8 @@ pub fn deterministic(text: &str) -> String {
         text.replace("no database is mounted by boltfs at the moment", "mounted by boltfs: ");
     let text = mask(&text, "mounted by boltfs: ", |c| c != '\n', "…");
     let text = mask(&text, ".rescued-", |c| c.is_ascii_digit(), "N");
+    let is_in_record_name = |c: char| c.is_ascii_hexdigit() || c == '-';
+    let text = mask(&text, "/state/boltfs/", is_in_record_name, "NAME");
     let text = mask(&text, "pid ", |c| c.is_ascii_digit(), "N");
     let text = mask(&text, ", since 20", |c| c != ',', "…");
     let mut text = without_optional_messages(&text);

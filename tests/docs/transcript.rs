@@ -241,7 +241,7 @@ impl Outcome {
 
 /// Returns a directory that has only a copy of examples/. Dropping it removes its mounts.
 fn new_directory() -> Case {
-    let case = Case::with(|_| {});
+    let case = Case::with(|_| {}).with_undo_records();
     let examples = quoted(&format!("{REPOSITORY}/examples"));
     case.sh_ok(&format!("rmdir mnt; cp -r --no-preserve=mode {examples} ."));
     case

@@ -16,6 +16,7 @@ mod resource_limits;
 mod slow_disk;
 mod syscall_errors;
 mod truncation;
+mod undo_records;
 // Quick tier: needs bbolt.
 mod writer_corruption;
 

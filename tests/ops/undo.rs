@@ -1,4 +1,6 @@
-//! `boltfs undo`.
+//! `boltfs undo` without a record: the rollback of the last transaction.
+
+mod records;
 
 use std::fs;
 
@@ -157,4 +159,19 @@ fn a_data_directory_is_refused_unless_its_file_was_edited_alone() {
     let undo = printed_undo(&case.sh_ok("boltfs put --ignore-wal d cluster/x /dev/null"));
     case.sh_ok(&format!("boltfs {undo}; cp d/member/snap/db db"));
     assert_eq!(case.value("cluster", "x").as_deref(), Some("v"));
+}
+
+// Proves U75.
+#[test]
+fn a_rollback_warns_and_keeps_a_copy() {
+    for command in ["undo db 3", "repair db --meta 0"] {
+        for (option, copy) in [("", "db.old-*"), ("--backup kept", "kept"), ("--output out", "db")]
+        {
+            let output = Case::new().sh_ok(&format!(
+                "boltfs rm db b/k; cp db before; boltfs {command} {option}; cmp before {copy}; ls"
+            ));
+            assert!(output.stderr.contains("interrupted commit"), "{output}");
+            assert_eq!(output.text().contains("db.old-"), option.is_empty(), "{output}");
+        }
+    }
 }

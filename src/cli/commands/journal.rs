@@ -16,6 +16,7 @@ use crate::fs::program::Keyring;
 use crate::fs::recovery::content::{self, PARTIAL, SavedCounts};
 use crate::fs::recovery::operations::OperationPrinter;
 use crate::fs::recovery::{refusals, uncommitted};
+use crate::fs::undo::format::UndoRecord;
 use crate::fs::vfs::ENCRYPTS;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -34,7 +35,7 @@ use crate::value::name::NameStyle;
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs journal db.boltfs-journal")]
 pub struct JournalArgs {
-    /// The journal: DB.boltfs-journal
+    /// The journal: DB.boltfs-journal; or an undo record, for its old values
     #[arg(value_name = "JOURNAL")]
     journal: PathBuf,
 
@@ -66,9 +67,14 @@ impl JournalArgs {
             out: io::stdout().lock(),
             operations: OperationPrinter::new(NameStyle::default()),
         };
+        let record = UndoRecord::parse(&map);
+        let bytes = record.as_ref().map_or(&*map, |record| record.journal);
+        if let Some(record) = &record {
+            say(format!("this is an undo record of {}", record.database.maybe_quote()));
+        }
         let status = match &self.save {
-            Some(directory) => self.save(&map, directory)?,
-            None => match printer.print_journal(&map) {
+            Some(directory) => self.save(bytes, directory)?,
+            None => match printer.print_journal(bytes) {
                 Ok(status) => status,
                 Err(e) => return printed(Err(e)).map(|()| SUCCESS),
             },

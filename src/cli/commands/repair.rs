@@ -45,7 +45,7 @@ pub struct RepairArgs {
     #[arg(value_name = "DB")]
     database: PathBuf,
 
-    /// Roll back to the state of this meta page, 0 or 1
+    /// Roll back to the state of this meta page, 0 or 1; keeps DB.old-DATE
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(0..=1))]
     meta: Option<u8>,
 

@@ -1,13 +1,15 @@
-//! `boltfs undo DB [TRANSACTION]`: shows the last transaction of a database, or takes it back.
+//! `boltfs undo DB [TRANSACTION]`: lists the commits that can be undone, or takes one back.
 
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
 
 use super::args::SourceArgs;
 use crate::bolt::Snapshot;
 use crate::bolt::lost_writes::Rollback;
-use crate::cli::exit::{SUCCESS, failure_if};
+use crate::cli::exit::{SUCCESS, failure_if, reported};
 use crate::cli::programs::program_of;
 use crate::etcd::datadir::path::find_file;
 use crate::etcd::open::store::{refuse_rollback_past_wal, refuse_undo_in_data_dir};
@@ -17,6 +19,8 @@ use crate::fs::commit::report::undo_command;
 use crate::fs::database::lost_writes::list_buckets;
 use crate::fs::overlay::ViewOptions;
 use crate::fs::recovery::warn_of_edits;
+use crate::fs::undo::directory::RecordFile;
+use crate::fs::undo::history::Staleness;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::{Message, Note};
@@ -24,14 +28,19 @@ use crate::host::terminal::printer::say;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::ops::diff::databases::{print_differences, stored_view};
+use crate::ops::direct::DatabaseSource;
 use crate::ops::job::TransactionRequest;
+use crate::ops::revert::{Revert, history_of};
 use crate::ops::undo::{Undone, state_before, undo};
 
-/// Show the last transaction, or take it back
+/// Take back a commit, or list those that can be undone
 ///
-/// Without TRANSACTION, shows the changes of the last transaction and the command that undoes it.
-/// With TRANSACTION, refuses unless that is still the last one. An undo cannot be undone: to keep
-/// the changes, give --backup.
+/// Without TRANSACTION, shows the changes of the last transaction, and lists the commits that have
+/// an undo record. With TRANSACTION, reverses its changes in a new commit, and keeps all later
+/// writes. If these conflict, nothing is written. Without a record, only the last transaction can be
+/// rolled back, and DB is kept as DB.old-DATE.
+///
+/// Records hold deleted data for 14 days, in $XDG_STATE_HOME/boltfs. BOLTFS_UNDO=0 turns them off.
 ///
 /// Exit status: 0 shown or undone; 1 refused, failed, or forced to a state that is not verified.
 #[derive(Debug, Args)]
@@ -59,13 +68,18 @@ pub struct UndoArgs {
     #[arg(short = 'n', long)]
     dry_run: bool,
 
-    /// Undo even if the previous state may have a stale page
+    /// Undo the changes that do not conflict with later writes
+    #[arg(long, requires = "transaction")]
+    partial: bool,
+
+    /// Undo even if the record may belong to another file, the previous state may have a stale
+    /// page, or DB.old-DATE cannot be kept
     #[arg(long, requires = "transaction")]
     force: bool,
 }
 
 impl UndoArgs {
-    /// Shows or undoes the last transaction. Returns the exit status.
+    /// Lists the commits, or undoes one. Returns the exit status.
     ///
     /// # Errors
     /// The database cannot be opened, or the undo was refused or failed.
@@ -82,17 +96,41 @@ impl UndoArgs {
         let path = find_file(database)?;
         refuse_undo_in_data_dir(&path, &wal)?;
         match self.transaction {
-            Some(txid) => self.take_back(txid),
+            Some(txid) => match self.revert(txid).run(&path)? {
+                Some(report) => Ok(reported(report)),
+                None => self.roll_back(txid),
+            },
             None => self.show(&path).map(|()| SUCCESS),
         }
     }
 
-    /// Prints the changes of the last transaction, and the command that undoes it.
+    /// Prints the changes of the last transaction, and the commits that can be undone.
     fn show(&self, path: &Path) -> Result<()> {
-        let database = &self.source.database;
         let options = self.source.view.wal.open_options(&self.source.lock);
         let opened = open::open(path, Access::Read, WalMode::Leave, &options)?;
         warn_of_edits(path);
+        let history = history_of(path);
+        let records = history.judge(&opened.snapshot);
+        if records.is_empty() || program_of(&opened.snapshot).is_some() {
+            return self.print_last(&opened).map(say);
+        }
+        let last = self.print_last(&opened);
+        let undo = CommandLine::on("undo", &self.source.database).placeholder("TRANSACTION");
+        say(Message::outcome(format!("{} can be undone", count(records.len() as u64, "commit")))
+            .with_all(
+                records.iter().rev().map(|&(file, staleness)| describe_record(file, staleness)),
+            )
+            .with(Note::hint("to see the effect of an undo").run(undo.flag("--dry-run"))));
+        // The records do not need the older state.
+        say(last.unwrap_or_else(|_| {
+            Message::outcome("the changes of the last transaction cannot be shown")
+        }));
+        Ok(())
+    }
+
+    /// Prints the changes of the last transaction. Returns the message with its undo command.
+    fn print_last(&self, opened: &Opened) -> Result<Message> {
+        let database = &self.source.database;
         let txid = opened.snapshot.meta().txid;
         let previous = state_before(database, &opened.snapshot, txid)?;
         let view = ViewOptions { read_only: true, ..self.source.source().view };
@@ -103,11 +141,25 @@ impl UndoArgs {
         };
         print_differences(&store_of(previous)?, &store_of(opened.snapshot.clone())?, &view, false)?;
         let next = Note::hint("to undo them").run(undo_command(database, txid));
-        say(Message::outcome(format!("these are the changes of transaction {txid}")).with(next));
-        Ok(())
+        let outcome =
+            Message::outcome(format!("the changes above are those of transaction {txid}"));
+        Ok(outcome
+            .with(Note::fact("an interrupted commit may have altered the old values shown"))
+            .with(next))
     }
 
-    fn take_back(&self, txid: u64) -> Result<u8> {
+    fn revert(&self, txid: u64) -> Revert {
+        let backup = self.backup.clone();
+        let destination = match self.output.clone() {
+            _ if self.dry_run => Destination::DryRun,
+            Some(file) => Destination::Output { file, backup },
+            None => Destination::Database { backup },
+        };
+        let source = DatabaseSource { force: self.force, ..self.source.source() };
+        Revert { source, destination, txid, partial: self.partial }
+    }
+
+    fn roll_back(&self, txid: u64) -> Result<u8> {
         let request = TransactionRequest {
             database: self.source.database.clone(),
             meta: None,
@@ -145,7 +197,17 @@ impl UndoArgs {
     }
 }
 
-/// Counts the keys that an undo has changed: "1 key restored, 2 removed in users".
+fn describe_record(file: &RecordFile, staleness: Option<Staleness>) -> Note {
+    let time = TimeZone::system().to_datetime(Timestamp::try_from(file.time).unwrap_or_default());
+    let doubt = match staleness {
+        None => "",
+        Some(Staleness::OtherFile) => "  (of another file at this path)",
+        Some(Staleness::WentBack) => "  (before the file's history went back)",
+    };
+    Note::detail(format!("transaction {}  {}{doubt}", file.txid(), time.strftime("%F %T")))
+}
+
+/// Counts the keys that a rollback has changed: "1 key restored, 2 removed in users".
 fn describe_changes(rollback: &Rollback) -> String {
     let cost = &rollback.cost;
     let counts =

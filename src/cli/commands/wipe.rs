@@ -22,8 +22,8 @@ use crate::ops::wipe::{WipeEffect, Wiped, wipe};
 /// Erase deleted data: overwrite free pages with zeros
 ///
 /// Use this for secrets that must not stay in the file. The current content is safe even if the
-/// machine crashes; the state before the last commit is erased. A damaged database is refused. Exit
-/// status: 0 done; 1 refused, or some deleted data remains.
+/// machine crashes; the state before the last commit is erased, and so are your undo records of DB.
+/// A damaged database is refused. Exit status: 0 done; 1 refused, or some deleted data remains.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs wipe db --backup db.before")]
 pub struct WipeArgs {

@@ -99,15 +99,22 @@ pub(super) fn describe_outcome(outcome: &CommitOutcome, target: &Path, database:
     } else {
         format!(", a copy of {}", database.maybe_quote())
     };
-    let in_buckets = [
-        (stats.keys_added, "added"),
-        (stats.keys_changed, "changed"),
-        (stats.keys_deleted, "deleted"),
-    ];
+    let (purpose, [added, changed, moved, deleted]) = match outcome.undone {
+        Some(undone) => {
+            let verb = if outcome.dry { "undo" } else { "undid" };
+            (
+                format!("{verb} transaction {undone}: "),
+                ["restored", "changed back", "moved back", "removed"],
+            )
+        }
+        None => (String::new(), ["added", "changed", "moved", "deleted"]),
+    };
+    let in_buckets =
+        [(stats.keys_added, added), (stats.keys_changed, changed), (stats.keys_deleted, deleted)];
     let buckets = [
-        (stats.buckets_added, "added"),
-        (stats.buckets_moved, "moved"),
-        (stats.buckets_deleted, "deleted"),
+        (stats.buckets_added, added),
+        (stats.buckets_moved, moved),
+        (stats.buckets_deleted, deleted),
     ];
     let parts = [
         list_counts(Some("key"), in_buckets),
@@ -115,7 +122,7 @@ pub(super) fn describe_outcome(outcome: &CommitOutcome, target: &Path, database:
         list_counts(Some("bucket"), buckets),
     ];
     let mut parts = parts.into_iter().flatten().peekable();
-    let mut changes = parts.next().unwrap_or_else(|| "no key changed".to_owned());
+    let mut changes = purpose + parts.next().as_deref().unwrap_or("no key changed");
     while let Some(part) = parts.next_if(|part| changes.len() + part.len() <= MAX_COUNTS_LEN) {
         changes = format!("{changes}; {part}");
     }
@@ -199,7 +206,7 @@ impl Store {
         let before = self.vfs.snapshot();
         let is_empty = |snapshot: &Snapshot| snapshot.root().iter().next().is_none();
         if self.destination.writes_database() && is_empty(&now) && !is_empty(before) {
-            let undo = self.rollback_advice(committed.meta.txid);
+            let undo = self.undo_advice(written, committed.meta.txid);
             return vec![Note::warning("the database is now empty"), undo];
         }
         self.vfs.program().map_or_else(Vec::new, |program| startup_error(program, before, &now))
@@ -210,17 +217,20 @@ impl Store {
         if let Some(commit_target) = &self.commit_target {
             return commit_target.undo();
         }
-        let txid = self.written.lock().prior.as_ref()?.meta.txid;
-        Some(self.rollback_advice(txid))
+        let written = self.written.lock();
+        let txid = written.prior.as_ref()?.meta.txid;
+        Some(self.undo_advice(&written, txid))
     }
 
     /// Returns the hint with the command that undoes transaction `txid`.
-    fn rollback_advice(&self, txid: u64) -> Note {
+    fn undo_advice(&self, written: &CommitState, txid: u64) -> Note {
         // A mount holds the lock. Its later edits must not be committed over the previous state.
         let unmount = self.live_mount_point().map_or(String::new(), |point| {
             format!("{}; ", CommandLine::new("umount").flag("--discard").path(point))
         });
-        Note::hint("to undo this commit, before anything else is committed")
+        let deadline =
+            if written.has_undo_record { "" } else { ", before anything else is committed" };
+        Note::hint(format!("to undo this commit{deadline}"))
             .run(format!("{unmount}{}", undo_command(self.target(), txid)))
     }
 }

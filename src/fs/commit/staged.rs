@@ -61,6 +61,8 @@ pub struct CommitOutcome {
     pub notes: Vec<Note>,
     /// The note with the command that undoes the commit, if the commit has an unsafe edit.
     pub undo: Option<Note>,
+    /// The transaction that this one undoes.
+    pub undone: Option<u64>,
     /// True for a dry run: nothing was written.
     pub dry: bool,
 }
@@ -175,6 +177,7 @@ impl Store {
         notes.extend(self.notes_on_transaction(&written, &committed));
         let dry = self.destination == Destination::DryRun;
         if !dry {
+            notes.extend(self.save_undo_record(&mut written, committing));
             notes.extend(self.notes_on_result(&written, &committed));
             if let Some(commit_target) = &self.commit_target {
                 notes.extend(commit_target.notes());
@@ -191,8 +194,15 @@ impl Store {
             notes.extend(several_members(self.vfs.member_count()));
         }
 
-        let outcome =
-            CommitOutcome { txid: committed.meta.txid, stats, keys, notes, undo: None, dry };
+        let outcome = CommitOutcome {
+            txid: committed.meta.txid,
+            stats,
+            keys,
+            notes,
+            undo: None,
+            undone: self.undone,
+            dry,
+        };
         if !dry {
             written.prior = Some(committed);
         }

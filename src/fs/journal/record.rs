@@ -228,7 +228,7 @@ impl Origin {
     }
 
     /// Encodes the header, whose layout is in the [module documentation](super).
-    pub(super) fn to_bytes(self) -> [u8; HEADER] {
+    pub(in crate::fs) fn to_bytes(self) -> [u8; HEADER] {
         let mut b = [0; HEADER];
         b[..16].copy_from_slice(MAGIC);
         b[16] = if self.raw { RAW } else { 0 };
@@ -291,6 +291,21 @@ pub(super) fn encode<'a>(ops: &'a [Op<'_>], out: &mut Vec<u8>) -> &'a [u8] {
         out.extend_from_slice(data);
     }
     encode_op(last, out)
+}
+
+/// Appends a record with the one operation `op` to `out`. The data of a write, which ends the
+/// record, is returned instead of being copied.
+pub(in crate::fs) fn frame<'a>(op: &'a Op<'_>, out: &mut Vec<u8>) -> &'a [u8] {
+    let start = out.len();
+    out.extend([0; RECORD]);
+    let data = encode_op(op, out);
+    let (head, payload) = out[start..].split_at_mut(RECORD);
+    let mut crc = crc32fast::Hasher::new();
+    crc.update(payload);
+    crc.update(data);
+    head[..4].copy_from_slice(&((payload.len() + data.len()) as u32).to_le_bytes());
+    head[4..].copy_from_slice(&crc.finalize().to_le_bytes());
+    data
 }
 
 /// Appends the code, the places and the numbers of `op` to `out`. Returns the data of a write.

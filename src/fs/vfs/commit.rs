@@ -1,5 +1,6 @@
 //! Commits staged edits and reports pending changes. Both work on a [`StagedSnapshot`].
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -9,7 +10,8 @@ use crate::bolt::writer::{Committed, Stats};
 use crate::bolt::{self, Changes, Disk, Snapshot};
 use crate::fs::journal;
 use crate::fs::overlay::{
-    self, Change, Content, FileSet, Ino, LastCommit, Selection, Staged, StoreRules,
+    self, Change, Content, FileSet, Ino, LastCommit, Merged, NodeKind, Selection, Staged,
+    StoreRules,
 };
 use crate::fs::program::OpenError;
 use crate::fs::program::tree::KeyStats;
@@ -32,7 +34,43 @@ pub struct Committing<'a> {
     snapshot: StagedSnapshot,
 }
 
+/// The paths of a bucket before and after a commit, as keys from the root down.
+pub struct BucketMove {
+    /// The old path.
+    pub from: Vec<Vec<u8>>,
+    /// The new path.
+    pub to: Vec<Vec<u8>>,
+}
+
+/// Returns the keys from the root down to `ino`; `None` if `tree` does not have it.
+fn linked_path(tree: Merged<'_>, mut ino: Ino) -> Option<Vec<Vec<u8>>> {
+    if !tree.is_linked(ino) {
+        return None;
+    }
+    let mut path = Vec::new();
+    while ino != Ino::ROOT {
+        let (parent, key) = tree.place(ino)?;
+        path.push(key.into_owned());
+        ino = parent;
+    }
+    path.reverse();
+    Some(path)
+}
+
 impl Committing<'_> {
+    /// Returns the buckets that have another parent or key than in the previous commit.
+    pub fn moved_buckets(&self) -> Vec<BucketMove> {
+        let old = self.vfs.merged(self.snapshot.last_commit.staged());
+        let new = self.vfs.merged(&self.snapshot.staged);
+        let nodes = old.staged.nodes().chain(new.staged.nodes());
+        let buckets = nodes.filter(|(_, node)| node.kind == NodeKind::Directory);
+        let is_moved = |&ino: &Ino| old.place(ino).zip(new.place(ino)).is_some_and(|(a, b)| a != b);
+        let moved: BTreeSet<_> = buckets.map(|(ino, _)| ino).filter(is_moved).collect();
+        let paths =
+            |ino| Some(BucketMove { from: linked_path(old, ino)?, to: linked_path(new, ino)? });
+        moved.into_iter().filter_map(paths).collect()
+    }
+
     /// Returns the snapshot that is being committed.
     pub fn snapshot(&self) -> &StagedSnapshot {
         &self.snapshot

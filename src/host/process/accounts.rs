@@ -1,6 +1,7 @@
 //! Resolves user and group names.
 
 use std::fs;
+use std::path::PathBuf;
 
 #[cfg(not(target_feature = "crt-static"))]
 use nix::unistd::{Group, User};
@@ -13,6 +14,18 @@ pub fn user(text: &str) -> Option<u32> {
 /// Returns the GID for a group name or number.
 pub fn group(text: &str) -> Option<u32> {
     find(text, "/etc/group", group_from_nss)
+}
+
+/// Returns the home directory of the user `uid`.
+pub fn home(uid: u32) -> Option<PathBuf> {
+    let lines = fs::read_to_string("/etc/passwd").unwrap_or_default();
+    let listed = lines.lines().find_map(|line| match line.split(':').collect::<Vec<_>>()[..] {
+        [_, _, number, _, _, home, ..] if number.parse() == Ok(uid) => Some(PathBuf::from(home)),
+        _ => None,
+    });
+    #[cfg(not(target_feature = "crt-static"))]
+    let listed = listed.or_else(|| Some(User::from_uid(uid.into()).ok()??.dir));
+    listed.filter(|home| home.is_absolute())
 }
 
 fn find(text: &str, file: &str, from_nss: fn(&str) -> Option<u32>) -> Option<u32> {

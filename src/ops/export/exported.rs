@@ -95,7 +95,8 @@ impl ExportedDir {
             OpenMode::Read => Destination::DryRun,
         };
         let select_txid = || ExportOrigin::read(&metadata_dir).ok()?.base_txid;
-        let base = source.open_state_to_edit(&destination, State::Transaction(&select_txid))?;
+        let mut base = source.open_state_to_edit(&destination, State::Transaction(&select_txid))?;
+        base.set_internal();
         // Another apply may have ended while this one waited.
         let origin = read_origin(&metadata_dir, directory)?;
         if !metadata_dir.is_same_file(BASE, base.file()) {

@@ -184,11 +184,17 @@ impl<'a> Staging<'_, 'a> {
             theirs: Some(NodeKind::Directory),
             is_bucket_gone: false,
         };
-        // A journal does not record the old sequence, so any lower sequence counts as the base.
-        // Raising a sequence loses nothing. Lowering it would make the application reuse IDs.
+        // Raising a sequence loses nothing, so without a fingerprint any lower one counts as the
+        // base. Lowering it makes the application reuse IDs, so none of these may stay in use.
+        let is_base = if self.merge.net.bucket_marks.contains_key(&node) {
+            self.merge.database.fits_mark(node)?
+                && (theirs < sequence || !self.merge.skips_entry_of(node))
+        } else {
+            theirs < sequence
+        };
         let outcome = three_way::decide(change, |comparison| {
             Ok::<_, SkipReason>(match comparison {
-                MergeFact::TheirsIsBase => theirs < sequence,
+                MergeFact::TheirsIsBase => is_base,
                 MergeFact::TheirsIsOurs => theirs == sequence,
                 MergeFact::OursIsBase => false,
                 MergeFact::SourceIsBase => true,

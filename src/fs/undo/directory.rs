@@ -1,0 +1,205 @@
+//! The directory with a user's undo records, their file names, and the limits of size and age.
+//!
+//! A name says which file and which history a record belongs to. So a commit opens no earlier
+//! record, and a compaction carries one over with a hard link.
+
+use std::cmp::Reverse;
+use std::collections::HashSet;
+use std::fs::{self, DirBuilder, Permissions};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+use std::{env, fmt, io};
+
+use rustix::process::{Resource, geteuid, getrlimit};
+
+use crate::host::process::accounts;
+
+/// The maximum size of one record, in bytes.
+const MAX_RECORD: u64 = 64 << 20;
+/// The maximum size of all records, in bytes.
+const MAX_TOTAL: u64 = 1 << 30;
+/// The free space that records leave on their disk, in bytes.
+const RESERVE: u64 = 64 << 20;
+/// The least space that a file takes, in bytes.
+const BLOCK: u64 = 4096;
+/// The number of days for which a record is kept.
+pub(super) const MAX_DAYS: u64 = 14;
+
+/// A state of a database file that includes a recorded commit: the state that the commit has left,
+/// or the result of a later compaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Anchor {
+    pub txid: u64,
+    pub meta_checksum: u64,
+    /// The CRC-32 of the root page. Two histories often have the same meta page.
+    pub root_crc: u32,
+}
+
+/// The stage of a record's life, which is the extension of its file name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// The record is being written, or its writer was killed.
+    Unfinished,
+    Complete,
+    /// The history of the file was seen to go back after the commit.
+    Stale,
+}
+
+impl Stage {
+    fn extension(self) -> &'static str {
+        match self {
+            Stage::Unfinished => "new",
+            Stage::Complete => "undo",
+            Stage::Stale => "stale",
+        }
+    }
+}
+
+/// The file name of a record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct RecordName {
+    pub txid: u64,
+    /// A hash of the database's path.
+    pub path: u64,
+    /// A hash of the database file's identity.
+    pub file: u64,
+    pub anchor: Anchor,
+    pub stage: Stage,
+}
+
+impl RecordName {
+    fn parse(name: &str) -> Option<RecordName> {
+        let (stem, extension) = name.split_once('.')?;
+        let stages = [Stage::Unfinished, Stage::Complete, Stage::Stale];
+        let mut fields = stem.splitn(6, '-');
+        let mut next = |radix| u64::from_str_radix(fields.next()?, radix).ok();
+        Some(RecordName {
+            txid: next(10)?,
+            path: next(16)?,
+            file: next(16)?,
+            anchor: Anchor {
+                txid: next(10)?,
+                meta_checksum: next(16)?,
+                root_crc: next(16)?.try_into().ok()?,
+            },
+            stage: stages.into_iter().find(|stage| stage.extension() == extension)?,
+        })
+    }
+}
+
+impl fmt::Display for RecordName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let RecordName { txid, path, file, anchor, stage } = self;
+        write!(f, "{txid}-{path:x}-{file:x}-")?;
+        let Anchor { txid, meta_checksum, root_crc } = anchor;
+        write!(f, "{txid}-{meta_checksum:x}-{root_crc:x}.{}", stage.extension())
+    }
+}
+
+/// The file of a record.
+#[derive(Debug, Clone)]
+pub struct RecordFile {
+    /// The path of the file.
+    pub path: PathBuf,
+    /// The time of the commit.
+    pub time: SystemTime,
+    pub(super) name: RecordName,
+    len: u64,
+    inode: u64,
+}
+
+impl RecordFile {
+    /// Returns the transaction that the record undoes.
+    pub fn txid(&self) -> u64 {
+        self.name.txid
+    }
+}
+
+/// Returns the values of `XDG_STATE_HOME` and `HOME`, if they are absolute paths.
+fn configured_places() -> [Option<PathBuf>; 2] {
+    ["XDG_STATE_HOME", "HOME"]
+        .map(|name| env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute()))
+}
+
+/// Returns the path of the effective user's directory, which need not exist. Under sudo, the
+/// environment may name the directories of another user; these are passed over.
+pub(super) fn locate() -> Option<PathBuf> {
+    let user = geteuid().as_raw();
+    let owner = |path: &Path| path.ancestors().find_map(|dir| dir.metadata().ok()).map(|m| m.uid());
+    let [state, home] = configured_places();
+    if let Some(state) = state.filter(|state| owner(state).is_some_and(|o| o == user || o == 0)) {
+        return Some(state.join("boltfs"));
+    }
+    let home = home.filter(|home| owner(home) == Some(user)).or_else(|| accounts::home(user))?;
+    Some(home.join(".local/state/boltfs"))
+}
+
+fn is_own_directory(metadata: &fs::Metadata) -> bool {
+    metadata.is_dir() && metadata.uid() == geteuid().as_raw()
+}
+
+/// Creates `directory` if necessary, and makes it private. Returns the maximum size of a new record.
+pub(super) fn prepare(directory: &Path) -> io::Result<u64> {
+    DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+    let metadata = directory.symlink_metadata()?;
+    if !is_own_directory(&metadata) {
+        return Err(io::Error::other("it is a link, or belongs to another user"));
+    }
+    if metadata.mode() & 0o777 != 0o700 {
+        fs::set_permissions(directory, Permissions::from_mode(0o700))?;
+    }
+    let disk = rustix::fs::statvfs(directory)?;
+    let reserve = RESERVE.min(disk.f_blocks.saturating_mul(disk.f_frsize) / 2);
+    let room = disk.f_bavail.saturating_mul(disk.f_frsize).saturating_sub(reserve);
+    if room == 0 {
+        return Err(io::Error::other("its disk is nearly full"));
+    }
+    // A write past this limit would raise SIGXFSZ.
+    let max_file = getrlimit(Resource::Fsize).current.unwrap_or(u64::MAX);
+    Ok(MAX_RECORD.min(room).min(max_file))
+}
+
+/// Lists the user's own records in `directory`, the newest first.
+pub(super) fn list(directory: &Path) -> io::Result<Vec<RecordFile>> {
+    let mut records = Vec::new();
+    if !directory.symlink_metadata().is_ok_and(|metadata| is_own_directory(&metadata)) {
+        return Ok(records);
+    }
+    let user = geteuid().as_raw();
+    for entry in directory.read_dir()? {
+        let entry = entry?;
+        // A commit to another database may remove a record at any moment.
+        if let Some(name) = entry.file_name().to_str().and_then(RecordName::parse)
+            && let Ok(metadata) = entry.metadata()
+            && metadata.is_file()
+            && metadata.uid() == user
+        {
+            let time = metadata.modified()?;
+            records.push(RecordFile {
+                path: entry.path(),
+                time,
+                name,
+                len: metadata.len(),
+                inode: metadata.ino(),
+            });
+        }
+    }
+    records.sort_by_key(|record| Reverse((record.time, record.name.txid)));
+    Ok(records)
+}
+
+/// Deletes the [listed](list) records that have expired, and the oldest ones until `room` more
+/// bytes fit.
+pub(super) fn prune(records: &mut Vec<RecordFile>, room: u64) {
+    let max_age = Duration::from_secs(MAX_DAYS * 24 * 60 * 60);
+    let now = SystemTime::now();
+    let mut total = room;
+    let mut inodes = HashSet::new();
+    records.retain(|record| {
+        let len = if inodes.insert(record.inode) { record.len } else { 0 };
+        total = total.saturating_add(len.max(BLOCK));
+        let has_expired = now.duration_since(record.time).is_ok_and(|age| age > max_age);
+        (total <= MAX_TOTAL && !has_expired) || fs::remove_file(&record.path).is_err()
+    });
+}

@@ -1,0 +1,66 @@
+//! Undo records on failing and full disks, and after an interrupted commit.
+
+use crate::common::case::Case;
+
+const NO_RECORD: &str = "no undo record was saved";
+
+// Proves U84.
+#[test]
+fn a_record_never_makes_a_commit_fail() {
+    // The commit itself makes none of these calls, besides its two syncs.
+    for fault in [
+        "/^mkdir:error=EROFS",
+        "statfs:error=EIO",
+        "write:error=ENOSPC:when=1",
+        "fdatasync:error=EIO:when=3",
+        "/^rename:error=EIO",
+    ] {
+        let case = Case::new().with_undo_records();
+        let output = case.sh_ok(&format!(
+            "strace -f -o trace -e inject={fault} boltfs rm db b/k; find . -path '*/boltfs/*'"
+        ));
+        assert!(output.stderr.contains(NO_RECORD) && output.stdout.is_empty(), "{fault}: {output}");
+        assert_eq!(case.value("b", "k"), None);
+    }
+}
+
+// Proves U84.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_record_has_at_most_64_mib() {
+    let case = Case::new().with_undo_records();
+    let output = case.sh_ok(
+        "head -c 65M /dev/zero | boltfs put db b/large; boltfs mv db b c; boltfs rm db c/large
+         ls .local/state/boltfs | cut -d- -f1",
+    );
+    assert!(output.stderr.contains(NO_RECORD), "{output}");
+    assert_eq!(output.text(), "3\n4\n");
+}
+
+// Proves U75, U84.
+#[test]
+fn a_nearly_full_disk_gets_neither_a_record_nor_a_copy_as_root() {
+    let case = Case::new().with_undo_records();
+    let output = case.sh_ok(
+        r#"mkdir full; $as_root mount -t tmpfs -o size=1m,mode=777 tmpfs full
+           trap '$as_root umount full' EXIT
+           export XDG_STATE_HOME=$PWD/full
+           cp db full; head -c 600K /dev/urandom | boltfs put full/db b/k
+           not boltfs undo full/db 3; boltfs undo full/db 3 --force; cp full/db db"#,
+    );
+    assert!(output.stderr.contains(NO_RECORD), "{output}");
+    assert_eq!(case.value("b", "k").as_deref(), Some("value"));
+}
+
+// Proves U80.
+#[test]
+fn an_interrupted_commit_does_not_alter_an_undo() {
+    let case = Case::rich().with_undo_records();
+    let before = case.content();
+    case.sh_ok(
+        "boltfs rm db b/text
+         not strace -f -o trace -e inject=fdatasync:error=ENOSPC boltfs rm db b/line
+         boltfs undo db; boltfs undo db 3",
+    );
+    before.assert_same(&case.content(), "after the undo");
+}
