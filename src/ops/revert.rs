@@ -19,7 +19,7 @@ use crate::fs::undo::format::UndoRecord;
 use crate::fs::undo::history::{History, Staleness};
 use crate::fs::vfs::{MergedJournal, SkipReason, Skipped, SkippedEdit};
 use crate::host::command_line::CommandLine;
-use crate::host::failure::{Failure, FailureKind, Result};
+use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
@@ -110,12 +110,9 @@ impl Revert {
             return Ok(None);
         }
         let source = DatabaseSource { view: stored_view(&self.source.view), ..self.source.clone() };
-        match (source.opener)(&source, Purpose::Edit(&self.destination), State::Current) {
-            Ok(opened) => Ok(Some(opened.store).filter(|store| store.vfs().program().is_none())),
-            Err(failure) if failure.kind() == FailureKind::InUse => Err(failure),
-            // A rollback also opens a truncated file, and reports any other failure itself.
-            Err(_) => Ok(None),
-        }
+        let store =
+            (source.opener)(&source, Purpose::Edit(&self.destination), State::Current)?.store;
+        Ok(store.vfs().program().is_none().then_some(store))
     }
 
     /// Refuses a merge with conflicts or without an effect. Otherwise describes what it leaves out.

@@ -64,3 +64,20 @@ fn an_interrupted_commit_does_not_alter_an_undo() {
     );
     before.assert_same(&case.content(), "after the undo");
 }
+
+// Proves U84.
+#[test]
+fn the_draft_of_a_large_commit_becomes_a_record_only_with_the_commit() {
+    let case = Case::new().with_undo_records();
+    let before = case.content();
+    // The last write is that of the meta page.
+    case.sh_ok(
+        r#"printf '{"path":"b/%s","text":"v"}\n' $(seq 1100) >lines; cp db trial
+           BOLTFS_UNDO=0 strace -o trace -e trace=pwrite64 boltfs load trial lines
+           last=$(grep -c 'pwrite64(' trace)
+           not strace -o trace -e inject=pwrite64:error=EIO:when=$last boltfs load db lines
+           rmdir .local/state/boltfs
+           boltfs load db lines; boltfs compact --in-place db; boltfs undo db 3"#,
+    );
+    before.assert_same(&case.content(), "after the undo");
+}

@@ -95,12 +95,15 @@ impl UndoArgs {
         let wal = self.source.view.wal.options();
         let path = find_file(database)?;
         refuse_undo_in_data_dir(&path, &wal)?;
-        match self.transaction {
-            Some(txid) => match self.revert(txid).run(&path)? {
-                Some(report) => Ok(reported(report)),
-                None => self.roll_back(txid),
-            },
-            None => self.show(&path).map(|()| SUCCESS),
+        let Some(txid) = self.transaction else {
+            return self.show(&path).map(|()| SUCCESS);
+        };
+        // Only a rollback can write to a truncated file.
+        let is_cut = || open::peek(&path).is_some_and(|state| state.is_cut());
+        match self.revert(txid).run(&path) {
+            Ok(Some(report)) => Ok(reported(report)),
+            Err(failure) if !is_cut() => Err(failure),
+            Ok(None) | Err(_) => self.roll_back(txid),
         }
     }
 

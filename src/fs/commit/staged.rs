@@ -167,7 +167,15 @@ impl Store {
             written.backed_up = true;
         }
 
-        let result = self.write_to_destination(&mut written, committing);
+        let (result, undo_draft) = if self.destination == Destination::DryRun {
+            (self.dry_run(&written), None)
+        } else if self.writes_new_file() {
+            (self.write_new_file(&mut written, committing), None)
+        } else {
+            self.drafting_undo_record(&written, committing, |on_pages_written| {
+                self.write_in_place(&written, committing, on_pages_written)
+            })
+        };
         // A commit that failed may have written, too.
         if let Ok(metadata) = written.file_or(&self.base).file().metadata() {
             written.stamp = FileStamp::of(&metadata);
@@ -177,7 +185,12 @@ impl Store {
         notes.extend(self.notes_on_transaction(&written, &committed));
         let dry = self.destination == Destination::DryRun;
         if !dry {
-            notes.extend(self.save_undo_record(&mut written, committing));
+            notes.extend(self.save_undo_record(
+                &mut written,
+                committing,
+                committed.meta,
+                undo_draft,
+            ));
             notes.extend(self.notes_on_result(&written, &committed));
             if let Some(commit_target) = &self.commit_target {
                 notes.extend(commit_target.notes());
@@ -228,17 +241,11 @@ impl Store {
         failure
     }
 
-    fn write_to_destination(
+    fn write_new_file(
         &self,
         written: &mut CommitState,
         committing: &Committing<'_>,
     ) -> Result<Committed, CommitError> {
-        if self.destination == Destination::DryRun {
-            return self.dry_run(written);
-        }
-        if !self.writes_new_file() {
-            return self.write_in_place(written, committing);
-        }
         if let Some(commit_target) = &self.commit_target {
             let (committed, file) = commit_target.write(self, written, committing)?;
             written.file = Some(file);
@@ -259,6 +266,7 @@ impl Store {
         &self,
         written: &CommitState,
         committing: &Committing<'_>,
+        on_pages_written: &dyn Fn(&Meta),
     ) -> Result<Committed, CommitError> {
         let prior = written.prior.as_ref();
         self.write_verified(&self.base, prior, |disk, options| {
@@ -269,6 +277,7 @@ impl Store {
                     let what = "it was moved or replaced meanwhile";
                     return Err(Error::io(doing, io::Error::other(what)));
                 }
+                on_pages_written(meta);
                 options.before_meta.map_or(Ok(()), |record| record(meta))
             };
             let options = CommitOptions { before_meta: Some(&before_meta), ..options };
@@ -473,7 +482,7 @@ mod tests {
             written: &CommitState,
             committing: &Committing<'_>,
         ) -> Result<(Committed, DbFile), CommitError> {
-            store.write_in_place(written, committing)?;
+            store.write_in_place(written, committing, &|_| {})?;
             panic!("after the meta page")
         }
 

@@ -58,6 +58,11 @@ fn linked_path(tree: Merged<'_>, mut ino: Ino) -> Option<Vec<Vec<u8>>> {
 }
 
 impl Committing<'_> {
+    /// Returns true if more than `count` files and directories are staged.
+    pub fn has_more_than(&self, count: usize) -> bool {
+        self.snapshot.staged.nodes().nth(count).is_some()
+    }
+
     /// Returns the buckets that have another parent or key than in the previous commit.
     pub fn moved_buckets(&self) -> Vec<BucketMove> {
         let old = self.vfs.merged(self.snapshot.last_commit.staged());

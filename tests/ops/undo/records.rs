@@ -31,8 +31,8 @@ fn bbolt_commits(case: &Case, edit: Edit) {
     Oracle::shared().edit(&case.db(), &[vec![edit]], Options::default()).unwrap();
 }
 
-// Proves U80.
 // Quick tier: needs bbolt.
+// Proves U80.
 #[test]
 fn a_commit_is_undone_and_redone_after_the_application_has_run() {
     let expected = Case::rich();
@@ -205,7 +205,7 @@ fn the_directory_of_another_user_is_passed_over_as_root() {
 
 // Proves U84.
 #[test]
-fn a_damaged_record_is_not_used_and_a_forged_one_damages_nothing() {
+fn a_damaged_record_is_not_used_and_a_forged_one_causes_no_panic() {
     let case = Case::rich().with_undo_records();
     case.sh_ok("boltfs mv db c b/text d");
     application_commits(&case, 1);

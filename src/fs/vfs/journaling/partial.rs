@@ -94,7 +94,7 @@ impl Vfs {
         skipped.append(&mut trial.skipped_sequences);
         skipped.sort_by(|a, b| a.path.cmp(&b.path));
         MergedJournal {
-            is_exact: skipped.is_empty() && merge.recovers_all(),
+            is_exact: skipped.is_empty() && !trial.has_redundant_sequence && merge.recovers_all(),
             records: trial.records,
             skipped,
             moved_buckets: merge.moved_buckets(),

@@ -28,6 +28,8 @@ pub struct Trial<'a> {
     pub refused_changes: Vec<(SlotId, SkipReason)>,
     /// The sequences that were not set. No other change depends on a sequence.
     pub skipped_sequences: Vec<Skipped>,
+    /// True if the database already had one of the sequences.
+    pub has_redundant_sequence: bool,
 }
 
 /// The state of one trial.
@@ -205,7 +207,10 @@ impl<'a> Staging<'_, 'a> {
                 let at = self.place_of_slot(slot)?;
                 Ok(self.replay_and_record(Op::Sequence { at, sequence })?)
             }
-            MergeOutcome::Theirs => Ok(()),
+            MergeOutcome::Theirs => {
+                self.trial.has_redundant_sequence = true;
+                Ok(())
+            }
             MergeOutcome::Conflict(_) => Err(SkipReason::HigherSequence),
         }
     }
