@@ -13,6 +13,9 @@ mod path_list;
 mod pattern;
 mod redact;
 mod undo;
+// Quick tier: needs bbolt, fuse.
+#[cfg(feature = "mount")]
+mod undo_model;
 
 use crate::common::case::{Case, assert_failed};
 
