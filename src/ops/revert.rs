@@ -87,7 +87,9 @@ impl Revert {
             let what = format!("not all of {} can be read", file.path.maybe_quote());
             return Err(Failure::new(what, nothing_written()));
         }
-        let doubt = staleness.filter(|_| !self.source.force);
+        // `--force` would be no help if the database is as before the commit.
+        let is_undone = store.staged_count() == Some(0) && merged.skipped.is_empty();
+        let doubt = staleness.filter(|_| !self.source.force && !is_undone);
         if doubt.is_some() || self.destination == Destination::DryRun {
             self.print_effect(&store)?;
         }
@@ -132,6 +134,7 @@ impl Revert {
             let kept = count(sequences.len() as u64, "sequence");
             notes.push(Note::fact(format!("{kept} not set back, because of later writes")));
             notes.extend(self.list(&sequences));
+            notes.extend(self.warn_of_low_sequences(store, &sequences));
         }
         if conflicts.is_empty() {
             if has_effect {
@@ -142,24 +145,75 @@ impl Revert {
         }
         let amount = format!("{} with later writes", count(conflicts.len() as u64, "conflict"));
         let save = CommandLine::new("journal").path(record).placeholder_option("--save", "DIR");
-        let save = Note::hint("to save the old values as files").run(save);
+        let has_values = conflicts.iter().any(|it| !matches!(it.edit, SkippedEdit::Move(_)));
+        let save = has_values.then(|| Note::hint("to save the old values as files").run(save));
+        let moves = conflicts.iter().filter_map(|conflict| self.advise_on_move(store, conflict));
+        let advice = save.into_iter().chain(moves.take(self.list_limit()));
         if self.partial && has_effect {
             notes.push(Note::warning(format!("not undone: {amount}")));
             notes.extend(self.list(&conflicts));
-            notes.push(save);
+            notes.extend(advice);
             return Ok(notes);
         }
         let rest = || Note::hint("to undo the rest").run(CommandLine::again().flag("--partial"));
         Err(Failure::of(format!("cannot undo transaction {txid}: {amount}"))
             .with_all(self.list(&conflicts))
             .with(nothing_written())
-            .with(save)
+            .with_all(advice)
             .with_all(has_effect.then(rest)))
     }
 
-    /// Lists skipped changes: all in a dry run, and otherwise the first ones.
+    /// Warns of the kept `sequences` that are lower than before the commit.
+    fn warn_of_low_sequences(&self, store: &Store, sequences: &[Skipped]) -> Vec<Note> {
+        let raise = |Skipped { path, edit, reason }: &Skipped| {
+            let (SkippedEdit::Sequence(old), SkipReason::LowerSequence) = (edit, reason) else {
+                return None;
+            };
+            let command = CommandLine::on("sequence", store.target()).arg(self.operand(path));
+            Some(Note::hint("restore the old sequence").run(command.arg(old.to_string())))
+        };
+        let mut notes: Vec<_> =
+            sequences.iter().filter_map(raise).take(self.list_limit()).collect();
+        if !notes.is_empty() {
+            let risk = "with a lower sequence, the application may reuse IDs and overwrite keys";
+            notes.insert(0, Note::warning(risk));
+        }
+        notes
+    }
+
+    /// Returns the next step if `conflict` is about a moved bucket that still exists.
+    fn advise_on_move(&self, store: &Store, conflict: &Skipped) -> Option<Note> {
+        let SkippedEdit::Move(new_path) = &conflict.edit else {
+            return None;
+        };
+        let vfs = store.vfs();
+        let bucket_at = |path: &[Vec<u8>]| {
+            path.iter().try_fold(vfs.snapshot().root(), |parent, key| parent.bucket(key).ok()?)
+        };
+        bucket_at(new_path)?;
+        let (old_key, old_parent) = conflict.path.split_last()?;
+        let (old, new) = (self.operand(&conflict.path), self.operand(new_path));
+        Some(if bucket_at(old_parent)?.get(old_key).ok()?.is_some() {
+            Note::hint(format!("{} exists again: move it away, and repeat the undo", line(&old)))
+        } else {
+            Note::hint("to move the bucket back with its later writes")
+                .run(CommandLine::on("mv", store.target()).arg(new).arg(old))
+        })
+    }
+
+    /// Returns `path` as the operand of a command.
+    fn operand(&self, path: &[Vec<u8>]) -> String {
+        naming::path_in_mount(path, &self.source.view)
+    }
+
+    /// Returns the maximum length of a list. A dry run lists everything.
+    fn list_limit(&self) -> usize {
+        if self.destination == Destination::DryRun { usize::MAX } else { 20 }
+    }
+
+    /// Lists skipped changes.
     fn list(&self, skipped: &[Skipped]) -> Vec<Note> {
-        let limit = if self.destination == Destination::DryRun { usize::MAX } else { 20 };
+        let limit = self.list_limit();
         let shown = |path: &[Vec<u8>]| naming::shown_path(path, &self.source.view);
         let describe = |Skipped { path, edit, reason }: &Skipped| {
             let place = match edit {
@@ -210,6 +264,7 @@ fn describe_reason(reason: &SkipReason) -> &str {
         SkipReason::Conflict(_) | SkipReason::Unproved | SkipReason::HigherSequence => {
             "changed since"
         }
+        SkipReason::LowerSequence => "has a lower one now",
         SkipReason::NotEmpty => "the bucket has later writes",
         SkipReason::PartOfMove | SkipReason::InSkippedBucket => "depends on another conflict",
         SkipReason::CopySkipped => "has the old value of a key that is not restored",

@@ -45,7 +45,7 @@ pub fn state_before(path: &Path, current: &Snapshot, txid: u64) -> Result<Snapsh
         let next = if has_one_state {
             Note::fact("the file has no earlier state, as after a rollback")
         } else {
-            Note::hint(format!("transaction {txid} has no undo record; see what can be undone"))
+            Note::hint(format!("this user has no undo record of {txid}; see what can be undone"))
                 .run(CommandLine::on("undo", path))
         };
         return Err(Failure::new(format!("cannot undo transaction {txid}: {why}"), next));

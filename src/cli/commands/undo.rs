@@ -113,21 +113,26 @@ impl UndoArgs {
         let opened = open::open(path, Access::Read, WalMode::Leave, &options)?;
         warn_of_edits(path);
         let history = history_of(path);
-        let records = history.judge(&opened.snapshot);
+        let last_txid = opened.snapshot.meta().txid;
+        let mut records = history.judge(&opened.snapshot);
+        // The last transaction is never undone with a stale record of its number.
+        records.retain(|(file, staleness)| file.txid() != last_txid || staleness.is_none());
         if records.is_empty() || program_of(&opened.snapshot).is_some() {
             return self.print_last(&opened).map(say);
         }
-        let last = self.print_last(&opened);
+        let is_recorded = records.iter().any(|(file, _)| file.txid() == last_txid);
+        let origin = Note::fact("that transaction has no undo record: it may be the application's");
+        match self.print_last(&opened) {
+            Ok(last) => say(last.with_all((!is_recorded).then_some(origin))),
+            // The records do not need the older state.
+            Err(_) => say(Message::outcome("the changes of the last transaction cannot be shown")),
+        }
         let undo = CommandLine::on("undo", &self.source.database).placeholder("TRANSACTION");
         say(Message::outcome(format!("{} can be undone", count(records.len() as u64, "commit")))
             .with_all(
                 records.iter().rev().map(|&(file, staleness)| describe_record(file, staleness)),
             )
             .with(Note::hint("to see the effect of an undo").run(undo.flag("--dry-run"))));
-        // The records do not need the older state.
-        say(last.unwrap_or_else(|_| {
-            Message::outcome("the changes of the last transaction cannot be shown")
-        }));
         Ok(())
     }
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use boltfs::fs::undo::format::UndoRecord;
 
 use super::{application_commits, make_mistake};
-use crate::common::case::Case;
+use crate::common::case::{Case, assert_failed};
 use crate::common::oracle::{Options, Oracle};
 use crate::common::rng::seeded;
 use crate::common::tree::Edit;
@@ -57,6 +57,37 @@ fn a_commit_is_undone_and_redone_after_the_application_has_run() {
         case.sh_ok("not boltfs undo db 3; boltfs undo db 5");
         committed.assert_same(&case.content(), commit);
     }
+}
+
+// Proves U80.
+#[test]
+fn a_sequence_that_stays_too_low_gets_a_warning_and_its_remedy() {
+    for (commit, status) in [
+        ("boltfs rm -r db b; boltfs put -p db b/new /dev/null; boltfs sequence db b 1", 0),
+        ("boltfs sequence --force db b 1", 1),
+    ] {
+        let case = Case::rich().with_undo_records();
+        case.sh_ok(&format!("boltfs sequence db b 9; {commit}"));
+        bbolt_commits(&case, put("b", "later", b"v"));
+        let output = case.sh("boltfs undo db 4");
+        assert_failed(&output, status, "reuse IDs");
+        case.sh_ok(output.advice("restore the old sequence"));
+        assert_eq!(case.content().bucket(&path("b")).unwrap().seq, 9);
+    }
+}
+
+// Proves U81.
+#[test]
+fn the_advice_brings_back_a_moved_bucket_that_conflicts() {
+    let expected = Case::rich();
+    bbolt_commits(&expected, put("b", "later", b"v"));
+    let case = Case::rich().with_undo_records();
+    case.sh_ok("boltfs mv db b d/moved; boltfs put -p db b/new /dev/null");
+    bbolt_commits(&case, put("d/moved", "later", b"v"));
+    assert_refused(&case, "undo db 3", "b exists again");
+    case.sh_ok("boltfs rm -r db b");
+    case.sh_ok(case.refuses(&["undo", "db", "3"]).advice("with its later writes"));
+    expected.content().assert_same(&case.content(), "after the advice");
 }
 
 // Proves U80.

@@ -715,8 +715,10 @@ pub enum SkipReason {
     Unproved,
     /// The bucket to remove has entries that stay.
     NotEmpty,
-    /// The database has a higher sequence; in an undo, any later write in the bucket.
+    /// The database has a higher sequence.
     HigherSequence,
+    /// The database has a lower sequence, which an undo leaves because of later writes.
+    LowerSequence,
     /// A move from or to this place is skipped.
     PartOfMove,
     /// The creation, move or replacement of a bucket above is skipped.

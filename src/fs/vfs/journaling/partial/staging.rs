@@ -211,6 +211,7 @@ impl<'a> Staging<'_, 'a> {
                 self.trial.has_redundant_sequence = true;
                 Ok(())
             }
+            MergeOutcome::Conflict(_) if theirs < sequence => Err(SkipReason::LowerSequence),
             MergeOutcome::Conflict(_) => Err(SkipReason::HigherSequence),
         }
     }
