@@ -279,6 +279,10 @@ impl Store {
         let mut collector = NoteCollector::with_unsafe(&self.known_unsafe.lock());
         let survey_result =
             self.vfs.survey_at(staged, &mut |change| collector.add(&change.pending));
+        if self.undone.is_some() {
+            // These notes are about typed text, and an undo restores stored bytes.
+            collector.storage = Examples::default();
+        }
         let mut commit_notes = collector.finish(self.target(), self.live_mount_point());
         match survey_result {
             Ok(stats) => commit_notes.stats_since_last_commit = stats,

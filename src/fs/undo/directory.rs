@@ -19,6 +19,9 @@ use crate::host::process::accounts;
 const MAX_RECORD: u64 = 64 << 20;
 /// The maximum size of all records, in bytes.
 const MAX_TOTAL: u64 = 1 << 30;
+/// The maximum number of records. Each commit lists all of them, so without this limit a loop of
+/// commands would take quadratic time.
+const MAX_COUNT: usize = 10_000;
 /// The free space that records leave on their disk, in bytes.
 const RESERVE: u64 = 64 << 20;
 /// The least space that a file takes, in bytes.
@@ -189,17 +192,20 @@ pub(super) fn list(directory: &Path) -> io::Result<Vec<RecordFile>> {
     Ok(records)
 }
 
-/// Deletes the [listed](list) records that have expired, and the oldest ones until `room` more
-/// bytes fit.
+/// Deletes the [listed](list) records that have expired, and the oldest ones until a new record of
+/// `room` bytes fits.
 pub(super) fn prune(records: &mut Vec<RecordFile>, room: u64) {
     let max_age = Duration::from_secs(MAX_DAYS * 24 * 60 * 60);
     let now = SystemTime::now();
     let mut total = room;
+    let mut count = usize::from(room > 0);
     let mut inodes = HashSet::new();
     records.retain(|record| {
         let len = if inodes.insert(record.inode) { record.len } else { 0 };
         total = total.saturating_add(len.max(BLOCK));
         let has_expired = now.duration_since(record.time).is_ok_and(|age| age > max_age);
-        (total <= MAX_TOTAL && !has_expired) || fs::remove_file(&record.path).is_err()
+        count += 1;
+        let fits = total <= MAX_TOTAL && count <= MAX_COUNT;
+        (fits && !has_expired) || fs::remove_file(&record.path).is_err()
     });
 }

@@ -211,6 +211,28 @@ fn records_are_private_and_are_removed() {
 
 // Proves U83.
 #[test]
+fn the_oldest_of_too_many_records_are_removed() {
+    let case = Case::rich().with_undo_records();
+    case.sh_ok(&format!(
+        "boltfs rm db b/text
+         (cd {RECORDS}; touch -d yesterday {{1..10000}}-0-0-0-0-0.undo)
+         boltfs rm db b/line; boltfs undo db 3"
+    ));
+    assert_eq!(records(&case).len(), 10_000);
+}
+
+#[test]
+fn a_restored_newline_is_not_taken_for_a_typing_mistake() {
+    let case = Case::new().with_undo_records();
+    let typed = case.sh_ok("echo one | boltfs put --raw db b/k; printf two | boltfs put db b/k");
+    assert!(typed.stderr.contains("newline"), "{typed}");
+    let undone = case.sh_ok("boltfs undo db 4");
+    assert!(!undone.stderr.contains("newline"), "{undone}");
+    assert_eq!(case.value("b", "k").as_deref(), Some("one\n"));
+}
+
+// Proves U83.
+#[test]
 fn some_commits_get_no_record() {
     for (case, commit) in [
         (Case::new(), "boltfs rm -n db b/k; boltfs rm db b/k --output out"),
