@@ -53,17 +53,16 @@ pub fn path(file: &Path, suffix: &str) -> PathBuf {
 /// Returns the name under which the original of `place` is kept: `member.old-2026-12-31T23-59-59`,
 /// with a number if that name is taken.
 pub fn backup_name(place: &Path) -> PathBuf {
-    let name = place.file_name().unwrap_or_default().to_string_lossy();
     let now = ZonedDateTime::now().strftime("%Y-%m-%dT%H-%M-%S").to_string();
     // The undo command moves the new directory to `NAME.undone`, so that name must be free as well.
-    let is_free = |name: &str| place.with_file_name(name).symlink_metadata().is_err();
-    let mut backup = format!("{name}.old-{now}");
+    let is_free = |suffix: &str| path(place, suffix).symlink_metadata().is_err();
+    let mut suffix = format!(".old-{now}");
     let mut number = 1;
-    while !is_free(&backup) || !is_free(&format!("{backup}.undone")) {
+    while !is_free(&suffix) || !is_free(&format!("{suffix}.undone")) {
         number += 1;
-        backup = format!("{name}.old-{now}.{number}");
+        suffix = format!(".old-{now}.{number}");
     }
-    place.with_file_name(backup)
+    path(place, &suffix)
 }
 
 #[cfg(test)]
