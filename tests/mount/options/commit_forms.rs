@@ -225,7 +225,8 @@ fn strict_refuses_unsafe_edits_and_commits_notes() {
         }
         let output = sample.run(form, "--strict", "app/text", "new\n");
         sample.assert_stored(form, &output, "app/text", "new");
-        assert!(!output.stderr.contains("undo"), "{form}: {output}");
+        // A note alone causes no undo hint, but a commit after a signal always has one.
+        assert_eq!(output.stderr.contains("undo"), form.contains("kill -INT"), "{form}: {output}");
     }
     for form in FORCED {
         let output = sample.run_own_edit(form, "--strict --force");
