@@ -91,6 +91,7 @@ fn the_advice_brings_back_a_moved_bucket_that_conflicts() {
 }
 
 // Proves U80.
+#[cfg(feature = "mount")]
 #[test]
 fn each_commit_of_a_mount_has_its_own_record() {
     let case = Case::rich().with_undo_records();
