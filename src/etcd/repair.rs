@@ -40,7 +40,6 @@ use crate::fs::copy;
 use crate::fs::database::{OpenDatabase, OpenMode};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
-use crate::host::terminal::clauses::split;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
@@ -415,7 +414,7 @@ impl Repair {
         if let Some(input) = diverged {
             let go_back = format!("to drop its writes, and go back to {}", input.maybe_quote());
             return Err(not_repaired(&what)
-                .with_all(split(Note::fact(Ownership::Diverged.to_string())))
+                .with(Note::fact(Ownership::Diverged.to_string()))
                 .with(self.hint_to_keep())
                 .with(Note::hint(go_back).run(self.arguments().restore_from(input))));
         }
@@ -455,7 +454,7 @@ impl Repair {
             _ => Note::hint(format!("to read a key as {input} has it")).run(get),
         };
         not_repaired(&format!("{shown} and {input} differ in writes that both have"))
-            .with_all(plan.findings(1, "--json"))
+            .with_all(plan.findings())
             .with(Note::fact("data has changed on the disk, or they are of different histories"))
             .with(self.hint_to_keep())
             .with(next)

@@ -30,7 +30,6 @@ use crate::bolt::repair::Plan;
 use crate::bolt::{Disk, OpenOptions, Snapshot};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
-use crate::host::terminal::clauses::split;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
@@ -118,7 +117,7 @@ pub fn report_losses(store: &Store, lost: &SalvageLosses) {
     if !lost.is_complete() {
         let shown = store.path().maybe_quote();
         let what = format!("{shown} is damaged, and this mount shows the salvaged data");
-        let warning = Message::warning(what).with_all(split(Note::detail(lost.verdict())));
+        let warning = Message::warning(what).with(Note::detail(lost.verdict()));
         logging::log(&warning.with(full_list(&store.vfs(), store.path())));
     }
 }
@@ -183,7 +182,7 @@ fn log_damage(vfs: &Vfs, path: &Path, report: &Report, first: &Finding) {
         Note::hint("to save the remaining data").run(salvage_command(path))
     };
     let warning = Message::warning(format!("{} is damaged; {rest}", path.maybe_quote()))
-        .with_all(split(Note::detail(format!("{}: {}{more}", first.place, first.text))))
+        .with(Note::detail(format!("{}: {}{more}", first.place, first.text)))
         .with(Note::background("a copy is torn if a program wrote to the database meanwhile"))
         .with(Note::background("a mount with -o salvage shows the remaining data, too"))
         .with(copy_again())

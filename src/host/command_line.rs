@@ -136,6 +136,21 @@ impl CommandLine {
         invocation::current().is_none_or(|typed| self.is_valid_for(typed))
     }
 
+    /// Returns the line for a shell of `reader`.
+    pub fn line_for(&self, reader: Reader) -> String {
+        let command =
+            invocation::current().map_or_else(|| self.clone(), |it| self.completed(it, reader));
+        if cfg!(debug_assertions) && std::env::var_os(CHECK_VARIABLE).is_some() {
+            assert!(command.is_valid(), "the argument parser refuses this advice: {command:?}");
+        }
+        let words = command.words().into_iter().map(|word| match word {
+            Word::Text(text) => format!(" {}", text.maybe_quote()),
+            Word::Path(path) => format!(" {}", reader.path(&path).as_os_str().maybe_quote()),
+            Word::Placeholder(name) => format!(" {name}"),
+        });
+        format!("boltfs{}", words.collect::<String>())
+    }
+
     /// Adds `argument`, before the `--` of a repeated command line.
     fn with(mut self, argument: Argument) -> Self {
         let end =
@@ -160,21 +175,21 @@ impl CommandLine {
 
     /// Returns the command with the typed name and the opening options of its databases. The
     /// argument parser decides which options fit, so that no list has to be kept up to date.
-    fn completed(&self, invocation: &Invocation) -> CommandLine {
+    fn completed(&self, invocation: &Invocation, reader: Reader) -> CommandLine {
         let mut command = self.clone();
         let mut named = Vec::new();
         for arg in &mut command.args {
             if let Argument::Database(path) = arg
                 && let Some(database) = invocation.database_at(path)
             {
-                *path = name_for_reader(database, path);
+                *path = name_for_reader(database, path, reader);
                 named.push(database);
             }
         }
         // Without `./`, a mount of the directory `etcd` would be the subcommand of that name.
         if self.name.is_empty()
             && let Some(Argument::Database(path)) = command.args.first_mut()
-            && invocation::as_typed(path) == Path::new("etcd")
+            && reader.path(path) == Path::new("etcd")
         {
             *path = "./etcd".into();
         }
@@ -219,8 +234,8 @@ impl CommandLine {
 }
 
 /// Returns the name of `database`, which a message has called `path`.
-fn name_for_reader(database: &NamedDatabase, path: &Path) -> PathBuf {
-    match invocation::reader() {
+fn name_for_reader(database: &NamedDatabase, path: &Path, reader: Reader) -> PathBuf {
+    match reader {
         Reader::Elsewhere => path.to_owned(),
         // The user has named a file, and the command needs the directory around it.
         Reader::Here if path != database.resolved && database.resolved.starts_with(path) => {
@@ -232,16 +247,7 @@ fn name_for_reader(database: &NamedDatabase, path: &Path) -> PathBuf {
 
 impl fmt::Display for CommandLine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let command = invocation::current().map_or_else(|| self.clone(), |it| self.completed(it));
-        if cfg!(debug_assertions) && std::env::var_os(CHECK_VARIABLE).is_some() {
-            assert!(command.is_valid(), "the argument parser refuses this advice: {command:?}");
-        }
-        f.write_str("boltfs")?;
-        command.words().iter().try_for_each(|word| match word {
-            Word::Text(text) => write!(f, " {}", text.maybe_quote()),
-            Word::Path(path) => write!(f, " {}", path.maybe_quote()),
-            Word::Placeholder(name) => write!(f, " {name}"),
-        })
+        f.write_str(&self.line_for(invocation::reader()))
     }
 }
 
@@ -269,7 +275,7 @@ mod tests {
             mount_point: None,
             is_valid: |args| args[0] != "rm" || !args.contains(&"--snapshot".into()),
         };
-        command.completed(&invocation).to_string()
+        command.completed(&invocation, Reader::Here).to_string()
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The command line of this process, as far as messages repeat it: the paths as the user typed
 //! them, and the options that open the database.
 //!
-//! The modules that raise a message know only resolved paths. [`as_typed`] and
+//! The modules that raise a message know only resolved paths. [`Reader::path`] and
 //! [`CommandLine`](super::command_line::CommandLine) look the rest up here, so that no message can
 //! forget an option.
 
@@ -101,10 +101,12 @@ pub fn reader() -> Reader {
     if IS_READ_ELSEWHERE.load(Ordering::Relaxed) { Reader::Elsewhere } else { Reader::Here }
 }
 
-/// Returns `path` as the user typed it, or would type it, if that form is valid for the reader.
-pub fn as_typed(path: &Path) -> Cow<'_, Path> {
-    let invocation = current().filter(|_| reader() == Reader::Here);
-    invocation.and_then(|invocation| invocation.typed(path)).map_or(Cow::Borrowed(path), Cow::Owned)
+impl Reader {
+    /// Returns `path` as the user typed it, or would type it, if that form is valid for this reader.
+    pub fn path(self, path: &Path) -> Cow<'_, Path> {
+        let typed = current().filter(|_| self == Reader::Here).and_then(|it| it.typed(path));
+        typed.map_or(Cow::Borrowed(path), Cow::Owned)
+    }
 }
 
 impl Invocation {

@@ -1,7 +1,6 @@
 //! Output for the user: standard output, log messages, progress and questions.
 
 pub mod backlog;
-pub mod clauses;
 pub mod logging;
 pub mod message;
 pub mod printer;

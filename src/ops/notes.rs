@@ -3,7 +3,6 @@
 use crate::bolt::check::Finding;
 use crate::bolt::lost_writes::Rollback;
 use crate::fs::database::lost_writes;
-use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::Note;
 
 /// Returns the note of a refusal that came before any write.
@@ -13,13 +12,12 @@ pub fn nothing_written() -> Note {
 
 /// Returns the details that say what `rollback` costs, in keys and buckets.
 pub fn cost_of(rollback: &Rollback) -> Vec<Note> {
-    let mut details = split(Note::detail(lost_writes::describe_cost(rollback)));
+    let mut details = vec![Note::detail(lost_writes::describe_cost(rollback))];
     details.extend(lost_writes::differing_buckets(rollback));
     details
 }
 
 /// Returns the details that quote `finding`, if there is one.
 pub fn quote_finding(finding: Option<&Finding>) -> Vec<Note> {
-    let to_details = |f: &Finding| split(Note::detail(format!("{}: {}", f.place, f.text)));
-    finding.map(to_details).unwrap_or_default()
+    finding.iter().map(|f| Note::detail(format!("{}: {}", f.place, f.text))).collect()
 }

@@ -16,7 +16,6 @@ use crate::fs::database::lost_writes;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::side_file::backup_name;
-use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::Note;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
@@ -112,7 +111,7 @@ fn refuse_bad_record(job: &Job) -> Result<()> {
     };
     let shown = job.path.maybe_quote();
     Err(Failure::of(format!("{shown} is damaged, and a repair changes no record"))
-        .with_all(split(Note::detail(format!("bucket {name}: {why}"))))
+        .with(Note::detail(format!("bucket {name}: {why}")))
         .with(nothing_written())
         .with(Note::hint("see what to do").run(CommandLine::on("check", &job.path))))
 }

@@ -14,7 +14,6 @@ use crate::bolt::{OpenOptions, Snapshot};
 use crate::fs::commit::destination::Destination;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
@@ -61,7 +60,7 @@ pub fn state_before(path: &Path, current: &Snapshot, txid: u64) -> Result<Snapsh
     let options = OpenOptions { meta: Some(slot), allow_truncated: true };
     Snapshot::open(current.map().clone(), options).map_err(|e| {
         Failure::of(format!("cannot read the state of {shown} before transaction {last}"))
-            .with_all(split(Note::detail(e.to_string())))
+            .with(Note::detail(e.to_string()))
             .with(nothing_written())
             .with(Note::hint("see what is damaged").run(CommandLine::on("check", path)))
     })

@@ -35,8 +35,6 @@ use crate::etcd::support::keys::{KeyState, Keys, from_base64};
 use crate::etcd::support::sparse;
 
 const WAIT_LIMIT: Duration = Duration::from_secs(120);
-/// The most lines that `check` or `repair` may print for a data directory.
-const MAX_LINES: usize = 17;
 
 /// The checks of a directory by `boltfs check` and by etcd itself.
 impl DataDirs {
@@ -116,11 +114,8 @@ impl DataDirs {
 
 /// Returns the messages of etcd that a report of `check` quotes.
 fn quoted(report: &str) -> Vec<&str> {
-    let mut lines = report.lines().skip_while(|line| !line.contains("will not start"));
-    let prediction = lines.next();
-    // A long prediction continues on indented lines.
-    let lines = prediction.into_iter().chain(lines.take_while(|line| line.starts_with("  ")));
-    lines.flat_map(|line| line.split('"').skip(1).step_by(2)).collect()
+    let prediction = report.lines().find(|line| line.contains("will not start"));
+    prediction.iter().flat_map(|line| line.split('"').skip(1).step_by(2)).collect()
 }
 
 /// Returns the last printed command that starts with `program`, up to the end of its line.
@@ -138,15 +133,14 @@ fn printed_after<'a>(report: &'a str, words: &str) -> &'a str {
     rest.unwrap_or_else(|| panic!("no {lead:?} in:\n{report}"))
 }
 
-/// Runs boltfs with arguments that spaces separate. `check` and `repair` must print a verdict, and
-/// be brief, whatever the damage.
+/// Runs boltfs with arguments that spaces separate. `check` and `repair` must print a verdict,
+/// whatever the damage.
 #[track_caller]
 fn boltfs(case: &Case, arguments: &str) -> Output {
     let words: Vec<_> = arguments.split_whitespace().collect();
     let output = case.boltfs(&words);
     if matches!(words[0], "check" | "repair") && !words.contains(&"--json") {
-        let lines = output.text().lines().count() + output.stderr.lines().count();
-        assert!((1..=MAX_LINES).contains(&lines), "{lines} lines: {output}");
+        assert!(!output.text().is_empty() || !output.stderr.is_empty(), "{output}");
     }
     output
 }

@@ -15,7 +15,6 @@ use crate::fs::database::lost_writes;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::signals;
-use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::{print, print_report};
@@ -200,11 +199,7 @@ pub fn describe_file_repair(repaired: &RepairedFile) -> Message {
         }
     }
     if let Some(doubt) = repaired.doubt {
-        notes.extend(split(Note::warning(format!(
-            "the result {}: {}",
-            doubt.effect(),
-            doubt.cause()
-        ))));
+        notes.push(Note::warning(format!("the result {}: {}", doubt.effect(), doubt.cause())));
     }
     Message::outcome(format!("{action}: {result}")).with_all(notes)
 }
@@ -266,7 +261,7 @@ fn describe_steps(commit: &RepairCommit) -> Vec<Note> {
         let buckets = subject(plan.buckets.len() as u64, "bucket");
         steps.push(format!("{buckets} rewritten"));
     }
-    split(Note::detail(steps.join(", ")))
+    vec![Note::detail(steps.join(", "))]
 }
 
 /// Says why the content of the result is not proved.

@@ -17,7 +17,6 @@ use crate::etcd::salvage::directory::{SalvagedDirectory, salvage_directory};
 use crate::fs::database::lost_writes;
 use crate::host::failure::Result;
 use crate::host::process::signals;
-use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::stdout::print_report;
 use crate::host::text::plural::count;
@@ -31,7 +30,7 @@ const COMPLETE: u8 = 0;
 const INCOMPLETE: u8 = 1;
 
 /// Maximum number of printed lines of each kind. The `--report` file has all of them.
-const MAX_SHOWN_LINES: usize = 10;
+const MAX_SHOWN_ITEMS: usize = 10;
 
 /// Recover the readable data of a damaged database
 ///
@@ -116,7 +115,7 @@ impl SalvageArgs {
 fn describe_directory(salvaged: &SalvagedDirectory) -> Message {
     let plan = &salvaged.plan;
     let directory = salvaged.directory.maybe_quote();
-    let state = plan.describe(usize::MAX).into_iter().map(Note::detail).flat_map(split);
+    let state = plan.describe(usize::MAX).into_iter().map(Note::detail);
     let doubt = (!plan.is_exact()).then(|| Note::warning("the state is not provably exact"));
     Message::outcome(format!("{} has {}", salvaged.output.maybe_quote(), plan.outcome()))
         .with(Note::detail(format!("this is the state that a repair of {directory} would write")))
@@ -128,26 +127,22 @@ fn describe_directory(salvaged: &SalvagedDirectory) -> Message {
 /// Describes the new file, and lists the losses.
 fn describe_file(salvaged: &SalvagedFile) -> Message {
     let losses = &salvaged.lost;
-    let mut notes =
-        split(Note::detail(format!("{}: {}", salvaged.output.maybe_quote(), losses.verdict())));
-    let verdict = notes.remove(0).text;
-    notes.push(Note::detail(format!(
+    let verdict = format!("{}: {}", salvaged.output.maybe_quote(), losses.verdict());
+    let mut notes = vec![Note::detail(format!(
         "{} of {}, transaction {}",
         size(salvaged.size),
         salvaged.database.maybe_quote(),
         salvaged.txid,
-    )));
+    ))];
     add_capped(&mut notes, &losses.missing, |missing| Note::warning(missing.to_string()));
     add_capped(&mut notes, &losses.older, |older| Note::warning(older));
     let folder = show_path(std::slice::from_ref(&losses.lost_and_found));
     add_capped(&mut notes, &losses.strays, |stray| Note::fact(format!("{folder}/{stray}")));
-    notes.extend(describe_candidates(&salvaged.start).into_iter().map(Note::fact).flat_map(split));
+    notes.extend(describe_candidates(&salvaged.start).into_iter().map(Note::fact));
     if !losses.damaged_buckets.is_empty() {
         let buckets = &losses.damaged_buckets;
         let buckets = lost_writes::list_buckets(buckets, buckets.len() as u64);
-        notes.extend(split(Note::warning(format!(
-            "buckets that may be stale or incomplete: {buckets}"
-        ))));
+        notes.push(Note::warning(format!("buckets that may be stale or incomplete: {buckets}")));
         notes.push(Note::detail("a stale page in another bucket cannot be ruled out"));
     }
     if let Some(report) = &salvaged.report {
@@ -179,11 +174,11 @@ fn describe_candidates(start: &Start) -> Vec<String> {
         .collect()
 }
 
-/// Adds a note for each of the first [`MAX_SHOWN_LINES`] items, and a line that counts the rest.
+/// Adds a note for each of the first [`MAX_SHOWN_ITEMS`] items, and a line that counts the rest.
 fn add_capped<T>(notes: &mut Vec<Note>, items: &[T], note: impl Fn(&T) -> Note) {
-    notes.extend(items.iter().take(MAX_SHOWN_LINES).map(note).flat_map(split));
-    if items.len() > MAX_SHOWN_LINES {
-        let more = items.len() - MAX_SHOWN_LINES;
+    notes.extend(items.iter().take(MAX_SHOWN_ITEMS).map(note));
+    if items.len() > MAX_SHOWN_ITEMS {
+        let more = items.len() - MAX_SHOWN_ITEMS;
         notes.push(Note::detail(format!("… and {more} more: --report FILE has all")));
     }
 }

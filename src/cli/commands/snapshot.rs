@@ -12,7 +12,6 @@ use crate::etcd::open::{self, Idle};
 use crate::etcd::salvage::directory::save_opened;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::signals;
-use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::text::quote::Quotable;
@@ -84,12 +83,12 @@ impl SnapshotArgs {
             path.maybe_quote(),
             size(copy.size),
         );
-        let method = split(Note::detail(copy.method));
-        say(Message::outcome(text).with_all(method).with_all(wal_note).with_all(copy.notes));
+        let method = Note::detail(copy.method);
+        say(Message::outcome(text).with(method).with_all(wal_note).with_all(copy.notes));
         if let Some(damage) = damage {
             let what = format!("{} is damaged, and so is its copy", path.maybe_quote());
             return Err(Failure::of(what)
-                .with_all(split(Note::detail(damage)))
+                .with(Note::detail(damage))
                 .with_all(open::advice_for_damage_in_use(&self.database)));
         }
         Ok(finish_copy(doubt))

@@ -25,7 +25,11 @@ fn message_for(line: &str) -> String {
     let Meaning::Mistake(message) = meaning_of(line) else {
         panic!("{line} means {:?}", meaning_of(line));
     };
-    message.notes.iter().filter_map(|note| note.command.as_deref()).for_each(assert_accepted);
+    message
+        .notes
+        .iter()
+        .filter_map(|note| note.command.clone())
+        .for_each(|it| assert_accepted(&String::from(it)));
     message.to_string()
 }
 
@@ -45,7 +49,7 @@ fn the_parser_accepts_every_guess() {
     }
     let commands = GUESSES.iter().map(|guess| guess.command);
     for command in commands.chain(ONLY_HELP.iter().map(|(_, command)| *command)) {
-        assert_accepted(&see_help(command).command.unwrap());
+        assert_accepted(&String::from(see_help(command).command.unwrap()));
     }
 }
 
@@ -74,7 +78,7 @@ fn an_unknown_command_gets_the_line_that_was_meant() {
 
 #[test]
 fn a_word_before_a_database_is_taken_for_a_command() {
-    let hint = |line| after_failure(&words(&with_database(line)))?.command;
+    let hint = |line| after_failure(&words(&with_database(line)))?.command.map(String::from);
     assert_eq!(hint("frobnicate DB users").as_deref(), Some("boltfs --help"));
     assert_eq!(hint("ls DB users"), None);
     assert_eq!(hint("missing src"), None);
@@ -82,7 +86,8 @@ fn a_word_before_a_database_is_taken_for_a_command() {
 
 #[test]
 fn a_misplaced_database_is_moved_to_the_front() {
-    let corrected = |line| misplaced_database(&words(&with_database(line)))?.command;
+    let corrected =
+        |line| misplaced_database(&words(&with_database(line)))?.command.map(String::from);
     for (line, expected) in [
         ("grep -i alice DB", "grep -i DB alice"),
         ("cat users/alice DB", "cat DB users/alice"),

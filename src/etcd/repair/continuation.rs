@@ -10,7 +10,6 @@ use crate::etcd::membership::compare::{Choice, MemberComparison};
 use crate::etcd::open::{self, Options};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
-use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Progress;
 
@@ -156,7 +155,7 @@ impl RepairPlanner<'_> {
         RepairCommand {
             directory: member,
             command: command.flag_if(refusals.iter().any(needs_force), "--force"),
-            caveats: warning.map(split).unwrap_or_default(),
+            caveats: warning.into_iter().collect(),
         }
     }
 

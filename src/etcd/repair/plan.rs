@@ -19,7 +19,6 @@ use crate::etcd::startup::Fault;
 use crate::etcd::wal::continuity::Mismatch;
 use crate::host::text::visible::key;
 pub use next_step::{Backup, Invocation, MemberName, not_continued, not_repaired};
-pub use text::{MAX_LINES, fit};
 
 /// The origin of a recovered state. Except for `Pages` and `Input`, the WAL is replayed on top.
 #[derive(Debug, Clone, PartialEq, Eq)]

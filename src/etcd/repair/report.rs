@@ -1,4 +1,4 @@
-//! The report of a repair: a few lines for the terminal, and a file with the lists, the details
+//! The report of a repair: a message for the terminal, and a file with the lists, the details
 //! and the way back.
 
 use std::fs;
@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
-use super::plan::{Invocation, MAX_LINES, Plan};
+use super::plan::{Invocation, Plan};
 use crate::etcd::datadir::notices;
 use crate::etcd::directory::DataDir;
 use crate::etcd::meta::Member;
@@ -15,7 +15,7 @@ use crate::fs::program::wal::WalOptions;
 use crate::host::command_line::CommandLine;
 use crate::host::file::new_file::{NewFile, PutError, Replace};
 use crate::host::file::side_file::backup_name;
-use crate::host::invocation::{self, Reader};
+use crate::host::invocation::Reader;
 use crate::host::terminal::message::{Message, Note, NoteKind};
 use crate::host::terminal::printer::Style;
 use crate::host::text::quote::Quotable;
@@ -59,7 +59,7 @@ impl Reporter<'_> {
         }
         tail.push(Note::hint("to repair it").run(self.plan.command(self.invocation, |_| true)));
         RepairReport {
-            summary: self.summary(head, tail, "--json"),
+            summary: self.summary(head, tail),
             notes: self.notes(),
             ..RepairReport::default()
         }
@@ -71,12 +71,7 @@ impl Reporter<'_> {
         let Installed { layout, kept, .. } = self.installed;
         let way_back = notices::way_back(layout, kept);
         let path = self.report_path();
-        // The file is read later, and from any directory.
-        let reader = invocation::reader();
-        invocation::set_reader(Reader::Elsewhere);
-        let text = self.report_text();
-        invocation::set_reader(reader);
-        let written = write_report_file(&path, &text, &layout.member);
+        let written = write_report_file(&path, &self.report_text(), &layout.member);
         let shown = path.maybe_quote();
         let mut tail = self.installed.warnings.clone();
         // Hints are printed after the numbered steps, which is too late for these.
@@ -90,12 +85,12 @@ impl Reporter<'_> {
             (Ok(()), None) => tail.push(Note::fact(format!("the details: {shown}"))),
             (Err(e), _) => {
                 tail.push(Note::warning(format!("{shown} cannot be written ({})", e.kind())));
-                tail.extend(way_back.iter().map(|command| Note::hint("to go back").run(command)));
+                tail.extend(way_back.clone().map(|command| Note::hint("to go back").run(command)));
             }
         }
         tail.extend(self.next_steps());
         RepairReport {
-            summary: self.summary(self.head(), tail, "the details"),
+            summary: self.summary(self.head(), tail),
             notes: self.notes(),
             file: written.ok().map(|()| path),
             old_member: kept.member.clone(),
@@ -107,16 +102,11 @@ impl Reporter<'_> {
         format!("Repaired: {}", self.plan.outcome())
     }
 
-    /// Puts the losses, and as many findings as fit on the screen, between `head` and `tail`.
-    /// `full_list` names the place that has all findings.
-    fn summary(&self, head: String, tail: Vec<Note>, full_list: &str) -> Message {
-        /// One line for `head`, and one for a warning that a lower module may have logged.
-        const RESERVED_LINES: usize = 2;
+    /// Puts the losses and the findings between `head` and `tail`.
+    fn summary(&self, head: String, tail: Vec<Note>) -> Message {
         // The warnings of `installed` name the writes of other members.
         let losses = self.plan.own_losses();
-        let free_lines = MAX_LINES.saturating_sub(losses.len() + tail.len() + RESERVED_LINES);
-        let findings = self.plan.findings(free_lines, full_list);
-        Message::outcome(head).with_all(losses).with_all(findings).with_all(tail)
+        Message::outcome(head).with_all(losses).with_all(self.plan.findings()).with_all(tail)
     }
 
     fn notes(&self) -> Vec<String> {
@@ -204,26 +194,37 @@ impl Reporter<'_> {
             .unwrap_or_default()
     }
 
+    /// Returns the text of the report file, which is read later, and from any directory.
     fn report_text(&self) -> String {
-        let Installed { layout, kept, .. } = self.installed;
+        let lines = |notes: &[Note]| -> Vec<_> {
+            notes.iter().map(|note| note.line_for(Reader::Elsewhere)).collect()
+        };
+        let Installed { layout, kept, message, .. } = self.installed;
         let faults = self.plan.faults.iter().map(|fault| fault.cause.clone());
-        let mut member = self.notes();
-        member.extend(notices::kept_state(layout, kept).iter().map(ToString::to_string));
+        let mut member = vec![message.text.clone()];
+        member.extend(lines(&message.notes));
+        member.extend(lines(&notices::kept_state(layout, kept)));
         let mut state = self.plan.describe(usize::MAX);
-        state.extend(self.plan.advice_on_offered_keys().iter().map(ToString::to_string));
+        state.extend(lines(&self.plan.advice_on_offered_keys()));
         let cut = self.plan.report.cut.as_ref();
         if cut.is_some_and(|cut| !cut.fragments.is_empty()) {
             let command = self.repeat_command(|command| command.flag("--keep-later"));
-            state.push(format!("to keep the later writes, in a mixture: {command}"));
+            state.extend(lines(&[
+                Note::hint("to keep the later writes, in a mixture").run(command)
+            ]));
         }
         let sections = [
-            ("Next steps", self.next_steps().iter().map(ToString::to_string).collect()),
+            ("Next steps", lines(&self.next_steps())),
             ("The damage", faults.collect()),
             ("The new member, and how to go back", member),
             ("The state", state),
         ];
         let head = Message::outcome(self.head()).with_all(self.plan.losses());
         let mut text = Style::PLAIN.render(None, &head);
+        if let Ok(directory) = std::env::current_dir() {
+            let directory = directory.as_os_str().maybe_quote();
+            text.push_str(&format!("note: boltfs ran in {directory}\n"));
+        }
         for (title, lines) in sections.iter().filter(|(_, lines)| !lines.is_empty()) {
             text.push_str(&format!("\n# {title}\n{}\n", lines.join("\n")));
         }

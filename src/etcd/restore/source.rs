@@ -16,7 +16,7 @@ use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::open::{self, Access, Depth, Opened, WalMode, verify_etcd};
 use crate::etcd::repair::input::Input;
 use crate::etcd::repair::ownership::Ownership;
-use crate::etcd::repair::plan::{MAX_LINES, Plan, Refusal};
+use crate::etcd::repair::plan::{Plan, Refusal};
 use crate::etcd::repair::planner::{PlannerOptions, replay_over_input};
 use crate::etcd::repair::rebuild::report::Unproved;
 use crate::etcd::salvage::SalvagedKeys;
@@ -27,7 +27,6 @@ use crate::fs::program::wal::WalOptions;
 use crate::fs::recovery::warn_of_edits;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Progress;
 use crate::host::text::quote::Quotable;
@@ -187,9 +186,9 @@ impl Restore {
         source.is_inexact = plan.exactness().may_lack_writes();
         if source.is_inexact {
             let outcome = Note::warning(format!("the restore gives {}", plan.outcome()));
-            source.notes.extend(split(outcome));
+            source.notes.push(outcome);
             source.notes.extend(plan.losses());
-            source.notes.extend(plan.findings(MAX_LINES, "`boltfs repair --dry-run --json`"));
+            source.notes.extend(plan.findings());
         }
         let members_ahead = count_members_ahead(plan);
         // With --revision, the user wants no later write.
@@ -250,7 +249,7 @@ impl Restore {
             .flag("--dry-run");
         let what = format!("the files of {old} refute {shown} with the WAL; nothing was written");
         Err(Failure::of(what)
-            .with_all(split(Note::detail(format!("the replay gives {}", plan.outcome()))))
+            .with(Note::detail(format!("the replay gives {}", plan.outcome())))
             .with_all(plan.losses())
             .with(Note::hint("to see what a repair keeps").run(repair))
             .with(Note::hint("to restore that state all the same, add --force")))
@@ -385,7 +384,7 @@ fn refuse_unusable_records(path: &Path, base: &Snapshot) -> Result<()> {
             format!("{shown} is damaged, and etcd would not start from it: bucket {bucket}")
         }
     };
-    Err(Failure::of(what).with_all(split(Note::detail(finding.problem.to_string()))).with_all([
+    Err(Failure::of(what).with(Note::detail(finding.problem.to_string())).with_all([
         Note::hint("see what to do").run(CommandLine::on("check", path)),
         Note::hint("to restore it all the same, add --force"),
     ]))

@@ -21,7 +21,6 @@ use crate::fs::database::{self, OpenMode};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::blocks;
-use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::text::quote::Quotable;
@@ -220,7 +219,7 @@ pub fn take(
     if is_idle && let Some(e) = damage {
         let shown = path.maybe_quote();
         return Err(Failure::of(format!("{shown} itself is damaged, and there is no copy"))
-            .with_all(split(Note::detail(e)))
+            .with(Note::detail(e))
             .with(Note::hint("see what is wrong").run(CommandLine::on("check", path))));
     }
     let how = match (pause, method) {

@@ -1,12 +1,15 @@
 //! A message as a value: an outcome with its level, and the notes and hints that follow it.
 //! [`printer`](super::printer) turns it into lines.
 //!
-//! Each text starts in lower case and has no full stop, as cargo's do.
+//! Each text starts in lower case and has no full stop, as cargo's do. A note is one line,
+//! however long: only the printer wraps.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::host::command_line::CommandLine;
+use crate::host::invocation::{self, Reader};
 use crate::host::text::os_error::plain;
 
 /// The level of an outcome.
@@ -50,7 +53,57 @@ pub struct Note {
     /// The text, without a label.
     pub text: String,
     /// A command for a shell, which ends the line.
-    pub command: Option<String>,
+    pub command: Option<Command>,
+}
+
+/// The command of a note. A `boltfs` command becomes text only when its reader is known.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+pub enum Command {
+    /// A `boltfs` command.
+    Boltfs(CommandLine),
+    /// Any other line for a shell.
+    Shell(String),
+}
+
+impl Command {
+    /// Returns the line that `reader` can run.
+    pub fn line_for(&self, reader: Reader) -> String {
+        match self {
+            Command::Boltfs(command) => command.line_for(reader),
+            Command::Shell(line) => line.clone(),
+        }
+    }
+}
+
+impl From<CommandLine> for Command {
+    fn from(command: CommandLine) -> Command {
+        Command::Boltfs(command)
+    }
+}
+
+impl From<&CommandLine> for Command {
+    fn from(command: &CommandLine) -> Command {
+        Command::Boltfs(command.clone())
+    }
+}
+
+impl From<String> for Command {
+    fn from(line: String) -> Command {
+        Command::Shell(line)
+    }
+}
+
+impl From<&str> for Command {
+    fn from(line: &str) -> Command {
+        Command::Shell(line.to_owned())
+    }
+}
+
+impl From<Command> for String {
+    fn from(command: Command) -> String {
+        command.line_for(invocation::reader())
+    }
 }
 
 impl Note {
@@ -93,11 +146,20 @@ impl Note {
         Note::new(NoteKind::Hint, text)
     }
 
-    /// Ends the note with `command`: a [`CommandLine`](crate::host::command_line::CommandLine), or
-    /// any other line for a shell.
+    /// Ends the note with `command`: a [`CommandLine`], or any other line for a shell.
     #[must_use]
-    pub fn run(self, command: impl fmt::Display) -> Note {
-        Note { command: Some(command.to_string()), ..self }
+    pub fn run(self, command: impl Into<Command>) -> Note {
+        Note { command: Some(command.into()), ..self }
+    }
+
+    /// Returns the form in JSON and in files: one line, with a label only for a warning.
+    pub fn line_for(&self, reader: Reader) -> String {
+        let label = if self.kind == NoteKind::Warning { "warning: " } else { "" };
+        let text = plain(&self.text);
+        match &self.command {
+            Some(command) => format!("{label}{text}: {}", command.line_for(reader)),
+            None => format!("{label}{text}"),
+        }
     }
 
     /// Returns true for a hint or a step.
@@ -123,14 +185,9 @@ impl From<String> for Note {
     }
 }
 
-/// The form in JSON and in files: one line, with a label only for a warning.
 impl fmt::Display for Note {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.kind == NoteKind::Warning {
-            f.write_str("warning: ")?;
-        }
-        f.write_str(&plain(&self.text))?;
-        self.command.iter().try_for_each(|command| write!(f, ": {command}"))
+        f.write_str(&self.line_for(invocation::reader()))
     }
 }
 

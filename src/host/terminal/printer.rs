@@ -116,7 +116,8 @@ impl Style {
                 text.insert_str(0, &format!("{step}. "));
             }
             let prefix = if note.kind == NoteKind::Detail { INDENT } else { "" };
-            lines += &self.line(prefix, note.label(), &text, note.command.as_deref());
+            let command = note.command.clone().map(String::from);
+            lines += &self.line(prefix, note.label(), &text, command.as_deref());
         }
         lines
     }

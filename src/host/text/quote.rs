@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::fmt;
 use std::path::Path;
 
-use crate::host::invocation::as_typed;
+use crate::host::invocation::reader;
 
 /// Text that a message can show as one word of a shell.
 pub trait Quotable {
@@ -43,7 +43,7 @@ impl fmt::Display for Quoted<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
             Quoted::Text(text) => os_display::Quotable::maybe_quote(text).fmt(f),
-            Quoted::Path(path) => os_display::Quotable::maybe_quote(&*as_typed(path)).fmt(f),
+            Quoted::Path(path) => os_display::Quotable::maybe_quote(&*reader().path(path)).fmt(f),
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::etcd::datadir::outlook::{FullDisk, Inaccessible, Outlook};
 use crate::etcd::datadir::state::{ReplayOptions, committed_limit};
 use crate::etcd::meta::{Alarm, AlarmKind, Member};
 use crate::etcd::open::{self, Options};
-use crate::etcd::repair::plan::{Invocation, MAX_LINES, Plan, fit};
+use crate::etcd::repair::plan::{Invocation, Plan};
 use crate::etcd::repair::planner::{PlannerOptions, recover};
 use crate::etcd::startup::Fault;
 use crate::etcd::upgrade::Blocker;
@@ -24,7 +24,6 @@ use crate::fs::database::OpenMode;
 use crate::fs::program::wal::WalOptions;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
-use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::Progress;
 use crate::host::terminal::stdout::{print, print_report};
@@ -35,10 +34,6 @@ use crate::host::text::visible::line;
 
 /// The number of keys of each kind that the JSON field `advice` lists. `plan` lists all keys.
 const SHOWN_KEYS: usize = 10;
-/// The number of faults that are listed.
-const SHOWN_FAULTS: usize = 3;
-/// The number of lines reserved for a warning that a lower module may have logged.
-const LOGGED_LINES: usize = 1;
 
 /// The verdict on a data directory.
 #[derive(Default)]
@@ -145,18 +140,16 @@ impl DirectoryVerdict {
     }
 
     /// Describes the behavior of etcd and quotes its messages, if there is a fault.
-    fn prediction(&self, path: &Path) -> Vec<Note> {
-        let Some(Fault { symptom, .. }) = self.faults.first() else {
-            return Vec::new();
-        };
+    fn prediction(&self, path: &Path) -> Option<String> {
+        let Fault { symptom, .. } = self.faults.first()?;
         let behavior = symptom.describe(&path.maybe_quote());
-        split(Note::detail(match symptom.quotes() {
+        Some(match symptom.quotes() {
             Some(quotes) => format!("{behavior}: {quotes}"),
             None => behavior,
-        }))
+        })
     }
 
-    /// Returns the outcome of a repair, the prediction, the gravest findings and the next step.
+    /// Returns the outcome of a repair, the prediction, the findings and the next step.
     fn report(&self, path: &Path) -> Message {
         let Some(plan) = &self.plan else {
             return Message::default();
@@ -164,13 +157,12 @@ impl DirectoryVerdict {
         let verdict =
             format!("{} is damaged: a repair gives {}", path.maybe_quote(), plan.outcome());
         let causes = self.faults.iter().map(|fault| Note::error(&fault.cause));
-        let report = Message::outcome(verdict)
-            .with_all(self.prediction(path))
-            .with_all(fit(causes.collect(), SHOWN_FAULTS, "--json"))
-            .with_all(plan.losses());
-        let used_lines = 1 + report.notes.len() + self.next_step.len() + LOGGED_LINES;
-        let findings = plan.findings(MAX_LINES.saturating_sub(used_lines), "--json");
-        report.with_all(findings).with_all(self.next_step.clone())
+        Message::outcome(verdict)
+            .with_all(self.prediction(path).map(Note::detail))
+            .with_all(causes)
+            .with_all(plan.losses())
+            .with_all(plan.findings())
+            .with_all(self.next_step.clone())
     }
 
     /// Adds the verdict to `result`, the JSON of the database file or an empty object.
@@ -188,10 +180,9 @@ impl DirectoryVerdict {
             result["advice"] =
                 json!([plan.describe(SHOWN_KEYS), advice_json(&self.next_step)].concat());
         }
-        let prediction: Vec<_> = self.prediction(path).into_iter().map(|note| note.text).collect();
         result["data_directory"] = json!({
             "is_sound": self.faults.is_empty(),
-            "prediction": (!prediction.is_empty()).then(|| prediction.join(" ")),
+            "prediction": self.prediction(path),
             "repair_is_exact": self.plan.as_ref().is_none_or(Plan::is_exact),
             "plan": self.plan.as_ref().map(Plan::json),
         });
@@ -257,7 +248,7 @@ impl StartOutlook {
             report.findings.push(EtcdFinding { kind, severity, place: None, text });
         }
         let upgrade_warnings = self.upgrade_warnings();
-        let cures = upgrade_warnings.iter().map(UpgradeWarning::cure).flat_map(split);
+        let cures = upgrade_warnings.iter().map(UpgradeWarning::cure);
 
         if self.obstacle().is_some() {
             if !has_bad_records {
@@ -324,7 +315,7 @@ impl StartOutlook {
         let Some(Obstacle { prediction, next_step }) = self.obstacle() else {
             return Vec::new();
         };
-        [Note::warning(prediction), next_step].into_iter().flat_map(split).collect()
+        vec![Note::warning(prediction), next_step]
     }
 
     fn upgrade_warnings(&self) -> Vec<UpgradeWarning<'_>> {
@@ -428,9 +419,7 @@ impl StartOutlook {
         let quorum = format!(
             "etcd serves requests only with quorum, for which it needs {needed} of these peers:"
         );
-        let mut notes = vec![Note::fact(quorum)];
-        notes.extend(split(Note::detail(voters.join(", "))));
-        notes
+        vec![Note::fact(quorum), Note::detail(voters.join(", "))]
     }
 
     /// Lists the active alarms, and gives advice on one of them. Any other alarm takes precedence

@@ -12,7 +12,6 @@ use crate::cli::commands::etcd::check::{EtcdFindingKind, EtcdReport};
 use crate::cli::programs::program_of;
 use crate::etcd::is_etcd;
 use crate::etcd::open::{self, Options};
-use crate::etcd::repair::plan::{MAX_LINES, fit};
 use crate::etcd::salvage::forecast::Forecast;
 use crate::fs::commit::lost_commit::damaged_newer_meta;
 use crate::fs::database::advice::{Alteration, copy_again, read_only_mount_command};
@@ -20,7 +19,6 @@ use crate::fs::database::lost_writes::{self, back_up_data_directory};
 use crate::fs::recovery::warn_of_edits;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::{Message, Note, NoteKind};
 use crate::host::terminal::progress::Progress;
 use crate::host::text::plural::count;
@@ -130,10 +128,6 @@ impl FileCheck {
 
     /// Returns the verdict, one note for each kind of finding, and the advice.
     pub fn report(&self, path: &Path) -> Message {
-        /// One line for the verdict, and one for a warning that a lower module may have logged.
-        const RESERVED_LINES: usize = 2;
-        const MIN_FINDING_LINES: usize = 7;
-
         let mut findings = self.findings();
         // Notes on the file format do not concern etcd.
         if self.is_in_data_directory {
@@ -144,15 +138,12 @@ impl FileCheck {
                 !matches!(line.kind, LineKind::Page(Kind::NoFreelist | Kind::MetaFlags))
             });
         }
-        // After a terminal, every other finding is a consequence.
+        // If a TTY altered the file in transit, report only that.
         if self.altered(Severity::Error) > 0 {
             findings.truncate(1);
         }
-        let free_lines = MAX_LINES.saturating_sub(self.advice.len() + RESERVED_LINES);
-        // The advice for a file can be long, and must not crowd out the cause.
-        let min_lines = if self.is_in_data_directory { 1 } else { MIN_FINDING_LINES };
         Message::outcome(self.first_line(path))
-            .with_all(fit(summarize(&findings), free_lines.max(min_lines), "-v"))
+            .with_all(summarize(&findings))
             .with_all(self.omission())
             .with_all(self.advice.clone())
     }
@@ -161,7 +152,7 @@ impl FileCheck {
     pub fn full_report(&self, path: &Path) -> Message {
         Message::outcome(self.first_line(path))
             .with_all(self.statistics().map(Note::detail))
-            .with_all(self.findings().iter().map(Line::note).flat_map(split))
+            .with_all(self.findings().iter().map(Line::note))
             .with_all(self.omission())
             .with_all(self.advice.clone())
     }
@@ -369,11 +360,11 @@ impl Situation<'_> {
     }
 
     fn advise_rollback(&self, rollback: &Rollback, notes: &mut Vec<Note>) {
-        notes.extend(split(Note::fact(format!(
+        notes.push(Note::fact(format!(
             "writes were lost; {} {}",
             lost_writes::describe_state(rollback),
             lost_writes::describe_evidence(rollback)
-        ))));
+        )));
         notes.extend(cost_of(rollback));
         if !self.examination.is_tree_damaged() {
             notes.push(Note::hint(format!(

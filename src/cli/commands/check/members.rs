@@ -22,7 +22,7 @@ use crate::etcd::membership::compare::{
 use crate::etcd::membership::quorum::Reach;
 use crate::etcd::open::{self};
 use crate::etcd::repair::continuation::{RepairCommand, RepairPlanner};
-use crate::etcd::repair::plan::{MAX_LINES, Plan, fit};
+use crate::etcd::repair::plan::Plan;
 use crate::fs::database::OpenMode;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::{Message, Note};
@@ -242,9 +242,6 @@ fn have_no_member_in_common(one: &MemberState<'_>, other: &MemberState<'_>) -> b
 
 // The text output of `boltfs check DIR1 DIR2 DIR3`.
 
-/// The lines budgeted for the verdict and the table, which has the headings and three members.
-const TABLE_LINES: usize = 5;
-
 const HEADINGS: [&str; 8] = [
     "DIRECTORY",
     "MEMBER ID",
@@ -256,7 +253,7 @@ const HEADINGS: [&str; 8] = [
     "VERDICT",
 ];
 
-/// Returns the verdict, a table of the members, the first findings, and the advice.
+/// Returns the verdict, a table of the members, the findings, and the advice.
 fn report_message(report: &MembersReport<'_>) -> Message {
     let comparison = &report.comparison;
     let records =
@@ -267,27 +264,23 @@ fn report_message(report: &MembersReport<'_>) -> Message {
     });
     let mut findings: Vec<_> = records.chain(wals).collect();
     for (number, directory) in report.directories.iter().enumerate() {
-        let (first, others) = match &directory.verdict {
-            MemberVerdict::Damaged(causes) => match causes.split_first() {
-                Some((first, others)) => (first.as_str(), others.len()),
-                None => continue,
-            },
-            MemberVerdict::Unchecked(failure) => (failure.what(), 0),
+        let causes = match &directory.verdict {
+            MemberVerdict::Damaged(causes) => causes.iter().map(String::as_str).collect(),
+            MemberVerdict::Unchecked(failure) => vec![failure.what()],
             MemberVerdict::Sound { .. } => continue,
         };
-        let more = if others > 0 { format!(" ({others} more in --json)") } else { String::new() };
-        findings.push(Note::error(format!("{}: {first}{more}", report.quoted_path(number))));
+        let shown = report.quoted_path(number);
+        findings.extend(causes.iter().map(|cause| Note::error(format!("{shown}: {cause}"))));
     }
     let unchecked = report.directories.iter().filter_map(|directory| match &directory.verdict {
         MemberVerdict::Unchecked(failure) => Some(failure.notes().to_vec()),
         MemberVerdict::Sound { .. } | MemberVerdict::Damaged(_) => None,
     });
     let advice = report.advice();
-    let free_lines = MAX_LINES.saturating_sub(TABLE_LINES + advice.notes.len()).max(1);
     Message::outcome(advice.text)
         .with_all(format_table(report).into_iter().map(Note::detail))
-        .with_all(fit(findings, free_lines, "--json"))
-        .with_all(unchecked.take(1).flatten())
+        .with_all(findings)
+        .with_all(unchecked.flatten())
         .with_all(advice.notes)
 }
 

@@ -132,9 +132,10 @@ impl ShellArgs {
             );
             say(Message::outcome(banner).with_all([
                 Note::warning("sudo, nested shells and scripts can still reach the live cluster"),
-                Note::detail("so can a client that is run by its path or through a variable,"),
-                Note::detail("and an alias or function in which boltfs does not see that"),
-                Note::hint("leave the shell (exit, Ctrl-D) before you start etcd on that database"),
+                Note::detail(
+                    "so can a client that is run by its path or through a variable, and an alias \
+                     or function in which boltfs does not see that",
+                ),
             ]));
         }
         if launch.guard == Guard::Unsure {

@@ -15,7 +15,6 @@ use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::mountpoint::no_table;
 use crate::host::process::timeout::NOTICE_DELAY;
-use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::Style;
 use crate::host::terminal::stdout::{self, printed};
@@ -199,10 +198,7 @@ fn print_status(
     }
     let damage = escaped_strings(&status["damage"]);
     for place in &damage {
-        for (index, part) in split(Note::detail(place.as_ref())).iter().enumerate() {
-            let label = if index == 0 { "damage:" } else { "       " };
-            writeln!(out, "  {label} {}", part.text)?;
-        }
+        writeln!(out, "  damage: {place}")?;
     }
     if !damage.is_empty() {
         let full_list = mount.point.join(".boltfs/damage");

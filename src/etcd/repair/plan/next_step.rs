@@ -10,8 +10,6 @@ use crate::etcd::repair::rebuild::report::{RevisionRange, Unproved, WholeState};
 use crate::fs::program::wal::WalOptions;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;
-use crate::host::invocation::{self, Reader};
-use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::Note;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
@@ -85,25 +83,22 @@ impl<'a> Invocation<'a> {
     /// Returns the `boltfs repair` command. The flags that decide on the state are explicit,
     /// because the directory can be an old `member`, which the user has not named.
     pub fn command(&self) -> CommandLine {
-        let command = CommandLine::on("repair", for_reader(self.directory))
+        let command = CommandLine::on("repair", absolute(self.directory))
             .flag_if(self.wal.include_uncommitted, "--include-uncommitted")
             .flag_if(self.wal.keep_later, "--keep-later");
         let from = self.from.iter().map(|&path| ("--from", path));
         let command = from
             .chain(self.files.iter().copied())
-            .fold(command, |command, (flag, path)| command.path_option(flag, for_reader(path)))
+            .fold(command, |command, (flag, path)| command.path_option(flag, absolute(path)))
             .flag_if(self.force, FORCE)
             .flag_if(self.force_new_cluster, FORCE_NEW_CLUSTER);
         self.member.into_iter().fold(command, |command, member| member.add_to(command))
     }
 }
 
-/// Returns `path`, which the user may have typed, in a form that is valid for the reader.
-pub(super) fn for_reader(path: &Path) -> PathBuf {
-    match invocation::reader() {
-        Reader::Here => path.to_owned(),
-        Reader::Elsewhere => std::path::absolute(path).unwrap_or_else(|_| path.to_owned()),
-    }
+/// Returns `path`, which the user may have typed, in the form that every reader can use.
+pub(super) fn absolute(path: &Path) -> PathBuf {
+    std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
 }
 
 impl Plan {
@@ -314,8 +309,8 @@ impl Invocation<'_> {
     /// of the directory's WAL do not apply to that source.
     pub fn restore_from(&self, source: &Path) -> CommandLine {
         CommandLine::new("etcd restore")
-            .path(for_reader(source))
-            .database(for_reader(self.directory))
+            .path(absolute(source))
+            .database(absolute(self.directory))
             .without("--include-uncommitted")
             .without("--keep-later")
     }
@@ -330,18 +325,17 @@ pub fn not_repaired(reason: &str) -> Failure {
 
 /// Like [`not_repaired`], with `notes` directly after the reason.
 fn not_repaired_with(reason: &str, notes: Vec<Note>) -> Failure {
-    let mut lines = split(Note::detail(format!("not repaired: {reason}")));
-    Failure::of(lines.remove(0).text).with_all(lines).with_all(notes).with(nothing_written())
+    Failure::of(format!("not repaired: {reason}")).with_all(notes).with(nothing_written())
 }
 
 /// Returns the failure of a restore whose WAL cannot be replayed over the snapshot at `path`.
 pub fn not_continued(path: &Path, reason: &NotReplayed) -> Failure {
     let shown = path.maybe_quote();
-    let why = split(Note::detail(reason.to_string()));
+    let why = Note::detail(reason.to_string());
     let alone = Note::hint("leave out --wal to restore the snapshot alone");
     let next = match reason {
         NotReplayed::OtherHistory(_) | NotReplayed::Mismatch { .. } => {
-            return Failure::of(format!("the WAL does not continue {shown}")).with_all(why).with_all([
+            return Failure::of(format!("the WAL does not continue {shown}")).with(why).with_all([
                 Note::hint("after a restore or an edit, give the snapshot's own directory, perhaps a member.old-…"),
                 Note::hint("in place of a salvaged database that lacks records, give an older, intact snapshot"),
                 alone,
@@ -353,7 +347,7 @@ pub fn not_continued(path: &Path, reason: &NotReplayed) -> Failure {
         ],
         _ => vec![alone],
     };
-    Failure::of(format!("the WAL cannot be replayed over {shown}")).with_all(why).with_all(next)
+    Failure::of(format!("the WAL cannot be replayed over {shown}")).with(why).with_all(next)
 }
 
 impl Plan {
@@ -373,7 +367,7 @@ impl Plan {
             }
             Refusal::UnprovedInput(path) => not_repaired_with(
                 &format!("{} may not belong to {shown}", path.maybe_quote()),
-                split(Note::detail(Ownership::Unproved.to_string())),
+                vec![Note::detail(Ownership::Unproved.to_string())],
             )
             .with_all(self.forecast("with it, a repair gives")),
             Refusal::UnknownPermissions => not_repaired_with(
@@ -397,7 +391,7 @@ impl Plan {
             Refusal::V2Keys => not_repaired(&notices::v2_keys(invocation.directory, self.v2_keys))
                 .with(notices::save_v2_keys()),
         };
-        failure.with_all(self.first_note_on_inputs()).with_all(self.next_step(invocation))
+        failure.with_all(self.facts_on_inputs()).with_all(self.next_step(invocation))
     }
 
     /// Describes the result of a repair that has not run, after the words `lead`.
@@ -406,7 +400,7 @@ impl Plan {
         let losses = self.losses();
         let is_lossless = self.is_complete() && losses.is_empty();
         let mut notes =
-            split(if is_lossless { Note::fact(outcome) } else { Note::warning(outcome) });
+            vec![if is_lossless { Note::fact(outcome) } else { Note::warning(outcome) }];
         notes.extend(losses.into_iter().map(|loss| Note::detail(loss.text)));
         notes
     }
@@ -417,12 +411,12 @@ impl Plan {
         let members = self.other_members + 1;
         not_repaired_with(&format!("{shown} is one of {members} members"), vec![effect])
             .with_all(self.forecast("that repair gives"))
-            .with_all(self.first_note_on_inputs())
+            .with_all(self.facts_on_inputs())
             .with_all(self.hints(invocation))
     }
 
-    fn first_note_on_inputs(&self) -> Vec<Note> {
-        self.notes_on_inputs().into_iter().take(1).map(Note::fact).flat_map(split).collect()
+    fn facts_on_inputs(&self) -> Vec<Note> {
+        self.notes_on_inputs().into_iter().map(Note::fact).collect()
     }
 
     fn explain_lost_users(&self, invocation: &Invocation<'_>) -> Failure {
@@ -440,7 +434,7 @@ impl Plan {
         let unused = format!("{} does not supply them: {why}", backup.path.maybe_quote());
         let save = format!("without one, save the {} left", count(self.keys, "key"));
         failure
-            .with_all(split(Note::fact(unused)))
+            .with(Note::fact(unused))
             .with(Note::hint(save).run(CommandLine::on("etcd get", invocation.directory)))
     }
 
@@ -457,7 +451,7 @@ impl Plan {
         };
         if self.is_foreign(&backup.path) {
             return failure
-                .with_all(self.first_note_on_inputs())
+                .with_all(self.facts_on_inputs())
                 .with(self.step_with_backup(invocation));
         }
         let condition = if self.is_unproved(&backup.path) {
@@ -495,21 +489,18 @@ impl Plan {
         };
         let shown = backup.path.maybe_quote();
         if !matches!(reason, NotReplayed::Mismatch { is_restored, .. } if *is_restored) {
-            return split(Note::fact(format!("the WAL does not continue {shown}: {reason}")));
+            return vec![Note::fact(format!("the WAL does not continue {shown}: {reason}"))];
         }
-        let mut notes = vec![
-            Note::fact(format!("the WAL does not continue {shown}")),
-            Note::detail("which is from before the last repair or restore, or of another cluster"),
-        ];
+        let mut notes = vec![Note::fact(format!(
+            "the WAL does not continue {shown}, which is from before the last repair or restore, \
+             or of another cluster"
+        ))];
         // boltfs keeps the `member` that it replaces; etcdutl writes a new directory.
         if DataDir::at(invocation.directory).other_generations().is_empty() {
-            notes.extend([
-                Note::hint(
-                    "if etcdutl restored the cluster from this snapshot, repeat that with \
-                     --data-dir NEW,",
-                ),
-                Note::detail("and repair with --from NEW/member/snap/db --force instead"),
-            ]);
+            notes.push(Note::hint(
+                "if etcdutl restored the cluster from this snapshot, repeat that with --data-dir \
+                 NEW, and repair with --from NEW/member/snap/db --force instead",
+            ));
         }
         notes
     }

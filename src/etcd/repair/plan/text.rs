@@ -1,16 +1,16 @@
-//! A plan as text: in a few lines for the terminal, and with all its lists for the report file.
+//! A plan as text: with short lists for the terminal, and with all its lists for the report file.
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::mem::discriminant;
 use std::path::PathBuf;
 
-use super::next_step::for_reader;
+use super::next_step::absolute;
 use super::{Exactness, NotReplayed, Plan, StateSource};
 use crate::etcd::repair::audit::{Lack, Loss, Witness};
 use crate::etcd::repair::rebuild::report::{KeyDoubt, RevisionRange, Unproved};
 use crate::host::command_line::CommandLine;
-use crate::host::terminal::clauses::split;
-use crate::host::terminal::message::{Note, NoteKind};
+use crate::host::terminal::message::Note;
 use crate::host::text::plural::{self, count, subject};
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible;
@@ -191,7 +191,7 @@ impl Plan {
         let Some(input) = self.inputs.first().filter(|_| !self.offered_keys().is_empty()) else {
             return Vec::new();
         };
-        let get = CommandLine::new("etcd get").path(for_reader(input)).placeholder("KEY");
+        let get = CommandLine::new("etcd get").path(absolute(input)).placeholder("KEY");
         vec![
             Note::fact(
                 "the keys that only the snapshot has are not merged: they may have been deleted",
@@ -269,32 +269,12 @@ impl Plan {
     }
 }
 
-// A plan in a few lines, for the terminal: the outcome with numbers, and the gravest findings.
+// A plan for the terminal: the outcome with numbers, and every warning. Only lists are shortened.
 
-/// The number of lines that `check` and `repair` aim at for a data directory. Losses and next
-/// steps are never left out for it.
-pub const MAX_LINES: usize = 12;
-/// The number of findings that are shown even if they do not fit.
-const MIN_FINDINGS: usize = 2;
-/// The number of lines with findings, if they fit.
-const MAX_FINDINGS: usize = 5;
 /// The number of keys or ranges that a line names.
 const SHOWN_ITEMS: usize = 3;
 /// The length in bytes from which a key is cut.
 const SHOWN_KEY_LEN: usize = 80;
-
-/// Keeps the first `max_notes` notes, and splits the long ones. The last one then counts the
-/// omitted notes, and refers to `full_report` for them.
-pub fn fit(mut notes: Vec<Note>, max_notes: usize, full_report: &str) -> Vec<Note> {
-    let omitted = notes.len().saturating_sub(max_notes);
-    notes.truncate(max_notes);
-    if let Some(last) = notes.last_mut()
-        && omitted > 0
-    {
-        last.text.push_str(&format!(" ({omitted} more in {full_report})"));
-    }
-    notes.into_iter().flat_map(split).collect()
-}
 
 impl Plan {
     /// Describes the state and its gravest loss: "516 keys as of revision 1758; nothing is lost".
@@ -325,12 +305,8 @@ impl Plan {
 
     /// Returns the outcome with all losses as one string, for JSON.
     pub(super) fn summary(&self) -> String {
-        let mut summary = self.outcome();
-        for note in self.losses() {
-            summary.push_str(if note.kind == NoteKind::Detail { " " } else { "; " });
-            summary.push_str(&note.text);
-        }
-        summary
+        let losses = self.losses().into_iter().map(|note| note.text);
+        std::iter::once(self.outcome()).chain(losses).collect::<Vec<_>>().join("; ")
     }
 
     /// Like [`losses`](Self::losses), without the writes that other members may have.
@@ -348,7 +324,7 @@ impl Plan {
         }
         let others: Vec<_> = self.loss_clauses().into_iter().skip(1).collect();
         if !others.is_empty() {
-            notes.extend(split(Note::warning(others.join("; "))));
+            notes.push(Note::warning(others.join("; ")));
         }
         if self.has_skipped_requests() {
             notes.push(Note::fact("--include-uncommitted keeps the requests that are left out"));
@@ -483,19 +459,18 @@ impl Plan {
         let Some(list) = list_first_items("volumes without their claim:", names) else {
             return Vec::new();
         };
-        let mut notes = split(Note::warning(format!("Kubernetes may delete the data of {list}")));
-        notes.push(Note::hint(
-            "set their reclaim policy to Retain before Kubernetes' controllers start",
-        ));
-        notes
+        vec![
+            Note::warning(format!("Kubernetes may delete the data of {list}")),
+            Note::hint("set their reclaim policy to Retain before Kubernetes' controllers start"),
+        ]
     }
 
-    /// Returns the gravest findings, in about `max_lines` lines. `full_report` names the place
-    /// that has all of them.
-    pub fn findings(&self, max_lines: usize, full_report: &str) -> Vec<Note> {
+    /// Returns the warnings that the [`outcome`](Self::outcome) and the [`losses`](Self::losses)
+    /// leave unsaid.
+    pub fn findings(&self) -> Vec<Note> {
         let report = &self.report;
         let mut lines = self.loss_lists();
-        lines.extend(self.notes_on_inputs().into_iter().take(1));
+        lines.extend(self.notes_on_inputs());
         let fragments = report.cut.as_ref().map_or(0, |cut| cut.fragments.len());
         if fragments > 0 {
             lines.push(format!(
@@ -503,21 +478,17 @@ impl Plan {
                 count(fragments as u64, "key")
             ));
         }
-
-        let doubts = |test: fn(&Unproved) -> bool| {
-            report.unproved.iter().filter(move |doubt| test(doubt)).map(ToString::to_string)
-        };
-        let not_proved = |doubt: String| format!("not proved: {doubt}");
-        let major = doubts(|doubt| !is_minor(doubt) && !is_in_outcome(doubt));
-        lines.extend(major.chain(self.doubts_of_audit()).map(not_proved));
-        // Minor doubts get a line only if there is no other finding.
-        let wanted_lines = lines.len().clamp(1, MAX_FINDINGS);
-        lines.extend(doubts(is_minor).map(not_proved));
+        let doubts: Vec<_> = report.unproved.iter().filter(|doubt| !is_in_outcome(doubt)).collect();
+        let kinds = doubts.chunk_by(|a, b| discriminant(*a) == discriminant(*b));
+        let of_source = kinds.map(|kind| match kind.len() - 1 {
+            0 => kind[0].to_string(),
+            more => format!("{} (and {more} more of this kind)", kind[0]),
+        });
+        let doubts = of_source.chain(self.doubts_of_audit());
+        lines.extend(doubts.map(|doubt| format!("not proved: {doubt}")));
 
         let mut notes = self.warning_of_volumes();
-        let free_lines = max_lines.saturating_sub(notes.len()).max(MIN_FINDINGS);
-        let warnings = lines.into_iter().map(Note::warning).collect();
-        notes.extend(fit(warnings, free_lines.min(wanted_lines), full_report));
+        notes.extend(lines.into_iter().map(Note::warning));
         notes
     }
 }
@@ -540,19 +511,6 @@ fn ends_state_early(doubt: &Unproved) -> bool {
 fn is_in_outcome(doubt: &Unproved) -> bool {
     ends_state_early(doubt)
         || matches!(doubt, Unproved::Uncommitted { .. } | Unproved::OtherMembers { .. })
-}
-
-/// Returns true for a doubt on which an operator cannot act.
-fn is_minor(doubt: &Unproved) -> bool {
-    matches!(
-        doubt,
-        Unproved::LongValues { .. }
-            | Unproved::EstimatedRevisions { .. }
-            | Unproved::FreePagesOnly
-            | Unproved::FewAnchors
-            | Unproved::OpenOutcomes
-            | Unproved::EarlierBranch
-    )
 }
 
 /// Returns a line with the first `items` and the number of the others, if there are any items.

@@ -10,7 +10,6 @@ use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
 use crate::common::temp::TempDir;
-use crate::etcd::repair::MAX_LINES;
 
 const FROM_BACKUP: &str = " --from backup.db";
 
@@ -70,8 +69,6 @@ impl Operator<'_> {
         let arguments = command.split_whitespace().skip(1);
         let output = run(new_command(program).args(arguments).current_dir(self.place.path()));
         assert!(matches!(output.code(), Some(0..=2)), "{:?}: {output}", self.accident);
-        let lines = output.text().lines().count() + output.stderr.lines().count();
-        assert!(lines <= MAX_LINES, "{lines} lines: {output}");
         self.recovery.transcript += &format!("$ {command}\n{}{}", output.text(), output.stderr);
         self.recovery.has_seen_backup |= command.contains("backup.db");
         output

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::printed_command;
 use crate::etcd::datadir::cluster::Cluster;
 use crate::etcd::repair::damage::MemberFiles;
-use crate::etcd::repair::{MAX_LINES, assert_exact, exits, fill, read, read_keys};
+use crate::etcd::repair::{assert_exact, exits, fill, read, read_keys};
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::gateway::Gateway;
 use crate::etcd::support::keys::Keys;
@@ -61,7 +61,6 @@ fn check_chooses_the_member_with_the_latest_recoverable_state() {
         let report = cluster.sh(&format!("boltfs check {directories} || test $? = 1"));
         let json = cluster.sh(&format!("boltfs check --json {directories} 2>/dev/null || true"));
         let json: Value = serde_json::from_str(&json).expect("JSON");
-        assert!(report.lines().count() <= MAX_LINES, "{report}");
         let command = json["continue_with"]["command"].as_str().unwrap();
         if damage.is_empty() {
             assert_contains(&report, "no repair is needed");

@@ -8,7 +8,6 @@ use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::repair::continuation::RepairCommand;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;
-use crate::host::terminal::clauses::split;
 use crate::host::terminal::message::{Message, Note, NoteKind};
 use crate::host::text::plural::{count, subject};
 use crate::host::text::quote::Quotable;
@@ -198,7 +197,7 @@ impl MembersReport<'_> {
             .into_iter()
             .chain(self.doubts(choice))
             .chain(self.describe_tail(choice));
-        notes.extend(warnings.map(Note::warning).flat_map(split));
+        notes.extend(warnings.map(Note::warning));
         if repair.directory != choice.member {
             let host = self.quoted_path(repair.directory);
             notes.extend([
@@ -210,10 +209,8 @@ impl MembersReport<'_> {
         if can_start {
             notes.extend([
                 Note::hint(
-                    "the sound members are a quorum; if they can reach each other, start them,",
-                ),
-                Note::detail(
-                    "and replace the others with `etcdctl member remove` and `etcdctl member add`",
+                    "the sound members are a quorum; if they can reach each other, start them, \
+                     and replace the others with `etcdctl member remove` and `etcdctl member add`",
                 ),
                 Note::hint("otherwise stop all members, and run").run(&repair.command),
             ]);
