@@ -7,6 +7,7 @@ use clap::ArgMatches;
 use clap::parser::ValueSource;
 
 use crate::etcd::directory::DataDir;
+use crate::host::file::resolve;
 use crate::host::invocation::{self, Invocation, NamedDatabase, OpeningOption, Reader, Word};
 
 /// The options that decide how a database is opened and shown: the ID of each, and its flag.
@@ -30,7 +31,7 @@ pub fn record(args: &[OsString], matches: &ArgMatches, is_valid: fn(&[OsString])
     while let Some(subcommand) = matches.subcommand() {
         (name, matches) = subcommand;
     }
-    let directory = std::env::current_dir().ok();
+    let directory = resolve::working_directory().ok();
     let options = opening_options(matches, directory.as_deref());
     let named = |id: &str, takes: fn(&OpeningOption) -> bool| -> Vec<_> {
         let options: Vec<_> = options.iter().filter(|option| takes(option)).cloned().collect();
@@ -95,8 +96,8 @@ fn opening_options(matches: &ArgMatches, directory: Option<&Path>) -> Vec<Openin
 }
 
 fn name_database(typed: &Path, options: Vec<OpeningOption>) -> NamedDatabase {
-    let absolute = std::path::absolute(typed).unwrap_or_else(|_| typed.to_owned());
-    let resolved = typed.canonicalize().unwrap_or_else(|_| absolute.clone());
+    let absolute = resolve::absolute(typed).unwrap_or_else(|_| typed.to_owned());
+    let resolved = resolve::canonical(typed).unwrap_or_else(|_| absolute.clone());
     let data_dir = DataDir::find(&resolved).or_else(|| DataDir::of_database(&absolute));
     let data_dir = data_dir.or_else(|| DataDir::of_database(&resolved));
     let parts =

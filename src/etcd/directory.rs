@@ -11,6 +11,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use crate::host::command_line::CommandLine;
+use crate::host::file::resolve;
 
 /// The name of the data directory in `/var/lib/etcd`, with the etcd package of Debian and Ubuntu.
 pub const DEBIAN_NAME: &str = "default";
@@ -103,16 +104,16 @@ impl DataDir {
     /// Describes the directory `member`, which need not exist. A symbolic link is followed, so
     /// that a replacement stays on the same disk.
     pub fn of_member(member: &Path) -> DataDir {
-        let member = member.canonicalize().unwrap_or_else(|_| member.to_owned());
-        let wal = member.join("wal");
+        let member = resolve::canonical_or_same(member);
+        let wal = resolve::confined(&member.join("wal"));
         DataDir { member, wal }
     }
 
     /// Takes the WAL from `dir`, if given, as etcd does with `--wal-dir`.
     #[must_use]
     pub fn with_wal_dir(self, dir: Option<&Path>) -> DataDir {
-        match dir.map(|dir| std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned())) {
-            Some(wal) => DataDir { wal, ..self },
+        match dir.map(|dir| resolve::absolute(dir).unwrap_or_else(|_| dir.to_owned())) {
+            Some(wal) => DataDir { wal: resolve::confined(&wal), ..self },
             None => self,
         }
     }

@@ -8,6 +8,10 @@
 pub mod early;
 mod freeze;
 pub mod in_use;
+pub mod limits;
+mod mirror;
+mod original;
+mod remote;
 pub mod salvaged;
 pub mod snapshot_hash;
 
@@ -17,7 +21,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use super::commit::destination::NewFileOption;
-use super::commit::errors::{kind_of, may_be_written, space_advice};
+use super::commit::errors::{kind_of, may_be_written, write_advice};
 use super::database::OpenDatabase;
 use super::database::advice::other_temp_dir;
 use super::database::doubt::Doubts;
@@ -26,6 +30,7 @@ use crate::bolt::page::HEADER;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Layered, Meta, Snapshot};
 use crate::host::failure::{self, Failure};
 use crate::host::file::new_file::{self, NewFile, PutError, Replace};
+use crate::host::file::space::NoRoom;
 use crate::host::file::xattr;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::{Phase, Progress};
@@ -64,7 +69,11 @@ pub enum Placement {
     /// The name must be free.
     NewName,
     /// The file replaces its source, which can no longer be opened as a database afterwards.
-    OverSource,
+    /// A new file that cannot get the owner of its source is refused, unless `force` is set.
+    OverSource {
+        /// Accept another owner, with a warning.
+        force: bool,
+    },
 }
 
 /// The file that a new one stands for.
@@ -211,7 +220,12 @@ impl NewDatabase {
             unnamed
                 .copy_permissions_from(model.file)
                 .map_err(cannot("give the new file its owner and permissions"))?;
-            if model.placement == Placement::OverSource {
+            if let Placement::OverSource { force } = model.placement {
+                match unnamed.verify_same_owner(model.file) {
+                    Ok(()) => {}
+                    Err(e) if force => log::warn!("{place} loses its owner: {e}"),
+                    Err(e) => return Err(cannot("replace the database")(e)),
+                }
                 for (name, e) in xattr::copy_others(model.file, unnamed.file()) {
                     log::warn!(
                         "{place} is a new file, which cannot keep the attribute {name}: {e}"
@@ -325,23 +339,23 @@ pub fn failed(place: &Path, e: &CommitError) -> Failure {
         return may_be_written(place, e);
     };
     let advice = match why {
-        Error::Io { source, .. } => space_advice(source),
+        Error::Io { source, .. } => write_advice(source),
         _ => None,
     };
-    let what = format!("{shown} cannot be created: {why}");
+    let what = match why {
+        Error::Io { source, .. } if NoRoom::of(source).is_some() => match place.parent() {
+            Some(directory) if place == temporary() => {
+                format!("a temporary copy does not fit in {}: {source}", directory.maybe_quote())
+            }
+            _ => format!("{shown} does not fit: {source}"),
+        },
+        _ => format!("{shown} cannot be created: {why}"),
+    };
     if place == temporary() {
         return Failure::of(what).with_all(advice).with(other_temp_dir());
     }
-    Failure::new(
-        what,
-        advice.unwrap_or_else(|| {
-            Note::hint(
-                "give a file on another \
-        disk",
-            )
-        }),
-    )
-    .with_kind(kind_of(why))
+    Failure::new(what, advice.unwrap_or_else(|| Note::hint("give a file on another disk")))
+        .with_kind(kind_of(why))
 }
 
 /// Truncates the copy of an etcd snapshot to its pages in use, and appends their hash. If the old
@@ -395,7 +409,7 @@ pub fn unchanged(
         let what = format!("the {option} {} cannot be created: {e}", path.maybe_quote());
         let next = match e.kind() {
             io::ErrorKind::AlreadyExists => Note::hint("it is never replaced: move it away"),
-            _ => space_advice(&e).unwrap_or_else(|| Note::fact("the database is unchanged")),
+            _ => write_advice(&e).unwrap_or_else(|| Note::fact("the database is unchanged")),
         };
         Failure::new(what, next)
     })

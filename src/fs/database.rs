@@ -18,6 +18,7 @@ use rustix::io::Errno;
 use super::commit::lost_commit::damaged_newer_meta;
 use crate::bolt::{DbFile, Disk, Map, Metas, OpenOptions, Snapshot, empty_database};
 use crate::host::failure::{Failure, Result};
+use crate::host::file::resolve;
 
 use crate::host::command_line::CommandLine;
 use crate::host::file::lock::{self, LockError, Lockable};
@@ -78,11 +79,7 @@ pub struct OpenDatabase {
 /// There is no such file. `if_missing` is the advice for a path that does not exist.
 pub fn locate(user_path: &Path, if_missing: &str) -> Result<PathBuf> {
     let shown = user_path.maybe_quote();
-    let path = user_path.canonicalize();
-    if is_deleted(user_path) {
-        return Ok(user_path.to_owned());
-    }
-    let path = path.map_err(|e| match e.kind() {
+    let path = resolve::canonical(user_path).map_err(|e| match e.kind() {
         io::ErrorKind::NotFound if user_path.exists() => no_canonical_path(user_path),
         io::ErrorKind::NotFound => Failure::new(format!("{shown} does not exist"), if_missing),
         io::ErrorKind::PermissionDenied => no_permission(user_path, "reached"),
@@ -98,23 +95,20 @@ pub fn locate(user_path: &Path, if_missing: &str) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// Returns true if `path` is the entry in `/proc/PID/fd` of a file that was deleted.
-fn is_deleted(path: &Path) -> bool {
-    path.is_absolute() && path.is_file() && path.canonicalize().is_err()
+/// Returns true if `path` leads to the entry in `/proc/PID/fd` of a file that was deleted.
+pub(super) fn is_deleted(path: &Path) -> bool {
+    path.is_file() && resolve::canonical(path).is_ok_and(|resolved| resolved.is_symlink())
 }
 
 /// Returns the error for a file that exists but has no canonical path: a pipe, or a path relative
 /// to a deleted working directory.
 fn no_canonical_path(user_path: &Path) -> Failure {
     let shown = user_path.maybe_quote();
-    if user_path.is_relative() && std::env::current_dir().is_err() {
+    if user_path.is_relative() && resolve::working_directory().is_err() {
         return Failure::new(
             format!("{shown} cannot be found from here: the current directory was deleted"),
             "change to another directory (cd) and try again",
         );
-    }
-    if user_path.is_file() {
-        return deleted_failure(user_path);
     }
     Failure::new(
         format!("{shown} is a pipe, and a database must be a file"),
@@ -202,6 +196,7 @@ pub fn read(file: &DbFile, options: OpenOptions) -> Result<Snapshot> {
 /// # Errors
 /// The file cannot be opened; or it is an archive that cannot be unpacked, or is to be written.
 pub fn open_file(path: &Path, mode: OpenMode) -> Result<DbFile> {
+    refuse_link_to_host(path)?;
     let backup = openshift::backup_in(path)?;
     let inner = backup.as_ref().map_or(path, |backup| &backup.snapshot);
     let open = |mode: OpenMode| mode.open(inner).map_err(|e| cannot_open(inner, mode, &e));
@@ -223,6 +218,18 @@ pub fn open_file(path: &Path, mode: OpenMode) -> Result<DbFile> {
         None => file.file().try_clone().map_err(|e| cannot_open(inner, mode, &e))?,
     };
     Ok(DbFile::contained_in(database, path))
+}
+
+/// Refuses an unresolved `snap/db` of a container if the kernel would follow a link to the host.
+fn refuse_link_to_host(path: &Path) -> Result<()> {
+    let inside = resolve::confined(path);
+    if inside == path {
+        return Ok(());
+    }
+    Err(Failure::new(
+        format!("{} passes through a link that is valid only in its container", path.maybe_quote()),
+        format!("give the file itself: {}", inside.as_os_str().maybe_quote()),
+    ))
 }
 
 /// Returns the format of `file`, if it is an archive and no database.

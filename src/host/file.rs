@@ -1,9 +1,11 @@
-//! Files: permissions, extended attributes, locks and atomic creation.
+//! Files: paths, permissions, extended attributes, locks, free space and atomic creation.
 
 pub mod blocks;
 pub mod lock;
 pub mod new_file;
 pub mod openers;
 pub mod permissions;
+pub mod resolve;
 pub mod side_file;
+pub mod space;
 pub mod xattr;

@@ -40,7 +40,7 @@ pub struct DatabaseSource {
     pub view: ViewOptions,
     /// How long to wait for the database's lock.
     pub wait: Duration,
-    /// Edit a damaged etcd data directory as it is.
+    /// Edit a damaged etcd data directory as it is; let a copy take the reserve of an application.
     pub force: bool,
     /// Read a temporary copy of this part, since the database may be in use. Has no effect on edits.
     pub snapshot: Option<Selection>,

@@ -12,7 +12,7 @@ use crate::bolt::check::Report;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Snapshot};
 use crate::fs::commit::destination::{Destination, NewFileOption};
 use crate::fs::commit::disks::DryRunDisk;
-use crate::fs::commit::errors::{kind_of, may_be_written, space_advice};
+use crate::fs::commit::errors::{kind_of, may_be_written, write_advice};
 use crate::fs::commit::output_lock::{self, OutputLock};
 use crate::fs::commit::proof::{ExtraCheck, VerifyingDisk};
 use crate::fs::commit::write::{Target, write};
@@ -48,6 +48,8 @@ pub struct LockedDatabase {
     pub doubts: Doubts,
     /// The application that the database belongs to.
     pub program: Option<&'static dyn Program>,
+    /// The user has given `--force`.
+    pub force: bool,
 }
 
 /// The database and the destination of a transaction on its pages.
@@ -232,7 +234,7 @@ impl Job {
             // A killed process may have left a partial result, which uses disk space.
             let _ = new_file::remove_stale(self.target());
             notes.extend(copy::note_other_names(source.file(), self.target()));
-            Placement::OverSource
+            Placement::OverSource { force: self.source.force }
         } else {
             Placement::NewName
         };
@@ -259,7 +261,7 @@ impl Job {
             CommitError::Unknown { .. } => may_be_written(self.target(), e),
             CommitError::NotCommitted(why @ Error::Io { source, .. }) => {
                 let next =
-                    space_advice(source).unwrap_or(Note::hint("write a copy to another disk"));
+                    write_advice(source).unwrap_or(Note::hint("write a copy to another disk"));
                 Failure::new(what, next).with_kind(kind_of(why))
             }
             _ => {

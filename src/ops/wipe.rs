@@ -8,7 +8,7 @@ use crate::bolt::Error;
 use crate::bolt::check::{Report, Severity};
 use crate::bolt::wipe::{Unused, overwrite, renew};
 use crate::fs::commit::destination::Destination;
-use crate::fs::commit::errors::space_advice;
+use crate::fs::commit::errors::write_advice;
 use crate::fs::copy::snapshot_hash;
 use crate::fs::database::lost_writes;
 use crate::fs::undo::history::History;
@@ -199,7 +199,7 @@ fn read_failure(path: &Path, e: &Error) -> Failure {
 fn overwrite_failure(path: &Path, e: &Error) -> Failure {
     let shown = path.maybe_quote();
     let advice = match e {
-        Error::Io { source, .. } => space_advice(source),
+        Error::Io { source, .. } => write_advice(source),
         _ => None,
     };
     let again = || Note::hint("try again").run(CommandLine::on("wipe", path));

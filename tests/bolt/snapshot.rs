@@ -1,6 +1,8 @@
 //! `boltfs snapshot` of a database to which the real bbolt commits continuously. Each copy must be
 //! sound, and hold exactly one committed state.
 
+mod network;
+
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -9,6 +11,7 @@ use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use crate::bolt::assertions::assert_stderr;
+use crate::common::case::Case;
 use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::oracle;
@@ -110,7 +113,7 @@ fn there_is_no_copy_if_commits_come_too_fast() {
     });
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
 
-    snapshot(&[&"--freeze", &path, &copy]).expect_success();
+    snapshot(&[&"--freeze", &"--wait=120", &path, &copy]).expect_success();
     verify_and_remove(&copy);
     drop(writer);
     assert_stderr(&snapshot(&[&path, &copy]), 0, "nobody was writing to it");
@@ -150,21 +153,26 @@ impl Drop for Disk {
     }
 }
 
-/// Btrfs and XFS clone a file atomically, whatever the rate of commits.
+/// After a clone, each page that the application overwrites would need a new block.
 // Proves R6.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn a_file_system_with_reflinks_clones_atomically_as_root() {
+fn a_copy_has_its_own_blocks_as_root() {
     for kind in ["btrfs", "xfs"] {
         let disk = Disk::new(kind);
         let path = disk.0.join("point/db");
         let copy = disk.0.join("point/copy");
-        let _writer = Writer::start(&path, 30_000);
-        for _ in 0..5 {
-            let output = snapshot(&[&path, &copy, &"--wait", &"0"]);
-            assert_stderr(&output, 0, "the file system cloned it atomically");
+        let _writer = Writer::start(&path, 3_000);
+        let extents = |name| disk.sh(&format!("/usr/sbin/filefrag -sv point/{name}")).text();
+        for option in ["", "--freeze"] {
+            disk.sh(&format!("boltfs snapshot --wait 120 {option} point/db point/copy"))
+                .expect_success();
+            let of_copy = extents("copy");
+            assert!(of_copy.contains("found") && !of_copy.contains("shared"), "{of_copy}");
             verify_and_remove(&copy);
         }
+        disk.sh("cp --reflink=always point/db point/clone").expect_success();
+        assert!(extents("clone").contains("shared"), "filefrag does not show a clone");
     }
 }
 
@@ -176,17 +184,17 @@ fn await_commit(path: &Path) {
     wait_until("the writer goes on", WAIT_LIMIT, || txid() > before);
 }
 
-/// With `--freeze` the writer is stopped during the walk, and resumed afterwards.
-// Proves R6.
+/// With `--freeze` the writer is stopped during one read, and resumed afterwards.
+// Proves R51.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn freeze_stops_the_writer_during_the_copy() {
     let directory = TempDir::new("frozen");
     let path = directory.join("db");
     let copy = directory.join("copy");
-    let writer = Writer::start(&path, 30_000);
+    let writer = Writer::start(&path, 3_000);
     for _ in 0..3 {
-        let output = snapshot(&[&path, &copy, &"--freeze"]);
+        let output = snapshot(&[&path, &copy, &"--freeze", &"--wait=120"]);
         let name = format!(" oracle (pid {}) was stopped for ", writer.0.id());
         assert_stderr(&output, 0, &name);
         verify_and_remove(&copy);
@@ -194,18 +202,49 @@ fn freeze_stops_the_writer_during_the_copy() {
     }
 }
 
+/// strace lets the process wait in the middle of the pause, as a disk that hangs would.
+// Proves R51.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_pause_ends_at_its_limit_while_boltfs_waits() {
+    let case = Case::with(|_| {});
+    let writer = Writer::start(&case.db(), 3_000);
+    // Each read of the database takes half a second, and the file needs more than ten.
+    let slow = "strace -o trace -P db -e trace=pread64 -e inject=pread64:delay_enter=500ms";
+    let output = case.sh(&format!("{slow} boltfs snapshot --freeze --wait 1 db copy"));
+    assert_stderr(&output, 1, "a pause of 1 second is too short");
+    assert!(!case.join("copy").exists());
+    await_commit(&case.db());
+    drop(writer);
+}
+
+// Proves R51.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_copy_is_not_touched_during_the_pause() {
+    let case = Case::with(|_| {});
+    let _writer = Writer::start(&case.db(), 3_000);
+    case.sh_ok(
+        "mkdir backup; strace -fy -o trace boltfs snapshot --freeze --wait 120 db backup/copy",
+    );
+    verify_and_remove(&case.join("backup/copy"));
+    let trace = fs::read_to_string(case.join("trace")).unwrap();
+    let pause = &trace[trace.find("PTRACE_SEIZE").unwrap()..trace.rfind("PTRACE_DETACH").unwrap()];
+    assert!(pause.contains("/db>") && !pause.contains("backup"), "{pause}");
+}
+
 /// The writer resumes even if `boltfs` is killed while the writer is stopped.
-// Proves R6.
+// Proves R51.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_writer_resumes_after_a_killed_freeze() {
     let directory = TempDir::new("frozen-killed");
     let path = directory.join("db");
     let copy = directory.join("copy");
-    let _writer = Writer::start(&path, 3_000);
+    let _writer = Writer::start(&path, 16);
     let from = path.to_str().unwrap();
     let to = copy.to_str().unwrap();
-    let command = [BOLTFS, "snapshot", "--freeze", from, to];
+    let command = [BOLTFS, "snapshot", "--freeze", "--wait=120", from, to];
     let steps = at_each_step(&command, |_| {
         await_commit(&path);
         if copy.exists() {
@@ -214,6 +253,12 @@ fn the_writer_resumes_after_a_killed_freeze() {
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
     });
     assert!(steps > 8, "{steps}");
+
+    // Two calls stop one thread, and a Go program has several.
+    let kill = "strace -f -o /dev/null -e trace=ptrace -e inject=ptrace:signal=KILL:when=4";
+    let killed = sh(directory.path(), &format!("not 137 {kill} boltfs snapshot --freeze db copy"));
+    killed.expect_success();
+    await_commit(&path);
 }
 
 // Proves R6.

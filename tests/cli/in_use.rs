@@ -1,6 +1,8 @@
 //! `--snapshot`: every command that only reads works on a database in use. A new command fails this
 //! test until it has a row.
 
+mod reserve;
+
 use std::collections::BTreeSet;
 use std::fs;
 

@@ -3,6 +3,8 @@
 mod advice;
 mod check_json;
 #[cfg(feature = "mount")]
+mod containers;
+#[cfg(feature = "mount")]
 mod doubts;
 mod fast_paths;
 #[cfg(feature = "mount")]
@@ -21,6 +23,8 @@ mod messages;
 mod missing_database;
 mod names;
 mod opening_options;
+#[cfg(feature = "mount")]
+mod owners;
 mod paths;
 mod pipes;
 mod printer;

@@ -3,5 +3,6 @@
 mod architecture;
 mod environment;
 mod messages;
+mod paths;
 mod semantics;
 mod sources;

@@ -123,7 +123,7 @@ pub struct KeyFileArgs {
 }
 
 // The WAL of an etcd data directory.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub struct WalArgs {
     /// etcd's WAL directory, if etcd runs with --wal-dir
     #[arg(long, value_name = "DIR", hide_short_help = true)]
@@ -164,7 +164,7 @@ impl WalArgs {
 #[derive(Debug, Args)]
 pub struct ForceArgs {
     /// Write even if that destroys a commit whose meta page is damaged, or the keys that a repair
-    /// of an etcd data directory would recover
+    /// of an etcd data directory would recover, or if the database gets another owner
     #[arg(long, hide_short_help = true)]
     pub force: bool,
 }
@@ -221,7 +221,7 @@ impl PolicyArgs {
 }
 
 // For every command that opens a database.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub struct LockArgs {
     /// Wait up to SECONDS for the database lock
     #[arg(
@@ -284,34 +284,65 @@ impl SourceArgs {
     }
 }
 
-// For the commands that only read a database.
+/// The help of `--force` for a copy of a database in use.
+pub const RESERVE_HELP: &str =
+    "Let the copy use the disk space that is reserved for the application";
+
+// For the commands that read a database, and have a `--force` of their own.
+#[derive(Debug, Clone, Copy, Args)]
+pub struct SnapshotFlag {
+    /// Read a temporary copy (in TMPDIR) of a DB that is in use
+    ///
+    /// On the file system of the running application, a copy leaves a reserve: half of the free
+    /// space, and at most 1 GiB. --force gives up the reserve.
+    #[arg(long)]
+    snapshot: bool,
+}
+
+impl SnapshotFlag {
+    /// Returns this option together with the command's `--force`.
+    pub fn with_force(self, force: bool) -> SnapshotArgs {
+        SnapshotArgs { flag: self, force }
+    }
+}
+
+// For the other commands that only read a database.
 #[derive(Debug, Args)]
 pub struct SnapshotArgs {
-    /// Read a temporary copy (in TMPDIR) of a DB that is in use
-    #[arg(long)]
-    pub snapshot: bool,
+    #[command(flatten)]
+    flag: SnapshotFlag,
+
+    #[arg(long, requires = "snapshot", help = RESERVE_HELP, hide_short_help = true)]
+    pub force: bool,
 }
 
 impl SnapshotArgs {
+    /// Returns true if `--snapshot` is given.
+    pub fn is_given(&self) -> bool {
+        self.flag.snapshot
+    }
+
     /// Returns the part of the database to copy, if the option is given: all of it.
     pub fn selection(&self) -> Option<Selection> {
-        self.snapshot.then(Selection::everything)
+        self.is_given().then(Selection::everything)
     }
 
     /// Returns the database of `args`, to be read as this option says.
     pub fn source(&self, args: &SourceArgs) -> DatabaseSource {
-        DatabaseSource { snapshot: self.selection(), ..args.source() }
+        DatabaseSource { snapshot: self.selection(), force: self.force, ..args.source() }
     }
 
     /// Like [`source`](Self::source), for a command that reads only `paths` and the part `below`.
     pub fn source_of(&self, args: &SourceArgs, paths: &[OsString], below: Below) -> DatabaseSource {
-        let snapshot = self.snapshot.then(|| selection::of_paths(paths, args.names.style(), below));
-        DatabaseSource { snapshot, ..args.source() }
+        let snapshot =
+            self.is_given().then(|| selection::of_paths(paths, args.names.style(), below));
+        DatabaseSource { snapshot, ..self.source(args) }
     }
 
     /// Returns `options` with this option.
     pub fn applied_to(&self, options: open::Options) -> open::Options {
-        open::Options { snapshot: self.selection().map(SnapshotRead::of), ..options }
+        let snapshot = self.selection().map(SnapshotRead::of);
+        open::Options { snapshot, force: self.force, ..options }
     }
 }
 
@@ -326,6 +357,7 @@ pub fn force_long_help(extra_cases: &str) -> String {
          - etcd or kube-apiserver could not read the result\n\
          - a Kubernetes object is at the wrong key, or needs a running kube-apiserver\n\
          - a newer commit whose meta page is damaged would be destroyed\n\
+         - an etcd snapshot would be replaced by a file of another owner\n\
          - an etcd data directory is damaged, and needs boltfs repair\n\
          - the database is from a release of etcd that boltfs was not tested with\n\
          - an etcd data directory would lose the keys of its v2 store\n\

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 
 use clap::Args;
 
-use super::args::{SnapshotArgs, SourceArgs};
+use super::args::{RESERVE_HELP, SnapshotFlag, SourceArgs};
 use crate::bolt::live::Below;
 use crate::cli::exit::{FAILURE, SUCCESS};
 use crate::fs::store::Store;
@@ -40,6 +40,9 @@ pub struct CatArgs {
     #[command(flatten)]
     read: ReadArgs,
 
+    #[arg(long, requires = "snapshot", help = RESERVE_HELP, hide_short_help = true)]
+    force: bool,
+
     /// Keys, as ls prints them: the integer key 2 is 0x0000000000000002. '*', '?' and '[…]' match
     /// names and key bytes
     #[arg(value_name = "PATH", required = true)]
@@ -53,7 +56,7 @@ pub struct ReadArgs {
     source: SourceArgs,
 
     #[command(flatten)]
-    snapshot: SnapshotArgs,
+    snapshot: SnapshotFlag,
 
     /// Decode binary keys and values (a best guess): time, number, protobuf, MessagePack, gzip, …
     #[arg(long, conflicts_with = "raw")]
@@ -71,8 +74,14 @@ impl ReadArgs {
     ///
     /// # Errors
     /// The database cannot be opened.
-    pub fn open(&self, paths: &[OsString], below: Below) -> Result<(Store, PathEntry)> {
-        let store = self.snapshot.source_of(&self.source, paths, below).open_to_read()?;
+    pub fn open(
+        &self,
+        paths: &[OsString],
+        below: Below,
+        force: bool,
+    ) -> Result<(Store, PathEntry)> {
+        let store =
+            self.snapshot.with_force(force).source_of(&self.source, paths, below).open_to_read()?;
         let root = if self.decoded { decoded_root(&store)? } else { root(&store)? };
         Ok((store, root))
     }
@@ -84,7 +93,7 @@ impl CatArgs {
     /// # Errors
     /// The database cannot be opened, or a write to standard output fails.
     pub fn run(self) -> Result<u8> {
-        let (store, root) = self.read.open(&self.paths, Below::Nothing)?;
+        let (store, root) = self.read.open(&self.paths, Below::Nothing, self.force)?;
         let mut cat = Cat {
             store: &store,
             vfs: &store.vfs(),

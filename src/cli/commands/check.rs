@@ -98,7 +98,7 @@ impl CheckArgs {
         let is_etcd =
             |kind: &PathKind| !matches!(kind, PathKind::Directory | PathKind::NoDirectory);
         if paths.len() > 1 && kinds.iter().any(is_etcd) {
-            if self.snapshot.snapshot
+            if self.snapshot.is_given()
                 && let Some(running) = paths.iter().find(|path| open::is_in_use(path))
             {
                 // The WALs are read at different times, so a healthy member would seem behind.
@@ -140,7 +140,7 @@ impl CheckArgs {
         options.covers_wal = open::whole_directory(path, &options).is_some();
         let status = self.check_one(&options, &keys)?;
         // The advice above is for a database that is not in use.
-        if status == ERRORS && self.snapshot.snapshot && open::is_in_use(path) {
+        if status == ERRORS && self.snapshot.is_given() && open::is_in_use(path) {
             let warning = Message::warning(format!("{} is in use", path.maybe_quote()));
             logging::log(&warning.with_all(open::advice_for_damage_in_use(path)));
         }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::args::{ForceArgs, LockArgs, SnapshotArgs, WalArgs};
+use super::args::{ForceArgs, LockArgs, SnapshotFlag, WalArgs};
 use crate::cli::exit::finish_copy;
 use crate::cli::programs::program_of;
 use crate::etcd::compact::remaining_values::{self, Scope};
@@ -54,7 +54,7 @@ pub struct CompactArgs {
     overwrite: ForceArgs,
 
     #[command(flatten)]
-    snapshot: SnapshotArgs,
+    snapshot: SnapshotFlag,
 
     #[command(flatten)]
     wal: WalArgs,
@@ -73,8 +73,10 @@ impl CompactArgs {
         signals::survive_limits();
         let options = open::Options {
             overwrite_lost_commit: self.overwrite.force,
-            force: self.overwrite.force,
-            ..self.snapshot.applied_to(self.wal.open_options(&self.lock))
+            ..self
+                .snapshot
+                .with_force(self.overwrite.force)
+                .applied_to(self.wal.open_options(&self.lock))
         };
         let path = open::find(&self.database, &options.wal)?;
         let in_place = self.output.is_none();
@@ -82,6 +84,9 @@ impl CompactArgs {
             Some(file) => Destination::Output { file, backup: None }.resolve(&path, None)?,
             None => Destination::Database { backup: None },
         };
+        if let Some(output) = destination.output() {
+            options.verify_room_for_output(&path, output)?;
+        }
         let (access, wal, scope) = if in_place {
             (Access::Rewrite, WalMode::Leave, Scope::DataDir)
         } else {

@@ -85,7 +85,7 @@ impl DiffArgs {
                 database: database.to_owned(),
                 view,
                 wait: self.lock.wait,
-                force: false,
+                force: self.snapshot.force,
                 snapshot: self.snapshot.selection(),
                 opener: open_store,
             };

@@ -12,6 +12,7 @@ use crate::fs::journal::path_of;
 use crate::fs::recovery::discard::discard;
 use crate::fs::recovery::journal_file::is_in_use;
 use crate::host::failure::Result;
+use crate::host::file::resolve;
 use crate::host::mount::mountinfo::{self, PathLocation};
 use crate::host::terminal::printer::say;
 
@@ -51,7 +52,7 @@ fn database_without_daemon(path: &Path) -> Option<PathBuf> {
     }
     let Ok(database) = find_file(path) else {
         // The file of `--output` has a journal before it exists.
-        return std::path::absolute(path).ok().filter(|output| path_of(output).exists());
+        return resolve::absolute(path).ok().filter(|output| path_of(output).exists());
     };
     let journal = path_of(&database);
     let is_mounted = table.iter().any(|mount| mount.is_ours() && mount.source == database);

@@ -77,7 +77,7 @@ impl GrepArgs {
                 .with(Note::detail(why))
                 .with(Note::hint("to search for exactly this text, add -F"))
         })?;
-        let (store, root) = self.read.open(&self.paths, Below::Everything)?;
+        let (store, root) = self.read.open(&self.paths, Below::Everything, self.matching.force)?;
         if self.matching.select_nothing(&typed)
             && self.output.report() != Report::PathUnlessSelected
         {

@@ -84,6 +84,7 @@ impl RedactArgs {
             key_files: self.encryption.key_files,
             options: self.snapshot.applied_to(self.wal.open_options(&self.lock)),
         };
+        request.options.verify_room_for_output(&request.database, &request.output)?;
         let outcome = request.run()?;
         let mut message = Message::outcome(format!(
             "{} is a copy of {} where {} replaced",

@@ -90,6 +90,7 @@ impl SalvageArgs {
             state: Options { meta: self.meta, root: self.root, likely: self.likely },
         };
         let options = self.snapshot.applied_to(self.wal.open_options(&self.lock));
+        options.verify_room_for_output(&request.database, &request.output)?;
         let (report, is_complete) = if let Some(directory) = salvage_directory(&request, &options)?
         {
             (describe_directory(&directory), directory.plan.exactness() == Exactness::Exact)

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::Args;
 
-use super::args::{EditArgs, SnapshotArgs, SourceArgs, force_long_help};
+use super::args::{EditArgs, SnapshotFlag, SourceArgs, force_long_help};
 use crate::bolt::live::Below;
 use crate::cli::exit::SUCCESS;
 use crate::fs::commit::destination::Destination;
@@ -41,7 +41,7 @@ pub struct SequenceArgs {
     number: Option<u64>,
 
     #[command(flatten)]
-    snapshot: SnapshotArgs,
+    snapshot: SnapshotFlag,
 
     #[command(flatten)]
     edit: EditArgs,
@@ -55,8 +55,11 @@ impl SequenceArgs {
     pub fn run(self) -> Result<u8> {
         let Some(number) = self.number else {
             let paths = std::slice::from_ref(&self.bucket);
-            let store =
-                self.snapshot.source_of(&self.source, paths, Below::Nothing).open_to_read()?;
+            let store = self
+                .snapshot
+                .with_force(self.edit.force)
+                .source_of(&self.source, paths, Below::Nothing)
+                .open_to_read()?;
             let current = sequence::get(&store, &find_one(&store, &self.bucket)?)?;
             print(&format!("{current}\n"))?;
             return Ok(SUCCESS);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::args::{WalArgs, parse_seconds};
+use super::args::{RESERVE_HELP, WalArgs, parse_seconds};
 use crate::cli::exit::finish_copy;
 use crate::etcd::open::{self, Idle};
 use crate::etcd::salvage::directory::save_opened;
@@ -22,7 +22,9 @@ use crate::ops::snapshot::Output;
 ///
 /// Copies one committed transaction, at any size, while the application keeps running. This needs
 /// only read access. If boltfs cannot follow the commits, --freeze pauses the application for the
-/// last step, and always resumes it. For a deleted file that is still open, give /proc/PID/fd/N.
+/// last step, and always resumes it. On the application's file system, the copy leaves a reserve:
+/// half of the free space, and at most 1 GiB. For a deleted file that is still open, give
+/// /proc/PID/fd/N.
 ///
 /// Exit status: 0 done; 1 refused or failed, and no file was created; or the file is a copy of a
 /// damaged database in use, of a damaged etcd data directory, or of a snapshot with a wrong SHA-256.
@@ -37,13 +39,16 @@ pub struct SnapshotArgs {
     #[arg(value_name = "OUT")]
     output: PathBuf,
 
-    /// Give up if commits still come too fast after SECONDS
+    /// Give up if commits still come too fast after SECONDS; with --freeze, the longest pause
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = parse_seconds)]
     wait: Duration,
 
     /// Pause the application that has DB open for the last step of the copy
     #[arg(long)]
     freeze: bool,
+
+    #[arg(long, help = RESERVE_HELP)]
+    force: bool,
 
     #[command(flatten)]
     wal: WalArgs,
@@ -56,7 +61,11 @@ impl SnapshotArgs {
     /// No consistent copy was obtained in time, or the new file cannot be written.
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
-        let options = open::Options { wal: self.wal.options(), ..open::Options::default() };
+        let options = open::Options {
+            wal: self.wal.options(),
+            force: self.force,
+            ..open::Options::default()
+        };
         let path = open::find(&self.database, &options.wal)?;
         let output = Output::claim(&self.output, &path)?;
         let target = &output.path;
@@ -71,8 +80,8 @@ impl SnapshotArgs {
             Idle::Replayable(plan) => plan.exactness().may_lack_writes(),
             Idle::NoDamage => false,
         };
-        let (verified, wal_note) =
-            open::snapshot(&path, target, self.wait, self.freeze, &options.wal)?;
+        let options = open::Options { wait: self.wait, ..options };
+        let (verified, wal_note) = open::snapshot(&path, target, self.freeze, &options)?;
         let doubt = verified.doubts.of_copy(is_inexact);
         let damage = verified.damage.clone();
         let copy = output.publish(&path, verified)?;

@@ -16,6 +16,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use sha2::{Digest, Sha256};
 
+use crate::host::file::resolve;
 use crate::host::text::quote::Quotable;
 use crate::value::codec::hex;
 
@@ -67,8 +68,7 @@ impl PrivateDirectory {
     /// Any I/O error.
     pub fn create(parent: &Path) -> io::Result<PrivateDirectory> {
         // The command may change its working directory.
-        let path =
-            std::path::absolute(parent)?.join(format!("boltfs-shell-{}", random_hex::<8>()?));
+        let path = resolve::absolute(parent)?.join(format!("boltfs-shell-{}", random_hex::<8>()?));
         DirBuilder::new().mode(0o700).create(&path)?;
         Ok(PrivateDirectory(path))
     }

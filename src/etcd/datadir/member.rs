@@ -42,8 +42,8 @@ use crate::fs::database::directory::verify_writable;
 use crate::fs::journal;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file::{self, PutError, Replace};
+use crate::host::file::resolve;
 use crate::host::file::side_file::backup_name;
-use crate::host::mount::mountinfo;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::Progress;
@@ -481,7 +481,7 @@ impl Layout {
             verify_not_shared(directory, &wal, files.and_then(|files| files.changed))?;
             let link = member.join("wal");
             if let Ok(content) = fs::read_link(&link) {
-                let points_to_wal = link.canonicalize().is_ok_and(|target| target == wal);
+                let points_to_wal = resolve::canonical(&link).is_ok_and(|target| target == wal);
                 wal_link = Some(if points_to_wal { content } else { wal });
             }
         }
@@ -549,12 +549,12 @@ fn resolve_wal_dir(wal: &Path, member: &Path) -> Result<PathBuf> {
             "mount its disk or create it, and try again",
         )
     };
-    match wal.canonicalize() {
+    match resolve::canonical(wal) {
         Ok(resolved) if resolved.is_dir() => Ok(resolved),
         Ok(_) => Err(to_failure(std::io::ErrorKind::NotADirectory.into())),
         Err(e) if wal.is_symlink() => Err(to_failure(e)),
         Err(_) if wal.starts_with(member) => Ok(wal.to_owned()),
-        Err(e) => match (wal.parent().map(Path::canonicalize), wal.file_name()) {
+        Err(e) => match (wal.parent().map(resolve::canonical), wal.file_name()) {
             (Some(Ok(parent)), Some(name)) => Ok(parent.join(name)),
             _ => Err(to_failure(e)),
         },
@@ -563,10 +563,11 @@ fn resolve_wal_dir(wal: &Path, member: &Path) -> Result<PathBuf> {
 
 fn is_mount_point(path: &Path) -> bool {
     let device = |path: &Path| fs::metadata(path).ok().map(|metadata| metadata.dev());
-    match mountinfo::at(path) {
-        Ok(mount) => mount.is_some(),
-        // Without the mount table a bind mount goes unnoticed; the rename then fails.
-        Err(_) => path.is_dir() && device(path) != path.parent().and_then(device),
+    // The mount table of this process lacks the mounts of a container.
+    match (resolve::mount_id(path), path.parent().and_then(resolve::mount_id)) {
+        (Some(own), Some(parent)) => own != parent,
+        // Without /proc a bind mount goes unnoticed; the rename then fails.
+        _ => path.is_dir() && device(path) != path.parent().and_then(device),
     }
 }
 

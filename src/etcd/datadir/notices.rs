@@ -10,6 +10,7 @@ use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::meta::{AlarmKind, Cluster};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;
+use crate::host::file::resolve;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note, NoteKind};
 use crate::host::text::plural;
@@ -215,7 +216,7 @@ pub fn way_back(layout: &Layout, kept: &Kept) -> Option<String> {
 /// Names the files of `directory`, other than its database, that still hold deleted values.
 pub fn deleted_values_remain(directory: &DataDir) -> Vec<Note> {
     let wal = directory.wal();
-    let wal = wal.canonicalize().unwrap_or_else(|_| wal.to_owned());
+    let wal = resolve::canonical_or_same(wal);
     let received_databases = directory.received_databases();
     let mut other_paths = backups_of(directory.member());
     other_paths.extend(backups_of(&wal));

@@ -21,6 +21,7 @@ use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::request::Request;
 use crate::host::failure::{Failure, FailureKind, Result};
+use crate::host::file::resolve;
 use crate::host::file::xattr::{self, POSIX_ACL};
 use crate::host::terminal::message::Note;
 use crate::host::text::plural;
@@ -331,8 +332,9 @@ impl DataDir {
 
 fn open_without_links(path: &Path) -> io::Result<File> {
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    let mut file = File::open("/")?;
-    for component in path.components() {
+    let (root, rest) = resolve::split_at_root(path);
+    let mut file = File::open(root)?;
+    for component in rest.components() {
         file = openat(&file, component.as_os_str(), flags, Mode::empty())?.into();
     }
     Ok(file)
@@ -350,7 +352,7 @@ fn paths_opened_by_etcd(directory: &DataDir) -> Vec<PathBuf> {
     paths.push(member.to_owned());
 
     // Only the links that the user has typed as --wal-dir are resolved.
-    let wal = match directory.wal().canonicalize() {
+    let wal = match resolve::canonical(directory.wal()) {
         Ok(resolved) if !directory.wal().starts_with(member) => resolved,
         _ => directory.wal().to_owned(),
     };

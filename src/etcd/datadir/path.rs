@@ -9,6 +9,7 @@ use crate::fs::database::directory::no_permission;
 use crate::fs::database::{self, file_type};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::file::resolve;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
@@ -30,7 +31,7 @@ pub fn find_file_to_edit(user_path: &Path) -> Result<PathBuf> {
 }
 
 fn find_with_advice(user_path: &Path, if_missing: &str) -> Result<PathBuf> {
-    if user_path.canonicalize().is_err() {
+    if resolve::canonical(user_path).is_err() {
         deleted::refuse(user_path)?;
     }
     let path = database::locate(user_path, if_missing)?;
@@ -45,7 +46,7 @@ fn find_with_advice(user_path: &Path, if_missing: &str) -> Result<PathBuf> {
     }
 
     // `snap` or `db` may be a link to another disk, where the WAL would not be found.
-    if let Ok(unresolved) = std::path::absolute(user_path)
+    if let Ok(unresolved) = resolve::absolute(user_path)
         && unresolved.ends_with("snap/db")
         && let Some(member) = unresolved.parent().and_then(Path::parent)
         && let Some(database) = database_in(member)

@@ -80,7 +80,8 @@ pub fn replace_if_open(
     let no_progress = Progress::default();
     let replace = || -> Result<_, CommitError> {
         let new = copy::start(&old, path, 0, &no_progress)?;
-        let model = Model { placement: Placement::OverSource, ..Model::plain(&old) };
+        let model =
+            Model { placement: Placement::OverSource { force: false }, ..Model::plain(&old) };
         let (locked_copy, ()) = write(Target::Copy(new, model), &no_progress, |_| Ok((meta, ())))?;
         Ok(Some(locked_copy))
     };

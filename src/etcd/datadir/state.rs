@@ -24,6 +24,7 @@ use crate::etcd::wal::replay::{
 use crate::fs::copy;
 use crate::fs::database::OpenDatabase;
 use crate::host::failure::{Failure, Result};
+use crate::host::file::resolve;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::text::plural;
@@ -80,7 +81,7 @@ pub fn open_wal(directory: &DataDir, base: &Snapshot) -> Result<WalFiles> {
 /// Returns the failure for the directory `wal`, whose [`GUARD`] still links to `new`.
 fn interrupted_replacement(wal: &Path, new: &Path, base: &Snapshot) -> Failure {
     let guard = wal.join(GUARD);
-    let old = wal.canonicalize().unwrap_or_else(|_| wal.to_owned());
+    let old = resolve::canonical_or_same(wal);
     // The guard links to the new WAL. If the database has its member, `member` was exchanged.
     let is_exchanged =
         WalFiles::open(new).is_ok_and(|files| is_member(base, files.metadata().member));

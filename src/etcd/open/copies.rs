@@ -2,7 +2,6 @@
 //! is read after the copy was made, so it reaches at least as far as the copy.
 
 use std::path::Path;
-use std::time::Duration;
 
 use super::data_dir::{
     WalRead, find_data_dir, note_on_included_writes, pending_snap_db, wal_files,
@@ -46,14 +45,14 @@ pub fn salvaged(path: &Path, options: &Options) -> Result<(Opened, SalvageLosses
 pub fn snapshot(
     path: &Path,
     place: &Path,
-    patience: Duration,
     freeze: bool,
-    wal: &WalOptions,
+    options: &Options,
 ) -> Result<(VerifiedCopy, Option<Note>)> {
+    let wal = &options.wal;
     let received = pending_snap_db(path, wal);
     let source = received.as_deref().unwrap_or(path);
     let writers = if freeze { Writers::Freeze } else { Writers::LeaveRunning };
-    let verified = in_use::take(source, place, patience, writers)?;
+    let verified = in_use::take(source, place, &options.copy_limits(), writers)?;
     // Replay over incomplete data would take the wrong branch of a transaction.
     let can_replay = !wal.ignore && verified.damage.is_none();
     let mode = if can_replay { WalMode::Replay } else { WalMode::Leave };

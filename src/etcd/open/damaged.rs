@@ -29,8 +29,9 @@ use super::data_dir::wal_files;
 use super::etcd::warn_if_untested;
 use super::opened::Opened;
 use super::options::{Access, Depth, Options, WalMode};
-use super::source;
+use super::source::{self, SnapshotRead};
 use crate::bolt::file::Disk;
+use crate::bolt::live::Selection;
 use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::datadir::deleted;
@@ -42,7 +43,7 @@ use crate::etcd::directory::DataDir;
 use crate::etcd::repair::plan::{Plan, StateSource};
 use crate::etcd::repair::planner::{PlannerOptions, recover};
 use crate::etcd::repair::state::Recovered;
-use crate::fs::copy::{self, in_use};
+use crate::fs::copy::{self, in_use, limits};
 use crate::fs::database::{self, OpenDatabase, OpenMode};
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::{Failure, Result};
@@ -165,7 +166,7 @@ fn open_received(directory: &DataDir) -> Vec<ReceivedDatabase> {
 fn open_wal(files: &DirectoryFiles, options: &Options) -> Result<Option<WalFiles>> {
     let directory = &files.directory;
     if !directory.has_wal() && options.wal.dir.is_none() {
-        if options.snapshot.is_some() && in_use::is_locked(&directory.database()) {
+        if options.snapshot.is_some() && limits::is_locked(&directory.database()) {
             return Err(Failure::new(
                 format!("{} is in use, and has no WAL", directory.member().maybe_quote()),
                 "if etcd runs with --wal-dir, give boltfs the same option",
@@ -359,6 +360,9 @@ pub fn diagnose_if_idle(path: &Path, options: &Options) -> Result<Idle> {
     if DataDir::of_database(path).is_none() || is_locked() {
         return Ok(Idle::NoDamage);
     }
+    // A running etcd would look like damage where its lock does not show.
+    let copy = in_use::is_remote(path).then(|| SnapshotRead::of(Selection::everything()));
+    let options = &Options { snapshot: copy, ..options.clone() };
     let access = Access::Copy;
     let mode = WalMode::Replay;
     let Some(mut diagnosed) = Diagnosed::of_database(path, access, mode, options, |_| {})? else {

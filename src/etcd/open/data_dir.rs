@@ -20,6 +20,7 @@ use crate::fs::database::advice::for_path_error;
 use crate::fs::database::{self, OpenMode};
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::{Failure, Result};
+use crate::host::file::resolve;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::text::plural;
@@ -114,7 +115,7 @@ pub(super) fn wal_files(
 
     let is_separate = options.dir.is_some() || wal.is_symlink();
     if is_separate && !files.is_empty() && is_foreign_member(base, id) {
-        let wal = wal.canonicalize().unwrap_or_else(|_| wal.to_owned());
+        let wal = resolve::canonical_or_same(wal);
         let belongs_to_base = |backup: &PathBuf| {
             WalFiles::open(backup)
                 .is_ok_and(|files| state::is_member(base, files.metadata().member))

@@ -24,6 +24,7 @@ use crate::host::terminal::progress::Progress;
 /// from an untested release of etcd.
 pub fn open(path: &Path, access: Access, wal: WalMode, options: &Options) -> Result<Opened> {
     let mut opened = open_state(path, access, wal, options)?;
+    opened.force = options.force;
     warn_if_untested(&opened.snapshot);
     // Every other command goes on to check the database, whatever its size.
     if access.only_shows() && !opened.is_partial && doubt::is_small(&opened.snapshot) {

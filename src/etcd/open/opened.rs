@@ -59,6 +59,8 @@ pub struct Opened {
     pub early_copy: Option<EarlyCopy>,
     /// The reason not to commit to a copy of this state. A dry run only warns of it.
     pub refusal: Option<Failure>,
+    /// The database was opened with [`Options::force`].
+    pub force: bool,
 }
 
 /// Opens the file alone for `boltfs check`, which reports damaged meta pages itself. Messages use
@@ -98,6 +100,7 @@ impl Opened {
             is_partial: false,
             early_copy: None,
             refusal: None,
+            force: false,
         }
     }
 

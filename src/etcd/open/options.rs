@@ -6,7 +6,9 @@ use std::time::Duration;
 use super::source::SnapshotRead;
 use crate::bolt::{DbFile, OpenOptions};
 use crate::etcd::datadir::deleted;
+use crate::etcd::datadir::path::find_file;
 use crate::fs::copy::in_use::TemporaryCopy;
+use crate::fs::copy::limits::CopyLimits;
 use crate::fs::database::{self, OpenMode};
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::Result;
@@ -90,8 +92,9 @@ pub struct Options {
     pub covers_wal: bool,
     /// The depth of the diagnosis of a data directory.
     pub depth: Depth,
-    /// Lets a command write to a damaged data directory, edit an inexact copy of its state, or
-    /// write the database of an untested release of etcd.
+    /// Lets a command write to a damaged data directory, edit an inexact copy of its state, write
+    /// the database of an untested release of etcd, or replace a file by one of another owner. Lets a
+    /// copy take the space that is reserved for a running application.
     pub force: bool,
 }
 
@@ -111,6 +114,24 @@ impl Options {
         mode: OpenMode,
     ) -> Option<Result<TemporaryCopy>> {
         let snapshot = self.snapshot.as_ref().filter(|_| mode == OpenMode::Read)?;
-        Some(snapshot.copy(path, self.wait))
+        Some(snapshot.copy(path, self.copy_limits()))
+    }
+
+    /// Returns the limits for a copy of a database in use.
+    pub(super) fn copy_limits(&self) -> CopyLimits {
+        CopyLimits { patience: self.wait, wal_dir: self.wal.dir.clone(), force: self.force }
+    }
+
+    /// Verifies that a new database `output` leaves its reserve to the application that has the
+    /// database or data directory `user_path` open.
+    ///
+    /// # Errors
+    /// The file might take a part of the reserve.
+    pub fn verify_room_for_output(&self, user_path: &Path, output: &Path) -> Result<()> {
+        // The command itself reports a database that is missing, or is locked.
+        match self.snapshot.as_ref().and_then(|_| find_file(user_path).ok()) {
+            Some(path) => self.copy_limits().verify_room_for_output(&path, output),
+            None => Ok(()),
+        }
     }
 }

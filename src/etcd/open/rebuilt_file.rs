@@ -20,6 +20,7 @@ use crate::fs::copy::salvaged::{self, SalvageLosses, Salvaged};
 use crate::fs::database::OpenMode;
 use crate::fs::database::doubt::Doubts;
 use crate::host::failure::Result;
+use crate::host::file::resolve;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::text::{plural, visible};
 
@@ -36,7 +37,7 @@ pub fn directory_with_wal(file: &Path, options: &Options) -> Option<PathBuf> {
     if options.wal.ignore {
         return None;
     }
-    let file = file.canonicalize().ok()?;
+    let file = resolve::canonical(file).ok()?;
     let directory = DataDir::of_database(&file)?.with_wal_dir(options.wal.dir.as_deref());
     // A kept `member.old-…` is a data directory by itself.
     let has_this_database =

@@ -2,7 +2,6 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -12,6 +11,7 @@ use crate::etcd::buckets::KEY_BUCKET;
 use crate::etcd::datadir::path::find_file;
 use crate::etcd::directory::DataDir;
 use crate::fs::copy::in_use::{self, TemporaryCopy};
+use crate::fs::copy::limits::{CopyLimits, is_locked};
 use crate::fs::database::advice::salvage_command;
 use crate::host::failure::Result;
 use crate::host::terminal::logging;
@@ -32,28 +32,29 @@ impl SnapshotRead {
     }
 
     /// Returns the copy of the database at `path`.
-    pub(super) fn copy(&self, path: &Path, wait: Duration) -> Result<TemporaryCopy> {
+    pub(super) fn copy(&self, path: &Path, limits: CopyLimits) -> Result<TemporaryCopy> {
         let mut last = self.last.lock();
         if let Some(copy) = last.take_if(|copy| copy.file.path() == path) {
             return Ok(last.insert(copy).clone());
         }
         // The space of the last copy is freed first.
         *last = None;
-        Ok(last.insert(self.new_copy(path, wait.max(in_use::WAIT_LIMIT))?).clone())
+        let limits = CopyLimits { patience: limits.patience.max(in_use::WAIT_LIMIT), ..limits };
+        Ok(last.insert(self.new_copy(path, &limits)?).clone())
     }
 
     /// etcd's keys and the replay of its WAL need all records, so its database is copied whole.
-    fn new_copy(&self, path: &Path, patience: Duration) -> Result<TemporaryCopy> {
+    fn new_copy(&self, path: &Path, limits: &CopyLimits) -> Result<TemporaryCopy> {
         if DataDir::of_database(path).is_none() {
             let mut selection = self.selection.clone();
             let key_bucket = Step { keys: vec![KEY_BUCKET.to_vec()], prefixes: Vec::new() };
             selection.add(&[key_bucket], Below::Nothing);
-            let copy = in_use::open_copy(path, &selection, patience)?;
+            let copy = in_use::open_copy(path, &selection, limits)?;
             if !copy.is_partial || lacks_key_bucket(&copy) {
                 return Ok(copy);
             }
         }
-        in_use::open_copy(path, &Selection::everything(), patience)
+        in_use::open_copy(path, &Selection::everything(), limits)
     }
 }
 
@@ -65,19 +66,19 @@ fn lacks_key_bucket(copy: &TemporaryCopy) -> bool {
 /// Returns true if another process has the database at `path` open for writing. Warns if that is an
 /// etcd whose files were deleted: a copy alone does not save them.
 pub(super) fn is_running(path: &Path) -> bool {
-    let is_locked = in_use::is_locked(path);
-    if is_locked
+    let is_running = is_locked(path);
+    if is_running
         && let Some(directory) = DataDir::of_database(path)
         && let Err(failure) = directory.refuse_deleted_files()
     {
         logging::log(&Message::warning(failure.what()).with_all(failure.notes().to_vec()));
     }
-    is_locked
+    is_running
 }
 
 /// Returns true if the database or data directory at `user_path` is in use.
 pub fn is_in_use(user_path: &Path) -> bool {
-    find_file(user_path).is_ok_and(|path| in_use::is_locked(&path))
+    find_file(user_path).is_ok_and(|path| is_locked(&path))
 }
 
 /// Returns the next step for the damaged database at `user_path`, which is in use. Unlike a salvage

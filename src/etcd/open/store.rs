@@ -53,6 +53,7 @@ impl Opened {
             snapshot: self.snapshot.clone(),
             doubts: self.doubts.clone(),
             program,
+            force: self.force,
         }
     }
 

@@ -12,6 +12,7 @@ use crate::etcd::datadir::wal_files::WalFiles;
 use crate::etcd::membership::new_cluster::SEGMENT;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;
+use crate::host::file::resolve;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
@@ -29,7 +30,7 @@ struct Disk {
 impl Disk {
     /// Examines the disk on which `path` is created.
     fn examine(path: &Path, needed_bytes: u64) -> Option<Disk> {
-        let path = std::path::absolute(path).ok()?;
+        let path = resolve::absolute(path).ok()?;
         let directory = path.ancestors().skip(1).find(|parent| parent.exists())?;
         let space = rustix::fs::statvfs(directory).ok()?;
         Some(Disk {
@@ -60,7 +61,7 @@ pub(crate) fn explain(
     let needed_bytes = state_size.saturating_mul(2).saturating_add(SEGMENT);
     let member = output.map_or(directory.member().to_owned(), |new| new.join("member"));
     let member_disk = Disk::examine(&member, needed_bytes)?;
-    let wal = directory.wal().canonicalize().ok();
+    let wal = resolve::canonical(directory.wal()).ok();
     let wal_disk = wal.and_then(|wal| Disk::examine(&wal, SEGMENT));
     // The disk of the WAL is only to blame if that of `member` has enough space.
     let member_fits = member_disk.free_bytes >= member_disk.needed_bytes;

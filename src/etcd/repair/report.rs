@@ -14,6 +14,7 @@ use crate::etcd::restore::Installed;
 use crate::fs::program::wal::WalOptions;
 use crate::host::command_line::CommandLine;
 use crate::host::file::new_file::{NewFile, PutError, Replace};
+use crate::host::file::resolve;
 use crate::host::file::side_file::backup_name;
 use crate::host::invocation::Reader;
 use crate::host::terminal::message::{Message, Note, NoteKind};
@@ -221,7 +222,7 @@ impl Reporter<'_> {
         ];
         let head = Message::outcome(self.head()).with_all(self.plan.losses());
         let mut text = Style::PLAIN.render(None, &head);
-        if let Ok(directory) = std::env::current_dir() {
+        if let Ok(directory) = resolve::working_directory() {
             let directory = directory.as_os_str().maybe_quote();
             text.push_str(&format!("note: boltfs ran in {directory}\n"));
         }

@@ -24,6 +24,7 @@ use crate::etcd::wal::{continuity, replay};
 use crate::fs::database::advice::for_path_error;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::file::resolve;
 use crate::host::terminal::message::Note;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
@@ -136,7 +137,7 @@ pub fn served_by_source(directory: &DataDir, plan: &Plan) -> i64 {
 /// `directory` is not a directory.
 pub fn locate(directory: &Path, wal_dir: Option<&Path>) -> Result<DataDir> {
     let shown = directory.maybe_quote();
-    let path = directory.canonicalize().or_else(|_| std::path::absolute(directory));
+    let path = resolve::canonical(directory).or_else(|_| resolve::absolute(directory));
     let path = path.map_err(|e| Failure::new(format!("{shown}: {e}"), for_path_error(&e)))?;
     if path.exists() && !path.is_dir() {
         let next = "give the data directory of etcd, or a new one";
@@ -314,7 +315,7 @@ impl Restore {
     }
 
     fn replaces_its_source(&self) -> bool {
-        let source = self.source.canonicalize().unwrap_or_default();
+        let source = resolve::canonical(&self.source).unwrap_or_default();
         let source = DataDir::find(&source).or_else(|| DataDir::of_database(&source));
         source.is_some() && source == DataDir::find(&self.directory)
     }

@@ -27,6 +27,7 @@ use crate::fs::program::wal::WalOptions;
 use crate::fs::recovery::warn_of_edits;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::file::resolve::is_same_file;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Progress;
 use crate::host::text::quote::Quotable;
@@ -290,7 +291,7 @@ pub(super) fn count_members_ahead(plan: &Plan) -> usize {
 /// in for a missing one, the restore replays it itself.
 fn wal_mode(source_dir: Option<&DataDir>, old_wal: Option<&DataDir>) -> WalMode {
     if let (Some(source_dir), Some(old_wal)) = (source_dir, old_wal)
-        && (!source_dir.has_wal() || is_same_path(source_dir.wal(), old_wal.wal()))
+        && (!source_dir.has_wal() || is_same_file(source_dir.wal(), old_wal.wal()))
     {
         return WalMode::Given;
     }
@@ -301,8 +302,8 @@ fn wal_mode(source_dir: Option<&DataDir>, old_wal: Option<&DataDir>) -> WalMode 
 pub(super) fn locate_wal(wal_path: &Path, target: &DataDir) -> Result<DataDir> {
     let has_segments = |wal: &Path| WalFiles::open(wal).map(|files| !files.is_empty());
     let directory = replaced::data_dir_at(wal_path);
-    let is_target = is_same_path(directory.member(), target.member()) && target.has_wal();
-    if is_target || is_same_path(wal_path, target.wal()) {
+    let is_target = is_same_file(directory.member(), target.member()) && target.has_wal();
+    if is_target || is_same_file(wal_path, target.wal()) {
         return Ok(target.clone());
     }
     if directory.has_wal() {
@@ -319,11 +320,6 @@ pub(super) fn locate_wal(wal_path: &Path, target: &DataDir) -> Result<DataDir> {
         format!("{} has no WAL", wal_path.maybe_quote()),
         "give --wal a data directory with member/wal, or the directory with the *.wal files",
     ))
-}
-
-/// Returns true if both paths exist, and lead to the same place.
-pub(super) fn is_same_path(one: &Path, other: &Path) -> bool {
-    one.canonicalize().is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
 }
 
 /// Returns the size of a snapshot without the hash at its end; `None` for any other database.

@@ -7,7 +7,7 @@ use super::owner::{CreatedDirectory, advise_chown};
 use super::replaced::{self, LaterWrites, ReplacedDirectory};
 use super::request::{Bump, Restore};
 use super::source::{
-    RestoreSource, count_members_ahead, damage_failure, is_same_path, len_without_hash, locate_wal,
+    RestoreSource, count_members_ahead, damage_failure, len_without_hash, locate_wal,
 };
 use super::write::{Installed, KeySummary, Purpose, explain, write_member};
 use crate::bolt::DbFile;
@@ -27,6 +27,7 @@ use crate::fs::copy;
 use crate::fs::database::OpenMode;
 use crate::fs::recovery::refuse_if_journal_exists;
 use crate::host::failure::{Failure, Result};
+use crate::host::file::resolve::is_same_file;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::Progress;
 use crate::host::text::plural;
@@ -329,7 +330,7 @@ impl Restore {
             let directory = &files.directory;
             let is_own_wal = |old_wal: &Path| {
                 locate_wal(old_wal, &target)
-                    .is_ok_and(|old_wal| is_same_path(old_wal.member(), directory.member()))
+                    .is_ok_and(|old_wal| is_same_file(old_wal.member(), directory.member()))
             };
             let is_last_state =
                 self.revision.is_none() && self.old_wal.as_deref().is_none_or(is_own_wal);

@@ -11,7 +11,7 @@ use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::meta::Member;
 use crate::etcd::repair::audit::LiveKeys;
 use crate::etcd::repair::state::{Recovered, read_back};
-use crate::fs::commit::errors::{kind_of, space_advice};
+use crate::fs::commit::errors::{kind_of, write_advice};
 use crate::host::failure::Failure;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::Progress;
@@ -120,7 +120,7 @@ pub fn explain(e: &CommitError, warnings: Vec<Note>) -> Failure {
             .with_all(warnings),
         CommitError::NotCommitted(why) => {
             let advice = match why {
-                Error::Io { source, .. } => space_advice(source),
+                Error::Io { source, .. } => write_advice(source),
                 _ => None,
             };
             Failure::new(why.to_string(), unchanged).with_all(advice).with_kind(kind_of(why))

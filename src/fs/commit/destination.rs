@@ -11,6 +11,7 @@ use crate::fs::recovery::journal_file::is_in_use;
 use crate::fs::recovery::journal_state;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::file::resolve;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
@@ -119,7 +120,7 @@ pub fn resolve_new(
     point: Option<&Path>,
 ) -> Result<PathBuf> {
     let shown = user_path.maybe_quote();
-    let absolute = std::path::absolute(user_path)
+    let absolute = resolve::absolute(user_path)
         .map_err(|e| Failure::new(format!("the {option} file {shown}: {e}"), "give a file"))?;
     let (Some(parent), Some(name)) = (absolute.parent(), absolute.file_name()) else {
         let what = format!("the {option} file {shown} is not a file name");
@@ -130,8 +131,7 @@ pub fn resolve_new(
         let what = format!("the {option} file {shown} cannot be created in {parent}: {e}");
         Failure::new(what, next)
     };
-    let directory = parent
-        .canonicalize()
+    let directory = resolve::canonical(parent)
         .map_err(|e| cannot_create(&e, "give a file in a directory that exists"))?;
     let path = directory.join(name);
 

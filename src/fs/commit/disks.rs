@@ -1,5 +1,5 @@
-//! Two [`Disk`] wrappers for commits: one keeps the writes of a dry run in memory, and one reports
-//! progress and can be cancelled.
+//! [`Disk`] wrappers: one keeps the writes of a dry run in memory, one reports progress and can be
+//! cancelled, and one refuses writes for which there is no room.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 
 use crate::bolt::{DbFile, Disk, Map};
 use crate::fs::store::Store;
+use crate::host::file::space::Room;
 use crate::host::terminal::progress::Phase;
 
 /// Granularity of the copy-on-write, in bytes.
@@ -183,6 +184,41 @@ impl<F: FnMut(u64, u64) -> io::Result<()> + Send> Disk for ProgressDisk<'_, F> {
 
     fn map(&self) -> io::Result<Map> {
         self.disk.map()
+    }
+}
+
+/// A new file that takes no more space than `room` has.
+pub struct LimitedDisk<'a> {
+    /// The file.
+    pub file: &'a DbFile,
+    /// The space that the file may take.
+    pub room: &'a Room,
+}
+
+impl Disk for LimitedDisk<'_> {
+    fn size(&self) -> io::Result<u64> {
+        self.file.size()
+    }
+
+    fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()> {
+        self.file.read_exact_at(buf, offset)
+    }
+
+    fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
+        self.room.take(buf.len() as u64)?;
+        self.file.write_all_at(buf, offset)
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.file.set_len(len)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.file.sync()
+    }
+
+    fn map(&self) -> io::Result<Map> {
+        self.file.map()
     }
 }
 

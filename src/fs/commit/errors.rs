@@ -7,6 +7,9 @@ use crate::bolt::{CommitError, Error};
 use crate::fs::store::Store;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind};
+use crate::host::file::new_file::OwnerLost;
+use crate::host::file::space::NoRoom;
+use crate::host::process::procfs;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
@@ -40,7 +43,7 @@ impl Store {
         let mut notes = match why {
             Error::LostEdit { .. } => vec![Note::hint(WRITE_AGAIN)],
             Error::Io { source, .. } if self.needs_other_disk(source) => self.full_disk_advice(),
-            Error::Io { source, .. } => space_advice(source).into_iter().collect(),
+            Error::Io { source, .. } => write_advice(source).into_iter().collect(),
             Error::Page { .. } => avoid_damage(),
             _ => Vec::new(),
         };
@@ -147,7 +150,7 @@ pub fn may_be_written(path: &Path, e: &CommitError) -> Failure {
     let is_panic = source.and_then(io::Error::get_ref).is_some_and(|why| why.is::<Panicked>());
     let disk_fails = !e.is_committed() && !is_panic;
     let first = source
-        .and_then(space_advice)
+        .and_then(write_advice)
         .or_else(|| disk_fails.then(|| Note::hint("its disk fails: copy the file to another one")));
     failure.with_all(first).with(check_advice(path)).with_kind(FailureKind::AfterCommit)
 }
@@ -155,6 +158,12 @@ pub fn may_be_written(path: &Path, e: &CommitError) -> Failure {
 /// Returns the error for a database that is no longer at its path.
 pub(in crate::fs) fn replaced_failure(path: &Path) -> Failure {
     let shown = path.maybe_quote();
+    if let Some((pid, _)) = procfs::split_root(path).filter(|&(pid, _)| !procfs::is_alive(pid)) {
+        let what = format!("{shown} cannot be reached, because process {pid} has ended");
+        return Failure::new(what, Note::fact("nothing was written to it")).with(Note::fact(
+            "on the host, the database and its journal are in the container's volume",
+        ));
+    }
     let what = match path.symlink_metadata() {
         Ok(_) => format!("another file was put in the place of {shown} while it was mounted"),
         Err(_) => format!("{shown} was moved or deleted while it was mounted"),
@@ -162,8 +171,16 @@ pub(in crate::fs) fn replaced_failure(path: &Path) -> Failure {
     Failure::new(what, Note::fact("nothing was written to it"))
 }
 
-/// Returns the advice for a file that could not grow; `None` for any other error.
-pub fn space_advice(e: &io::Error) -> Option<Note> {
+/// Returns the advice for a file that could not grow or get its owner; `None` for any other error.
+pub fn write_advice(e: &io::Error) -> Option<Note> {
+    if let Some(NoRoom::Reserved { .. }) = NoRoom::of(e) {
+        return Some(Note::hint(format!("{MAKE_ROOM}, or give up the reserve with --force")));
+    }
+    if e.get_ref().is_some_and(|cause| cause.is::<OwnerLost>()) {
+        let advice =
+            "run boltfs as that user, or as root with CAP_CHOWN; --force changes the owner";
+        return Some(Note::hint(advice));
+    }
     match e.kind() {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Some(Note::hint(MAKE_ROOM)),
         ErrorKind::FileTooLarge => Some(Note::hint("try again with a higher limit (ulimit -f)")),

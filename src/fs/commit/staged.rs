@@ -101,7 +101,7 @@ impl Store {
         }
 
         // The edit lock is still held when a panic is handled, so no edit can slip in.
-        catch_panic(|| self.write_and_survey(&committing))
+        catch_panic(|| self.write_and_survey(&committing, policy.union(self.policy)))
             .unwrap_or_else(|panic| Err(self.handle_panic(&panic, &committing)))
             .map(Some)
     }
@@ -121,12 +121,16 @@ impl Store {
         failure
     }
 
-    fn write_and_survey(&self, committing: &Committing<'_>) -> Result<CommitOutcome> {
+    fn write_and_survey(
+        &self,
+        committing: &Committing<'_>,
+        policy: CommitPolicy,
+    ) -> Result<CommitOutcome> {
         // The survey is only for the report, so it runs in parallel with the writer.
         let survey = || self.survey(committing.snapshot());
         thread::scope(|scope| {
             let surveyor = thread::Builder::new().spawn_scoped(scope, survey);
-            let outcome = self.write(committing);
+            let outcome = self.write(committing, policy);
             let CommitNotes { notes, has_unsafe_edit, stats_since_last_commit } = match surveyor {
                 Ok(surveyor) => surveyor
                     .join()
@@ -152,7 +156,7 @@ impl Store {
         })
     }
 
-    fn write(&self, committing: &Committing<'_>) -> Result<CommitOutcome> {
+    fn write(&self, committing: &Committing<'_>, policy: CommitPolicy) -> Result<CommitOutcome> {
         let mut written = self.written.lock();
         if let Some(failure) = &written.unknown {
             return Err(failure.clone());
@@ -170,7 +174,7 @@ impl Store {
         let (result, undo_draft) = if self.destination == Destination::DryRun {
             (self.dry_run(&written), None)
         } else if self.writes_new_file() {
-            (self.write_new_file(&mut written, committing), None)
+            (self.write_new_file(&mut written, committing, policy), None)
         } else {
             self.drafting_undo_record(&written, committing, |on_pages_written| {
                 self.write_in_place(&written, committing, on_pages_written)
@@ -245,6 +249,7 @@ impl Store {
         &self,
         written: &mut CommitState,
         committing: &Committing<'_>,
+        policy: CommitPolicy,
     ) -> Result<Committed, CommitError> {
         if let Some(commit_target) = &self.commit_target {
             let (committed, file) = commit_target.write(self, written, committing)?;
@@ -252,7 +257,7 @@ impl Store {
             return Ok(committed);
         }
         let placement = if self.destination.writes_database() || written.file.is_some() {
-            Placement::OverSource
+            Placement::OverSource { force: policy.force }
         } else {
             Placement::NewName
         };

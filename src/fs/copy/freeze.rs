@@ -1,10 +1,20 @@
-//! Finds and pauses the processes that hold the lock of a database, for `snapshot --freeze`.
+//! Copies a database with a pause of its application, for `snapshot --freeze`.
+//!
+//! The file is copied while the application runs. During the pause it is only read once more: the
+//! blocks that have changed are kept in memory, and are written after the pause. So the pause does
+//! not depend on the destination, and a thread of its own ends the pause at the time limit.
+//!
+//! The pause only helps the copy to succeed. The proof is that no commit has ended during the last
+//! read, which is as true of a process that was not stopped.
 
+use std::io;
 use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::bolt::DbFile;
+use super::mirror::{self, Mirror, Sink};
+use crate::bolt::live::RawMetas;
+use crate::bolt::{DbFile, Error};
 use crate::host::failure::{Failure, Result};
 use crate::host::file::lock;
 use crate::host::process::freeze::Frozen;
@@ -14,15 +24,30 @@ use crate::host::text::quote::Quotable;
 /// Delay between two checks for the holder of a lock.
 const RETRY_AFTER: Duration = Duration::from_millis(5);
 
+/// The number of changed bytes below which another read before the pause saves little memory.
+const FEW_CHANGES: usize = 16 << 20;
+
+/// The number of changed bytes that are kept in memory at most.
+const MAX_CHANGES: usize = 1 << 30;
+
 /// The PIDs of the processes that write to a database.
 #[derive(Default)]
 pub(super) struct Holders(Vec<u32>);
 
-/// Processes that are stopped until this value is dropped.
-pub(super) struct Pause {
-    names: String,
-    frozen: Frozen,
+/// The result of [`Holders::copy`].
+pub(super) enum Paused {
+    /// The copy holds one transaction, in a file of `len` bytes. `how` describes the pause.
+    Copied { len: u64, how: String },
+    /// The pause has not sufficed. The copy has pages of several transactions.
+    TooShort,
+    /// No process was stopped, or another one has committed. The copy is as after `TooShort`.
+    NoEffect,
+    /// A process cannot be stopped.
+    Refused(Failure),
 }
+
+/// Reads the meta pages of the database.
+pub(super) type ReadMetas<'a> = dyn Fn() -> Result<RawMetas, Error> + 'a;
 
 impl Holders {
     /// Finds the holders of the lock of `file`. boltfs mounts are left out: they write only when
@@ -43,30 +68,90 @@ impl Holders {
         }
     }
 
-    /// Stops the processes. Returns `None` if none is alive.
-    pub fn freeze(&self) -> Result<Option<Pause>> {
-        let holders: Vec<_> = self.0.iter().copied().filter(|&pid| procfs::is_alive(pid)).collect();
-        if holders.is_empty() {
-            return Ok(None);
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Passes the content of `file` to `sink`, and pauses the processes once, for at most `limit`.
+    pub fn copy(
+        &self,
+        file: &DbFile,
+        read_metas: &ReadMetas<'_>,
+        limit: Duration,
+        sink: &mut Sink<'_>,
+    ) -> Result<Paused, Error> {
+        let mut mirror = Mirror::default();
+        catch_up(file, &mut mirror, read_metas, sink)?;
+        if !file.is_in_place().unwrap_or(true) {
+            return Ok(Paused::NoEffect);
         }
-        let labels = holders.iter().map(|&pid| format!("{} (pid {pid})", procfs::name(pid)));
+
+        let pids: Vec<_> = self.0.iter().copied().filter(|&pid| procfs::is_alive(pid)).collect();
+        let labels = pids.iter().map(|&pid| format!("{} (pid {pid})", procfs::name(pid)));
         let names = labels.collect::<Vec<_>>().join(", ");
-        match Frozen::new(&holders) {
-            Ok(frozen) => Ok(Some(Pause { names, frozen })),
-            Err(_) if !holders.iter().any(|&pid| procfs::is_alive(pid)) => Ok(None),
+        let frozen = match Frozen::new(&pids, limit) {
+            _ if !pids.iter().any(|&pid| procfs::is_alive(pid)) => return Ok(Paused::NoEffect),
+            Ok(frozen) => frozen,
+            Err(e) if e.kind() == io::ErrorKind::TimedOut => return Ok(Paused::TooShort),
             Err(e) => {
                 let what = format!("{names} cannot be stopped: {e}");
-                Err(Failure::new(what, advice_for_unstoppable()))
+                return Ok(Paused::Refused(Failure::new(what, advice_for_unstoppable())));
             }
+        };
+
+        let metas = read_metas()?;
+        let mut changes = Vec::new();
+        let mut changed_bytes = 0;
+        let mut is_too_short = false;
+        let read = mirror::read_all(file.file(), &mut |offset, bytes| {
+            is_too_short = changed_bytes > MAX_CHANGES || frozen.has_expired();
+            if is_too_short {
+                // Ends the read.
+                return Err(Error::io("compare", io::ErrorKind::TimedOut.into()));
+            }
+            mirror.update(offset, bytes, &mut |offset, run| {
+                changed_bytes += run.len();
+                changes.push((offset, run.to_vec()));
+                Ok(())
+            })
+        });
+        let has_no_commit = read_metas()? == metas;
+        let seconds = frozen.end().as_secs_f64();
+
+        if is_too_short {
+            return Ok(Paused::TooShort);
         }
+        let len = read?;
+        if !has_no_commit {
+            return Ok(Paused::NoEffect);
+        }
+        changes.iter().try_for_each(|(offset, run)| sink(*offset, run))?;
+        let how = format!("{names} was stopped for {seconds:.2} s, and has resumed");
+        Ok(Paused::Copied { len, how })
     }
 }
 
-impl Pause {
-    /// Resumes the processes, and describes the pause.
-    pub fn end(self) -> String {
-        let seconds = self.frozen.elapsed().as_secs_f64();
-        format!("{} was stopped for {seconds:.2} s, and has resumed", self.names)
+/// Copies `file` while its application runs. Repeats that with the changed blocks, as long as each
+/// read halves them, so that few are left to the pause.
+fn catch_up(
+    file: &DbFile,
+    mirror: &mut Mirror,
+    read_metas: &ReadMetas<'_>,
+    sink: &mut Sink<'_>,
+) -> Result<(), Error> {
+    let mut previous = usize::MAX;
+    loop {
+        let metas = read_metas()?;
+        let mut changed = 0;
+        let mut count = |offset, run: &[u8]| {
+            changed += run.len();
+            sink(offset, run)
+        };
+        mirror::read_all(file.file(), &mut |at, bytes| mirror.update(at, bytes, &mut count))?;
+        if changed <= FEW_CHANGES || changed > previous / 2 || read_metas()? == metas {
+            return Ok(());
+        }
+        previous = changed;
     }
 }
 

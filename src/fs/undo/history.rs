@@ -14,6 +14,7 @@ use std::time::UNIX_EPOCH;
 use super::directory::{self, Anchor, RecordFile, RecordName, Stage};
 use crate::bolt::meta::fnv1a;
 use crate::bolt::{Map, OpenOptions, Snapshot};
+use crate::host::file::resolve;
 
 /// The reason why a record may not belong to a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,7 +46,7 @@ impl History {
     }
 
     pub(super) fn among(all: &[RecordFile], path: &Path) -> io::Result<History> {
-        let canonical = path.canonicalize()?;
+        let canonical = resolve::canonical(path)?;
         let file = identity(&canonical)?;
         let path = fnv1a(canonical.as_os_str().as_encoded_bytes());
         let records = all.iter().filter(|r| r.name.path == path || r.name.file == file);
@@ -129,7 +130,7 @@ impl History {
         if self.own().next().is_none() {
             return Ok(());
         }
-        let file = identity(&compacted.canonicalize()?)?;
+        let file = identity(&resolve::canonical(compacted)?)?;
         let state = Snapshot::open(Map::of(&File::open(compacted)?)?, OpenOptions::default());
         let anchor = anchor_of(&state.map_err(io::Error::other)?);
         for record in self.own() {

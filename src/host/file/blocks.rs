@@ -35,14 +35,54 @@ pub(super) fn copy_range(mut from: &File, mut to: &File, start: u64, end: u64) -
     Ok(())
 }
 
+/// Opens `file` again, for reads that bypass the page cache. They must be aligned to 4 KiB.
+///
+/// # Errors
+/// The file cannot be opened.
+#[cfg(target_os = "linux")]
+pub fn open_uncached(file: &File) -> io::Result<File> {
+    use rustix::fs::{Advice, OFlags, fadvise, fcntl_getfl, fcntl_setfl};
+
+    let file = reopen(file)?;
+    if fcntl_setfl(&file, fcntl_getfl(&file)? | OFlags::DIRECT).is_err() {
+        fadvise(&file, 0, None, Advice::DontNeed)?;
+    }
+    Ok(file)
+}
+
+/// Only Linux has `O_DIRECT`.
+///
+/// # Errors
+/// The file cannot be opened.
+#[cfg(not(target_os = "linux"))]
+pub fn open_uncached(file: &File) -> io::Result<File> {
+    reopen(file)
+}
+
 /// Reflinks all blocks of `from` into `to`. Returns `false` if the file system cannot do that.
 #[cfg(target_os = "linux")]
-pub fn share_blocks(to: &File, from: &File) -> bool {
+pub(super) fn share_blocks(to: &File, from: &File) -> bool {
     rustix::fs::ioctl_ficlone(to, from).is_ok()
 }
 
 /// Only Linux shares the blocks of files that are open.
 #[cfg(not(target_os = "linux"))]
-pub fn share_blocks(_to: &File, _from: &File) -> bool {
+pub(super) fn share_blocks(_to: &File, _from: &File) -> bool {
     false
+}
+
+/// Reopens the file with an offset of its own, even if it was unlinked.
+#[cfg(target_os = "linux")]
+pub(super) fn reopen(file: &File) -> io::Result<File> {
+    match File::open(crate::host::process::procfs::path_of_descriptor(file)) {
+        // Without /proc, duplicate the descriptor. Only one thread uses the shared offset.
+        Err(e) if e.kind() == io::ErrorKind::NotFound => file.try_clone(),
+        opened => opened,
+    }
+}
+
+/// Duplicates the descriptor. The offset is shared, and only one thread uses it.
+#[cfg(not(target_os = "linux"))]
+pub(super) fn reopen(file: &File) -> io::Result<File> {
+    file.try_clone()
 }

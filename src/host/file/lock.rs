@@ -9,6 +9,7 @@ use rustix::fs::{Mode, OFlags, major, minor};
 
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
+use crate::host::file::resolve;
 use crate::host::invocation;
 use crate::host::mount::mountinfo::{self, Mount};
 #[cfg(mounts)]
@@ -325,6 +326,11 @@ impl InUse {
         } else {
             let holder = if let [process] = processes { &process.name } else { "that process" };
             notes.push(Note::hint(format!("stop {holder} first{or_wait}")));
+            if procfs::split_root(&self.path).is_some() {
+                notes.push(Note::fact(
+                    "a path in /proc ends with its process: then give the volume's path on the host",
+                ));
+            }
             // A command that takes `--snapshot` is told to use that.
             if !CommandLine::again().flag("--snapshot").is_valid() {
                 if invocation::current().is_some_and(|typed| typed.mount_point.is_some()) {
@@ -389,7 +395,7 @@ impl LockedFile {
         let path = file.path();
         LockedFile {
             lock_id: lock_id(file.file()).unwrap_or_default(),
-            path: path.canonicalize().unwrap_or_else(|_| path.to_owned()),
+            path: resolve::canonical_or_same(path),
         }
     }
 }
@@ -399,8 +405,13 @@ impl LockedFile {
 fn lock_id(file: &File) -> Option<String> {
     let status = rustix::fs::fstat(file).ok()?;
     let mount = procfs::mount_of(file).and_then(|id| {
-        let table = mountinfo::table().ok()?;
-        table.into_iter().find(|mount| mount.id == id)
+        let is_it = |mount: &Mount| mount.id == id;
+        // The mount of a file in a container is only in the table of that container.
+        let in_container = || {
+            let lockers = procfs::exclusive_lockers().into_iter();
+            lockers.filter_map(|pid| mountinfo::of_process(pid).ok()).flatten().find(is_it)
+        };
+        mountinfo::table().ok()?.into_iter().find(is_it).or_else(in_container)
     });
     let (major, minor) = match mount {
         Some(Mount { device, .. }) => (device.major, device.minor),

@@ -13,7 +13,8 @@ use rustix::fs::{AtFlags, CWD, OFlags, RenameFlags};
 use rustix::io::Errno;
 
 use super::{side_file, xattr};
-use crate::host::file::blocks::{copy_range, next_data, share_blocks};
+use crate::host::file::blocks::{copy_range, next_data, reopen, share_blocks};
+use crate::host::file::resolve::file_id;
 use crate::host::file::xattr::POSIX_ACL;
 use crate::host::process::procfs::path_of_descriptor;
 use crate::host::text::quote::Quotable;
@@ -47,6 +48,16 @@ pub enum PutError {
     NotNamed(io::Error),
     /// The file has its name, but the directory could not be synced: a power cut may undo that.
     NotDurable(io::Error),
+}
+
+/// The owner and group that a new file could not be given. The source of an [`io::Error`].
+#[derive(Debug, thiserror::Error)]
+#[error("it belongs to {uid}:{gid}, and this process may not give a new file that owner")]
+pub struct OwnerLost {
+    /// The user ID.
+    pub uid: u32,
+    /// The group ID.
+    pub gid: u32,
 }
 
 impl NewFile {
@@ -101,16 +112,33 @@ impl NewFile {
         }
         let len = source.metadata()?.len();
         self.file.set_len(len)?;
+        self.while_syncing(len, on_progress, |on_progress| self.take(source, 0..len, on_progress))?
+    }
+
+    /// Runs `write`, which writes about `len` bytes to the file and reports its progress. The disk
+    /// writes one part while the next is copied, so the last sync has little to do.
+    ///
+    /// # Errors
+    /// A sync has failed.
+    pub fn while_syncing<T>(
+        &self,
+        len: u64,
+        on_progress: &mut dyn FnMut(u64, u64),
+        write: impl FnOnce(&mut dyn FnMut(u64, u64)) -> T,
+    ) -> io::Result<T> {
         if len <= PROGRESS_STEP {
-            return self.take(source, 0..len, on_progress);
+            return Ok(write(on_progress));
         }
-        // The disk writes one part while the next is copied, so the last sync has little to do.
         thread::scope(|scope| {
             let (part_done, parts) = mpsc::sync_channel(1);
             let sync_parts = move || parts.iter().try_for_each(|()| self.file.sync_data());
             let syncer = thread::Builder::new().spawn_scoped(scope, sync_parts);
-            let copied = self.take(source, 0..len, &mut |done, total| {
-                let _ = part_done.try_send(());
+            let mut next_part = PROGRESS_STEP;
+            let written = write(&mut |done, total| {
+                if done >= next_part {
+                    next_part = done.saturating_add(PROGRESS_STEP);
+                    let _ = part_done.try_send(());
+                }
                 on_progress(done, total);
             });
             drop(part_done);
@@ -119,7 +147,7 @@ impl NewFile {
                 Ok(syncer) => syncer.join().unwrap_or_else(|panic| resume_unwind(panic)),
                 Err(_) => Ok(()),
             };
-            copied.and(synced)
+            synced.map(|()| written)
         })
     }
 
@@ -172,6 +200,21 @@ impl NewFile {
             mode &= 0o700;
         }
         self.file.set_permissions(fs::Permissions::from_mode(mode))
+    }
+
+    /// Verifies that everybody who could open `model` as its owner or through its group can open
+    /// this file, after [`copy_permissions_from`](Self::copy_permissions_from).
+    ///
+    /// # Errors
+    /// [`OwnerLost`]; any I/O error.
+    pub fn verify_same_owner(&self, model: &File) -> io::Result<()> {
+        let (own, model) = (self.file.metadata()?, model.metadata()?);
+        let group_has_more = (model.mode() >> 3) & !model.mode() & 0o7 != 0;
+        if own.uid() == model.uid() && (own.gid() == model.gid() || !group_has_more) {
+            return Ok(());
+        }
+        let lost = OwnerLost { uid: model.uid(), gid: model.gid() };
+        Err(io::Error::new(io::ErrorKind::PermissionDenied, lost))
     }
 
     /// Names the file as a copy of `source`, with its owner, permissions and modification time. No
@@ -283,11 +326,6 @@ fn replace(old: &File, destination: &Path, new: &Path) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::AlreadyExists, what))
 }
 
-/// Returns the device and inode number, which identify a file.
-fn file_id(metadata: &fs::Metadata) -> (u64, u64) {
-    (metadata.dev(), metadata.ino())
-}
-
 /// Creates the directory `partial`, which is renamed when it is complete. A leftover of a killed
 /// process is removed first. The directory is locked as long as the returned file is open.
 ///
@@ -339,22 +377,6 @@ fn create_unnamed(directory: &Path) -> io::Result<Option<File>> {
 #[cfg(not(target_os = "linux"))]
 fn create_unnamed(_directory: &Path) -> io::Result<Option<File>> {
     Ok(None)
-}
-
-/// Reopens the file with an offset of its own, even if it was unlinked.
-#[cfg(target_os = "linux")]
-fn reopen(file: &File) -> io::Result<File> {
-    match File::open(path_of_descriptor(file)) {
-        // Without /proc, duplicate the descriptor. Only one thread uses the shared offset.
-        Err(e) if e.kind() == io::ErrorKind::NotFound => file.try_clone(),
-        opened => opened,
-    }
-}
-
-/// Duplicates the descriptor. The offset is shared, and only one thread uses it.
-#[cfg(not(target_os = "linux"))]
-fn reopen(file: &File) -> io::Result<File> {
-    file.try_clone()
 }
 
 /// Creates and locks the file `hidden`, so that no other process removes it as a leftover.

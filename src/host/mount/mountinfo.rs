@@ -9,11 +9,10 @@ use std::path::{Component, Path, PathBuf};
 
 use rustix::io::Errno;
 
+use crate::host::file::resolve::{MAX_SYMLINKS, follow_links, is_foreign_link, working_directory};
+
 /// The file system type of boltfs mounts, also of those made by root.
 pub const FSTYPE: &str = "fuse.boltfs";
-
-/// The number of symbolic links that the kernel follows in one path.
-const MAX_SYMLINKS: usize = 40;
 
 /// The device number that identifies a file system while it is mounted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -180,16 +179,18 @@ pub fn resolve(path: &Path) -> io::Result<PathBuf> {
     let mut path = path.to_path_buf();
     for _ in 0..MAX_SYMLINKS {
         let Some(Component::Normal(name)) = path.components().next_back() else {
-            return path.canonicalize();
+            return follow_links(&path);
         };
         let parent = match path.parent() {
             Some(parent) if !parent.as_os_str().is_empty() => parent,
             _ => Path::new("."),
         };
-        let resolved = parent.canonicalize()?.join(name);
+        let resolved = follow_links(parent)?.join(name);
         match fs::read_link(&resolved) {
-            Ok(target) => path = resolved.parent().unwrap_or(Path::new("/")).join(target),
-            Err(_) => return Ok(resolved),
+            Ok(target) if !is_foreign_link(&resolved, &target) => {
+                path = resolved.parent().unwrap_or(Path::new("/")).join(target);
+            }
+            _ => return Ok(resolved),
         }
     }
     Err(Errno::LOOP.into())
@@ -210,7 +211,7 @@ pub enum PathLocation {
 /// # Errors
 /// The path cannot be resolved.
 pub fn locate(path: &Path, table: &[Mount]) -> io::Result<PathLocation> {
-    let start = if path.is_absolute() { PathBuf::from("/") } else { std::env::current_dir()? };
+    let start = if path.is_absolute() { PathBuf::from("/") } else { working_directory()? };
     let to_os_string = |part: Component<'_>| part.as_os_str().to_owned();
     // A stack of the components that remain to be resolved: the next one is last.
     let mut remaining_parts: Vec<OsString> = path.components().rev().map(to_os_string).collect();
@@ -230,6 +231,11 @@ pub fn locate(path: &Path, table: &[Mount]) -> io::Result<PathLocation> {
             continue;
         }
         match fs::read_link(&current_path) {
+            // The table has no mounts of another namespace.
+            Ok(target) if is_foreign_link(&current_path, &target) => {
+                current_path.extend(remaining_parts.iter().rev());
+                return Ok(PathLocation::Elsewhere(current_path));
+            }
             Ok(target) => {
                 link_count += 1;
                 if link_count > MAX_SYMLINKS {

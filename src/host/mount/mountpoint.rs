@@ -12,7 +12,7 @@ use rustix::io::Errno;
 use super::{mountinfo, stuck};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
-use crate::host::process::procfs::path_of_descriptor;
+use crate::host::process::procfs::{self, path_of_descriptor};
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
@@ -26,6 +26,12 @@ use crate::host::text::quote::Quotable;
 pub fn check(requested: &Path, database: &Path) -> Result<MountPoint> {
     let shown = requested.maybe_quote();
     let point = mountinfo::resolve(requested).map_err(|e| unusable_failure(requested, &e))?;
+    if procfs::split_root(&point).is_some() {
+        return Err(Failure::new(
+            format!("{shown} is in a container, and cannot be mounted on from outside"),
+            "mount on a directory of the host; the database may stay in the container",
+        ));
+    }
     let mount_point = MountPoint::hold(&point).map_err(|e| unusable_failure(requested, &e))?;
     verify_free(requested, &point)?;
     // Use the descriptor: the path may lead elsewhere by now.

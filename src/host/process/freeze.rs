@@ -1,9 +1,11 @@
 //! Pauses other processes for `--freeze`, and always resumes them.
 //!
-//! The processes are stopped with ptrace(2), as by a debugger. So the kernel resumes them when this
-//! process exits, even if it is killed.
+//! The processes are stopped with ptrace(2), as by a debugger, from a thread that does nothing else.
+//! That thread ends at the time limit, whatever the others wait for. The kernel resumes the
+//! processes when their tracer ends, even if this process is killed.
 
-use std::marker::PhantomData;
+use std::sync::mpsc::{self, Sender};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use std::{fs, io, thread};
 
@@ -16,21 +18,19 @@ use nix::unistd::Pid;
 
 use super::procfs;
 
-/// How long a process may take to stop: a system call that waits for a disk ends first.
-const STOP_TIMEOUT: Duration = Duration::from_secs(30);
-
 /// The interval of polling for a stopped thread.
 const POLL_INTERVAL: Duration = Duration::from_micros(200);
 
-/// Paused processes. They resume on drop.
+/// Paused processes. They resume on drop, or at the time limit.
 pub struct Frozen {
-    threads: Vec<Stopped>,
-    paused_at: Instant,
+    /// Dropping the sender ends the pause. The thread returns the length of the pause.
+    tracer: Option<(Sender<()>, JoinHandle<Duration>)>,
     /// SIGTSTP (Ctrl-Z) was not blocked before.
     unblock_on_drop: bool,
-    /// Only the tracing thread can resume them.
-    _same_thread: PhantomData<*const ()>,
 }
+
+/// The threads that the current thread has stopped. They resume on drop.
+struct Tracees(Vec<Stopped>);
 
 /// A stopped thread.
 struct Stopped {
@@ -40,33 +40,67 @@ struct Stopped {
 }
 
 impl Frozen {
-    /// Stops these processes. When this returns, none of their threads runs.
+    /// Stops these processes for at most `limit`. When this returns, none of their threads runs.
     ///
     /// # Errors
-    /// A process could not be stopped. All resume, at the latest when this process exits.
-    pub fn new(pids: &[u32]) -> io::Result<Frozen> {
+    /// A process could not be stopped; [`io::ErrorKind::TimedOut`] if it was too slow. All resume.
+    pub fn new(pids: &[u32], limit: Duration) -> io::Result<Frozen> {
         // If Ctrl-Z stopped this process, the others would stay paused as well.
-        let stop = SigSet::from(Signal::SIGTSTP);
-        let old_mask = stop.thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
-        let mut frozen = Frozen {
-            threads: Vec::new(),
-            paused_at: Instant::now(),
-            unblock_on_drop: !old_mask.contains(Signal::SIGTSTP),
-            _same_thread: PhantomData,
+        let old_mask = SigSet::from(Signal::SIGTSTP).thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
+        let unblock_on_drop = !old_mask.contains(Signal::SIGTSTP);
+        let mut frozen = Frozen { tracer: None, unblock_on_drop };
+
+        let (report, stopped) = mpsc::channel();
+        let (end, ended) = mpsc::channel::<()>();
+        let pids = pids.to_vec();
+        let trace = move || {
+            let started = Instant::now();
+            let remaining = || limit.saturating_sub(started.elapsed());
+            let mut tracees = Tracees(Vec::new());
+            let result = pids.iter().try_for_each(|&pid| tracees.stop(pid, &remaining));
+            let has_stopped = result.is_ok();
+            if report.send(result).is_ok() && has_stopped {
+                let _ = ended.recv_timeout(remaining());
+            }
+            drop(tracees);
+            started.elapsed()
         };
-        for &pid in pids {
-            frozen.stop(pid)?;
-        }
+        frozen.tracer = Some((end, thread::Builder::new().name("freeze".to_owned()).spawn(trace)?));
+        stopped.recv().map_err(io::Error::other)??;
         Ok(frozen)
     }
 
-    /// Returns how long the processes have been paused.
-    pub fn elapsed(&self) -> Duration {
-        self.paused_at.elapsed()
+    /// Returns true if the time limit has ended the pause.
+    pub fn has_expired(&self) -> bool {
+        self.tracer.as_ref().is_none_or(|(_, thread)| thread.is_finished())
     }
 
-    fn stop(&mut self, pid: u32) -> io::Result<()> {
-        let deadline = Instant::now() + STOP_TIMEOUT;
+    /// Resumes the processes. Returns how long they were paused.
+    pub fn end(mut self) -> Duration {
+        self.resume()
+    }
+
+    fn resume(&mut self) -> Duration {
+        let Some((end, thread)) = self.tracer.take() else {
+            return Duration::ZERO;
+        };
+        drop(end);
+        thread.join().unwrap_or_default()
+    }
+}
+
+impl Drop for Frozen {
+    fn drop(&mut self) {
+        self.resume();
+        if self.unblock_on_drop {
+            let _ = SigSet::from(Signal::SIGTSTP).thread_unblock();
+        }
+    }
+}
+
+impl Tracees {
+    /// Stops all threads of a process, in the `remaining` time.
+    fn stop(&mut self, pid: u32, remaining: &dyn Fn() -> Duration) -> io::Result<()> {
         let mut known_threads = Vec::new();
         loop {
             // A thread that still runs can start another one.
@@ -82,8 +116,8 @@ impl Frozen {
                 }
             }
             for thread in stopping_threads {
-                if let Some(stopped) = await_stop(pid, thread, deadline)? {
-                    self.threads.push(stopped);
+                if let Some(stopped) = await_stop(thread, remaining)? {
+                    self.0.push(stopped);
                 }
             }
             known_threads.extend(new_threads);
@@ -91,13 +125,10 @@ impl Frozen {
     }
 }
 
-impl Drop for Frozen {
+impl Drop for Tracees {
     fn drop(&mut self) {
-        for Stopped { thread, signal } in &self.threads {
+        for Stopped { thread, signal } in &self.0 {
             let _ = ptrace::detach(*thread, *signal);
-        }
-        if self.unblock_on_drop {
-            let _ = SigSet::from(Signal::SIGTSTP).thread_unblock();
         }
     }
 }
@@ -131,15 +162,14 @@ fn has_ended(thread: Pid) -> bool {
     procfs::is_ending(thread) || !procfs::is_alive(thread)
 }
 
-/// Waits until a thread has stopped; `None` if it has ended.
-fn await_stop(pid: u32, thread: Pid, deadline: Instant) -> io::Result<Option<Stopped>> {
+/// Waits until a thread has stopped; `None` if it has ended. A system call that waits for a disk
+/// ends first.
+fn await_stop(thread: Pid, remaining: &dyn Fn() -> Duration) -> io::Result<Option<Stopped>> {
     let flags = WaitPidFlag::__WALL | WaitPidFlag::WNOHANG;
     loop {
         let signal = match waitpid(thread, Some(flags)) {
-            Ok(WaitStatus::StillAlive) if Instant::now() > deadline => {
-                let name = procfs::name(pid);
-                let what = format!("{name} (pid {pid}) does not stop");
-                return Err(io::Error::other(what));
+            Ok(WaitStatus::StillAlive) if remaining().is_zero() => {
+                return Err(io::ErrorKind::TimedOut.into());
             }
             Ok(WaitStatus::StillAlive) => {
                 thread::sleep(POLL_INTERVAL);
@@ -156,7 +186,7 @@ fn await_stop(pid: u32, thread: Pid, deadline: Instant) -> io::Result<Option<Sto
 
 #[cfg(test)]
 mod tests {
-    use std::process::Command;
+    use std::process::{Command, Stdio};
 
     use super::*;
 
@@ -168,8 +198,21 @@ mod tests {
         let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;
         nix::sys::wait::waitid(nix::sys::wait::Id::Pid(pid), flags).unwrap();
         assert_eq!(ptrace::seize(pid, ptrace::Options::empty()), Err(Errno::EPERM));
-        let frozen = Frozen::new(&[child.id()]).map(|frozen| frozen.threads.len());
-        assert_eq!(frozen.unwrap(), 0);
+        Frozen::new(&[child.id()], Duration::MAX).unwrap();
         child.wait().unwrap();
+    }
+
+    #[test]
+    fn the_time_limit_resumes_a_process_while_the_caller_waits_for_it() {
+        let mut child = Command::new("cat").stdin(Stdio::piped()).spawn().unwrap();
+        // On a busy machine the limit can end the pause before it has begun.
+        let frozen = Frozen::new(&[child.id()], Duration::from_millis(200));
+        assert!(!frozen.as_ref().is_err_and(|e| e.kind() != io::ErrorKind::TimedOut));
+        // `cat` can exit only when it runs again.
+        drop(child.stdin.take());
+        while frozen.as_ref().is_ok_and(|frozen| !frozen.has_expired()) {
+            thread::sleep(POLL_INTERVAL);
+        }
+        assert!(child.wait().unwrap().success());
     }
 }

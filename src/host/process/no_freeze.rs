@@ -11,12 +11,17 @@ impl Frozen {
     ///
     /// # Errors
     /// Always.
-    pub fn new(_pids: &[u32]) -> io::Result<Frozen> {
+    pub fn new(_pids: &[u32], _limit: Duration) -> io::Result<Frozen> {
         Err(io::Error::other("boltfs can do that only on Linux"))
     }
 
-    /// Returns how long the processes have been paused.
-    pub fn elapsed(&self) -> Duration {
+    /// Returns true if the time limit has ended the pause.
+    pub fn has_expired(&self) -> bool {
         match *self {}
+    }
+
+    /// Returns how long the processes were paused.
+    pub fn end(self) -> Duration {
+        match self {}
     }
 }

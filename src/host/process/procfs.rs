@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::Signal;
 
-use crate::host::mount::mountinfo::Mount;
 use crate::host::text::visible::line;
 
 /// The hidden first argument of the process that asks a mount for its identity.
@@ -114,10 +113,10 @@ pub struct Serving {
     pub stopped: bool,
 }
 
-/// Guesses the daemon of `mount`, among the processes that have its database and `/dev/fuse` open;
+/// Guesses the daemon of a mount, among the processes that have its `database` and `/dev/fuse` open;
 /// a stopped one is preferred. For messages only: it may serve another mount of the same database.
-pub fn serving(mount: &Mount) -> Option<Serving> {
-    let serves = |&pid: &u32| has_open(pid, &mount.source) && serves_fuse(pid);
+pub fn serving(database: &Path) -> Option<Serving> {
+    let serves = |&pid: &u32| has_open(pid, database) && serves_fuse(pid);
     other_pids()
         .into_iter()
         .filter(serves)
@@ -132,6 +131,8 @@ pub fn serves_fuse(pid: u32) -> bool {
 
 /// Returns true if the process has the file at `path` open. Touches no file.
 pub(in crate::host) fn has_open(pid: u32, path: &Path) -> bool {
+    // A link shows the path that the file has in its own mount namespace.
+    let path = split_root(path).map_or(path.to_owned(), |(_, inside)| inside);
     let points_to_path = |(_, link): (_, PathBuf)| fs::read_link(link).is_ok_and(|to| to == path);
     descriptors(pid).into_iter().any(points_to_path)
 }
@@ -214,6 +215,13 @@ pub fn exclusive_lockers() -> BTreeSet<u32> {
 /// Returns a path to the file that the process sees at the absolute `path`.
 pub fn path_in_root(pid: u32, path: &Path) -> PathBuf {
     Path::new(&format!("/proc/{pid}/root")).join(path.strip_prefix("/").unwrap_or(path))
+}
+
+/// Splits a result of [`path_in_root`] into the PID and the path that the process sees.
+pub fn split_root(path: &Path) -> Option<(u32, PathBuf)> {
+    let mut components = path.strip_prefix("/proc").ok()?.components();
+    let pid = components.next()?.as_os_str().to_str()?.parse().ok()?;
+    Some((pid, Path::new("/").join(components.as_path().strip_prefix("root").ok()?)))
 }
 
 /// Returns true if the process is in the mount namespace of this one.

@@ -130,7 +130,7 @@ pub fn slow_work_notice(database: &Path) -> String {
 /// of giving up.
 pub fn unanswered(mount: &Mount, then: &str) -> Message {
     let point = mount.point.maybe_quote();
-    let notice = match procfs::serving(mount) {
+    let notice = match procfs::serving(&mount.source) {
         Some(procfs::Serving { pid, stopped: true }) => Message::outcome(format!(
             "waiting for boltfs (pid {pid}), which serves {point} and is stopped"
         ))

@@ -217,7 +217,7 @@ pub fn remove_all(store: &Store, entry: PathEntry) -> vfs::Result<()> {
 pub fn open_without_symlinks(path: &Path) -> Result<File> {
     let flags = OFlags::NOFOLLOW | OFlags::CLOEXEC;
     #[cfg(target_os = "linux")]
-    let opened = match openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS) {
+    let opened = match open_below_root(path, flags) {
         // Linux before 5.6, or a seccomp filter that blocks openat2.
         Err(Errno::NOSYS | Errno::PERM) => rustix::fs::open(path, flags, Mode::empty()),
         opened => opened,
@@ -225,6 +225,17 @@ pub fn open_without_symlinks(path: &Path) -> Result<File> {
     #[cfg(not(target_os = "linux"))]
     let opened = rustix::fs::open(path, flags, Mode::empty());
     opened.map(File::from).map_err(|e| read_failure(path, &e.into()))
+}
+
+/// Follows no link but the one to the root of a container.
+#[cfg(target_os = "linux")]
+fn open_below_root(path: &Path, flags: OFlags) -> Result<std::os::fd::OwnedFd, Errno> {
+    let (root, rest) = crate::host::file::resolve::split_at_root(path);
+    if root == Path::new("/") {
+        return openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS);
+    }
+    let root = rustix::fs::open(root, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
+    openat2(root, rest, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS)
 }
 
 fn read_file(path: &Path) -> Result<Vec<u8>> {

@@ -14,6 +14,7 @@ use crate::fs::store::Store;
 use crate::fs::vfs::Vfs;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::file::resolve;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::say_note;
 use crate::host::text::quote::Quotable;
@@ -125,7 +126,7 @@ impl ExportedDir {
         let txid = self.base.vfs().snapshot().meta().txid;
         let stamps = StatCache::read(&self.metadata_dir, txid);
         let directory =
-            self.directory.canonicalize().map_err(|e| read_failure(&self.directory, &e))?;
+            resolve::canonical(&self.directory).map_err(|e| read_failure(&self.directory, &e))?;
         stage(&self.base, &directory, &stamps)
     }
 

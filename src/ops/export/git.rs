@@ -13,6 +13,7 @@ use super::exported::ExportedDir;
 use crate::fs::overlay::{Ino, NodeKind};
 use crate::fs::vfs::Vfs;
 use crate::host::failure::Result;
+use crate::host::file::resolve;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::path::path_components;
 use crate::ops::direct::steps::EditStep;
@@ -91,7 +92,7 @@ fn innermost_empty_buckets(vfs: &Vfs, path: &Path) -> Option<Vec<PathBuf>> {
 
 /// Returns true if `directory` is the root of a Git work tree, or has files that Git tracks.
 fn is_managed(directory: &Path) -> bool {
-    let Ok(directory) = directory.canonicalize() else {
+    let Ok(directory) = resolve::canonical(directory) else {
         return false;
     };
     let root = directory.ancestors().find(|dir| dir.join(".git").exists());

@@ -24,6 +24,7 @@ use crate::fs::database::last_write::LastWrite;
 use crate::fs::overlay::{Values, ViewOptions};
 use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
+use crate::host::file::resolve;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::{DatabaseSource, Opener};
@@ -254,7 +255,7 @@ impl ExportOrigin {
 
 /// Makes paths absolute, since `boltfs apply` may run in another working directory.
 fn absolute(files: &[PathBuf]) -> Vec<PathBuf> {
-    let absolute = |file: &PathBuf| std::path::absolute(file).unwrap_or_else(|_| file.clone());
+    let absolute = |file: &PathBuf| resolve::absolute(file).unwrap_or_else(|_| file.clone());
     files.iter().map(absolute).collect()
 }
 

@@ -23,6 +23,7 @@ use super::write::{Exported, export_to};
 use crate::fs::commit::finish::list_pending;
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::{Failure, Result};
+use crate::host::file::resolve;
 use crate::host::process::command::{Exit, Running};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
@@ -193,7 +194,7 @@ impl TempExport {
             ])
         };
         let to_failure = |e: io::Error| unusable(e.to_string());
-        let directory = point.canonicalize().map_err(to_failure)?;
+        let directory = resolve::canonical(point).map_err(to_failure)?;
         let lock = try_lock_directory(&directory).ok_or_else(|| {
             unusable("it is not a directory of this user, or another command uses it".to_owned())
         })?;

@@ -14,8 +14,10 @@ use super::origin::{BASE, DIRECTORY, ExportOrigin, MetadataDir};
 use super::sequence_xattr::write_sequence;
 use super::stat_cache::StatCache;
 use crate::bolt::compact::compact_some;
-use crate::bolt::{DbFile, Error};
-use crate::fs::commit::disks::ProgressDisk;
+use crate::bolt::{DbFile, Disk, Error};
+use crate::fs::commit::disks::{LimitedDisk, ProgressDisk};
+use crate::fs::commit::errors::write_advice;
+use crate::fs::copy::limits::CopyLimits;
 use crate::fs::database::doubt::Doubt;
 use crate::fs::store::Store;
 use crate::fs::vfs::Vfs;
@@ -23,6 +25,7 @@ use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file::create_locked_directory;
 use crate::host::file::side_file;
+use crate::host::file::space::{NoRoom, Room};
 use crate::host::process::signals::Interrupt;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::{Phase, Progress};
@@ -54,13 +57,23 @@ pub fn export_to(
         ));
     }
     let OpenedStore { store, is_inexact, .. } = source.open_to_copy()?;
+    let limits = CopyLimits {
+        patience: source.wait,
+        wal_dir: source.view.wal.dir.clone(),
+        force: source.force,
+    };
+    let room = limits.reserve(store.path()).room_for(directory);
     let doubt = store.doubts().of_copy(is_inexact);
     let wanted = resolve_buckets(&store, buckets)?;
     let partial = side_file::path(directory, PARTIAL);
     // Up to here there is nothing to clean up, so signals keep their default action.
     let interrupt = Interrupt::listen().map_err(|e| write_failure(directory, &e))?;
     let _locked = create_locked_directory(&partial).map_err(|e| write_failure(directory, &e))?;
-    let options = ExportOptions { source, interrupt: &interrupt };
+    let options = ExportOptions {
+        source,
+        interrupt: &interrupt,
+        room: Some(&room).filter(|room| room.has_reserve()),
+    };
     let result = write_export(&store, &options, &wanted, &partial).and_then(|counts| {
         interrupt
             .check()
@@ -112,6 +125,16 @@ pub struct Exported {
 struct ExportOptions<'a> {
     source: &'a DatabaseSource,
     interrupt: &'a Interrupt,
+    /// The limit of the export, on the file system of a running application.
+    room: Option<&'a Room>,
+}
+
+impl ExportOptions<'_> {
+    /// Accounts for a file or directory of `len` bytes, which takes whole blocks and an inode.
+    fn take_room(&self, len: u64) -> io::Result<()> {
+        const OVERHEAD: u64 = 8 << 10;
+        self.room.map_or(Ok(()), |room| room.take(len.saturating_add(OVERHEAD)))
+    }
 }
 
 /// The numbers of buckets and keys that were written.
@@ -165,7 +188,7 @@ fn write_export(
         [] => vec![Vec::new()],
         wanted => wanted.iter().map(|bucket| bucket.keys.clone()).collect(),
     };
-    let elements = write_base(store, &metadata_dir, BASE, &keys, options.interrupt)?;
+    let elements = write_base(store, &metadata_dir, BASE, &keys, options.interrupt, options.room)?;
     // Export from the base copy, so that the files match it even if the database changes now.
     let mut base = DatabaseSource {
         database: metadata_dir.path().join(BASE),
@@ -204,11 +227,14 @@ fn write_base(
     name: &str,
     wanted: &[Vec<Vec<u8>>],
     interrupt: &Interrupt,
+    room: Option<&Room>,
 ) -> Result<u64> {
     let path = metadata_dir.path().join(name);
     let file = metadata_dir.create(name).map_err(|e| write_failure(&path, &e))?;
     let file = DbFile::from_file(file, &path);
-    let disk = ProgressDisk::new(&file, 0, |_, _| interrupt.check());
+    let limited = room.map(|room| LimitedDisk { file: &file, room });
+    let disk = limited.as_ref().map_or(&file as &dyn Disk, |limited| limited);
+    let disk = ProgressDisk::new(disk, 0, |_, _| interrupt.check());
     let mut elements = 0;
     let vfs = store.vfs();
     let written = compact_some(vfs.snapshot(), &disk, wanted, &mut || elements += 1);
@@ -233,12 +259,13 @@ pub fn renew_base(store: &Store, metadata_dir: &MetadataDir) -> Result<()> {
     const NEW: &str = "base.new";
     let whole_database = [Vec::new()];
     metadata_dir.remove(NEW);
-    let written = write_base(store, metadata_dir, NEW, &whole_database, &Interrupt::default())
-        .and_then(|_| {
-            metadata_dir
-                .rename(NEW, BASE)
-                .map_err(|e| write_failure(&metadata_dir.path().join(BASE), &e))
-        });
+    let written =
+        write_base(store, metadata_dir, NEW, &whole_database, &Interrupt::default(), None)
+            .and_then(|_| {
+                metadata_dir
+                    .rename(NEW, BASE)
+                    .map_err(|e| write_failure(&metadata_dir.path().join(BASE), &e))
+            });
     if written.is_err() {
         metadata_dir.remove(NEW);
     }
@@ -258,6 +285,9 @@ fn write_failure(path: &Path, e: &io::Error) -> Failure {
         }
         io::ErrorKind::ResourceBusy => {
             failure.with(Note::hint("wait for that export, or give another name"))
+        }
+        _ if NoRoom::of(e).is_some() => {
+            failure.with(Note::hint("export to another file system")).with_all(write_advice(e))
         }
         _ => failure.with(Note::hint("give a writable directory on a disk with enough space")),
     }
@@ -308,6 +338,7 @@ impl Export<'_> {
         let mode = u32::from(bucket.attr.attrs.mode) & 0o777 | 0o700;
         let make = || -> io::Result<File> {
             if !bucket.name.is_empty() {
+                self.options.take_room(0)?;
                 DirBuilder::new().mode(mode).create(path)?;
             }
             File::open(path)
@@ -333,7 +364,11 @@ impl Export<'_> {
         };
         let name = OsStr::from_bytes(&entry.name);
         let to_failure = |e: io::Error| write_failure(&path.join(name), &e);
-        self.options.interrupt.check().map_err(to_failure)?;
+        self.options
+            .interrupt
+            .check()
+            .and_then(|()| self.options.take_room(0))
+            .map_err(to_failure)?;
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
         let file = openat(directory, name, flags, Mode::from_raw_mode(mode.into()));
         let mut file = File::from(file.map_err(|e| to_failure(e.into()))?);
@@ -342,6 +377,7 @@ impl Export<'_> {
             if std::mem::take(&mut is_first_piece) {
                 self.counts.encrypted.meet(self.vfs, &entry.path, piece);
             }
+            self.options.take_room(piece.len() as u64)?;
             file.write_all(piece)
         };
         let metadata = for_each_piece(self.vfs, entry, &mut write_piece)

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::bolt::DbFile;
 use crate::bolt::salvage::{self, Missing, Stray};
-use crate::fs::commit::errors::space_advice;
+use crate::fs::commit::errors::write_advice;
 use crate::fs::copy::salvaged::SalvageLosses;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file::{NewFile, PutError, Replace};
@@ -37,7 +37,7 @@ pub fn write(place: &Path, report: &Value, source: &DbFile, target: &Path) -> Re
                 target.maybe_quote(),
                 place.maybe_quote()
             ),
-            space_advice(&e).unwrap_or(Note::hint("give another file")),
+            write_advice(&e).unwrap_or(Note::hint("give another file")),
         )
     })
 }

@@ -4,11 +4,12 @@ use std::fs;
 use std::path::Path;
 use std::process::Stdio;
 
-use crate::common::case::signal;
+use crate::common::case::{Case, signal};
 use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{KillOnDrop, WAIT_LIMIT, run, wait_until};
 use crate::common::read::read_all;
+use crate::common::steps::stopped_at;
 use crate::common::tier::scaled;
 use crate::common::{Etcd, Node, Oracle, TempDir};
 
@@ -51,11 +52,11 @@ fn each_copy_of_a_busy_etcd_is_one_state() {
         let mut command = new_command(BOLTFS);
         command.arg("snapshot").arg(etcd.database()).arg(&copy);
         let is_frozen = round % 3 == 2;
+        command.args(["--wait", "300"]);
         let expected = if is_frozen {
             command.arg("--freeze");
             "and has resumed"
         } else {
-            command.args(["--wait", "300"]);
             " is transaction "
         };
         let output = run(&mut command).expect_success();
@@ -76,6 +77,29 @@ fn each_copy_of_a_busy_etcd_is_one_state() {
         fs::remove_file(&copy).unwrap();
         now > last
     });
+}
+
+/// strace stops boltfs when it has opened the database and begins the copy.
+// Proves R6.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_copy_starts_again_after_a_defragmentation() {
+    let case = Case::with(|_| {});
+    let etcd = Etcd::start_new(&case.join("d"), "one");
+    for (round, command) in ["snapshot d copy", "compact --snapshot d copy"].iter().enumerate() {
+        case.sh_ok("rm -f copy");
+        let arguments = format!("{command} --ignore-wal --wait 300");
+        let (running, stopped) = stopped_at(&case, "ftruncate", 1, &arguments);
+        assert!(stopped.is_some(), "{command}");
+        // The second defragmentation commits the key, which the first file lacks.
+        for request in [&["defrag"][..], &["put", "round", &round.to_string()], &["defrag"]] {
+            etcd.ask(request);
+        }
+        running.signal_group("CONT");
+        let (status, message) = running.end();
+        assert_eq!(status, 0, "{message}");
+        assert_eq!(verified_revision(&case.join("copy")), 2 + round as u64);
+    }
 }
 
 /// Fills the 64 MB of a WAL segment quickly.

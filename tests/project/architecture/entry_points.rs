@@ -19,9 +19,11 @@ const RAW_OPENERS: [&str; 9] = [
 
 /// The files outside of `etcd::open` that may call them: those that define them, and those that only
 /// compare meta pages with a journal.
-const MAY_OPEN: [&str; 6] = [
+const MAY_OPEN: [&str; 8] = [
     "fs/database.rs",
     "fs/copy/in_use.rs",
+    "fs/copy/limits.rs",
+    "fs/copy/original.rs",
     "fs/copy/salvaged.rs",
     "fs/store.rs",
     "fs/recovery/uncommitted.rs",

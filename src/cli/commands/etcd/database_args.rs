@@ -16,7 +16,7 @@ use crate::host::failure::Result;
 use crate::host::terminal::message::Note;
 
 // A doc comment here would become the help of the commands.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub struct TargetArgs {
     /// Database file, etcd snapshot, etcd data directory, or a backup: .gz, .zst, .zip, .tar.gz, or
     /// the backup folder of OpenShift
@@ -52,6 +52,11 @@ pub struct DatabaseArgs {
 }
 
 impl DatabaseArgs {
+    /// Joins the arguments of a command that has a `--force` of its own.
+    pub(super) fn new(target: TargetArgs, snapshot: SnapshotArgs) -> DatabaseArgs {
+        DatabaseArgs { target, snapshot, options: OnceLock::new() }
+    }
+
     /// Starts the command `name` on the same database.
     pub(super) fn command(&self, name: &'static str) -> CommandLine {
         CommandLine::on(name, &self.target.database)

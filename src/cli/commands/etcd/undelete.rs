@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use clap::Args;
 
-use super::database_args::{DatabaseArgs, open_as_recorded};
-use crate::cli::commands::args::{EditArgs, KeyFileArgs};
+use super::database_args::{DatabaseArgs, TargetArgs, open_as_recorded};
+use crate::cli::commands::args::{EditArgs, KeyFileArgs, SnapshotFlag};
 use crate::cli::exit::{SUCCESS, TROUBLE, failure_if, reported};
 use crate::cli::programs::open_store;
 use crate::etcd::undelete::{
@@ -68,7 +68,10 @@ const FIRST_WRITE_REVISION: i64 = 2;
 )]
 pub struct UndeleteArgs {
     #[command(flatten)]
-    file: DatabaseArgs,
+    target: TargetArgs,
+
+    #[command(flatten)]
+    snapshot: SnapshotFlag,
 
     /// Objects as in kubectl (namespace/shop, deploy/web), keys, or directories of keys
     #[arg(value_name = "NAME")]
@@ -121,13 +124,13 @@ impl UndeleteArgs {
             force: self.edit.force,
             snapshot: None,
             opener: open_store,
-            database: self.file.target.database.clone(),
+            database: self.target.database.clone(),
             view: ViewOptions {
                 key_files: self.encryption.key_files.clone(),
-                wal: self.file.target.wal.options(),
+                wal: self.target.wal.options(),
                 ..ViewOptions::default()
             },
-            wait: self.file.target.lock.wait,
+            wait: self.target.lock.wait,
         };
         let undelete = Undelete {
             source: &source,
@@ -180,7 +183,9 @@ impl UndeleteArgs {
             let what = "--output, --backup and --overwrite need a NAME, --incident or --revision";
             return Err(Failure::new(what, undelete.list_hint()));
         }
-        let mut opened = open_as_recorded(&self.file)?;
+        let file =
+            DatabaseArgs::new(self.target.clone(), self.snapshot.with_force(self.edit.force));
+        let mut opened = open_as_recorded(&file)?;
         let history = undelete.list(&mut opened)?;
         let listing = &history.result;
         let entries = listing
@@ -222,9 +227,7 @@ impl UndeleteArgs {
         }
         let is_damaged = listing.is_damaged || opened.exactness().may_lack_writes();
         if is_damaged {
-            logging::log(
-                &Message::warning("damage may hide deletions").with(self.file.check_hint()),
-            );
+            logging::log(&Message::warning("damage may hide deletions").with(file.check_hint()));
         }
         Ok(failure_if(is_damaged))
     }

@@ -27,9 +27,9 @@ pub struct MatchArgs {
     #[arg(short, long, help_heading = MATCH)]
     ignore_case: bool,
 
-    /// Accept a range beyond ASCII, in the order of code points
+    /// Accept a range beyond ASCII, in the order of code points; give up the reserve of --snapshot
     #[arg(long, help_heading = MATCH)]
-    force: bool,
+    pub force: bool,
 
     /// Match only whole words
     #[arg(short, long, help_heading = MATCH)]

@@ -339,7 +339,7 @@ impl NoAnswer {
 /// Returns the failure for a daemon that is stopped or does not answer.
 pub fn no_answer_failure(mount: &Mount) -> Failure {
     let point = mount.point.maybe_quote();
-    match procfs::serving(mount) {
+    match procfs::serving(&mount.source) {
         Some(daemon) if daemon.stopped => Failure::new(
             format!("the process that serves {point}, boltfs (pid {}), is stopped", daemon.pid),
             Note::hint("resume it").run(format!("kill -CONT {}", daemon.pid)),

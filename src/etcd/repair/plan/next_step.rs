@@ -10,6 +10,7 @@ use crate::etcd::repair::rebuild::report::{RevisionRange, Unproved, WholeState};
 use crate::fs::program::wal::WalOptions;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;
+use crate::host::file::resolve;
 use crate::host::terminal::message::Note;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
@@ -98,7 +99,7 @@ impl<'a> Invocation<'a> {
 
 /// Returns `path`, which the user may have typed, in the form that every reader can use.
 pub(super) fn absolute(path: &Path) -> PathBuf {
-    std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
+    resolve::absolute(path).unwrap_or_else(|_| path.to_owned())
 }
 
 impl Plan {
