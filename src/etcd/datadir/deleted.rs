@@ -9,16 +9,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
-use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fs, thread};
 
 use crate::etcd::directory::DataDir;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::file::lock::{InUse, LockError};
+use crate::host::file::resolve;
 use crate::host::process::{procfs, timeout};
 use crate::host::terminal::message::Note;
 use crate::host::text::plural;
@@ -31,6 +32,9 @@ const DATABASE: &str = "snap/db";
 const MAX_DEPTH: usize = 4;
 /// Time limit of the search. Reading `/proc` can block on a process.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time for which a file must stay lost. A healthy etcd has a deleted file open for a moment:
+/// a WAL segment that it purges, or its old database until it has opened that of the leader.
+const CONFIRM_AFTER: Duration = Duration::from_millis(200);
 
 /// Returns the advice if files of the running etcd of `directory` are missing, and its process
 /// cannot be examined.
@@ -79,8 +83,13 @@ pub fn refuse(path: &Path) -> Result<()> {
     let Some(place) = Place::resolve(path) else {
         return Ok(());
     };
-    let search =
-        move || procfs::exclusive_lockers().into_iter().find_map(|pid| Rescue::find(pid, &place));
+    let confirmed = move |pid| {
+        let first = Rescue::find(pid, &place)?;
+        thread::sleep(CONFIRM_AFTER);
+        let second = Rescue::find(pid, &place)?;
+        second.files.keys().any(|path| first.files.contains_key(path)).then_some(second)
+    };
+    let search = move || procfs::exclusive_lockers().into_iter().find_map(confirmed);
     match timeout::within(SEARCH_TIMEOUT, search).flatten() {
         Some(rescue) => Err(rescue.failure()),
         None => Ok(()),
@@ -97,10 +106,10 @@ struct Place {
 
 impl Place {
     fn resolve(path: &Path) -> Option<Place> {
-        let path = std::path::absolute(path).ok()?;
+        let path = resolve::absolute(path).ok()?;
         path.ancestors().find_map(|ancestor| {
             Some(Place {
-                existing: ancestor.canonicalize().ok()?,
+                existing: resolve::canonical(ancestor).ok()?,
                 missing: path.strip_prefix(ancestor).ok()?.to_owned(),
             })
         })
@@ -185,13 +194,22 @@ impl Rescue {
             Err(_) => procfs::path_in_root(pid, their_path),
         };
 
-        let mut files = BTreeMap::new();
-        for file in &their_files {
-            let is_needed = file.path == *database || file.path.extension() == Some("wal".as_ref());
-            if file.is_deleted && is_needed {
-                files.insert(to_our_path(&file.path), file.descriptor.clone());
-            }
-        }
+        // A follower renames the leader's database over its own, and closes the old one later. So a
+        // file is not lost if etcd also has the file at its path open.
+        let is_lost = |path: &Path| their_files.iter().all(|it| it.is_deleted || it.path != path);
+        let is_needed = |path: &Path| path == database || path.extension() == Some("wal".as_ref());
+        let mut lost: Vec<_> = their_files
+            .iter()
+            .filter(|file| is_needed(&file.path) && is_lost(&file.path))
+            .collect();
+        // Of two deleted files with one path, the map keeps the one that was written last.
+        lost.sort_by_cached_key(|file| {
+            fs::metadata(&file.descriptor).and_then(|it| it.modified()).ok()
+        });
+        let files: BTreeMap<_, _> = lost
+            .into_iter()
+            .map(|file| (to_our_path(&file.path), file.descriptor.clone()))
+            .collect();
         if files.is_empty() {
             return None;
         }

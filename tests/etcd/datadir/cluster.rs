@@ -1,6 +1,7 @@
 //! Clusters of three members, from the crash to the cluster that runs again.
 
 mod compare;
+mod follower;
 mod uncommitted;
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
