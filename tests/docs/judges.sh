@@ -74,9 +74,17 @@ is_edited_copy() { # SCRIPT
 start_blog() {
     cp examples/app.db db
     cp "$oracle" "$scratch/blog"
-    "$scratch/blog" churn db 8 20 >"$scratch/ready" 2>&1 </dev/null &
-    until [[ -s $scratch/ready ]]; do sleep 0.05; done
+    run_blog
     mask 'transaction [0-9]+' 'transaction 412'
     mask '\([0-9.]+ KiB\)' '(212 KiB)'
-    mask 'no commit ended .*|the file system cloned .*' 'its application kept committing meanwhile'
+    mask 'no commit ended .*' 'its application kept committing meanwhile'
+}
+
+# Starts the application on db, and waits for its first commit. $blog is its PID.
+run_blog() {
+    rm -f "$scratch/ready"
+    "$scratch/blog" churn db 8 20 >"$scratch/ready" 2>&1 </dev/null &
+    blog=$!
+    until [[ -s $scratch/ready ]]; do sleep 0.05; done
+    grep -qx ready "$scratch/ready"
 }

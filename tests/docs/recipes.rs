@@ -6,6 +6,7 @@ transcripts! {
     page: "docs/recipes.md",
     not_run: [],
     #[test]
+    #[ignore = "slow: scripts/test --all"]
     back_up_every_night: "Back up every night",
     #[test]
     shrink_a_file: "Shrink a file",

@@ -4,6 +4,53 @@
 
 is_smaller() { (($(stat -c %s "$1") < $(stat -c %s "$2"))); }
 
+# Runs backup.sh as cron does, with boltfs where `cargo install` puts it. The arguments go to env.
+run_as_cron() {
+    mkdir -p "$scratch/home/.cargo/bin"
+    ln -sf "$(command -v boltfs)" "$scratch/home/.cargo/bin/boltfs"
+    (cd / && env -i HOME="$scratch/home" PATH=/usr/bin:/bin "$@" sh "$OLDPWD/backup.sh")
+}
+
+# Lets each command of boltfs in the script fail in turn. No old backup may be deleted.
+a_failure_keeps_the_old_backups() {
+    local command
+    mkdir "$scratch/failing"
+    touch -d '40 days ago' backups/db-old
+    for command in snapshot check cat; do
+        printf '#!/bin/sh\n[ "$1" != %s ] && exec "%s" "$@"\n' "$command" "$(command -v boltfs)" >"$scratch/failing/boltfs"
+        chmod +x "$scratch/failing/boltfs"
+        rm -f backups/db-2*
+        not run_as_cron PATH="$scratch/failing:/usr/bin:/bin"
+        [[ -e backups/db-old ]]
+    done
+    rm -f backups/db-2*
+    run_as_cron
+    [[ ! -e backups/db-old ]]
+    mv backups/db-2* backups/db-2026-01-31-030000
+}
+
+stop_blog_and_lose_the_users() {
+    kill "$blog"
+    wait "$blog" || true
+    boltfs rm -r db users
+}
+
+the_blog_runs_with_its_users() {
+    run_blog
+    boltfs snapshot db "$scratch/restored.db"
+    bbolt_records "$scratch/restored.db" | grep ^users/ >"$scratch/users"
+    bbolt_records examples/app.db | grep ^users/ | diff - "$scratch/users"
+}
+
+# The backup is taken while etcd runs. The key is deleted afterwards, which only the WAL may show.
+back_up_etcd_and_lose_a_key() {
+    etcdctl put /precious here
+    boltfs snapshot DIR backups/etcd-2026-01-31-030000
+    etcdctl del /precious
+}
+
+etcd_has_the_key() { [[ $(etcdctl get /precious --print-value-only) == here ]]; }
+
 # A comment without a time must survive a deletion by age. $scratch/db keeps the state before it.
 copy_with_an_undated_comment() {
     cp examples/app.db db

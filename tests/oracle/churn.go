@@ -36,7 +36,7 @@ func churn(file, count string, rate []string) error {
 		return err
 	}
 	err = db.Update(func(tx *bolt.Tx) error {
-		b, err := tx.CreateBucket([]byte("b"))
+		b, err := tx.CreateBucketIfNotExists([]byte("b"))
 		for i := 0; err == nil && i < keys; i++ {
 			err = b.Put([]byte(fmt.Sprintf("key-%08d", i)), make([]byte, 1000))
 		}
