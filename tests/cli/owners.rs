@@ -38,7 +38,7 @@ fn assert_keeps_owner(case: &Case, file: &str, command: &str) {
     Oracle::shared().assert_sound(&case.join(file));
 }
 
-// Proves T150.
+// Proves T160.
 #[test]
 fn a_snapshot_keeps_its_owner_as_root() {
     needs_root!();
@@ -60,7 +60,7 @@ fn a_snapshot_keeps_its_owner_as_root() {
     assert_keeps_owner(&case, "db", "wipe db");
 }
 
-// Proves T150.
+// Proves T160.
 #[test]
 fn the_database_of_a_data_directory_keeps_its_owner_as_root() {
     needs_root!();
