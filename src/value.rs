@@ -6,8 +6,8 @@
 //! - [`json`]: a JSON value as indented text, and back.
 //! - [`text`]: the value to store for saved content, in any [encoding](encoding).
 //! - [`warning`]: warnings on an edit: [leftover files](leftover), [rounded numbers](number),
-//!   [rewritten escapes](escapes), [broken JSON](broken), [binary numbers](binary_number) and
-//!   [IDs](ids).
+//!   [rewritten escapes](escapes), [broken JSON](broken), [binary numbers](binary_number),
+//!   [IDs](ids), [changed types](retyped) and [formats](mod@format).
 //! - [`dump`]: keys and values as JSON Lines, and back.
 //! - [`decoded`]: a best guess at a binary value, as read-only text.
 //! - [`editable`]: a binary value as JSON, and back.
@@ -24,6 +24,7 @@ pub mod dump;
 pub mod editable;
 pub mod encoding;
 pub mod escapes;
+pub mod format;
 pub mod glob;
 pub mod gob;
 pub mod ids;
@@ -35,6 +36,7 @@ pub mod number;
 pub mod object;
 pub mod path_list;
 pub mod pattern;
+pub mod retyped;
 pub mod text;
 pub mod warning;
 

@@ -10,6 +10,7 @@ mod exported;
 mod git;
 mod intent;
 mod merge;
+mod moved_files;
 mod origin;
 pub mod run_command;
 mod scan;

@@ -36,6 +36,7 @@
 use std::borrow::Cow;
 
 pub use super::encoding::is_text;
+use super::retyped::Retyped;
 use super::{encoding, json};
 
 /// The value to store for saved content.
@@ -54,17 +55,29 @@ impl<'a> Stored<'a> {
     pub fn new(bytes: Cow<'a, [u8]>, note: Note) -> Stored<'a> {
         Stored { bytes, note, binary: None }
     }
+
+    /// Returns the same value with bytes of its own.
+    pub fn into_owned(self) -> Stored<'static> {
+        Stored { bytes: Cow::Owned(self.bytes.into_owned()), note: self.note, binary: self.binary }
+    }
 }
 
 /// The result of encoding the JSON of a binary value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Binary {
     /// The value has the encoding of the value that it was edited or copied from.
-    Encoded,
-    /// The value has the encoding of all stored values with the same fields.
+    Encoded {
+        /// A number of the edited value that a tool has rounded.
+        rounded: Option<String>,
+        /// A member of JSON inside the edited value that has a new type.
+        retyped: Option<Retyped>,
+    },
+    /// The value has the encoding of similar values.
     EncodedAlike,
-    /// The encoding is impossible or a guess. The reason also says what a forced commit stores.
-    Refused(String),
+    /// The encoding is a guess. The reason also says what a forced commit stores.
+    Guessed(String),
+    /// The content cannot be encoded, for this reason. The value is the content.
+    Unencodable(String),
 }
 
 /// The rule by which a value was derived from saved content.

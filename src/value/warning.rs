@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::mem::discriminant;
 
 use super::binary_number::{self, NumberLayout};
+use super::retyped::{self, Retyped};
 use super::text::{Note, is_text};
 use super::{broken, encoding, escapes, json, number};
 use crate::host::command_line::CommandLine;
@@ -33,8 +34,21 @@ pub enum Warning {
         /// The length prefix of that field and its actual length, in bytes.
         lengths: Option<Lengths>,
     },
-    /// A new key has JSON, and all stored values of its bucket are gob.
-    JsonAmongGob,
+    /// The value of a new key is not in the format of all stored values of its bucket.
+    OtherFormat {
+        /// The name of that format.
+        format: &'static str,
+        /// The kind of the new value.
+        found: Misfit,
+    },
+    /// A member of a JSON value has another type.
+    Retyped(Retyped),
+    /// A text at this offset of a binary value in an unknown format has another length.
+    ResizedText(usize),
+    /// The sequence of a bucket is lower than this one, which it had.
+    SequenceLowered(u64),
+    /// The changed bucket belongs to this library.
+    OfLibrary(Library),
     /// The old value had this many bytes, and the new one is empty.
     Emptied(usize),
     /// The content ended in a newline, which is not stored.
@@ -49,7 +63,7 @@ pub enum Warning {
     EndsInNewline,
     /// Content that looks like a copy from the mount is stored as compact JSON.
     StoredCompact,
-    /// JSON without an earlier binary value is encoded like the values with the same fields.
+    /// JSON without an earlier binary value is encoded like similar values.
     EncodedAlike,
     /// A new key with `{}` or `[]` and a newline is stored without the newline.
     EmptyJsonTrimmed,
@@ -89,13 +103,46 @@ pub enum Warning {
         layout: NumberLayout,
         /// The new value, if it is a number in decimal.
         typed: Option<String>,
+        /// The old value is also valid gob.
+        may_be_gob: bool,
     },
+    /// The JSON of a binary value cannot be encoded, for this reason.
+    Unencodable(String),
     /// The application could not read the result, for this reason.
     Refused(String),
     /// The application could read the result, but would misread it, for this reason.
     Misread(String),
     /// The application could read the result, but may do something unintended, for this reason.
     Doubtful(String),
+}
+
+/// A new value that is not in the format of its neighbors.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Misfit {
+    /// The value is empty.
+    Empty,
+    /// The value is text, and the neighbors are binary.
+    TextAmongBinary,
+    /// Any other value.
+    Other,
+}
+
+/// A library that stores records in bbolt, and keeps its own data about them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Library {
+    /// github.com/timshannon/bolthold
+    Bolthold,
+    /// github.com/asdine/storm
+    Storm,
+}
+
+impl Library {
+    fn name(self) -> &'static str {
+        match self {
+            Library::Bolthold => "bolthold",
+            Library::Storm => "storm",
+        }
+    }
 }
 
 /// The length prefix of a string in a binary value, and the length that the string has.
@@ -123,6 +170,8 @@ pub struct IntendedKey {
 pub enum Class {
     /// The application would misread the edit. `--strict` refuses it, and a user is asked.
     Unsafe,
+    /// The edit changes something that applications usually rely on. It never stops a commit.
+    Risky,
     /// The edit is valid, but has an effect that the user may not expect. The report lists it.
     Caution,
     /// The warning says how a value is stored.
@@ -132,7 +181,7 @@ pub enum Class {
 impl Warning {
     /// Returns true if the edit is refused without `--force`.
     pub fn is_refusal(&self) -> bool {
-        matches!(self, Warning::Refused(_))
+        matches!(self, Warning::Refused(_) | Warning::Unencodable(_))
     }
 
     /// Returns true if the application would misread the edit.
@@ -153,7 +202,7 @@ impl Warning {
             | Warning::NoLongerJson
             | Warning::BrokenJson(_)
             | Warning::NoLonger { .. }
-            | Warning::JsonAmongGob
+            | Warning::OtherFormat { found: Misfit::Empty | Misfit::TextAmongBinary, .. }
             | Warning::Emptied(_)
             | Warning::OtherEncoding
             | Warning::BinaryLineEnds
@@ -164,7 +213,13 @@ impl Warning {
             | Warning::UnlikeIds { .. }
             | Warning::NoLongerNumber { .. }
             | Warning::Refused(_)
+            | Warning::Unencodable(_)
             | Warning::Misread(_) => Class::Unsafe,
+            Warning::OtherFormat { found: Misfit::Other, .. }
+            | Warning::Retyped(_)
+            | Warning::ResizedText(_)
+            | Warning::SequenceLowered(_)
+            | Warning::OfLibrary(_) => Class::Risky,
             Warning::LeaseLeftOff | Warning::LeaseEnded | Warning::Doubtful(_) => Class::Caution,
             Warning::NewlineLeftOff
             | Warning::EncodingKept
@@ -188,7 +243,11 @@ impl Warning {
             Warning::NoLonger { format, place, .. } => {
                 format!("no longer {format}: {place}").into()
             }
-            Warning::JsonAmongGob => "other values are gob".into(),
+            Warning::OtherFormat { format, .. } => format!("other values are {format}").into(),
+            Warning::Retyped(_) => self.problem(),
+            Warning::ResizedText(_) => "a text inside has another length".into(),
+            Warning::SequenceLowered(_) => "sequence lowered".into(),
+            Warning::OfLibrary(library) => format!("belongs to {}", library.name()).into(),
             Warning::Emptied(_) => "emptied".into(),
             Warning::EncodingKept => "stored as plain UTF-8".into(),
             Warning::LineEndsKept => "line ends as before".into(),
@@ -213,7 +272,9 @@ impl Warning {
             Warning::NoLongerNumber { layout, .. } => {
                 format!("no longer a binary number of {}", byte_count(layout.width)).into()
             }
-            Warning::Refused(why) => format!("cannot be read: {why}").into(),
+            Warning::Refused(why) | Warning::Unencodable(why) => {
+                format!("cannot be read: {why}").into()
+            }
             Warning::Misread(why) | Warning::Doubtful(why) => why.clone().into(),
         }
     }
@@ -222,7 +283,12 @@ impl Warning {
     pub fn is_like(&self, other: &Warning) -> bool {
         match self {
             // Each reason is a kind of its own.
-            Warning::Refused(_) | Warning::Misread(_) | Warning::Doubtful(_) => self == other,
+            Warning::Refused(_)
+            | Warning::Unencodable(_)
+            | Warning::Misread(_)
+            | Warning::Doubtful(_)
+            | Warning::OtherFormat { .. }
+            | Warning::OfLibrary(_) => self == other,
             _ => discriminant(self) == discriminant(other),
         }
     }
@@ -236,7 +302,27 @@ impl Warning {
             Warning::NoLonger { format, place, .. } => {
                 format!("is no longer valid {format}: the error is at {place}").into()
             }
-            Warning::JsonAmongGob => "is JSON among gob values".into(),
+            Warning::OtherFormat { format, found } => {
+                let found = match found {
+                    Misfit::Empty => "is empty",
+                    Misfit::TextAmongBinary => "is text",
+                    Misfit::Other => "has another format",
+                };
+                format!("{found}, but the other values of its bucket are {format}").into()
+            }
+            Warning::Retyped(Retyped { path, was, is }) => {
+                format!("{path} was {was} and is {is} now").into()
+            }
+            Warning::ResizedText(offset) => {
+                format!("the text at byte {offset} of this binary value has another length").into()
+            }
+            Warning::SequenceLowered(was) => format!("its sequence is lowered from {was}").into(),
+            Warning::OfLibrary(library) => format!(
+                "belongs to {}, whose indexes, counters and encoded keys boltfs does not maintain",
+                library.name()
+            )
+            .into(),
+            Warning::Unencodable(why) => why.clone().into(),
             Warning::Emptied(len) => format!(
                 "had {}, and is empty now, as after a failed command before > or |",
                 byte_count(*len)
@@ -254,9 +340,7 @@ impl Warning {
             }
             Warning::EndsInNewline => "ends in a newline".into(),
             Warning::StoredCompact => "indented JSON under a new key is stored compact".into(),
-            Warning::EncodedAlike => {
-                "is stored in the binary format of values with the same fields".into()
-            }
+            Warning::EncodedAlike => "is stored in the binary format of similar values".into(),
             Warning::EmptyJsonTrimmed => "empty JSON is stored without its final newline".into(),
             Warning::LeaseLeftOff => "is stored without its lease, so it does not expire".into(),
             Warning::LeaseEnded => {
@@ -299,7 +383,18 @@ impl Warning {
             Warning::NoLonger { lengths: Some(Lengths { prefix, actual }), .. } => {
                 format!("that field is {actual} bytes long, but its length prefix says {prefix}")
             }
-            Warning::SequenceLost(_) | Warning::SequenceMissing(_) => {
+            Warning::Unencodable(_) => {
+                "--force does not encode it: the application cannot decode the file as written"
+                    .to_owned()
+            }
+            Warning::Retyped(_) => "the application may fail to decode the record".to_owned(),
+            Warning::ResizedText(_) => {
+                "if the format stores that length, the application cannot decode the value"
+                    .to_owned()
+            }
+            Warning::SequenceLost(_)
+            | Warning::SequenceMissing(_)
+            | Warning::SequenceLowered(_) => {
                 "the application may assign IDs twice and overwrite records".to_owned()
             }
             Warning::AboveSequence { .. } => {
@@ -319,7 +414,18 @@ impl Warning {
                 "keep the length, or edit the value with --values all"
             }
             Warning::NoLonger { lengths: None, .. } => "edit the value with --values all",
-            Warning::JsonAmongGob => "write it with the fields of the gob values and --values all",
+            Warning::OtherFormat { found: Misfit::TextAmongBinary, .. } => {
+                "with --values all, write the new value as JSON with the fields of the others"
+            }
+            Warning::Retyped(_) => {
+                "restore the type if you did not mean it; jq has --argjson for that"
+            }
+            Warning::ResizedText(_) => "keep the length of a text in a binary value",
+            Warning::OfLibrary(library) => {
+                let name = library.name();
+                let text = format!("call {name}'s ReIndex for the changed types before any query");
+                return Some(message::Note::hint(text));
+            }
             Warning::OtherEncoding => "save the text as UTF-8 without a byte order mark",
             Warning::EndsInNewline => {
                 "if you did not mean the newline, write the value with printf"
@@ -331,9 +437,14 @@ impl Warning {
             Warning::Rounded(_) => "restore the rounded numbers",
             Warning::UnlikeIds { intended: None, .. } => "give the key the form of the others",
             Warning::UnlikeIds { intended: Some(key), .. } => return Some(key.fix()),
-            Warning::NoLongerNumber { layout, typed } => {
+            Warning::NoLongerNumber { layout, typed, may_be_gob } => {
                 let command = layout.command(typed.as_deref().unwrap_or("NUMBER"));
-                return Some(message::Note::hint("write the output of").run(command));
+                let text = if *may_be_gob {
+                    "if the value is gob, edit it with --values all; if not, write the output of"
+                } else {
+                    "write the output of"
+                };
+                return Some(message::Note::hint(text).run(command));
             }
             _ => return None,
         };
@@ -370,7 +481,7 @@ pub fn on_emptied(old: Option<&[u8]>, new: &[u8]) -> Option<Warning> {
 pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
     if let Some(layout) = old.and_then(|old| binary_number::broken_layout(old, new)) {
         let typed = binary_number::typed_number(new).map(str::to_owned);
-        return vec![Warning::NoLongerNumber { layout, typed }];
+        return vec![Warning::NoLongerNumber { layout, typed, may_be_gob: false }];
     }
     // One number replaces another: its bytes may look like a byte order mark or a newline.
     if old.is_some_and(|old| old.len() == new.len() && NumberLayout::guess(old).is_some()) {
@@ -406,6 +517,9 @@ pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
         warnings.push(if was_text { Warning::OnlyLineEnds } else { Warning::BinaryLineEnds });
     }
     warnings.extend(on_numbers(old, new));
+    if looks_like_json(old) && looks_like_json(new) {
+        warnings.extend(retyped::member(old, new).map(Warning::Retyped));
+    }
     if only_escapes_differ(old, new) {
         warnings.push(Warning::OnlyEscapes);
     }

@@ -239,11 +239,88 @@ type Invoice struct {
 	Extra  any
 }
 
+// Task and Score have the same fields in different types.
+type Task struct {
+	Name string
+	N    int
+	Tags []string
+}
+
+type Score struct {
+	Name string
+	N    float64
+	Tags []string
+}
+
+// Settings has pointers, bytes and a time.
+type Settings struct {
+	On    *bool
+	Limit *int
+	Parts []struct{ On *bool }
+	IP    []byte
+	Total *big.Int
+	Until time.Time
+}
+
+// applicationTypes are the types of `oracle gob-convert`.
+var applicationTypes = map[string]any{
+	"int": 0, "float": 0.0, "string": "", "strings": []string{}, "uints": []uint64{},
+	"counts": map[string]int{}, "ratios": map[string]float64{},
+	"task": Task{}, "score": Score{}, "settings": Settings{},
+}
+
+// convert encodes each request {"type", "value"} as gob in hex, and decodes each {"type", "hex"}.
+// The type "json" is any JSON. A value that Go rejects yields {"error"}.
+func convert() (answers []any, err error) {
+	var requests []struct {
+		Type  string
+		Value json.RawMessage
+		Hex   *string
+	}
+	err = json.NewDecoder(os.Stdin).Decode(&requests)
+	for _, request := range requests {
+		v := reflect.New(anyType)
+		if request.Type != "json" {
+			v = reflect.New(reflect.TypeOf(applicationTypes[request.Type]))
+		}
+		if request.Hex == nil {
+			if err := json.Unmarshal(request.Value, v.Interface()); err != nil {
+				return nil, err
+			}
+			encoded, _ := json.Marshal(v.Interface())
+			if request.Type != "json" {
+				encoded = gobOf(v.Elem())
+			}
+			answers = append(answers, hex.EncodeToString(encoded))
+			continue
+		}
+		stored, failure := hex.DecodeString(*request.Hex)
+		if request.Type == "json" {
+			failure = json.Unmarshal(stored, v.Interface())
+		} else {
+			failure = gob.NewDecoder(bytes.NewReader(stored)).DecodeValue(v)
+		}
+		if failure != nil {
+			answers = append(answers, map[string]any{"error": failure.Error()})
+		} else {
+			answers = append(answers, v.Interface())
+		}
+	}
+	return answers, err
+}
+
 // gobCommand runs `oracle gob-…`.
 func gobCommand(command string, args []string) error {
 	gob.Register(Leaf{})
 	gob.Register(Nest{})
 	out := json.NewEncoder(os.Stdout)
+	if command == "gob-convert" {
+		answers, err := convert()
+		if err != nil {
+			return err
+		}
+		return out.Encode(answers)
+	}
 	if command == "gob-job" {
 		var job Job
 		if err := gob.NewDecoder(os.Stdin).Decode(&job); err != nil {

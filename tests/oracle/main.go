@@ -23,6 +23,7 @@
 //
 //	oracle gob-generate SEED         successive edits of a value of a generated type, each as gob and as JSON
 //	oracle gob-read SEED HEX...      values decoded into that type, as JSON
+//	oracle gob-convert               values of named types on stdin, from JSON to gob or back
 //	oracle gob-invoices              three records, as lines for `boltfs load`
 //	oracle gob-job                   the job of examples/app.db on stdin, as JSON
 //

@@ -1,10 +1,14 @@
 //! `--values`: binary values as JSON that can be edited.
 
 mod commands;
+mod databases;
+mod encoding_rule;
 // Quick tier.
 mod formats;
 mod gob;
+mod gob_fields;
 // Quick tier: needs bbolt.
 mod gob_generated;
+mod judges;
 mod model;
 mod schemas;

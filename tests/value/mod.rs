@@ -4,3 +4,4 @@ mod binary_values;
 mod decoded;
 mod encodings;
 mod numeric_keys;
+mod risky_edits;

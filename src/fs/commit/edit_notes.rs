@@ -38,8 +38,10 @@ pub struct NoteCollector {
     unsafe_edits: Examples,
     /// Leftovers are unsafe too. They have a list of their own, so that they hide no broken value.
     leftovers: Examples,
+    risky_edits: Examples,
     cautions: Examples,
     storage: Examples,
+    has_unencodable: bool,
     /// The sequence that a bucket needs, by its path.
     sequences: BTreeMap<Vec<Vec<u8>>, u64>,
 }
@@ -133,6 +135,8 @@ impl NoteCollector {
 
     /// Adds one change.
     pub fn add(&mut self, pending: &Pending<'_>) {
+        self.has_unencodable |=
+            pending.warnings.iter().any(|it| matches!(it, Warning::Unencodable(_)));
         match pending.class() {
             None => {}
             Some(Class::Unsafe) if pending.warnings.iter().any(Warning::is_leftover) => {
@@ -140,6 +144,10 @@ impl NoteCollector {
             }
             Some(Class::Unsafe) => {
                 self.unsafe_edits.add(pending);
+                self.add_sequences(pending);
+            }
+            Some(Class::Risky) => {
+                self.risky_edits.add(pending);
                 self.add_sequences(pending);
             }
             Some(Class::Caution) => self.cautions.add(pending),
@@ -151,7 +159,12 @@ impl NoteCollector {
         for warning in &pending.warnings {
             let (bucket, needed_sequence) = match (warning, &*pending.path) {
                 (Warning::AboveSequence { id, .. }, [bucket @ .., _]) => (bucket, *id),
-                (Warning::SequenceLost(id) | Warning::SequenceMissing(id), bucket) => (bucket, *id),
+                (
+                    Warning::SequenceLost(id)
+                    | Warning::SequenceMissing(id)
+                    | Warning::SequenceLowered(id),
+                    bucket,
+                ) => (bucket, *id),
                 _ => continue,
             };
             let sequence = self.sequences.entry(bucket.to_vec()).or_default();
@@ -162,6 +175,11 @@ impl NoteCollector {
     /// Returns the number of unsafe edits.
     pub fn unsafe_count(&self) -> u64 {
         self.known_unsafe.len() as u64 + self.unsafe_edits.count + self.leftovers.count
+    }
+
+    /// Returns true if a change has JSON that cannot be encoded.
+    pub fn has_unencodable(&self) -> bool {
+        self.has_unencodable
     }
 
     /// Returns the unsafe edits of a commit to `target` that has not happened yet, as details and
@@ -180,9 +198,16 @@ impl NoteCollector {
     /// Returns the notes for a commit to `target`. `mount_point` is given if the mount continues.
     fn finish(self, target: &Path, mount_point: Option<&str>) -> CommitNotes {
         let mut notes = self.unsafe_lines(Note::warning);
+        notes.extend(self.risky_edits.lines(Note::warning));
         notes.extend(self.cautions.lines(Note::fact));
         notes.extend(self.storage.lines(Note::fact));
-        notes.extend(fixes(&[&self.unsafe_edits, &self.leftovers, &self.cautions, &self.storage]));
+        notes.extend(fixes(&[
+            &self.unsafe_edits,
+            &self.leftovers,
+            &self.risky_edits,
+            &self.cautions,
+            &self.storage,
+        ]));
         notes.extend(self.sequence_advice(|bucket, id| {
             sequence_fix_after_commit(target, mount_point, bucket, id)
         }));
@@ -277,12 +302,14 @@ impl Store {
     /// changes since the last one.
     pub(super) fn survey(&self, staged: &StagedSnapshot) -> CommitNotes {
         let mut collector = NoteCollector::with_unsafe(&self.known_unsafe.lock());
-        let survey_result =
-            self.vfs.survey_at(staged, &mut |change| collector.add(&change.pending));
-        if self.undone.is_some() {
-            // These notes are about typed text, and an undo restores stored bytes.
-            collector.storage = Examples::default();
-        }
+        let survey_result = self.vfs.survey_at(staged, &mut |change| {
+            // The notes are about typed text, and the risks about new states. An undo restores the
+            // stored bytes of an old one.
+            let is_about_edit = matches!(change.pending.class(), Some(Class::Note | Class::Risky));
+            if self.undone.is_none() || !is_about_edit {
+                collector.add(&change.pending);
+            }
+        });
         let mut commit_notes = collector.finish(self.target(), self.live_mount_point());
         match survey_result {
             Ok(stats) => commit_notes.stats_since_last_commit = stats,

@@ -5,7 +5,7 @@
 //! | destroys other data | refused | committed | refused | committed |
 //! | the application cannot use an edit | refused | committed | refused | refused |
 //! | another unsafe edit | committed; a terminal asks first | committed | refused | refused |
-//! | only notes | committed | committed | committed | committed |
+//! | only risky edits and notes | committed | committed | committed | committed |
 
 use std::sync::atomic::Ordering;
 
@@ -109,10 +109,16 @@ impl Store {
         if collected.unsafe_count() == 0 {
             return None;
         }
+        // `--force` would store the JSON text in place of the binary value.
+        let hint = if collected.has_unencodable() {
+            "fix them, or restore the old content"
+        } else {
+            "fix them, or store them anyway with --force"
+        };
         Some(
             Failure::of("the application could not use these edits")
                 .with_all(self.unsafe_list(&collected, self.live_mount_point()))
-                .with(Note::hint("fix them, or store them anyway with --force")),
+                .with(Note::hint(hint)),
         )
     }
 

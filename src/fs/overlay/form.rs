@@ -8,7 +8,8 @@ use std::borrow::Cow;
 
 use super::key_tree::object_cache::ObjectCache;
 use crate::fs::program::{ObjectFormat, Program, Saved};
-use crate::value::decoded::{broken, decoded};
+use crate::value::decoded::broken::{broken, format_name, may_be_gob_or_number, resized_text};
+use crate::value::decoded::decoded;
 use crate::value::editable::{self, SaveOutcome, Search, Values};
 use crate::value::number;
 use crate::value::text::{self, Binary, Note, Stored};
@@ -30,21 +31,16 @@ pub(super) fn warnings_on_key(
 /// Returns the warnings about changing a value from `old` (`None` for a new key) to `new`.
 pub(super) fn warnings(old: Option<&[u8]>, new: &Stored<'_>) -> Vec<Warning> {
     match (&new.binary, warning::on_emptied(old, &new.bytes)) {
-        (Some(Binary::Refused(why)), _) => vec![Warning::Refused(why.clone())],
+        (Some(Binary::Guessed(why)), _) => vec![Warning::Refused(why.clone())],
+        (Some(Binary::Unencodable(why)), _) => vec![Warning::Unencodable(why.clone())],
         (_, Some(emptied)) => vec![emptied],
         (None, None) => warnings_on_bytes(old, &new.bytes, new.note),
         (Some(Binary::EncodedAlike), None) => vec![Warning::EncodedAlike],
-        (Some(Binary::Encoded), None) => {
-            Vec::from_iter(old.and_then(|old| rounding_warning(old, &new.bytes)))
+        (Some(Binary::Encoded { rounded, retyped }), None) => {
+            let rounded = rounded.clone().map(Warning::Rounded);
+            rounded.into_iter().chain(retyped.clone().map(Warning::Retyped)).collect()
         }
     }
-}
-
-/// Returns the warning about a rounded number in the JSON inside a binary value.
-fn rounding_warning(old: &[u8], new: &[u8]) -> Option<Warning> {
-    let old = editable::shown(old, Values::All)?;
-    let new = editable::shown(new, Values::All)?;
-    number::rounded(&old, &new).map(|number| Warning::Rounded(number.to_owned()))
 }
 
 fn warnings_on_bytes(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
@@ -52,12 +48,29 @@ fn warnings_on_bytes(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning>
     let Some(old) = old else {
         return warnings;
     };
-    if let Some(broken) = broken(old, new) {
-        warnings.push(Warning::NoLonger {
-            format: broken.format,
-            place: broken.place,
-            lengths: broken.lengths,
-        });
+    let mut no_longer = broken(old, new).map(|broken| Warning::NoLonger {
+        format: broken.format,
+        place: broken.place,
+        lengths: broken.lengths,
+    });
+    // A short structure has the length of a number, but the hint for a number would destroy it.
+    if let [Warning::NoLongerNumber { may_be_gob, .. }] = &mut warnings[..] {
+        *may_be_gob = may_be_gob_or_number(old);
+        if let Some(format) = format_name(old) {
+            warnings.clear();
+            // Digits can parse as protobuf by chance.
+            if no_longer.is_none() && text::is_text(new) {
+                no_longer =
+                    Some(Warning::NoLonger { format, place: "byte 0".into(), lengths: None });
+            }
+        }
+    }
+    warnings.extend(no_longer);
+    if !warnings.iter().any(Warning::is_unsafe)
+        && let Some(offset) = resized_text(old, new)
+        && format_name(old).is_none()
+    {
+        warnings.push(Warning::ResizedText(offset));
     }
     warnings
 }
@@ -74,6 +87,26 @@ pub struct Objects {
 impl Objects {
     fn render(self, value: &[u8]) -> Option<Vec<u8>> {
         self.program.render_object(value, self.format)
+    }
+}
+
+/// The stored values that a saved file continues.
+#[derive(Default)]
+pub struct Earlier<'a> {
+    /// The old value of the file's key.
+    pub at_key: Option<Cow<'a, [u8]>>,
+    /// The value from which the file was moved.
+    pub moved: Option<Cow<'a, [u8]>>,
+}
+
+impl<'a> Earlier<'a> {
+    /// Returns the values in the order of their precedence.
+    fn values(&self) -> impl Iterator<Item = &[u8]> {
+        [self.at_key.as_deref(), self.moved.as_deref()].into_iter().flatten()
+    }
+
+    fn into_first(self) -> Option<Cow<'a, [u8]>> {
+        self.at_key.or(self.moved)
     }
 }
 
@@ -94,38 +127,37 @@ pub enum Form {
 }
 
 impl Form {
-    /// Returns the value to store for a file that holds `content` and whose key had the value
-    /// `previous`. `object_cache` caches encoded objects, and `search` finds the original of a
-    /// binary value that was copied as JSON.
+    /// Returns the value to store for a file that holds `content`. `object_cache` caches encoded
+    /// objects, and `search` finds the encoding of a binary value that has no `earlier` one.
     pub fn stored_of<'a>(
         self,
         content: Cow<'a, [u8]>,
-        previous: Option<Cow<'a, [u8]>>,
+        earlier: Earlier<'a>,
         object_cache: &ObjectCache,
-        search: &Search<'_>,
+        search: &dyn Search,
     ) -> Stored<'a> {
         let saved = match self {
             Form::Raw
             | Form::Decoded
             | Form::Objects(Objects { format: ObjectFormat::Raw, .. }) => {
-                return text::stored_raw(content, previous);
+                return text::stored_raw(content, earlier.into_first());
             }
             Form::Text | Form::Json(_, None) => Some(Saved::AsWritten),
             Form::Objects(Objects { program, .. })
             | Form::Json(_, Some(Objects { program, .. })) => {
-                let stored = previous.as_deref();
+                let stored = earlier.values().next();
                 object_cache.save(&content, stored, || program.save(&content, stored))
             }
         };
-        match (saved, previous, self) {
-            (Some(Saved::Same), Some(previous), _) => Stored::new(previous, Note::Unchanged),
-            (Some(Saved::Changed(bytes)), ..) => Stored::new(Cow::Owned(bytes), Note::AsWritten),
+        if let (Some(Saved::AsWritten), Form::Json(values, _)) = (&saved, self) {
+            return stored_of_json(content, earlier, values, search);
+        }
+        match (saved, earlier.into_first()) {
+            (Some(Saved::Same), Some(previous)) => Stored::new(previous, Note::Unchanged),
+            (Some(Saved::Changed(bytes)), _) => Stored::new(Cow::Owned(bytes), Note::AsWritten),
             // The object cannot be encoded. The warnings give the reason.
-            (None, ..) => Stored::new(content, Note::AsWritten),
-            (Some(_), previous, Form::Json(values, _)) => {
-                stored_of_json(content, previous, values, search)
-            }
-            (Some(_), previous, _) => text::stored_of(content, previous),
+            (None, _) => Stored::new(content, Note::AsWritten),
+            (Some(_), previous) => text::stored_of(content, previous),
         }
     }
 
@@ -163,22 +195,37 @@ impl Form {
 /// Returns the value to store for `content` that may be the JSON of a binary value.
 fn stored_of_json<'a>(
     content: Cow<'a, [u8]>,
-    previous: Option<Cow<'a, [u8]>>,
+    earlier: Earlier<'a>,
     values: Values,
-    search: &Search<'_>,
+    search: &dyn Search,
 ) -> Stored<'a> {
-    let (bytes, binary) = match editable::save(&content, previous.as_deref(), values, search) {
+    let outcome = editable::save(&content, &Vec::from_iter(earlier.values()), values, search);
+    let previous = earlier.into_first();
+    let (bytes, binary) = match outcome {
         SaveOutcome::Other => return text::stored_of(content, previous),
-        SaveOutcome::Encoded(bytes) => (Cow::Owned(bytes), Binary::Encoded),
-        SaveOutcome::EncodedAlike(bytes) => (Cow::Owned(bytes), Binary::EncodedAlike),
-        SaveOutcome::Guessed { bytes, doubt } => (Cow::Owned(bytes), Binary::Refused(doubt)),
-        SaveOutcome::Refused(why) => {
-            let why = format!("{why} (--force stores the file as written, not encoded)");
-            (content, Binary::Refused(why))
+        SaveOutcome::Encoded(bytes) => {
+            let old = previous.as_deref().filter(|old| **old != *bytes);
+            let rounded = old.and_then(|old| rounded_number(old, &bytes, &content));
+            let retyped = old.and_then(|old| editable::retyped_member(old, &bytes));
+            (Cow::Owned(bytes), Binary::Encoded { rounded, retyped })
         }
+        SaveOutcome::EncodedAlike(bytes) => (Cow::Owned(bytes), Binary::EncodedAlike),
+        SaveOutcome::Guessed { bytes, doubt } => (Cow::Owned(bytes), Binary::Guessed(doubt)),
+        SaveOutcome::Refused(why) => (content, Binary::Unencodable(why)),
     };
     let note = if previous.as_ref() == Some(&bytes) { Note::Unchanged } else { Note::AsWritten };
     Stored { bytes, note, binary: Some(binary) }
+}
+
+/// Returns a number in the JSON of the binary value `old` that is rounded in `new`, which was
+/// encoded from `content`.
+fn rounded_number(old: &[u8], new: &[u8], content: &[u8]) -> Option<String> {
+    if text::is_text(content) && !number::could_be_rounded(content) {
+        return None;
+    }
+    let old = editable::shown(old, Values::All)?;
+    let new = editable::shown(new, Values::All)?;
+    number::rounded(&old, &new).map(str::to_owned)
 }
 
 #[cfg(test)]

@@ -105,7 +105,11 @@ pub fn store_file(store: &Store, path: PathBuf, file: &Path) -> Result<EditStep>
     Ok(EditStep::Store(path))
 }
 
-fn store_at(store: &Store, path: &Path, value: Arc<Content>) -> Result<()> {
+/// Stages `value` as the content of the file at `path`.
+///
+/// # Errors
+/// The VFS refuses the edit.
+pub fn store_at(store: &Store, path: &Path, value: Arc<Content>) -> Result<()> {
     let (dir, name) = parent_and_name(store, path)?;
     store_value(&store.vfs(), dir, name, value).map_err(|e| edit_failure(store, path, &e))
 }

@@ -8,6 +8,7 @@ use std::ops::ControlFlow;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
+use super::moved_files::MovedFiles;
 use super::origin::DIRECTORY;
 use super::sequence_xattr::read_sequence;
 use super::stat_cache::{Buckets, DirectoryId, StatCache};
@@ -47,10 +48,12 @@ pub fn stage(store: &Store, directory: &Path, stamps: &StatCache) -> Result<Scan
             .map(|(identity, path)| (*identity, &**path))
             .collect(),
         interim_names: HashMap::new(),
+        moved_files: MovedFiles::default(),
         staged: ScanResult { steps: Vec::new(), buckets: Vec::new() },
     };
     scanner.set_aside_moved(directory)?;
     scanner.scan(directory)?;
+    scanner.moved_files.restore_values(store)?;
     if scanner.interim_names.is_empty() {
         return Ok(scanner.staged);
     }
@@ -70,6 +73,7 @@ struct Scanner<'a> {
     /// Moved buckets, with the temporary names that they have until the scan reaches their new
     /// path.
     interim_names: HashMap<DirectoryId, String>,
+    moved_files: MovedFiles,
     staged: ScanResult,
 }
 
@@ -125,6 +129,11 @@ impl<'a> Scanner<'a> {
 
     /// Stages the content of a file. The commit uses these bytes, even if the file changes later.
     fn store_file(&mut self, path: PathBuf, file: &Path) -> Result<()> {
+        if self.vfs.options().view.shows_json()
+            && file.symlink_metadata().is_ok_and(|it| self.stamps.has_exported_content(&it))
+        {
+            self.moved_files.add_target(path.clone());
+        }
         let step = store_file(self.store, path, file)?;
         self.staged.steps.push(step);
         Ok(())
@@ -238,6 +247,7 @@ impl<'a> Scanner<'a> {
                 on_disk.is_directory == entry.is_bucket() && !is_other_bucket
             });
             let Some(on_disk) = on_disk else {
+                self.moved_files.add_source(entry.attr.ino);
                 self.perform(EditStep::Remove(entry.path.into()))?;
                 continue;
             };
@@ -247,6 +257,7 @@ impl<'a> Scanner<'a> {
                 let old_path = pair.old_path.as_ref().map(|parent| parent.join(name));
                 self.push_pair(entry, path, old_path, on_disk.identity, pairs)?;
             } else if !self.has_same_content(&entry, &path)? {
+                self.moved_files.add_source(entry.attr.ino);
                 self.store_file(entry.path.into(), &path)?;
             }
         }

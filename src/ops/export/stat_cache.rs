@@ -86,6 +86,15 @@ impl StatCache {
         self.files.binary_search(&stamp(metadata)).is_ok()
     }
 
+    /// Returns true if a file was exported and not written to since. It may have another name.
+    pub fn has_exported_content(&self, metadata: &Metadata) -> bool {
+        let inode = metadata.ino();
+        let mtime =
+            metadata.mtime().wrapping_mul(1_000_000_000).wrapping_add(metadata.mtime_nsec());
+        let exported = self.files.get(self.files.partition_point(|stamp| stamp.inode < inode));
+        exported.is_some_and(|stamp| stamp.inode == inode && mtime <= stamp.ctime)
+    }
+
     /// Reads the cache for transaction `txid` of the base copy. A missing or damaged cache is
     /// empty.
     pub fn read(metadata_dir: &MetadataDir, txid: u64) -> StatCache {

@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use super::out::{NestedField, Out};
 use super::{MAX_INPUT, gob, msgpack, protobuf, write_field};
+use crate::value::gob::Gob;
 use crate::value::text::is_text;
 use crate::value::warning::Lengths;
 
@@ -31,7 +32,7 @@ enum Format {
 impl Format {
     /// Detects the format of `value`, conservatively: short data can parse as protobuf by chance.
     fn detect(value: &[u8]) -> Option<Format> {
-        if gob::is_structure(value) {
+        if Gob::parse(value).is_some() && !may_be_gob_or_number(value) {
             Some(Format::Gob)
         } else if msgpack::is_structure(value) {
             Some(Format::MessagePack)
@@ -50,7 +51,7 @@ impl Format {
 
     fn can_parse(self, value: &[u8]) -> bool {
         match self {
-            Format::Gob => gob::is_structure(value),
+            Format::Gob => Gob::parse(value).is_some(),
             Format::MessagePack => msgpack::is_structure(value),
             Format::Protobuf => protobuf::is_message(value),
         }
@@ -100,6 +101,36 @@ pub fn broken(old: &[u8], new: &[u8]) -> Option<Broken> {
             _ => format!("byte {}", changed.start),
         },
     })
+}
+
+/// Returns true if `value` is the gob of a zero, which is also a small little-endian uint32.
+pub fn may_be_gob_or_number(value: &[u8]) -> bool {
+    matches!(value, [_, _, _, 0]) && Gob::parse(value).is_some()
+}
+
+/// Returns the name of the format of a structured value.
+pub fn format_name(value: &[u8]) -> Option<&'static str> {
+    (value.len() <= MAX_INPUT).then(|| Format::detect(value))?.map(Format::name)
+}
+
+/// Returns the offset at which a text inside the binary value `old` has changed, if the value has
+/// another length now and no other byte differs. A length prefix, if there is one, is then stale.
+pub fn resized_text(old: &[u8], new: &[u8]) -> Option<usize> {
+    /// Shorter texts occur by chance.
+    const MIN_TEXT_LEN: usize = 3;
+    fn binary_bytes(value: &[u8]) -> impl Iterator<Item = u8> {
+        value.utf8_chunks().flat_map(|chunk| {
+            let controls = chunk.valid().bytes().filter(u8::is_ascii_control);
+            controls.chain(chunk.invalid().iter().copied())
+        })
+    }
+    if old.len() == new.len() || is_text(old) || !binary_bytes(old).eq(binary_bytes(new)) {
+        return None;
+    }
+    let start = changed_range(old, new).start;
+    let around =
+        old.get(start.saturating_sub(MIN_TEXT_LEN)..old.len().min(start + MIN_TEXT_LEN))?;
+    around.windows(MIN_TEXT_LEN).any(is_text).then_some(start)
 }
 
 /// Returns true if `value` is valid gob, MessagePack or protobuf.

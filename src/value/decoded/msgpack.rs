@@ -1,6 +1,5 @@
 //! Decodes MessagePack, which Consul, Nomad and Vault store, often after a type byte.
 
-use jiff::Timestamp;
 use rmp::Marker;
 
 use super::numbers;
@@ -157,6 +156,11 @@ pub(in crate::value) fn is_structure(value: &[u8]) -> bool {
     structure_offset(value).is_some()
 }
 
+/// Returns true if all of `value` is one item of MessagePack. Much other data is that by chance.
+pub(in crate::value) fn is_item(mut value: &[u8]) -> bool {
+    skip_value(&mut value).is_some() && value.is_empty()
+}
+
 /// Writes `value` as MessagePack, if it parses as a structure.
 pub(in crate::value) fn write_reading(
     out: &mut Out,
@@ -216,7 +220,7 @@ fn write_item(
 }
 
 /// Parses a field whose name suggests a timestamp. HashiCorp's raft log stores it as plain bytes.
-fn parse_time_field(name: &str, value: &[u8]) -> Option<Timestamp> {
+fn parse_time_field(name: &str, value: &[u8]) -> Option<numbers::UtcTime> {
     let is_time = (name.ends_with("At") || name.ends_with("Time")) && !is_text(value);
     if !is_time {
         return None;

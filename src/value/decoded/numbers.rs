@@ -1,6 +1,9 @@
 //! Times, integers, floats and UUIDs.
 
-use jiff::Timestamp;
+use std::fmt;
+
+use jiff::civil::DateTime;
+use jiff::{SignedDuration, Timestamp};
 
 use super::out::Out;
 use crate::value::binary_number::{ByteOrder, NumberLayout, timestamp_unit};
@@ -15,21 +18,50 @@ pub(in crate::value) const YEAR_1_TO_1970: i64 = 62_135_596_800;
 /// The number of low bits that hold the seconds in an 8-byte MessagePack timestamp.
 pub(in crate::value) const MSGPACK_SECONDS_BITS: u32 = 34;
 
-/// Parses the output of Go's `time.Time.MarshalBinary`: version, seconds, nanoseconds, and the zone
-/// offset in minutes; version 2 adds the offset's seconds.
-pub(in crate::value) fn parse_go_time(value: &[u8]) -> Option<Timestamp> {
+/// The start of Unix time.
+pub(in crate::value) const UNIX_EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
+
+/// A point in time up to the end of the year 9999. [`Timestamp`] ends a day earlier, and so lacks
+/// the usual date for "never".
+#[derive(Clone, Copy)]
+pub(in crate::value) struct UtcTime(DateTime);
+
+impl fmt::Display for UtcTime {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}Z", self.0)
+    }
+}
+
+/// Returns the date and time of day that are `seconds` and `nanos` after the start of 1970.
+pub(in crate::value) fn civil_time(seconds: i64, nanos: u32) -> Option<DateTime> {
+    let nanos = SignedDuration::from_nanos(nanos.into());
+    if nanos.as_secs() > 0 {
+        return None;
+    }
+    UNIX_EPOCH.checked_add(SignedDuration::from_secs(seconds)).ok()?.checked_add(nanos).ok()
+}
+
+/// Returns the Unix seconds and the nanoseconds in the output of Go's `time.Time.MarshalBinary`:
+/// version, seconds, nanoseconds, and the zone offset in minutes; version 2 adds the offset's
+/// seconds.
+pub(in crate::value) fn go_unix_time(value: &[u8]) -> Option<(i64, u32)> {
     if !matches!((value.first()?, value.len()), (1, 15) | (2, 16)) {
         return None;
     }
     let seconds = i64::from_be_bytes(value.get(1..9)?.try_into().ok()?);
-    let nanos = i32::from_be_bytes(value.get(9..13)?.try_into().ok()?);
-    let time = Timestamp::new(seconds.checked_sub(YEAR_1_TO_1970)?, nanos).ok()?;
-    (0..1_000_000_000).contains(&nanos).then_some(time)
+    let nanos = u32::from_be_bytes(value.get(9..13)?.try_into().ok()?);
+    Some((seconds.checked_sub(YEAR_1_TO_1970)?, nanos))
+}
+
+/// Parses a Go time, without its zone.
+pub(in crate::value) fn parse_go_time(value: &[u8]) -> Option<UtcTime> {
+    let (seconds, nanos) = go_unix_time(value)?;
+    civil_time(seconds, nanos).map(UtcTime)
 }
 
 /// Parses a MessagePack timestamp: Unix seconds in 4 bytes; nanoseconds in 30 bits and seconds in
 /// 34; or nanoseconds in 4 bytes and seconds in 8.
-pub(in crate::value) fn parse_msgpack_time(value: &[u8]) -> Option<Timestamp> {
+pub(in crate::value) fn parse_msgpack_time(value: &[u8]) -> Option<UtcTime> {
     let (seconds, nanos) = match value.len() {
         4 => (u32::from_be_bytes(value.try_into().ok()?).into(), 0),
         8 => {
@@ -44,8 +76,7 @@ pub(in crate::value) fn parse_msgpack_time(value: &[u8]) -> Option<Timestamp> {
         }
         _ => return None,
     };
-    let nanos = i32::try_from(nanos).ok().filter(|nanos| *nanos < 1_000_000_000)?;
-    Timestamp::new(seconds, nanos).ok()
+    civil_time(seconds, nanos).map(UtcTime)
 }
 
 /// Formats `value` as a UUID if it has a valid version and variant.

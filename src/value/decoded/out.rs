@@ -7,7 +7,7 @@ use std::ops::Range;
 use crate::value::codec::hex;
 
 /// Values longer than this many bytes are not decoded.
-pub(in crate::value) const MAX_INPUT: usize = 4 << 20;
+pub(crate) const MAX_INPUT: usize = 4 << 20;
 
 /// The output limit in bytes. Later lines are dropped.
 pub(in crate::value) const MAX_OUTPUT: usize = 4 << 20;

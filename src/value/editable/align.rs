@@ -86,7 +86,7 @@ pub fn names(node: &Node) -> impl Iterator<Item = &str> {
 
 /// Returns true if `new` may be an edit of `old`: both have the same JSON type, and they share at
 /// least half of the smaller set of member names.
-pub fn is_related(old: &Node, new: &Node) -> bool {
+fn is_related(old: &Node, new: &Node) -> bool {
     let old_names: HashSet<_> = names(old).take(WINDOW).collect();
     let new_names: HashSet<_> = names(new).take(WINDOW).collect();
     let common = old_names.intersection(&new_names).count();
@@ -135,8 +135,13 @@ fn indexes_near(index: usize, len: usize) -> impl Iterator<Item = usize> {
 /// preferably one that was removed. There is none only if `old` is empty.
 pub fn match_items<'p, 'a>(old: &'p [Part<'a>], new: &[Node]) -> Vec<Option<&'p Part<'a>>> {
     let nodes: Vec<Node> = old.iter().map(Part::node).collect();
+    match_nodes(&nodes, new).into_iter().map(|index| old.get(index?)).collect()
+}
+
+/// Like [`match_items`], but returns indexes in `old`.
+pub fn match_nodes(old: &[Node], new: &[Node]) -> Vec<Option<usize>> {
     let mut by_digest: HashMap<u64, VecDeque<usize>> = HashMap::new();
-    for (index, node) in nodes.iter().enumerate() {
+    for (index, node) in old.iter().enumerate() {
         by_digest.entry(digest(node)).or_default().push_back(index);
     }
     let mut unmatched_indexes: BTreeSet<usize> = (0..old.len()).collect();
@@ -159,12 +164,12 @@ pub fn match_items<'p, 'a>(old: &'p [Part<'a>], new: &[Node]) -> Vec<Option<&'p 
         let index = exact_match.or_else(|| {
             let candidates = unmatched_indexes.iter().copied().take(WINDOW);
             let neighbours = indexes_near(position, old.len());
-            find_most_similar(&nodes, candidates.chain(neighbours), node)
+            find_most_similar(old, candidates.chain(neighbours), node)
         });
         if let Some(index) = index {
             unmatched_indexes.remove(&index);
         }
-        patterns.push(index.and_then(|index| old.get(index)));
+        patterns.push(index);
     }
     patterns
 }

@@ -1,22 +1,34 @@
-//! An index of the values of a database, which finds the pattern for JSON that has none at its key.
+//! An index of the values of a database, which finds the value that saved JSON is a copy of.
 //!
 //! `cp` reads a binary value as JSON and writes JSON, so the copy has to be recognized by its
-//! content. The index holds hashes. A collision can only yield an unsuitable pattern, never other
-//! content: the JSON is always encoded over the value that was found.
+//! content, and an edited copy by its fields.
+//!
+//! The index holds hashes. A collision can only yield an unsuitable pattern, never other content:
+//! the JSON is always encoded over the value that was found.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::mem::discriminant;
 
 use super::align::{JsonType, digest, hash, names, shape};
 use super::gob::parse_bytes;
-use super::part::{Part, View};
 use super::pattern::{Pattern, Values};
 use crate::value::decoded::out::MAX_INPUT;
 use crate::value::object::{Node, Value, json};
 
 /// Saved JSON whose pattern is wanted.
 #[derive(Clone, Copy)]
-pub struct PatternQuery<'a>(pub(super) &'a Node);
+pub struct PatternQuery<'a> {
+    pub(super) node: &'a Node,
+    pub(super) scope: Scope,
+}
+
+/// The place of the values that count as the original of an edited copy. An exact copy can come
+/// from any bucket.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    Bucket,
+    Database,
+}
 
 /// The result of looking up some JSON in a database. `P` is a value, or its place.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,11 +37,9 @@ pub enum Lookup<P> {
     Copy(P),
     /// This binary value has the same fields, and all such values have its encoding.
     Alike(P),
-    /// This gob struct in the same bucket has the most similar fields, but not the same ones.
-    Unlike(P),
     /// The JSON resembles binary values, but their encodings differ or their fields do.
     Binary,
-    /// The JSON resembles values that are stored as JSON, or its bucket has only such values.
+    /// The JSON resembles values that are stored as JSON.
     Plain,
     /// The JSON resembles no value.
     Unknown,
@@ -60,16 +70,16 @@ enum Signature {
 impl<P> Catalog<P> {
     /// Returns the signatures of `node` at `address`, the strongest first. The key tells equal
     /// values apart when a bucket is copied.
-    fn signatures(&self, address: Address<'_>, node: &Node) -> Vec<Signature> {
+    fn signatures(&self, address: Address<'_>, query: PatternQuery<'_>) -> Vec<Signature> {
+        let PatternQuery { node, scope } = query;
         let Address { bucket, key } = address;
         let content = digest(node);
         let shape = shape(node);
         // `echo 1 > FILE` is no copy of a number in an unrelated bucket.
         let is_commonplace = matches!(node.value, Value::Null | Value::Bool(_) | Value::Number(_));
-        let mut all = vec![
-            Signature::Content(hash((key, content))),
-            Signature::Content(if is_commonplace { hash((content, bucket)) } else { content }),
-        ];
+        let mut all =
+            Vec::from([hash((key, content)), hash((content, bucket))].map(Signature::Content));
+        all.extend((!is_commonplace).then_some(Signature::Content(content)));
         let mut fields = Vec::new();
         if self.values == Values::All {
             let names: BTreeSet<_> = names(node).collect();
@@ -85,7 +95,10 @@ impl<P> Catalog<P> {
         }
         all.extend(fields.iter().map(|fields| Signature::Fields(hash((fields, bucket)))));
         if may_be_binary(node) {
-            all.extend([hash((shape, bucket)), hash((key, shape))].map(Signature::Shape));
+            all.push(Signature::Shape(hash((shape, bucket))));
+        }
+        if may_be_binary(node) && scope == Scope::Database {
+            all.push(Signature::Shape(hash((key, shape))));
             if names(node).next().is_some() {
                 all.extend(fields.into_iter().map(Signature::Fields));
             }
@@ -125,13 +138,8 @@ pub struct Catalog<P> {
     /// Hashes of the top-level names in binary values, and in values that are stored as JSON.
     binary_names: HashSet<u64>,
     plain_names: HashSet<u64>,
-    /// The buckets that have binary values, and those that have values stored as JSON.
-    binary_buckets: HashSet<u64>,
-    plain_buckets: HashSet<u64>,
     /// Hashes of the values of gob types with their own encoding, such as `big.Int`.
     opaque_values: HashSet<u64>,
-    /// For each bucket: the first gob struct with each set of field names, which are hashed.
-    gob_structs: HashMap<u64, BTreeMap<BTreeSet<u64>, P>>,
 }
 
 impl<P: Clone> Catalog<P> {
@@ -142,10 +150,7 @@ impl<P: Clone> Catalog<P> {
             holders: HashMap::new(),
             binary_names: HashSet::new(),
             plain_names: HashSet::new(),
-            binary_buckets: HashSet::new(),
-            plain_buckets: HashSet::new(),
             opaque_values: HashSet::new(),
-            gob_structs: HashMap::new(),
         }
     }
 
@@ -153,23 +158,16 @@ impl<P: Clone> Catalog<P> {
     pub fn add(&mut self, address: Address<'_>, value: &[u8], place: P) {
         if let Some(pattern) = Pattern::read(value, self.values) {
             let node = pattern.node();
-            self.binary_buckets.extend(address.bucket);
             self.binary_names.extend(names(&node).map(hash));
             let binary = |identity| Holders::Binary { first: place.clone(), identity };
             let bytes_hash = hash(value);
-            let encodings_hash = match &pattern {
-                Pattern::Part(part) => hash_encodings(part),
-                Pattern::Gob(gob) => {
-                    self.opaque_values.extend(gob.hash_opaque_values());
-                    if let (Some(bucket), Some(fields)) = (address.bucket, gob.struct_fields()) {
-                        let names = fields.iter().map(|field| hash(field.name)).collect();
-                        let structs = self.gob_structs.entry(bucket).or_default();
-                        structs.entry(names).or_insert_with(|| place.clone());
-                    }
-                    gob.hash_types()
-                }
-            };
-            for signature in self.signatures(address, &node) {
+            let encodings_hash = pattern.hash_encodings();
+            if let Pattern::Gob(gob) = &pattern {
+                self.opaque_values.extend(gob.hash_opaque_values());
+            }
+            for signature in
+                self.signatures(address, PatternQuery { node: &node, scope: Scope::Database })
+            {
                 let holders = match (signature, &pattern) {
                     (Signature::Content(_), _) => binary(bytes_hash),
                     (Signature::Shape(_), Pattern::Gob(_)) => continue,
@@ -179,11 +177,10 @@ impl<P: Clone> Catalog<P> {
                 self.insert(signature, holders);
             }
         } else if let Some(node) = parse_plain_json(value, self.values) {
-            if may_be_binary(&node) {
-                self.plain_buckets.extend(address.bucket);
-            }
             self.plain_names.extend(names(&node).map(hash));
-            for signature in self.signatures(address, &node) {
+            for signature in
+                self.signatures(address, PatternQuery { node: &node, scope: Scope::Database })
+            {
                 let is_fields = matches!(signature, Signature::Fields(_));
                 self.insert(signature, if is_fields { Holders::NotGob } else { Holders::Plain });
             }
@@ -207,50 +204,22 @@ impl<P: Clone> Catalog<P> {
         query: PatternQuery<'_>,
         fetch: impl Fn(&P) -> Option<V>,
     ) -> Lookup<V> {
-        let PatternQuery(node) = query;
         let strongest = self
-            .signatures(address, node)
+            .signatures(address, query)
             .iter()
             .filter_map(|signature| self.holders.get_key_value(signature))
             .find(|(_, holders)| !matches!(holders, Holders::NotGob));
-        // An exact copy of a binary value counts even in a bucket that has only JSON.
-        if let Some((Signature::Content(_), Holders::Binary { first, .. })) = strongest {
-            return fetch(first).map_or(Lookup::Binary, Lookup::Copy);
-        }
-        if let Some(bucket) = address.bucket
-            && self.has_only_json(bucket)
-        {
-            return Lookup::Plain;
-        }
         match strongest {
+            Some((Signature::Content(_), Holders::Binary { first, .. })) => {
+                fetch(first).map_or(Lookup::Binary, Lookup::Copy)
+            }
             Some((_, Holders::Binary { first, .. })) => {
                 fetch(first).map_or(Lookup::Binary, Lookup::Alike)
             }
             Some((_, Holders::Plain)) => Lookup::Plain,
             Some((_, Holders::Mixed)) => Lookup::Binary,
-            Some((_, Holders::NotGob)) | None => match self.classify_by_names(node) {
-                Lookup::Binary => {
-                    let nearest = self.nearest_gob_struct(address, node);
-                    nearest.and_then(fetch).map_or(Lookup::Binary, Lookup::Unlike)
-                }
-                other => other,
-            },
+            Some((_, Holders::NotGob)) | None => self.classify_by_names(query.node),
         }
-    }
-
-    /// Returns the gob struct in the bucket of `address` whose field names differ least from those
-    /// of `node`. The two must share a name.
-    fn nearest_gob_struct(&self, address: Address<'_>, node: &Node) -> Option<&P> {
-        let names: BTreeSet<_> = names(node).map(hash).collect();
-        let structs = self.gob_structs.get(&address.bucket?)?.iter();
-        structs
-            .filter(|(fields, _)| !fields.is_disjoint(&names))
-            .min_by_key(|(fields, _)| fields.symmetric_difference(&names).count())
-            .map(|(_, place)| place)
-    }
-
-    fn has_only_json(&self, bucket: u64) -> bool {
-        self.plain_buckets.contains(&bucket) && !self.binary_buckets.contains(&bucket)
     }
 
     /// Classifies JSON by the values that have most of its names.
@@ -298,17 +267,4 @@ pub fn may_be_binary(node: &Node) -> bool {
 pub fn is_numbered(node: &Node) -> bool {
     let has_members = node.members().is_some_and(|members| !members.is_empty());
     has_members && names(node).all(|name| name.parse::<u32>().is_ok())
-}
-
-/// Hashes everything about `part` that its JSON does not show: the encodings and the prefixes.
-fn hash_encodings(part: &Part<'_>) -> u64 {
-    let child_hashes: BTreeSet<u64> = match &part.view {
-        View::Scalar(_) => BTreeSet::new(),
-        View::Inner(inner) => BTreeSet::from([hash_encodings(inner)]),
-        View::List(items) => items.iter().map(hash_encodings).collect(),
-        View::Map(entries) => {
-            entries.iter().map(|entry| hash((&entry.name, hash_encodings(&entry.part)))).collect()
-        }
-    };
-    hash((part.encoding, part.prefix(), child_hashes))
 }

@@ -27,6 +27,15 @@ pub type Result<T> = std::result::Result<T, ValidationError>;
 pub const TIME: &str = "a time such as \"2026-01-31T12:00:00Z\"";
 pub const HEX: &str = "bytes such as \"0x00ff\"";
 
+/// The relation of encoded JSON to its pattern.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// The JSON is the next state of the pattern.
+    Edit,
+    /// The JSON is another value, for which the pattern is only an example.
+    NewValue,
+}
+
 /// The result of encoding.
 pub struct Encoded {
     pub bytes: Vec<u8>,
@@ -105,6 +114,12 @@ impl<'a> Edited<'a> {
         parse: impl Fn(&'a str) -> Option<T>,
     ) -> Result<T> {
         self.node.as_text().and_then(parse).ok_or_else(|| self.expected(wanted))
+    }
+
+    /// Returns true if this node spells `bytes`. Exports and journals of 0.5.0 and earlier have
+    /// some times in that form.
+    fn is_hex_of(self, bytes: &[u8]) -> bool {
+        self.node.as_text().and_then(parse_binary).is_some_and(|spelled| spelled == bytes)
     }
 
     /// Returns a string that has no pattern. Its form must not be that of a binary field.
@@ -197,6 +212,7 @@ fn encode_content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
     }
     let mut out = Vec::new();
     match (pattern.encoding, &pattern.view) {
+        (Encoding::GoTime, _) if at.is_hex_of(pattern.raw) => out.extend(pattern.raw),
         (Encoding::Prefixed, View::Inner(rest)) => {
             let prefix = pattern.prefix().unwrap_or_default();
             let bytes = encode_content(rest, at)?;
@@ -433,7 +449,10 @@ fn put_msgpack_item(
             out.extend(at.float::<f64>()?.to_be_bytes());
         }
         (Encoding::Timestamp, _) => {
-            let data = at.parse_text(TIME, time::encode_msgpack)?;
+            let data = match msgpack::read_item(&mut stored) {
+                Some(Item::Extension { data, .. }) if at.is_hex_of(data) => data.to_vec(),
+                _ => at.parse_text(TIME, time::encode_msgpack)?,
+            };
             put_extension(out, msgpack::TIMESTAMP, &data);
         }
         (Encoding::Extension, _) => {

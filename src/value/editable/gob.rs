@@ -6,23 +6,29 @@
 use std::cell::OnceCell;
 use std::collections::{HashMap, HashSet};
 
-use super::align::hash;
-use super::encode::{Edited, Encoded, HEX, Result, TIME};
+use super::align::{JsonType, hash, match_nodes};
+use super::encode::{Edited, Encoded, HEX, Purpose, Result, TIME};
 use super::part::{is_same_json, parse_binary};
 use super::time;
-use crate::value::decoded::numbers::parse_go_time;
 use crate::value::gob::{
-    self, BOOL, BYTES, COMPLEX, FLOAT, Field, Gob, INT, INTERFACE, STRING, Site, Type, TypeId, UINT,
+    self, BOOL, BYTES, COMPLEX, FLOAT, Field, Gob, INT, INTERFACE, Item, STRING, Site, Type,
+    TypeId, UINT,
 };
 use crate::value::json::render;
 use crate::value::object::{FieldPath, MapMember, Node, Reason, ValidationError, Value, json};
 
 /// The limits of a gob value that is shown as JSON.
-pub const LIMITS: &str = "4 MiB, 64 levels, 250,000 fields and 32 MiB of JSON";
+const LIMITS: &str = "4 MiB, 64 levels, 250,000 fields and 32 MiB of JSON";
 
 /// Renders a gob `value` as indented JSON. Returns `None` for any other value, and past a limit.
 pub fn shown(value: &[u8]) -> Option<Vec<u8>> {
     indented(&gob::json::compact(value)?.1)
+}
+
+/// Returns the reason why `--values all` leaves `value` binary, if it starts as gob does.
+pub fn why_not_shown(value: &[u8]) -> Option<String> {
+    (gob::starts_with_definition(value) && shown(value).is_none())
+        .then(|| format!("damaged gob, or past the limits of {LIMITS}"))
 }
 
 fn indented(compact: &str) -> Option<Vec<u8>> {
@@ -53,18 +59,24 @@ impl<'a> GobPattern<'a> {
     ///
     /// # Errors
     /// A field does not fit its type, or the result is past a limit.
-    pub fn encode(&self, node: &Node) -> Result<Encoded> {
+    pub fn encode(&self, node: &Node, purpose: Purpose) -> Result<Encoded> {
         let unchanged = || Ok(Encoded { bytes: self.raw.to_vec(), doubt: None });
         if is_same_json(&self.node, node) {
             return unchanged();
         }
         let doubt = OnceCell::new();
         let at = Edited::root(node, &doubt);
-        let bytes = Encoder::new(&self.gob).encode_stream(at)?;
+        let encoder = Encoder::new(&self.gob, purpose);
+        let bytes = encoder.encode_stream(at, &self.node)?;
         let Some(result) = GobPattern::read(&bytes) else {
             return Err(at.refuse(Reason::Gob(format!("the limits of a gob value are {LIMITS}"))));
         };
-        if is_same_json(&self.node, &result.node) {
+        // A stored zero is shown like an omitted field, but is longer.
+        let has_same_fields = || {
+            let old = encoder.encode_stream(at.at(&self.node, at.path), &self.node);
+            old.is_ok_and(|old| old.len() == bytes.len())
+        };
+        if is_same_json(&self.node, &result.node) && has_same_fields() {
             return unchanged();
         }
         Ok(Encoded { bytes, doubt: doubt.into_inner() })
@@ -96,7 +108,7 @@ impl<'a> GobPattern<'a> {
     /// Hashes the values of the types with their own encoding, except for times.
     pub fn hash_opaque_values(&self) -> impl Iterator<Item = u64> {
         let values = self.gob.opaque_values.iter().map(|&(_, bytes)| bytes);
-        values.filter(|bytes| parse_go_time(bytes).is_none()).map(hash)
+        values.filter(|bytes| time::format_go(bytes).is_none()).map(hash)
     }
 
     /// Hashes the types of the top-level values. Type IDs are replaced by the order in which a walk
@@ -146,9 +158,90 @@ fn basic_type(name: &str) -> Option<(TypeId, u32)> {
     Some((id, width.parse().unwrap_or(64)))
 }
 
+/// The part of the stored value that an edited node replaces or resembles, and its JSON.
+#[derive(Clone, Copy)]
+struct Counterpart<'g> {
+    item: &'g Item<'g>,
+    node: &'g Node,
+}
+
+impl<'g> Counterpart<'g> {
+    /// Returns the field with this `index` of a struct, unless it is omitted.
+    fn field(self, index: usize) -> Option<Counterpart<'g>> {
+        let Item::Struct(_, fields) = self.item else {
+            return None;
+        };
+        let position = fields.binary_search_by_key(&index, |&(index, _)| index).ok()?;
+        let node = &self.node.members()?.get(index)?.node;
+        Some(Counterpart { item: &fields.get(position)?.1, node })
+    }
+
+    /// Returns the item with this `index` of a list.
+    fn list_item(self, index: usize) -> Option<Counterpart<'g>> {
+        let Item::List(items) = self.item else {
+            return None;
+        };
+        Some(Counterpart { item: items.get(index)?, node: self.node.items_at(&[]).get(index)? })
+    }
+
+    /// Returns the key, or else the value, of the entry with this `index` of a map. The key of an
+    /// object is an integer or a string, and needs no counterpart.
+    fn entry(self, index: usize, is_key: bool) -> Option<Counterpart<'g>> {
+        let Item::Map(_, entries) = self.item else {
+            return None;
+        };
+        let (key, value) = entries.get(index)?;
+        let (item, name) = if is_key { (key, "key") } else { (value, "value") };
+        let node = match self.node.members() {
+            Some(_) if is_key => return None,
+            Some(members) => &members.get(index)?.node,
+            None => self.node.items_at(&[]).get(index)?.get(name)?,
+        };
+        Some(Counterpart { item, node })
+    }
+
+    /// Returns the value in an interface, if its concrete type has this `name`.
+    fn concrete_value(self, name: &str) -> Option<Counterpart<'g>> {
+        match self.item {
+            Item::Interface(stored, item) if *stored == name => {
+                Some(Counterpart { item, node: self.node.get("$value")? })
+            }
+            _ => None,
+        }
+    }
+
+    fn is_shown_in_hex(self) -> bool {
+        self.node.as_text().is_some_and(|text| text.starts_with("0x"))
+    }
+}
+
+/// Returns the index of the counterpart of each item of the array `new`.
+fn match_array(stored: Option<Counterpart<'_>>, new: &Node) -> Vec<Option<usize>> {
+    match_nodes(stored.map_or(&[], |stored| stored.node.items_at(&[])), new.items_at(&[]))
+}
+
+/// Returns the index of the counterpart of each of the members `new`: the stored member of that
+/// name, or else one with the same JSON type, or else any.
+fn match_object(stored: Option<Counterpart<'_>>, new: &[MapMember]) -> Vec<Option<usize>> {
+    let old = stored.and_then(|stored| stored.node.members()).unwrap_or_default();
+    let by_name: HashMap<_, _> = old.iter().map(|old| &old.name).zip(0..).collect();
+    let by_type: HashMap<_, _> = old.iter().map(|old| JsonType::of(&old.node)).zip(0..).collect();
+    let find = |new: &MapMember| {
+        let index = by_name.get(&new.name).or_else(|| by_type.get(&JsonType::of(&new.node)));
+        Some(index.copied().unwrap_or(0))
+    };
+    new.iter().map(find).collect()
+}
+
+/// Returns true if the encoding of a value of the type `id` can depend on its counterpart.
+fn needs_counterpart(id: TypeId) -> bool {
+    !matches!(id, BOOL | INT | UINT | FLOAT | COMPLEX | STRING)
+}
+
 /// The stored value, indexed for encoding.
 struct Encoder<'g> {
     gob: &'g Gob<'g>,
+    purpose: Purpose,
     /// The index and the type of each field, by its struct and its name.
     fields: HashMap<(TypeId, &'g str), (usize, TypeId)>,
     concrete_types: HashMap<&'g str, TypeId>,
@@ -161,7 +254,7 @@ struct Encoder<'g> {
 }
 
 impl<'g> Encoder<'g> {
-    fn new(gob: &'g Gob<'g>) -> Encoder<'g> {
+    fn new(gob: &'g Gob<'g>, purpose: Purpose) -> Encoder<'g> {
         let mut fields = HashMap::new();
         for &owner in gob.types.keys() {
             for (index, field) in gob.fields(owner).unwrap_or_default().iter().enumerate() {
@@ -170,11 +263,12 @@ impl<'g> Encoder<'g> {
         }
         let mut holds_times = HashMap::new();
         for &(id, bytes) in &gob.opaque_values {
-            *holds_times.entry(id).or_default() |= parse_go_time(bytes).is_some();
+            *holds_times.entry(id).or_default() |= time::format_go(bytes).is_some();
         }
         let concrete = gob.concrete_types.iter();
         Encoder {
             gob,
+            purpose,
             fields,
             concrete_types: concrete.clone().map(|(_, stored)| (stored.name, stored.id)).collect(),
             implementations: concrete
@@ -185,17 +279,24 @@ impl<'g> Encoder<'g> {
         }
     }
 
-    fn encode_stream(&self, at: Edited<'_>) -> Result<Vec<u8>> {
+    /// Encodes a whole value. `shown` is the JSON of the stored one.
+    fn encode_stream(&self, at: Edited<'_>, shown: &Node) -> Result<Vec<u8>> {
         let mut out = Vec::new();
         for definition in &self.gob.definitions {
             put_bytes(&mut out, definition);
         }
         let values = &self.gob.values;
         let mut put_message = |index: usize, at: Edited<'_>| {
-            let (id, _) = values[index];
+            let (id, ref item) = values[index];
+            let node = if values.len() == 1 {
+                Some(shown)
+            } else {
+                shown.items_at(&["$stream"]).get(index)
+            };
+            let stored = node.map(|node| Counterpart { item, node });
             let mut message = Vec::new();
             put_signed(&mut message, id);
-            self.put_whole(&mut message, id, Site { owner: 0, index }, at)?;
+            self.put_whole(&mut message, id, Site { owner: 0, index }, at, stored)?;
             put_bytes(&mut out, &message);
             Ok(())
         };
@@ -210,14 +311,28 @@ impl<'g> Encoder<'g> {
     }
 
     /// Appends a value at the top level or in an interface.
-    fn put_whole(&self, out: &mut Vec<u8>, id: TypeId, site: Site, at: Edited<'_>) -> Result<()> {
+    fn put_whole(
+        &self,
+        out: &mut Vec<u8>,
+        id: TypeId,
+        site: Site,
+        at: Edited<'_>,
+        stored: Option<Counterpart<'_>>,
+    ) -> Result<()> {
         if self.gob.fields(id).is_none() {
             out.push(0);
         }
-        self.put(out, id, site, at)
+        self.put(out, id, site, at, stored)
     }
 
-    fn put(&self, out: &mut Vec<u8>, id: TypeId, site: Site, at: Edited<'_>) -> Result<()> {
+    fn put(
+        &self,
+        out: &mut Vec<u8>,
+        id: TypeId,
+        site: Site,
+        at: Edited<'_>,
+        stored: Option<Counterpart<'_>>,
+    ) -> Result<()> {
         match (id, &at.node.value) {
             (BOOL, &Value::Bool(value)) => out.push(value.into()),
             (BOOL, _) => return Err(at.expected("true or false")),
@@ -230,32 +345,51 @@ impl<'g> Encoder<'g> {
                 let bits = if number.is_nan() { NAN } else { number.to_bits() };
                 put_unsigned(out, bits.swap_bytes());
             }
-            (COMPLEX, _) => for_each_item(at, Some(2), |_, at| self.put(out, FLOAT, site, at))?,
+            (COMPLEX, _) => {
+                for_each_item(at, Some(2), |_, at| self.put(out, FLOAT, site, at, None))?
+            }
             (STRING, Value::Map(_)) => {
                 let [bytes] = members(at, ["$bytes"], "a string")?;
                 put_bytes(out, &at.at(bytes, at.path).parse_text(HEX, parse_binary)?);
             }
             (STRING, _) => put_bytes(out, at.parse_text("a string", Some)?.as_bytes()),
+            (BYTES, _) if stored.is_some_and(Counterpart::is_shown_in_hex) => {
+                put_bytes(out, &hex_bytes(at)?);
+            }
             (BYTES, _) => put_bytes(out, &bytes(at)?),
             (INTERFACE, Value::Null) => out.push(0),
-            (INTERFACE, _) => self.put_interface(out, site, at)?,
+            (INTERFACE, _) => self.put_interface(out, site, at, stored)?,
             _ => match self.gob.types.get(&id) {
-                Some(Type::Struct { .. }) => self.put_struct(out, id, at)?,
+                Some(Type::Struct { .. }) => self.put_struct(out, id, at, stored)?,
                 Some(&Type::List { item, len }) => {
                     put_unsigned(out, at.node.items_at(&[]).len() as u64);
                     let site = Site { owner: id, index: 0 };
-                    for_each_item(at, len, |_, at| self.put(out, item, site, at))?;
+                    let stored = stored.filter(|_| needs_counterpart(item));
+                    let matches = stored.map(|_| match_array(stored, at.node)).unwrap_or_default();
+                    let counterpart = |index: usize| stored?.list_item((*matches.get(index)?)?);
+                    for_each_item(at, len, |index, at| {
+                        self.put(out, item, site, at, counterpart(index))
+                    })?;
                 }
-                Some(&Type::Map { key, item }) => self.put_map(out, id, [item, key], at)?,
-                Some(Type::Opaque { name, .. }) => put_bytes(out, &self.opaque(id, name, at)?),
+                Some(&Type::Map { key, item }) => self.put_map(out, id, [item, key], at, stored)?,
+                Some(Type::Opaque { name, .. }) => {
+                    put_bytes(out, &self.opaque(id, name, at, stored)?)
+                }
                 None => return Err(at.expected("null, as the value does not define this type")),
             },
         }
         Ok(())
     }
 
-    /// Appends a struct. A field that is missing, null or zero is omitted, as Go does.
-    fn put_struct(&self, out: &mut Vec<u8>, owner: TypeId, at: Edited<'_>) -> Result<()> {
+    /// Appends a struct. A field that is missing or null is omitted. So is a zero, as Go does,
+    /// unless the edited value stores that field: Go would read an omitted pointer as nil.
+    fn put_struct(
+        &self,
+        out: &mut Vec<u8>,
+        owner: TypeId,
+        at: Edited<'_>,
+        stored: Option<Counterpart<'_>>,
+    ) -> Result<()> {
         let mut fields = Vec::new();
         for member in at.node.members().ok_or_else(|| at.expected("an object"))? {
             let Some(&(index, id)) = self.fields.get(&(owner, &*member.name)) else {
@@ -272,9 +406,11 @@ impl<'g> Encoder<'g> {
             let start = out.len();
             put_unsigned(out, (index + 1 - next_field) as u64);
             let value_start = out.len();
-            at.with_member(member, |at| self.put(out, id, Site { owner, index }, at))?;
-            let omits_zero =
-                matches!(self.gob.types.get(&id), None | Some(Type::List { len: None, .. }));
+            let stored = stored.and_then(|stored| stored.field(index));
+            at.with_member(member, |at| self.put(out, id, Site { owner, index }, at, stored))?;
+            let stays_stored = stored.is_some() && self.purpose == Purpose::Edit;
+            let omits_zero = !stays_stored
+                && matches!(self.gob.types.get(&id), None | Some(Type::List { len: None, .. }));
             if omits_zero && out[value_start..].iter().all(|&byte| byte == 0) {
                 out.truncate(start);
             } else {
@@ -293,6 +429,7 @@ impl<'g> Encoder<'g> {
         owner: TypeId,
         types: [TypeId; 2],
         at: Edited<'_>,
+        stored: Option<Counterpart<'_>>,
     ) -> Result<()> {
         let members_of_object = at
             .node
@@ -300,30 +437,43 @@ impl<'g> Encoder<'g> {
             .filter(|members| matches!(types[1], INT | UINT | STRING) || members.is_empty());
         put_unsigned(out, members_of_object.map_or(at.node.items_at(&[]).len(), <[_]>::len) as u64);
         let mut keys = HashSet::new();
-        let mut put_entry = |key: Edited<'_>, value: Edited<'_>| {
+        let stored = stored.filter(|_| types.into_iter().any(needs_counterpart));
+        let matches = match (stored, members_of_object) {
+            (None, _) => Vec::new(),
+            (_, Some(members)) => match_object(stored, members),
+            (_, None) => match_array(stored, at.node),
+        };
+        let mut put_entry = |index: usize, key: Edited<'_>, value: Edited<'_>| {
+            let counterpart = |is_key| stored?.entry((*matches.get(index)?)?, is_key);
             let start = out.len();
-            self.put(out, types[1], Site { owner, index: 1 }, key)?;
+            self.put(out, types[1], Site { owner, index: 1 }, key, counterpart(true))?;
             if !keys.insert(out[start..].to_vec()) {
                 return Err(key.refuse(Reason::Form("the map has this key twice")));
             }
-            self.put(out, types[0], Site { owner, index: 0 }, value)
+            self.put(out, types[0], Site { owner, index: 0 }, value, counterpart(false))
         };
         match (members_of_object, &at.node.value) {
-            (Some(members), _) => members.iter().try_for_each(|member| {
+            (Some(members), _) => members.iter().enumerate().try_for_each(|(index, member)| {
                 let key = Node { line: member.line, ..Node::text(&member.name) };
-                at.with_member(member, |value| put_entry(value.at(&key, value.path), value))
+                at.with_member(member, |value| put_entry(index, value.at(&key, value.path), value))
             }),
-            (None, Value::List(_)) => for_each_item(at, None, |_, at| {
+            (None, Value::List(_)) => for_each_item(at, None, |index, at| {
                 let [key, value] = members(at, ["key", "value"], r#"{"key": …, "value": …}"#)?;
                 let paths = ["key", "value"].map(|name| FieldPath::Field(at.path, name));
-                put_entry(at.at(key, &paths[0]), at.at(value, &paths[1]))
+                put_entry(index, at.at(key, &paths[0]), at.at(value, &paths[1]))
             }),
             (None, _) if matches!(types[1], INT | UINT | STRING) => Err(at.expected("an object")),
             (None, _) => Err(at.expected(r#"[{"key": …, "value": …}]"#)),
         }
     }
 
-    fn put_interface(&self, out: &mut Vec<u8>, site: Site, at: Edited<'_>) -> Result<()> {
+    fn put_interface(
+        &self,
+        out: &mut Vec<u8>,
+        site: Site,
+        at: Edited<'_>,
+        stored: Option<Counterpart<'_>>,
+    ) -> Result<()> {
         let [name, value] = members(at, ["$type", "$value"], r#"{"$type": …, "$value": …}"#)?;
         let paths = ["$type", "$value"].map(|name| FieldPath::Field(at.path, name));
         let (name_at, value) = (at.at(name, &paths[0]), at.at(value, &paths[1]));
@@ -349,7 +499,8 @@ impl<'g> Encoder<'g> {
             _ => {}
         }
         let mut encoded = Vec::new();
-        self.put_whole(&mut encoded, id, site, value)?;
+        let stored = stored.and_then(|stored| stored.concrete_value(name));
+        self.put_whole(&mut encoded, id, site, value, stored)?;
         put_bytes(out, name.as_bytes());
         put_signed(out, id);
         put_bytes(out, &encoded);
@@ -357,8 +508,19 @@ impl<'g> Encoder<'g> {
     }
 
     /// Returns the bytes for a type with its own encoding, of which only that of a time is known.
-    fn opaque(&self, id: TypeId, type_name: &str, at: Edited<'_>) -> Result<Vec<u8>> {
+    fn opaque(
+        &self,
+        id: TypeId,
+        type_name: &str,
+        at: Edited<'_>,
+        stored: Option<Counterpart<'_>>,
+    ) -> Result<Vec<u8>> {
         const VERSION: &[u8] = &[1];
+        if let Some(Counterpart { item: Item::Opaque(bytes), node }) = stored
+            && node.value == at.node.value
+        {
+            return Ok(bytes.to_vec());
+        }
         let time = at.node.as_text().and_then(|text| time::encode_go(text, VERSION));
         let is_stored = |bytes: &Vec<u8>| self.opaque_values.contains(&(id, &bytes[..]));
         if let Some(stored) = bytes(at).ok().filter(is_stored) {
@@ -370,7 +532,12 @@ impl<'g> Encoder<'g> {
         at.note_doubt(Some(
             "this type has its own encoding, which boltfs cannot verify (--force encodes it)",
         ));
-        time.map_or_else(|| bytes(at), Ok)
+        // Letters are right only for a type that is known to store text.
+        match (stored, time) {
+            (Some(stored), _) if !stored.is_shown_in_hex() => bytes(at),
+            (None, Some(time)) => Ok(time),
+            _ => hex_bytes(at),
+        }
     }
 }
 
@@ -430,6 +597,11 @@ fn integer(at: Edited<'_>, id: TypeId, bits: u32) -> Result<i128> {
 /// Returns the bytes of a `[]byte`.
 fn bytes(at: Edited<'_>) -> Result<Vec<u8>> {
     at.parse_text("a text, or bytes such as \"0x00ff\"", parse_bytes)
+}
+
+/// Returns the bytes of a field that is shown in hex. No bytes are shown as the empty string.
+fn hex_bytes(at: Edited<'_>) -> Result<Vec<u8>> {
+    at.parse_text(HEX, |text| if text.is_empty() { Some(Vec::new()) } else { parse_binary(text) })
 }
 
 /// Parses the text that stands for a `[]byte`, or for a type with its own encoding.

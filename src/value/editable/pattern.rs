@@ -1,10 +1,12 @@
 //! A stored value in any format that is shown as JSON.
 
 use std::borrow::Cow;
+use std::collections::{BTreeSet, HashMap};
 
-use super::encode::{self, Encoded};
+use super::align::hash;
+use super::encode::{self, Encoded, Purpose};
 use super::gob::GobPattern;
-use super::part::{Part, is_same_json};
+use super::part::{Encoding, Part, View, is_same_json};
 use super::read;
 use crate::value::object::Node;
 
@@ -71,10 +73,90 @@ impl<'a> Pattern<'a> {
     ///
     /// # Errors
     /// A field cannot be encoded.
-    pub fn encode(&self, node: &Node) -> encode::Result<Encoded> {
+    pub fn encode(&self, node: &Node, purpose: Purpose) -> encode::Result<Encoded> {
         match self {
             Pattern::Part(part) => encode::value(part, node),
-            Pattern::Gob(gob) => gob.encode(node),
+            Pattern::Gob(gob) => gob.encode(node, purpose),
         }
+    }
+
+    /// Hashes the properties that all values of one type share: the gob type, or else the format
+    /// and the prefixes.
+    pub fn hash_type(&self) -> u64 {
+        match self {
+            Pattern::Gob(gob) => gob.hash_types(),
+            Pattern::Part(part) => {
+                let mut prefixes = BTreeSet::new();
+                collect_prefixes(part, &mut prefixes);
+                hash((part.encoding, prefixes))
+            }
+        }
+    }
+
+    /// Hashes everything about the value that its JSON does not show.
+    pub fn hash_encodings(&self) -> u64 {
+        match self {
+            Pattern::Gob(gob) => gob.hash_types(),
+            Pattern::Part(part) => hash_encodings(part),
+        }
+    }
+
+    /// Returns true if both values have one type, and no common field has two encodings.
+    pub fn agrees_with(&self, other: &Pattern<'_>) -> bool {
+        match (self, other) {
+            (Pattern::Part(a), Pattern::Part(b)) => parts_agree(a, b),
+            _ => self.hash_type() == other.hash_type(),
+        }
+    }
+}
+
+/// Collects each prefix in `part`, with the format that follows it.
+fn collect_prefixes<'a>(part: &Part<'a>, prefixes: &mut BTreeSet<(&'a [u8], u64)>) {
+    match &part.view {
+        View::Scalar(_) => {}
+        View::Inner(inner) => {
+            prefixes.extend(part.prefix().map(|prefix| (prefix, hash(inner.encoding))));
+            collect_prefixes(inner, prefixes);
+        }
+        View::List(items) => items.iter().for_each(|item| collect_prefixes(item, prefixes)),
+        View::Map(entries) => entries.iter().for_each(|it| collect_prefixes(&it.part, prefixes)),
+    }
+}
+
+fn hash_encodings(part: &Part<'_>) -> u64 {
+    let child_hashes: BTreeSet<u64> = match &part.view {
+        View::Scalar(_) => BTreeSet::new(),
+        View::Inner(inner) => BTreeSet::from([hash_encodings(inner)]),
+        View::List(items) => items.iter().map(hash_encodings).collect(),
+        View::Map(entries) => {
+            entries.iter().map(|entry| hash((&entry.name, hash_encodings(&entry.part)))).collect()
+        }
+    };
+    hash((part.encoding, part.prefix(), child_hashes))
+}
+
+/// Compares the encodings of two parts and of their common fields. A list counts by its first item.
+fn parts_agree(a: &Part<'_>, b: &Part<'_>) -> bool {
+    match ((a.encoding, &a.view), (b.encoding, &b.view)) {
+        ((Encoding::Nil, _), _) | (_, (Encoding::Nil, _)) => true,
+        ((Encoding::Repeated, View::List(items)), _) => {
+            items.first().is_none_or(|first| parts_agree(first, b))
+        }
+        (_, (Encoding::Repeated, _)) => parts_agree(b, a),
+        _ if a.encoding != b.encoding => false,
+        // The format of a string's content is only a guess.
+        (
+            (Encoding::Delimited | Encoding::Str | Encoding::Bin, View::Inner(a)),
+            (_, View::Inner(b)),
+        ) => a.encoding != b.encoding || parts_agree(a, b),
+        ((_, View::Inner(a)), (_, View::Inner(b))) => parts_agree(a, b),
+        ((_, View::List(a)), (_, View::List(b))) => {
+            a.first().zip(b.first()).is_none_or(|(a, b)| parts_agree(a, b))
+        }
+        ((_, View::Map(a)), (_, View::Map(b))) => {
+            let b: HashMap<_, _> = b.iter().map(|entry| (&entry.name, &entry.part)).collect();
+            a.iter().all(|a| b.get(&a.name).is_none_or(|b| parts_agree(&a.part, b)))
+        }
+        _ => true,
     }
 }

@@ -41,6 +41,15 @@ pub fn message(value: &[u8]) -> Option<Part<'_>> {
     parse_value(value, Format::Message)
 }
 
+/// Parses a binary value as a MessagePack map, even if it has no name to confirm that.
+pub fn msgpack_map(value: &[u8]) -> Option<Part<'_>> {
+    let is_map = matches!(msgpack::read_item(&mut &value[..]), Some(Item::Map(_)));
+    if !is_map || value.len() > MAX_INPUT || !msgpack::is_item(value) {
+        return None;
+    }
+    parse_value(value, Format::MessagePack)
+}
+
 fn parse_value(value: &[u8], format: Format) -> Option<Part<'_>> {
     let mut reader = Reader { parts_left: MAX_PARTS };
     let part = reader.read_structure(value, format, 0)?;

@@ -1,9 +1,11 @@
 //! Times in Go's and MessagePack's binary formats, as RFC 3339 and back.
 
 use jiff::Timestamp;
-use jiff::tz::Offset;
+use jiff::civil::DateTime;
 
-use crate::value::decoded::numbers::{MSGPACK_SECONDS_BITS, YEAR_1_TO_1970, parse_go_time};
+use crate::value::decoded::numbers::{
+    MSGPACK_SECONDS_BITS, UNIX_EPOCH, YEAR_1_TO_1970, civil_time, go_unix_time,
+};
 
 const NANOS_PER_SECOND: i128 = 1_000_000_000;
 /// The position of the zone in a Go time, after the version, the seconds and the nanoseconds.
@@ -15,17 +17,19 @@ const MINUTES_PER_DAY: u16 = 24 * 60;
 /// Formats the output of Go's `time.Time.MarshalBinary`. Version 2 has a zone offset with seconds,
 /// which RFC 3339 cannot express: such a time is shown in UTC.
 pub fn format_go(value: &[u8]) -> Option<String> {
-    let time = parse_go_time(value)?;
-    let (minutes, seconds) = value.get(ZONE_START..)?.split_first_chunk()?;
+    let (seconds, nanos) = go_unix_time(value)?;
+    let (minutes, zone_seconds) = value.get(ZONE_START..)?.split_first_chunk()?;
     let minutes = i16::from_be_bytes(*minutes);
     if minutes.unsigned_abs() >= MINUTES_PER_DAY {
         return None;
     }
-    if minutes == UTC || !seconds.is_empty() {
-        return Some(time.to_string());
+    if minutes == UTC || !zone_seconds.is_empty() {
+        return Some(format!("{}Z", civil_time(seconds, nanos)?));
     }
-    let offset = Offset::from_seconds(i32::from(minutes) * 60).ok()?;
-    Some(time.display_with_offset(offset).to_string())
+    let local = civil_time(seconds.checked_add(i64::from(minutes) * 60)?, nanos)?;
+    let sign = if minutes < 0 { '-' } else { '+' };
+    let minutes = minutes.unsigned_abs();
+    Some(format!("{local}{sign}{:02}:{:02}", minutes / 60, minutes % 60))
 }
 
 /// Encodes `text` in the version of the Go time `stored`. Version 2 keeps its zone.
@@ -65,7 +69,19 @@ pub fn is_time(text: &str) -> bool {
 
 /// Returns the seconds since 1970, rounded down, and the remaining nanoseconds.
 fn unix_time(text: &str) -> Option<(i64, u32)> {
-    let nanos = text.parse::<Timestamp>().ok()?.as_nanosecond();
+    let nanos = match text.parse::<Timestamp>() {
+        Ok(time) => time.as_nanosecond(),
+        // `Timestamp` lacks the last day of the year 9999.
+        Err(_) => {
+            let (zone_len, minutes) = match zone(text)? {
+                UTC => ("Z".len(), 0),
+                minutes => ("+hh:mm".len(), minutes),
+            };
+            let local = text.get(..text.len() - zone_len).filter(|local| local.contains(':'))?;
+            let since_1970 = local.parse::<DateTime>().ok()?.duration_since(UNIX_EPOCH);
+            since_1970.as_nanos() - i128::from(minutes) * 60 * NANOS_PER_SECOND
+        }
+    };
     Some((
         nanos.div_euclid(NANOS_PER_SECOND).try_into().ok()?,
         nanos.rem_euclid(NANOS_PER_SECOND).try_into().ok()?,

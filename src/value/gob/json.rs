@@ -66,12 +66,11 @@ impl Writer<'_> {
                 Ok(text) => self.write_string(text),
                 Err(_) => write!(self.out, r#"{{"$bytes":"0x{}"}}"#, hex::encode(bytes)).ok(),
             },
-            // Version 2 of a time has a zone that RFC 3339 cannot express.
-            Item::Opaque(bytes @ [1, ..]) => match time::format_go(bytes) {
+            Item::Opaque(bytes) => match time::format_go(bytes) {
                 Some(time) => self.write_string(&time),
                 None => self.write_bytes(bytes),
             },
-            Item::Bytes(bytes) | Item::Opaque(bytes) => self.write_bytes(bytes),
+            Item::Bytes(bytes) => self.write_bytes(bytes),
             Item::Interface(name, ref value) => {
                 self.write_pair([("$type", &Item::String(name.as_bytes())), ("$value", value)])
             }

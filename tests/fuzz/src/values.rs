@@ -3,10 +3,37 @@
 //!
 //! The input is an edit (offset, length, replacement) and then the value.
 
-use boltfs::value::editable::{Address, Catalog, SaveOutcome, Values, fields, save, shown};
+use std::sync::Arc;
+
+use boltfs::value::editable::{
+    Address, Catalog, Lookup, Neighbors, PatternQuery, SaveOutcome, Search, Values, fields, save,
+    shown,
+};
 use boltfs::value::text::is_text;
 
 use super::input::Input;
+
+/// A database with one value, which is in the bucket of the saved file if `neighbors` has it.
+struct Database<'a> {
+    value: &'a [u8],
+    catalog: Catalog<()>,
+    neighbors: Arc<Neighbors>,
+}
+
+impl Search for Database<'_> {
+    fn neighbors(&self) -> Arc<Neighbors> {
+        Arc::clone(&self.neighbors)
+    }
+
+    fn nearest(&self) -> Option<Vec<u8>> {
+        None
+    }
+
+    fn lookup(&self, query: PatternQuery<'_>) -> Lookup<Vec<u8>> {
+        let address = Address { bucket: None, key: b"copy" };
+        self.catalog.lookup(address, query, |()| Some(self.value.to_vec()))
+    }
+}
 
 pub fn run(input: &[u8]) {
     verify(input);
@@ -30,12 +57,11 @@ fn run_in_form(input: &[u8], values: Values) -> bool {
         return false;
     };
     let mut catalog = Catalog::new(values);
-    let at = |key: &'static [u8]| Address { bucket: None, key };
-    catalog.add(at(b"key"), value, ());
+    catalog.add(Address { bucket: None, key: b"key" }, value, ());
+    let neighbors = Neighbors::read(values, std::iter::repeat_n(value, offset % 3));
+    let database = Database { value, catalog, neighbors: Arc::new(neighbors) };
     let saved = |content: &[u8], previous: Option<&[u8]>| {
-        save(content, previous, values, &|node| {
-            catalog.lookup(at(b"copy"), node, |()| Some(value.to_vec()))
-        })
+        save(content, previous.as_slice(), values, &database)
     };
     assert_eq!(saved(&text, Some(value)), SaveOutcome::Encoded(value.to_vec()));
     assert_eq!(saved(&text, None), SaveOutcome::Encoded(value.to_vec()));

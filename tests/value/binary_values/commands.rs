@@ -109,7 +109,7 @@ fn a_copied_or_moved_file_stays_binary() {
 
 // Proves V21.
 #[test]
-fn a_copy_keeps_its_own_encoding_and_plain_json_stays_plain() {
+fn a_key_keeps_its_encoding_and_plain_json_stays_plain() {
     let case = Case::of_program("vault");
     case.sh_ok(
         r#"
@@ -124,7 +124,8 @@ fn a_copy_keeps_its_own_encoding_and_plain_json_stays_plain() {
         boltfs umount mnt
     "#,
     );
-    assert_eq!(config_value(&case, "packed").unwrap(), OLD);
+    let packed = b"\x82\xa11\x01\xa12\x82\xa12\xa3one\xa13\xae127.0.0.1:8201";
+    assert_eq!(config_value(&case, "packed").unwrap(), packed);
     assert_eq!(config_value(&case, "copy").unwrap(), b"{\"a\":1}");
     assert_eq!(config_value(&case, "new").unwrap(), b"{\"b\":2}");
 }
@@ -139,11 +140,12 @@ fn json_that_cannot_be_encoded_is_not_committed() {
         ("sed -i 's/\"one\"/1/' $k", field),
         (": >$k", "the file is empty"),
         ("sed 's/\"one\"/one/' $k >config/new", "this is not JSON"),
-        ("jq '.\"3\" = 1' $k >config/new", unknown),
+        ("jq '.\"3\" = 1' $k >config/new", "3: the stored value lacks this field"),
         // The edits in a copy of a bucket are checked against the original.
         ("cp -r config copy; sed -i 's/\"one\"/[1]/' copy/latest_config", unknown),
         // Simulates a copy from the mount of another database.
-        ("jq -n '{Index: 7}' >config/new", unknown),
+        ("jq -n '{Index: 7}' >config/new", "Index: the name of a protobuf field"),
+        ("mkdir other; jq -n '{Index: 7}' >other/new", unknown),
     ];
     for (edit, message) in edits {
         let case = Case::of_program("vault");
@@ -172,7 +174,7 @@ fn put_stores_json_that_cannot_be_encoded_only_with_force() {
         "printf '{\"1\":[[]]}' >json
          not boltfs put --values json db config/latest_config json
          boltfs put --values json --force db config/latest_config json 2>msgs
-         grep 'warning: .*stores the file as written, not encoded' msgs",
+         grep 'cannot decode the file as written' msgs",
     );
     assert_eq!(config_value(&case, "latest_config").unwrap(), b"{\"1\":[[]]}");
 }

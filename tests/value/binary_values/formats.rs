@@ -1,6 +1,6 @@
 //! The JSON of each format, the bytes that result from an edit, and the edits that are refused.
 
-use boltfs::value::editable::{Lookup, SaveOutcome, Values, save, shown};
+use boltfs::value::editable::{NoSearch, SaveOutcome, Values, save, shown};
 
 const MEMBER: &[u8] = b"\x08\x01\x12\x0c\x12\x03one\x1a\x05a:820";
 const NOON: &[u8] = b"\x01\0\0\0\x0e\xe1\x0f\xe5\xc0\0\0\0\0\xff\xff";
@@ -13,7 +13,7 @@ fn compact_json(value: &[u8]) -> String {
 }
 
 fn save_over(content: impl AsRef<[u8]>, stored: &[u8]) -> SaveOutcome {
-    save(content.as_ref(), Some(stored), Values::Json, &|_| Lookup::Unknown)
+    save(content.as_ref(), &[stored], Values::Json, &NoSearch)
 }
 
 /// Asserts that replacing `from` by `to` in the JSON of `stored` results in `expected`.

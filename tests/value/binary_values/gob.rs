@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use boltfs::value::editable::{Lookup, SaveOutcome, Values, save, shown};
+use boltfs::value::editable::{NoSearch, SaveOutcome, Values, save, shown};
 
 use crate::common::case::Case;
 use crate::common::oracle;
@@ -176,7 +176,7 @@ fn strict_refuses_broken_strings_and_streams() {
     );
 }
 
-// Proves V6.
+// Proves V45.
 #[test]
 fn new_json_is_unsafe_only_in_a_bucket_of_gob_values() {
     run_on_jobs(
@@ -186,13 +186,13 @@ fn new_json_is_unsafe_only_in_a_bucket_of_gob_values() {
            echo '{"wrong":1}' >wrong
            for arguments in "db invoices/new record" "--values all db invoices/new wrong"; do
                not boltfs put --strict $arguments 2>msgs
-               grep 'is JSON among gob values' msgs
+               grep 'is text, but the other values of its bucket are gob' msgs
                grep '^hint: .*--values all' msgs
                cmp db first
            done
            boltfs put --strict --values all db invoices/new record
            go_reads invoices/new open
-           printf text | boltfs put --strict db invoices/version
+           printf text | boltfs put db invoices/version
            boltfs put --strict db invoices/settings wrong"#,
     );
 }
@@ -242,7 +242,7 @@ fn a_value_past_a_limit_stays_binary_and_refuses_json() {
     for count in [250_001, 5 << 20] {
         let value = booleans(count);
         assert_eq!(shown(&value, Values::All), None);
-        let outcome = save(b"[true]", Some(&value), Values::All, &|_| Lookup::Unknown);
+        let outcome = save(b"[true]", &[&value], Values::All, &NoSearch);
         assert!(matches!(outcome, SaveOutcome::Refused(why) if why.contains("250,000 fields")));
     }
 }

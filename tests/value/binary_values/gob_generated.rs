@@ -1,6 +1,6 @@
 //! Go's `encoding/gob` judges the JSON and the edits of generated types; see tests/oracle/gob.go.
 
-use boltfs::value::editable::{Lookup, SaveOutcome, Values, save, shown};
+use boltfs::value::editable::{NoSearch, SaveOutcome, Values, save, shown};
 use serde_json::Value;
 
 use crate::common::environment::new_command;
@@ -40,7 +40,7 @@ fn json_of(value: &[u8]) -> Value {
 }
 
 fn save_over(stored: &[u8], json: &Value) -> SaveOutcome {
-    save(json.to_string().as_bytes(), Some(stored), Values::All, &|_| Lookup::Unknown)
+    save(json.to_string().as_bytes(), &[stored], Values::All, &NoSearch)
 }
 
 // Proves V18, V19.
@@ -54,15 +54,20 @@ fn go_reads_each_edit_as_it_was_written() {
             let stored = from_hex(state["hex"].as_str().unwrap());
             assert_eq!(json_of(&stored), normalized(&state["shown"]));
             let text = shown(&stored, Values::All).unwrap();
-            let unchanged = save(&text, Some(&stored), Values::All, &|_| Lookup::Unknown);
+            let unchanged = save(&text, &[&stored], Values::All, &NoSearch);
             assert_eq!(unchanged, SaveOutcome::Encoded(stored.clone()));
 
             for edit in [1, 7].map(|step| &states[(index + step) % states.len()]["shown"]) {
                 let has_new_type = ["main.Leaf", "main.Nest"].iter().any(|name| {
                     edit.to_string().contains(name) && !state["shown"].to_string().contains(name)
                 });
+                let has_hex = state["shown"].to_string().contains("\"0x");
                 let bytes = match save_over(&stored, edit) {
                     SaveOutcome::Refused(why) if has_new_type && why.contains("$type") => continue,
+                    // A field that is shown in hex takes only hex.
+                    SaveOutcome::Refused(why) if has_hex && why.contains("expected bytes") => {
+                        continue;
+                    }
                     SaveOutcome::Encoded(bytes) | SaveOutcome::Guessed { bytes, .. } => bytes,
                     other => panic!("{other:?}: {edit} over {state}"),
                 };
@@ -95,7 +100,7 @@ fn damaged_gob_is_not_shown_or_saves_unchanged() {
                 }
                 boltfs::value::decoded::decoded(&damaged);
                 if let Some(text) = shown(&damaged, Values::All) {
-                    let saved = save(&text, Some(&damaged), Values::All, &|_| Lookup::Unknown);
+                    let saved = save(&text, &[&damaged], Values::All, &NoSearch);
                     assert_eq!(saved, SaveOutcome::Encoded(damaged.clone()));
                     save_over(&damaged, &state["shown"]);
                     saves += 1;

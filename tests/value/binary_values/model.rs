@@ -1,6 +1,6 @@
 //! A model test with random values and edits. An independent encoder computes the expected bytes.
 
-use boltfs::value::editable::{Lookup, SaveOutcome, Values, save, shown};
+use boltfs::value::editable::{NoSearch, SaveOutcome, Values, save, shown};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -229,7 +229,7 @@ fn an_edit_gives_the_bytes_that_an_encoder_writes_for_the_edited_value() {
             assert_eq!(read, model.to_json(format));
             model.edit(rng);
             let edited = model.to_json(format).to_string();
-            let saved = save(edited.as_bytes(), Some(&stored), Values::Json, &|_| Lookup::Unknown);
+            let saved = save(edited.as_bytes(), &[&stored], Values::Json, &NoSearch);
             assert_eq!(saved, SaveOutcome::Encoded(model.to_bytes(format)), "{edited}");
         }
     });

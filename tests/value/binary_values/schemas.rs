@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
 
 use boltfs::value::codec::hex;
-use boltfs::value::editable::{Lookup, SaveOutcome, Values, save, shown};
+use boltfs::value::editable::{NoSearch, SaveOutcome, Values, save, shown};
 use serde_json::{Value, json};
 
 use crate::common::environment::new_command;
@@ -17,7 +17,7 @@ fn answer(request: &Value) -> Value {
         return shown(&stored, Values::Json)
             .map_or(Value::Null, |text| serde_json::from_slice(&text).unwrap());
     };
-    match save(edited.as_bytes(), Some(&stored), Values::Json, &|_| Lookup::Unknown) {
+    match save(edited.as_bytes(), &[&stored], Values::Json, &NoSearch) {
         SaveOutcome::Encoded(bytes) => json!({"encoded": hex::encode(&bytes)}),
         SaveOutcome::Guessed { bytes, .. } => json!({"guessed": hex::encode(&bytes)}),
         SaveOutcome::Refused(why) => json!({"refused": why}),

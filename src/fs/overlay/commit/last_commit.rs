@@ -14,7 +14,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::patterns::Patterns;
+use super::encoded::EncodedFiles;
+use super::patterns::{Patterns, nearest_value};
 use crate::bolt::writer::Committed;
 use crate::bolt::{BucketRef, Disk, Error, OpenOptions, PageSet, Result, Snapshot};
 use crate::fs::overlay::base::Base;
@@ -24,7 +25,7 @@ use crate::fs::overlay::staged::content::Content;
 use crate::fs::overlay::staged::{Entry, NodeKind, Staged};
 use crate::fs::program::TREE;
 use crate::fs::program::tree::{Appended, Tree};
-use crate::value::editable::{Lookup, PatternQuery};
+use crate::value::editable::{Lookup, Neighbors, PatternQuery, Search};
 use crate::value::text::{Stored, is_text};
 
 /// The last commit of a mount. Before the first one it is empty.
@@ -39,6 +40,7 @@ pub struct LastCommit {
     /// have the directory.
     buckets: Mutex<HashMap<Ino, Option<BucketRef>>>,
     patterns: Patterns,
+    encoded: EncodedFiles,
     /// During a recovery, the state that the killed mount had mounted before it committed the base.
     earlier: Option<Base>,
     /// After a recovery, the values that were derived from that state.
@@ -112,11 +114,7 @@ impl LastCommit {
 
     /// Records that the file `ino` stands for `value` until its `content` is written to.
     pub fn keep_value(&mut self, ino: Ino, content: &Arc<Content>, value: Stored<'_>) {
-        let value = Stored {
-            bytes: Cow::Owned(value.bytes.into_owned()),
-            note: value.note,
-            binary: value.binary,
-        };
+        let value = value.into_owned();
         let content = Arc::clone(content);
         self.recovered.insert(ino, RecoveredValue { content, value });
     }
@@ -245,32 +243,14 @@ impl LastCommit {
         })
     }
 
-    /// Searches the database for the binary value that the JSON at `key` of `dir` came from.
-    /// An unedited file still shows its mounted value after a commit. So the search covers both the
-    /// mounted and the committed state.
-    pub fn find_pattern(
-        &self,
-        base: &Base,
-        dir: Ino,
-        key: &[u8],
-        query: PatternQuery<'_>,
-    ) -> Lookup<Vec<u8>> {
-        let superseded = self.superseded(base);
-        let values = base.view().values;
-        if dir.is_in_key_tree() {
-            let mounted = superseded.unwrap_or(base);
-            let Some(tree) = open_key_tree(mounted) else {
-                return Lookup::Unknown;
-            };
-            let key = self.tree(base).key_of(dir, key);
-            return self.patterns.in_key_tree(tree, mounted.snapshot(), &key, values, query);
-        }
-        let states: &[&Snapshot] = match superseded {
-            Some(mounted) => &[mounted.snapshot(), self.snapshot(base)],
-            None => &[base.snapshot()],
-        };
-        let path = self.tree(base).path(dir);
-        self.patterns.in_buckets(states, path.as_deref(), key, values, query)
+    /// Returns the search for the encoding of the file at `key` of the directory `dir` of `tree`.
+    pub fn search<'a>(&'a self, tree: Merged<'a>, dir: Ino, key: &'a [u8]) -> impl Search {
+        SearchAt { last_commit: self, tree, dir, key }
+    }
+
+    /// Returns the files that were encoded since this commit.
+    pub(super) fn encoded(&self) -> &EncodedFiles {
+        &self.encoded
     }
 
     fn tree<'a>(&'a self, base: &'a Base) -> Merged<'a> {
@@ -313,6 +293,71 @@ impl LastCommit {
             Some(bucket) => find_value(self.snapshot(base), bucket, key),
             None => Ok(None),
         }
+    }
+}
+
+/// The committed values, as seen from the file at `key` of the directory `dir` of `tree`.
+struct SearchAt<'a> {
+    last_commit: &'a LastCommit,
+    tree: Merged<'a>,
+    dir: Ino,
+    key: &'a [u8],
+}
+
+impl<'a> SearchAt<'a> {
+    /// Returns the path of the directory in the committed state. A new directory stands for the
+    /// bucket that it replaces.
+    fn path(&self) -> Option<Vec<Cow<'a, [u8]>>> {
+        let committed = self.last_commit.tree(self.tree.base);
+        committed.path(self.dir).or_else(|| self.tree.path(self.dir))
+    }
+
+    /// Returns the mounted key tree with its snapshot, and the full key of the file.
+    fn in_key_tree(&self) -> Option<(&'a dyn Tree, &'a Snapshot, Vec<u8>)> {
+        let base = self.tree.base;
+        let mounted = self.last_commit.superseded(base).unwrap_or(base);
+        Some((open_key_tree(mounted)?, mounted.snapshot(), self.tree.key_of(self.dir, self.key)))
+    }
+}
+
+impl Search for SearchAt<'_> {
+    fn neighbors(&self) -> Arc<Neighbors> {
+        let SearchAt { last_commit, tree: Merged { base, .. }, .. } = *self;
+        let (patterns, values) = (&last_commit.patterns, base.view().values);
+        let found = if self.dir.is_in_key_tree() {
+            self.in_key_tree().map(|(tree, snapshot, key)| {
+                patterns.neighbors_in_key_tree(tree, snapshot, &key, values)
+            })
+        } else {
+            let bucket = self.path().and_then(|path| last_commit.bucket_at(base, &path));
+            bucket.map(|at| patterns.neighbors_in_bucket(last_commit.snapshot(base), at, values))
+        };
+        found.unwrap_or_default()
+    }
+
+    fn nearest(&self) -> Option<Vec<u8>> {
+        if self.dir.is_in_key_tree() {
+            return None;
+        }
+        let bucket = self.last_commit.bucket_at(self.tree.base, &self.path()?)?;
+        nearest_value(self.last_commit.snapshot(self.tree.base), bucket, self.key)
+    }
+
+    /// An unedited file still shows its mounted value after a commit. So the search covers both the
+    /// mounted and the committed state.
+    fn lookup(&self, query: PatternQuery<'_>) -> Lookup<Vec<u8>> {
+        let SearchAt { last_commit, tree: Merged { base, .. }, .. } = *self;
+        let (patterns, values) = (&last_commit.patterns, base.view().values);
+        if self.dir.is_in_key_tree() {
+            return self.in_key_tree().map_or(Lookup::Unknown, |(tree, snapshot, key)| {
+                patterns.in_key_tree(tree, snapshot, &key, values, query)
+            });
+        }
+        let states: &[&Snapshot] = match last_commit.superseded(base) {
+            Some(mounted) => &[mounted.snapshot(), last_commit.snapshot(base)],
+            None => &[base.snapshot()],
+        };
+        patterns.in_buckets(states, self.path().as_deref(), self.key, values, query)
     }
 }
 

@@ -1,16 +1,25 @@
-//! Finds the stored value that a new file was copied from, where binary values are shown as JSON.
+//! Finds the stored values that show how to encode a new file, where binary values are shown as
+//! JSON.
 //!
-//! The index is built from all values when it is first needed. An edit of a value at its own key
-//! needs it only if fields were added or removed.
+//! The first values of the file's bucket usually suffice. The index of all values is built only
+//! when they do not.
 
 use std::borrow::Cow;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, OnceLock};
 
-use crate::bolt::{Element, Snapshot};
+use parking_lot::Mutex;
+
+use crate::bolt::{BucketRef, Element, Snapshot};
 use crate::fs::program::tree::Tree;
-use crate::value::editable::{Address, Catalog, Lookup, PatternQuery, Values};
+use crate::value::decoded::out::MAX_INPUT;
+use crate::value::editable::{Address, Catalog, Lookup, Neighbors, PatternQuery, Values};
+
+/// The number of entries of a directory among which its first values are sought.
+const MAX_ENTRIES: usize = 1024;
+/// The number of directories whose first values are cached.
+const MAX_CACHED_DIRECTORIES: usize = 32;
 
 /// The values of the mounted state and of the last commit, by their JSON.
 #[derive(Default)]
@@ -18,6 +27,16 @@ pub(in crate::fs::overlay) struct Patterns {
     buckets: OnceLock<Catalog<Place>>,
     /// The values of the key tree, each located by its key.
     key_tree: OnceLock<Catalog<Arc<[u8]>>>,
+    neighbors: Mutex<HashMap<Directory, Arc<Neighbors>>>,
+}
+
+/// A directory of the database.
+#[derive(PartialEq, Eq, Hash)]
+enum Directory {
+    /// The bucket whose value lies at this byte offset.
+    Bucket(u64),
+    /// The keys with this prefix in the key tree.
+    Prefix(Vec<u8>),
 }
 
 /// The place of a value in a bucket.
@@ -30,6 +49,54 @@ struct Place {
 }
 
 impl Patterns {
+    /// Returns the first values of `bucket`. Every call must pass the same snapshot.
+    pub fn neighbors_in_bucket(
+        &self,
+        snapshot: &Snapshot,
+        bucket: BucketRef,
+        values: Values,
+    ) -> Arc<Neighbors> {
+        self.cached_neighbors(Directory::Bucket(bucket.value_offset), || {
+            snapshot.map().steady(|| {
+                let elements = snapshot.bucket(bucket).iter().take(MAX_ENTRIES).flatten();
+                Neighbors::read(values, elements.filter(|e| !e.is_bucket()).map(|e| e.value))
+            })
+        })
+    }
+
+    /// Returns the first values in the directory of `key` in the mounted key tree.
+    pub fn neighbors_in_key_tree(
+        &self,
+        tree: &dyn Tree,
+        snapshot: &Snapshot,
+        key: &[u8],
+        values: Values,
+    ) -> Arc<Neighbors> {
+        let prefix = directory_prefix(key);
+        self.cached_neighbors(Directory::Prefix(prefix.to_vec()), || {
+            let below = tree.keys_below(snapshot, prefix).take(MAX_ENTRIES);
+            let keys = below.filter(|key| directory_prefix(key) == prefix);
+            Neighbors::read(values, keys.filter_map(|key| tree.value(snapshot, key)))
+        })
+    }
+
+    fn cached_neighbors(
+        &self,
+        directory: Directory,
+        read: impl FnOnce() -> Neighbors,
+    ) -> Arc<Neighbors> {
+        if let Some(cached) = self.neighbors.lock().get(&directory) {
+            return Arc::clone(cached);
+        }
+        let neighbors = Arc::new(read());
+        let mut cache = self.neighbors.lock();
+        if cache.len() >= MAX_CACHED_DIRECTORIES {
+            cache.clear();
+        }
+        cache.insert(directory, Arc::clone(&neighbors));
+        neighbors
+    }
+
     /// Looks up `query`, saved at `key` of the bucket at `path`, in all buckets of `states`. A new
     /// bucket has no path. Every call must pass the same states.
     pub fn in_buckets(
@@ -84,6 +151,26 @@ impl Patterns {
         });
         catalog.lookup(address_in_tree(key), query, |key| Some(tree.value(snapshot, key)?.to_vec()))
     }
+}
+
+/// Returns a value of `bucket` whose key has the longest common prefix with `key`.
+pub(super) fn nearest_value(snapshot: &Snapshot, bucket: BucketRef, key: &[u8]) -> Option<Vec<u8>> {
+    snapshot.map().steady(|| {
+        let first_with = |prefix: &[u8]| {
+            let first = snapshot.bucket(bucket).iter_from(prefix).next()?.ok()?;
+            first.key.starts_with(prefix).then_some(first)
+        };
+        let prefixes: Vec<&[u8]> = (1..=key.len()).filter_map(|len| key.get(..len)).collect();
+        let shared = prefixes.partition_point(|prefix| first_with(prefix).is_some());
+        let nearest = first_with(key.get(..shared)?)?;
+        (!nearest.is_bucket() && nearest.value.len() <= MAX_INPUT).then(|| nearest.value.to_vec())
+    })
+}
+
+/// Returns a key of a key tree up to and including its last slash.
+fn directory_prefix(key: &[u8]) -> &[u8] {
+    let len = key.iter().rposition(|&byte| byte == b'/').map_or(0, |slash| slash + 1);
+    key.get(..len).unwrap_or_default()
 }
 
 /// The hash of the empty path.

@@ -7,8 +7,8 @@
 //!    copied back from `.boltfs/base` to its original path after a commit gets the original value.
 //! 3. The rules of `value::text` convert any other content, following the style of an earlier value:
 //!    the database's value at this key; or the one at the same path, if the bucket was removed and
-//!    recreated; or the file's value before it was moved. JSON that stands for a binary value is
-//!    encoded over that earlier value, or over the value that it was copied from (`patterns`).
+//!    recreated; or the file's value before it was moved. `value::editable::save` has the rule
+//!    for JSON that stands for a binary value.
 //!
 //! "The database" is the state after this mount's last commit, or the mounted state before the
 //! first commit. A recovery applies the same rules to the same two states
@@ -24,13 +24,12 @@ use parking_lot::Mutex;
 use super::last_commit::{CommittedValue, LastCommit, find_bucket, find_value};
 use crate::bolt::{BucketRef, Element, Error, Result};
 use crate::fs::overlay::base::BaseDir;
-use crate::fs::overlay::form::Form;
+use crate::fs::overlay::form::{Earlier, Form};
 use crate::fs::overlay::ino::Ino;
 use crate::fs::overlay::key_tree::object_cache::ObjectCache;
 use crate::fs::overlay::merged::Merged;
 use crate::fs::overlay::staged::content::Content;
 use crate::fs::overlay::staged::{Entry, NodeKind};
-use crate::value::editable::{self, PatternQuery};
 use crate::value::text::{Note, Stored};
 
 /// The inputs to the decision, other than the content itself.
@@ -253,43 +252,27 @@ impl<'a> StagedDir<'a> {
             return Ok(unchanged(Cow::Owned(value)));
         }
         // Rule 3: convert the content in the style of an earlier value.
-        let previous = match self.own_value_if_shown_as_json(file, form)? {
-            Some(value) => Some(value),
-            None => self.value_before(file)?,
-        };
-        let search = |query: PatternQuery<'_>| {
-            last_commit.find_pattern(tree.base, self.dir, file.key, query)
-        };
-        Ok(form.stored_of(content, previous, self.rules.object_cache, &search))
+        let earlier = self.earlier_values(file)?;
+        let search = last_commit.search(*tree, self.dir, file.key);
+        let convert = |content| form.stored_of(content, earlier, self.rules.object_cache, &search);
+        if !matches!(form, Form::Json(..)) {
+            return Ok(convert(content));
+        }
+        let mut path = tree.path(self.dir).unwrap_or_default();
+        path.push(Cow::Borrowed(file.key));
+        Ok(last_commit.encoded().get_or_convert(file.ino, self.dir, &path, content, convert))
     }
 
-    /// Returns the file's own value if it is binary and shown as JSON. The file keeps that encoding
-    /// when it is moved over another key and edited there.
-    fn own_value_if_shown_as_json(
-        &self,
-        file: &File<'_, 'a>,
-        form: Form,
-    ) -> Result<Option<Cow<'a, [u8]>>> {
-        let Form::Json(values, _) = form else {
-            return Ok(None);
-        };
-        let value = self.value_of_file(file)?;
-        if value.is_none() || value == self.value_at_key(file)? {
-            return Ok(None);
+    /// Returns the values whose style and encoding the content of a file follows.
+    fn earlier_values(&self, file: &File<'_, 'a>) -> Result<Earlier<'a>> {
+        let at_same_path = || self.value_at_same_path(file.key).map(Cow::Owned);
+        let at_key = self.value_at_key(file)?.or_else(at_same_path);
+        // Only the encoding of a binary value can come from the second one.
+        if at_key.is_some() && !self.tree.base.view().shows_json() {
+            return Ok(Earlier { at_key, moved: None });
         }
-        Ok(value.filter(|value| editable::shown(value, values).is_some()))
-    }
-
-    /// Returns the value whose style the content of a file follows: the key's value in the database
-    /// or, for a new key, the value that the file originated from.
-    fn value_before(&self, file: &File<'_, 'a>) -> Result<Option<Cow<'a, [u8]>>> {
-        if let Some(value) = self.value_at_key(file)? {
-            return Ok(Some(value));
-        }
-        match self.value_at_same_path(file.key) {
-            Some(value) => Ok(Some(Cow::Owned(value))),
-            None => self.value_of_file(file),
-        }
+        let moved = self.value_of_file(file)?.filter(|moved| Some(moved) != at_key.as_ref());
+        Ok(Earlier { at_key, moved })
     }
 
     /// Returns the database's value at the key of a file.

@@ -8,6 +8,7 @@ use std::iter::Peekable;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
+use super::library::LibraryUse;
 use super::pending::{Change, ChangeKind, ChangeVisitor, Pending, Selection};
 use super::sequence::{self, sequence};
 use super::source::{
@@ -24,9 +25,10 @@ use crate::fs::overlay::key_tree::key_changes::compare_keys;
 use crate::fs::overlay::merged::{Merged, Position};
 use crate::fs::overlay::staged::{self, Entry, NodeKind, Staged};
 use crate::fs::program::{Program, RawEdits};
+use crate::value::format::Format;
 use crate::value::ids::{self, check_new_key};
-use crate::value::text::{Note, Stored};
-use crate::value::warning::{IntendedKey, Warning};
+use crate::value::text::{Note, Stored, is_text};
+use crate::value::warning::{IntendedKey, Misfit, Warning};
 use crate::value::{json, leftover, name};
 
 /// A directory whose entries are being compared.
@@ -71,7 +73,9 @@ pub fn compare(
         path.truncate(*depth);
         path.push(entries.key.to_vec());
         let is_deletion = entries.new == Some(Entry::Whiteout);
+        let library = pair.library_use.affected_by(&entries.key);
         if is_deletion
+            && library.is_none()
             && selection == Selection::WithoutDeletions
             && !program_checks.as_ref().is_some_and(|checks| checks.warns_of_deletion(&path))
         {
@@ -79,9 +83,16 @@ pub fn compare(
         }
 
         let mut report_change = |mut change: Change<'_>| {
-            if let Some(checks) = &program_checks {
-                let warning = checks.warning(&change, new);
-                change.pending.warnings.extend(warning);
+            if let Some(warning) = program_checks.as_ref().and_then(|it| it.warning(&change, new)) {
+                // The application knows the format of its buckets better than their values show it.
+                change.pending.warnings.retain(|it| !matches!(it, Warning::OtherFormat { .. }));
+                change.pending.warnings.push(warning);
+            }
+            let Pending { kind, bucket, warnings, .. } = &mut change.pending;
+            // A new sequence leaves no index stale.
+            let is_sequence = *bucket && *kind == ChangeKind::Changed;
+            if !is_sequence && !warnings.iter().any(Warning::is_leftover) {
+                warnings.extend(library.map(Warning::OfLibrary));
             }
             each(change)
         };
@@ -241,8 +252,11 @@ pub(super) struct DirPair<'a> {
     ids: OnceCell<KnownIds>,
     /// Read for the first new value that could be a broken copy.
     neighbors: OnceCell<Pool<'a>>,
-    /// Read for the first new value that is stored as JSON.
-    has_only_gob: OnceCell<bool>,
+    /// The format of the first values. Read for the first new value.
+    format: OnceCell<Option<Format>>,
+    /// True if all values have that format. Read for the first new value that this makes unsafe.
+    is_uniform: OnceCell<bool>,
+    library_use: LibraryUse<'a>,
     pub entries: Peekable<Box<dyn Iterator<Item = EntryPair<'a>> + 'a>>,
 }
 
@@ -265,7 +279,9 @@ impl<'a> DirPair<'a> {
             is_leftover: subdir.is_leftover,
             ids: OnceCell::new(),
             neighbors: OnceCell::new(),
-            has_only_gob: OnceCell::new(),
+            format: OnceCell::new(),
+            is_uniform: OnceCell::new(),
+            library_use: LibraryUse::of(new.base, dir),
             entries: entries.peekable(),
         })
     }
@@ -446,20 +462,33 @@ impl<'b> KeyPair<'_, 'b> {
         let mut of_copy = source.map_or(Vec::new(), |source| source.unsafe_warnings(new));
         of_copy.retain(|warning| !warnings.contains(warning));
         warnings.extend(of_copy);
-        if self.is_json_among_gob(new) {
-            warnings.push(Warning::JsonAmongGob);
+        if !warnings.iter().any(Warning::is_unsafe) {
+            warnings.extend(self.check_format(new));
         }
         warnings
     }
 
-    /// Returns true if `new` is stored as JSON in a bucket that has only gob values.
-    fn is_json_among_gob(&self, new: &Stored<'_>) -> bool {
-        let DirPair { dir, has_only_gob, .. } = self.dirs;
-        // Once the bucket is known to have other values, no further JSON is parsed.
-        has_only_gob.get() != Some(&false)
-            && new.binary.is_none()
-            && json::is_json(&new.bytes)
-            && *has_only_gob.get_or_init(|| self.sources.has_only_gob(*dir))
+    /// Returns a warning if the value of a new key is not in the format of all its neighbors.
+    fn check_format(&self, new: &Stored<'_>) -> Option<Warning> {
+        let DirPair { dir, format, is_uniform, .. } = self.dirs;
+        let format = (*format.get_or_init(|| self.sources.common_format(*dir)))?;
+        // A message without fields has no bytes.
+        let is_empty_message = new.binary.is_some() && new.bytes.is_empty();
+        if format.fits(&new.bytes) || (format == Format::Protobuf && is_empty_message) {
+            return None;
+        }
+        let found = if new.bytes.is_empty() {
+            Misfit::Empty
+        } else if format != Format::JsonObject && (is_text(&new.bytes) || json::is_json(&new.bytes))
+        {
+            Misfit::TextAmongBinary
+        } else {
+            Misfit::Other
+        };
+        let warning = Warning::OtherFormat { format: format.plural_name(), found };
+        // Only a warning that can stop a commit is worth reading the whole bucket.
+        let is_confirmed = || *is_uniform.get_or_init(|| self.sources.has_only(*dir, format));
+        (!warning.is_unsafe() || is_confirmed()).then_some(warning)
     }
 
     fn old_value(&self) -> Option<&'b [u8]> {
@@ -577,6 +606,16 @@ impl<'b> KeyPair<'_, 'b> {
             && let Some(warning) = sequence::check_new_bucket(old, new, ino, original)
         {
             pending.warnings.push(warning);
+        }
+        // The bucket takes the place of another one, or is moved and gets a new sequence.
+        let sequence_before = match *self.old {
+            StoredEntry::Bucket(replaced) => sequence(old, replaced).ok(),
+            _ => original.filter(|it| it.is_replaced).and_then(|it| sequence(old, it.ino).ok()),
+        };
+        let before = sequence_before.max(pending.sequence.map(|[before, _]| before));
+        if pending.warnings.is_empty() && !is_leftover {
+            let higher = before.filter(|&before| before > new_sequence);
+            pending.warnings.extend(higher.map(Warning::SequenceLowered));
         }
         let subdir = Subdir { ino, original, is_leftover };
         Ok((subdir, pending))

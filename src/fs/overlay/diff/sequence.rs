@@ -70,8 +70,8 @@ pub(super) fn highest_id_in_unused(old: Merged<'_>, new: Merged<'_>, ino: Ino) -
     highest_staged_id(new, ino, current_sequence)
 }
 
-/// Returns a warning if the sequence of the bucket `ino` is lowered below one of its IDs. `cp -a`
-/// onto an existing bucket can do that.
+/// Returns a warning if the sequence of the bucket `ino` is lowered, as by `cp -a` onto an existing
+/// bucket. The edit is unsafe if a key is an ID that would be assigned again.
 pub(super) fn check_change(
     new: Merged<'_>,
     ino: Ino,
@@ -81,11 +81,14 @@ pub(super) fn check_change(
     if sequence_after >= sequence_before {
         return None;
     }
-    let mut entries = new.list(ino, Position::Start).ok()?.flatten();
+    let mut entries = new.list(ino, Position::Start).into_iter().flatten().flatten();
     let is_reused =
         |key: &[u8]| ids::ahead_of(sequence_after, key).is_some_and(|id| id <= sequence_before);
-    let has_reused = entries.any(|entry| is_reused(entry.key));
-    has_reused.then_some(Warning::SequenceLost(sequence_before))
+    Some(if entries.any(|entry| is_reused(entry.key)) {
+        Warning::SequenceLost(sequence_before)
+    } else {
+        Warning::SequenceLowered(sequence_before)
+    })
 }
 
 /// Returns true if the user has set the sequence of the bucket `ino`.

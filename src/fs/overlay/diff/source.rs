@@ -18,10 +18,11 @@ use crate::fs::overlay::form::warnings;
 use crate::fs::overlay::ino::Ino;
 use crate::fs::overlay::merged::{Merged, Position};
 use crate::fs::overlay::staged::{Entry, NodeKind};
-use crate::value::decoded::{is_gob, is_structure};
+use crate::value::decoded::is_structure;
+use crate::value::format::Format;
 use crate::value::likeness::{self, Sketch};
 use crate::value::text::{Stored, is_text};
-use crate::value::warning::{self, Warning};
+use crate::value::warning::{self, Class, Warning};
 
 /// The maximum number of values that are read from one bucket.
 const MAX_VALUES_PER_BUCKET: usize = 256;
@@ -58,7 +59,7 @@ impl<'a> SourceValue<'a> {
         SourceValue { value, link: Link::Certain }
     }
 
-    /// Returns the reasons why the edit from this source to `new` is unsafe.
+    /// Returns the reasons why the edit from this source to `new` is unsafe or risky.
     pub fn unsafe_warnings(&self, new: &Stored<'_>) -> Vec<Warning> {
         if *self.value == *new.bytes {
             return Vec::new();
@@ -68,7 +69,7 @@ impl<'a> SourceValue<'a> {
         // malformed data and rounded numbers count. A neighbor has two more exceptions: the new
         // value is well-formed in another format, or it has the next ID.
         found.retain(|warning| match (self.link, warning) {
-            (Link::Certain, _) => warning.is_unsafe() && !warning.is_refusal(),
+            (Link::Certain, _) => warning.class() <= Class::Risky && !warning.is_refusal(),
             (Link::Neighbor, Warning::NoLonger { .. }) => !is_structure(&new.bytes),
             (Link::Neighbor, Warning::Rounded(id)) => !has_next_id(&new.bytes, id),
             (_, Warning::BrokenJson(_) | Warning::NoLonger { .. } | Warning::Rounded(_)) => true,
@@ -226,18 +227,37 @@ impl<'a> SourceSearch<'a> {
         rated.into_iter().max_by(|(a, _), (b, _)| a.total_cmp(b)).map(|(_, source)| source)
     }
 
-    /// Returns true if the bucket `dir` has several values in the old tree, and all are gob. The
-    /// search ends at the first other value, or if the first entries are nearly all buckets.
-    pub fn has_only_gob(&self, dir: Ino) -> bool {
-        let files = |limit| {
-            let listing = self.old.list(dir, Position::Start).into_iter().flatten();
-            listing.take(limit).flatten().filter(|entry| entry.found.kind == NodeKind::File)
-        };
-        files(MAX_VALUES_PER_BUCKET).nth(1).is_some()
-            && files(usize::MAX).all(|file| {
-                let entry = self.old_entry(dir, file.key);
-                matches!(entry, Some(StoredEntry::Value(stored)) if is_gob(&stored.bytes))
-            })
+    /// Returns the format of the first values that the bucket `dir` has in the old tree, if there
+    /// are several and they have one.
+    pub fn common_format(&self, dir: Ino) -> Option<Format> {
+        let first_values = || self.old_values(dir, MAX_VALUES_PER_BUCKET);
+        // A protobuf message need not have the text by which the format is detected.
+        let is_possible = |value: &Cow<'_, [u8]>| Format::Protobuf.fits(value);
+        let mut values =
+            first_values().skip_while(|it| is_possible(it) && Format::detect(it).is_none());
+        let format = Format::detect(&values.next()?)?;
+        (first_values().nth(1).is_some() && first_values().all(|value| format.fits(&value)))
+            .then_some(format)
+    }
+
+    /// Returns true if every value that the bucket `dir` has in the old tree fits `format`.
+    pub fn has_only(&self, dir: Ino, format: Format) -> bool {
+        self.old_values(dir, usize::MAX).all(|value| format.fits(&value))
+    }
+
+    /// Returns the values among the first `limit` entries of the bucket `dir` in the old tree.
+    fn old_values(&self, dir: Ino, limit: usize) -> impl Iterator<Item = Cow<'a, [u8]>> {
+        let listing = self.old.list(dir, Position::Start).into_iter().flatten();
+        let files = listing.take(limit).flatten().filter(|it| it.found.kind == NodeKind::File);
+        files.filter_map(move |file| {
+            if self.old.staged.node(file.found.ino).is_none() {
+                return Some(Cow::Borrowed(file.found.element?.value));
+            }
+            match self.old_entry(dir, file.key)? {
+                StoredEntry::Value(stored) => Some(stored.bytes),
+                StoredEntry::Nothing | StoredEntry::Bucket(_) => None,
+            }
+        })
     }
 
     /// Collects the values that the commit deletes, up to about [`MAX_DELETED_VALUES`].
@@ -270,11 +290,8 @@ impl<'a> SourceSearch<'a> {
 
     /// Adds the first values that the bucket `dir` has in the old tree.
     fn add_bucket(&self, pool: &mut Pool<'a>, dir: Ino) {
-        let listing = self.old.list(dir, Position::Start).into_iter().flatten();
-        for entry in listing.take(MAX_VALUES_PER_BUCKET).flatten() {
-            if let Some(StoredEntry::Value(stored)) = self.old_entry(dir, entry.key) {
-                pool.add(stored.bytes);
-            }
+        if !dir.is_in_key_tree() {
+            self.old_values(dir, MAX_VALUES_PER_BUCKET).for_each(|value| pool.add(value));
         }
     }
 

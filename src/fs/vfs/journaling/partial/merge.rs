@@ -10,6 +10,7 @@ use std::collections::{HashMap, HashSet};
 use super::net::{NetNode, NetResult, NodeId, ROOT, SlotId};
 use crate::bolt::limits::MAX_VALUE;
 use crate::fs::journal::{self, Op};
+use crate::fs::overlay::form::Earlier;
 use crate::fs::overlay::three_way::{
     self, Conflict, MergeChange, MergeFact, MergeOutcome, UserEdit,
 };
@@ -17,7 +18,7 @@ use crate::fs::overlay::{FoundNode, Ino, Merged, NodeKind, Position, Staged};
 use crate::fs::program::names::KeyKind;
 use crate::fs::program::step;
 use crate::fs::vfs::{Error, Result, Vfs};
-use crate::value::editable::Lookup;
+use crate::value::editable::NoSearch;
 
 /// The relation of the state that a journal starts from to the mounted one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -301,11 +302,10 @@ impl<'m, 'a> Merge<'m, 'a> {
     /// Returns the value that `content` is stored as, in place of the value `previous`.
     fn value_to_store(&self, dir: Ino, content: &[u8], previous: Option<&[u8]>) -> Vec<u8> {
         let content = Cow::Borrowed(content);
-        let previous = previous.map(Cow::Borrowed);
+        let earlier = Earlier { at_key: previous.map(Cow::Borrowed), moved: None };
         let form = self.vfs.form(dir);
         // A copy of another binary value is not this key's value, so none is searched for.
-        let stored =
-            form.stored_of(content, previous, &self.vfs.object_cache, &|_| Lookup::Unknown);
+        let stored = form.stored_of(content, earlier, &self.vfs.object_cache, &NoSearch);
         stored.bytes.into_owned()
     }
 

@@ -1,0 +1,63 @@
+//! Recognizes the buckets of bolthold and storm. Both keep indexes and counters next to the
+//! records, which an edit leaves stale.
+
+use crate::bolt::Bucket;
+use crate::fs::overlay::base::Base;
+use crate::fs::overlay::ino::Ino;
+use crate::value::format::Format;
+use crate::value::warning::Library;
+
+/// The bucket that storm creates inside each of its own.
+const STORM_METADATA: &[u8] = b"__storm_metadata";
+/// bolthold keeps an index in the bucket `_index:TYPE:FIELD`, next to the bucket `TYPE`.
+const BOLTHOLD_INDEX: &[u8] = b"_index:";
+/// The number of keys that must be gob in a bucket of bolthold that has no index.
+const SAMPLED_KEYS: usize = 8;
+
+/// The library that uses one bucket of the base, and the indexes for the buckets inside.
+#[derive(Default)]
+pub(super) struct LibraryUse<'a> {
+    library: Option<Library>,
+    /// The bucket, if it contains an index of bolthold.
+    with_indexes: Option<Bucket<'a>>,
+}
+
+impl<'a> LibraryUse<'a> {
+    /// Examines the bucket `dir`. Damage only hides a library.
+    pub fn of(base: &'a Base, dir: Ino) -> LibraryUse<'a> {
+        let open = |dir| Some(base.dir(dir).ok()??.bucket);
+        let Some(bucket) = open(dir) else {
+            return LibraryUse::default();
+        };
+        let with_indexes = has_bucket_with_prefix(bucket, BOLTHOLD_INDEX).then_some(bucket);
+        let library = base.origin(dir).and_then(|(parent, name)| {
+            if has_bucket_with_prefix(bucket, STORM_METADATA) {
+                return Some(Library::Storm);
+            }
+            let is_indexed = open(parent).is_some_and(|parent| has_index(parent, name));
+            let has_records = !name.starts_with(BOLTHOLD_INDEX) && has_gob_keys(bucket);
+            (is_indexed || has_records).then_some(Library::Bolthold)
+        });
+        LibraryUse { library, with_indexes }
+    }
+
+    /// Returns the library whose data a change of the entry `key` leaves stale.
+    pub fn affected_by(&self, key: &[u8]) -> Option<Library> {
+        let is_indexed_bucket = self.with_indexes.is_some_and(|bucket| has_index(bucket, key));
+        self.library.or(is_indexed_bucket.then_some(Library::Bolthold))
+    }
+}
+
+fn has_index(parent: Bucket<'_>, name: &[u8]) -> bool {
+    has_bucket_with_prefix(parent, &[BOLTHOLD_INDEX, name, b":"].concat())
+}
+
+fn has_bucket_with_prefix(bucket: Bucket<'_>, prefix: &[u8]) -> bool {
+    let first = bucket.iter_from(prefix).next();
+    matches!(first, Some(Ok(element)) if element.is_bucket() && element.key.starts_with(prefix))
+}
+
+fn has_gob_keys(bucket: Bucket<'_>) -> bool {
+    let mut elements = bucket.iter().take(SAMPLED_KEYS).flatten().peekable();
+    elements.peek().is_some() && elements.all(|element| Format::Gob.fits(element.key))
+}

@@ -1,0 +1,300 @@
+//! Chooses the encoding of a saved file. The first of these that applies decides alone:
+//!
+//! 1. the key's old value;
+//! 2. the value from which the file was moved;
+//! 3. the values of its bucket, if they agree;
+//! 4. the value of which it is a copy.
+//!
+//! A value that is empty, or binary in an unknown format, shows no encoding and does not apply.
+//!
+//! One value need not show the encoding of every field of its type. So another value of that type
+//! may supply the missing proof. It never changes the type that a step has chosen.
+
+use std::sync::Arc;
+
+use super::catalog::{self, Lookup, PatternQuery, Scope};
+use super::encode::{self, Encoded, Purpose};
+use super::gob::why_not_shown;
+use super::neighbors::{Neighbors, ValueType};
+use super::part::MAX_TEXT;
+use super::pattern::{Pattern, Values};
+use super::read;
+use crate::value::codec::go_json;
+use crate::value::decoded::is_gob;
+use crate::value::object::{
+    FieldPath, MapMember, Node, Reason, ValidationError, Value, json, text_encoding,
+};
+use crate::value::text::is_text;
+
+/// The refusal of JSON that stands for a binary value, but has no pattern.
+const NO_PATTERN: &str =
+    "no stored value shows how to encode it: edit a copy of one (plain JSON needs no --values)";
+
+/// The meaning of saved content.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SaveOutcome {
+    /// The content is JSON for these bytes.
+    Encoded(Vec<u8>),
+    /// The content is JSON for these bytes. The encoding was inferred from similar values.
+    EncodedAlike(Vec<u8>),
+    /// The content is JSON for a value whose encoding the stored value does not prove.
+    Guessed {
+        /// The most likely encoding.
+        bytes: Vec<u8>,
+        /// The first field in doubt, and the guess that was made.
+        doubt: String,
+    },
+    /// The content is meant as a binary value, and cannot be encoded for this reason.
+    Refused(String),
+    /// The content does not stand for a binary value.
+    Other,
+}
+
+impl SaveOutcome {
+    /// Converts the result of encoding. `certain` makes the outcome if there is no doubt.
+    fn of(result: encode::Result<Encoded>, certain: fn(Vec<u8>) -> SaveOutcome) -> SaveOutcome {
+        match result {
+            Ok(Encoded { bytes, doubt: None }) => certain(bytes),
+            Ok(Encoded { bytes, doubt: Some(doubt) }) => {
+                SaveOutcome::Guessed { bytes, doubt: doubt.to_string() }
+            }
+            Err(e) => SaveOutcome::Refused(e.to_string()),
+        }
+    }
+
+    fn is_certain(&self) -> bool {
+        matches!(self, SaveOutcome::Encoded(_) | SaveOutcome::EncodedAlike(_))
+    }
+
+    fn no_pattern() -> SaveOutcome {
+        SaveOutcome::Refused(NO_PATTERN.to_owned())
+    }
+}
+
+/// The other values of the database, as seen from the key of a saved file.
+pub trait Search {
+    /// Returns the first values of the key's bucket.
+    fn neighbors(&self) -> Arc<Neighbors>;
+
+    /// Returns a value of the bucket whose key has the longest common prefix with this key. A
+    /// bucket can hold a type for each prefix, of which the first values show only one.
+    fn nearest(&self) -> Option<Vec<u8>>;
+
+    /// Searches the [catalog](super::Catalog) of the database. The first search reads every value.
+    fn lookup(&self, query: PatternQuery<'_>) -> Lookup<Vec<u8>>;
+}
+
+/// A [`Search`] that finds nothing.
+pub struct NoSearch;
+
+impl Search for NoSearch {
+    fn neighbors(&self) -> Arc<Neighbors> {
+        Arc::default()
+    }
+
+    fn nearest(&self) -> Option<Vec<u8>> {
+        None
+    }
+
+    fn lookup(&self, _: PatternQuery<'_>) -> Lookup<Vec<u8>> {
+        Lookup::Unknown
+    }
+}
+
+/// Interprets saved `content`. `earlier` has the key's old value and then the value from which the
+/// file was moved, as far as they exist.
+pub fn save(content: &[u8], earlier: &[&[u8]], values: Values, search: &dyn Search) -> SaveOutcome {
+    // A binary value was copied from outside of the mount.
+    if earlier.first() == Some(&content) || Pattern::read(content, values).is_some() {
+        return SaveOutcome::Other;
+    }
+    let file = SavedFile { content, values, search };
+    if let Some(outcome) = earlier.iter().find_map(|value| file.save_over(value)) {
+        return outcome;
+    }
+    let node = match parse(content) {
+        Ok(node) => node,
+        Err(e) if file.is_broken_copy() => return SaveOutcome::Refused(e.to_string()),
+        Err(_) => return SaveOutcome::Other,
+    };
+    // Only gob is shown as a lone string or number.
+    let may_be_lone_gob = values == Values::All && earlier.iter().all(|value| value.is_empty());
+    let outcome = if catalog::may_be_binary(&node) || may_be_lone_gob {
+        file.save_like_neighbors(&node).unwrap_or_else(|| file.save_as_copy(&node))
+    } else {
+        SaveOutcome::Other
+    };
+    let old = earlier.first().copied().filter(|_| values == Values::All);
+    match (&outcome, old.and_then(why_not_shown)) {
+        (SaveOutcome::Other | SaveOutcome::Refused(_), Some(why)) => {
+            SaveOutcome::Refused(format!("the stored value is {why}"))
+        }
+        _ => outcome,
+    }
+}
+
+struct SavedFile<'a> {
+    content: &'a [u8],
+    values: Values,
+    search: &'a dyn Search,
+}
+
+impl SavedFile<'_> {
+    /// Steps 1 and 2. Returns `None` if the `earlier` value shows no encoding.
+    fn save_over(&self, earlier: &[u8]) -> Option<SaveOutcome> {
+        let pattern = Pattern::read(earlier, self.values);
+        if pattern.is_none() {
+            let is_plain = (!earlier.is_empty() && is_text(earlier)) || parse(earlier).is_ok();
+            let is_binary_gob = self.values != Values::All && is_gob(earlier);
+            if is_plain || is_binary_gob {
+                return Some(SaveOutcome::Other);
+            }
+        }
+        let node = match parse(self.content) {
+            Ok(node) => node,
+            Err(_) if is_binary(self.content) => return Some(SaveOutcome::Other),
+            Err(e) => return pattern.map(|_| SaveOutcome::Refused(e.to_string())),
+        };
+        let pattern = pattern.or_else(|| read_unconfirmed(earlier, &node))?;
+        let outcome = SaveOutcome::of(pattern.encode(&node, Purpose::Edit), SaveOutcome::Encoded);
+        if outcome.is_certain() {
+            return Some(outcome);
+        }
+        let proven = self.prove_by_other_value(&pattern, &node);
+        Some(proven.filter(|proven| matches!(proven, SaveOutcome::Encoded(_))).unwrap_or(outcome))
+    }
+
+    /// Step 3. Returns `None` if the values of the bucket do not agree. A single value may be one
+    /// of several kinds to come, and so does not refuse unrelated JSON.
+    fn save_like_neighbors(&self, node: &Node) -> Option<SaveOutcome> {
+        let neighbors = self.search.neighbors();
+        let value_type = self.agreed_type(&neighbors)?;
+        if value_type == ValueType::Text {
+            return Some(SaveOutcome::Other);
+        }
+        if let Some(original) = neighbors.original(node) {
+            return Some(SaveOutcome::Encoded(original.to_vec()));
+        }
+        let mut first_failure = None;
+        for example in neighbors.examples_for(node) {
+            let Some(pattern) = Pattern::read(example.value, self.values) else {
+                continue;
+            };
+            let outcome = if example.is_ambiguous {
+                SaveOutcome::no_pattern()
+            } else {
+                SaveOutcome::of(pattern.encode(node, Purpose::NewValue), SaveOutcome::EncodedAlike)
+            };
+            if outcome.is_certain() {
+                return Some(outcome);
+            }
+            first_failure.get_or_insert((pattern, outcome));
+        }
+        let (pattern, failure) = first_failure?;
+        if !neighbors.resemble(node) {
+            if !neighbors.are_several() {
+                return None;
+            }
+            // This is no attempt at a value of the type. It gets the warning on its format.
+            if !self.may_be_from_mount(node) {
+                return Some(SaveOutcome::Other);
+            }
+        }
+        Some(self.prove_by_other_value(&pattern, node).unwrap_or(failure))
+    }
+
+    /// Step 4.
+    fn save_as_copy(&self, node: &Node) -> SaveOutcome {
+        let encode_like = |value: &[u8], certain| match Pattern::read(value, self.values) {
+            Some(pattern) => SaveOutcome::of(pattern.encode(node, Purpose::NewValue), certain),
+            None => SaveOutcome::no_pattern(),
+        };
+        match self.search.lookup(PatternQuery { node, scope: Scope::Database }) {
+            Lookup::Copy(original) => encode_like(&original, SaveOutcome::Encoded),
+            Lookup::Alike(similar) => encode_like(&similar, SaveOutcome::EncodedAlike),
+            Lookup::Binary => {
+                let mismatch = self.search.neighbors().describe_mismatch(node);
+                mismatch.map_or_else(SaveOutcome::no_pattern, SaveOutcome::Refused)
+            }
+            Lookup::Unknown if self.may_be_from_mount(node) => SaveOutcome::no_pattern(),
+            Lookup::Unknown | Lookup::Plain => SaveOutcome::Other,
+        }
+    }
+
+    /// Returns the type of all values of the bucket, if they have one.
+    fn agreed_type(&self, neighbors: &Neighbors) -> Option<ValueType> {
+        let agreed = neighbors.agreed_type()?;
+        let nearest = if neighbors.are_all() { None } else { self.search.nearest() };
+        let nearest_type = nearest.and_then(|value| ValueType::of(&value, self.values));
+        nearest_type.is_none_or(|nearest| nearest == agreed).then_some(agreed)
+    }
+
+    /// Encodes `node` over a value that has the type of `pattern`, and shows more of its fields.
+    fn prove_by_other_value(&self, pattern: &Pattern<'_>, node: &Node) -> Option<SaveOutcome> {
+        let found = self.search.lookup(PatternQuery { node, scope: Scope::Bucket });
+        let (value, certain): (_, fn(_) -> _) = match &found {
+            Lookup::Copy(original) => (original, SaveOutcome::Encoded),
+            Lookup::Alike(similar) => (similar, SaveOutcome::EncodedAlike),
+            Lookup::Binary | Lookup::Plain | Lookup::Unknown => return None,
+        };
+        let other = Pattern::read(value, self.values).filter(|other| pattern.agrees_with(other))?;
+        Some(SaveOutcome::of(other.encode(node, Purpose::NewValue), certain))
+            .filter(SaveOutcome::is_certain)
+    }
+
+    /// Returns true if the content, which is not valid JSON, begins as the JSON of a binary value.
+    fn is_broken_copy(&self) -> bool {
+        let rest = self.content.strip_prefix(b"{\n  \"");
+        let Some(name) = rest.and_then(|rest| rest.split(|&byte| byte == b'"').next()) else {
+            return false;
+        };
+        let first = MapMember::new(String::from_utf8_lossy(name), Node::new(Value::Null));
+        let node = &Node::new(Value::Map(vec![first]));
+        let neighbors = self.search.neighbors();
+        match self.agreed_type(&neighbors).filter(|_| neighbors.are_several()) {
+            Some(value_type) => value_type != ValueType::Text,
+            None => {
+                let found = self.search.lookup(PatternQuery { node, scope: Scope::Database });
+                !matches!(found, Lookup::Plain | Lookup::Unknown)
+            }
+        }
+    }
+
+    /// Returns true if the content is laid out as a mount shows a binary value.
+    fn may_be_from_mount(&self, node: &Node) -> bool {
+        let layout = json::indented(node);
+        // The strings of gob are shown without Go's escapes for HTML.
+        let mut escaped = String::new();
+        if self.values == Values::All {
+            go_json::push_escaped(&mut escaped, &String::from_utf8_lossy(self.content));
+        }
+        catalog::may_be_binary(node) && (layout == self.content || layout == escaped.as_bytes())
+    }
+}
+
+/// Parses a value that is not shown as JSON, in the format for which `node` is meant. Protobuf and
+/// MessagePack are detected by their strings, and an earlier commit may have removed them all.
+fn read_unconfirmed<'a>(value: &'a [u8], node: &Node) -> Option<Pattern<'a>> {
+    node.members()?;
+    let message = if catalog::is_numbered(node) { read::message(value) } else { None };
+    message.or_else(|| read::msgpack_map(value)).map(Pattern::Part)
+}
+
+/// Parses a saved file, which may be UTF-16 or have a byte order mark.
+pub(super) fn parse(content: &[u8]) -> Result<Node, ValidationError> {
+    let refuse = |why| Err(FieldPath::Object.refuse(0, Reason::Form(why)));
+    if content.len() > MAX_TEXT {
+        return refuse("the JSON of a binary value can have at most 32 MiB");
+    }
+    if content.trim_ascii().is_empty() {
+        return refuse("the file is empty; expected the JSON of a binary value");
+    }
+    json::read(&text_encoding::decode(content)?)
+}
+
+/// Returns true if `content` is neither text nor an attempt at JSON in another character set.
+fn is_binary(content: &[u8]) -> bool {
+    let begins_like_json = matches!(content.trim_ascii_start(), [b'{' | b'[', rest @ ..]
+        if rest.first().is_some_and(|next| next.is_ascii_whitespace() || *next == b'"'));
+    !begins_like_json && !text_encoding::decode(content).is_ok_and(|text| is_text(text.as_bytes()))
+}

@@ -1,0 +1,123 @@
+//! Finds a member of a JSON value whose type an edit has changed, as `jq --arg` turns a number into
+//! a string. Go's `json.Unmarshal` then fails on the whole record.
+
+use std::collections::HashMap;
+
+use super::object::{FieldPath, Node, Value, json};
+
+/// The length of the longest JSON that is parsed, in bytes.
+const MAX_LEN: usize = 4 << 20;
+
+/// A member with a new type.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Retyped {
+    /// The path of the member, such as `ports[0].number`.
+    pub path: String,
+    /// The old type, with its article.
+    pub was: &'static str,
+    /// The new type, with its article.
+    pub is: &'static str,
+}
+
+/// Returns the first member that has another type in `new` than in `old`. Null fits every type.
+/// The items of an array are compared only if its length stays.
+pub fn member(old: &[u8], new: &[u8]) -> Option<Retyped> {
+    // Most edits change only the content of strings and numbers, and need no tree.
+    if old.len().max(new.len()) > MAX_LEN || Outline(old).eq(Outline(new)) {
+        return None;
+    }
+    let parse = |text| json::read(str::from_utf8(text).ok()?).ok();
+    compare(&parse(old)?, &parse(new)?, &FieldPath::Object)
+}
+
+fn compare(old: &Node, new: &Node, path: &FieldPath<'_>) -> Option<Retyped> {
+    match (&old.value, &new.value) {
+        (Value::Map(old), Value::Map(new)) => {
+            let new: HashMap<_, _> = new.iter().map(|new| (&new.name, &new.node)).collect();
+            old.iter().find_map(|old| {
+                compare(&old.node, new.get(&old.name)?, &FieldPath::Field(path, &old.name))
+            })
+        }
+        (Value::List(old), Value::List(new)) if old.len() == new.len() => {
+            let mut pairs = old.iter().zip(new).enumerate();
+            pairs.find_map(|(index, (old, new))| compare(old, new, &FieldPath::Item(path, index)))
+        }
+        (old, new) => {
+            let (was, is) = (type_name(old)?, type_name(new)?);
+            let is_member = !matches!(path, FieldPath::Object);
+            (was != is && is_member).then(|| Retyped { path: path.to_string(), was, is })
+        }
+    }
+}
+
+fn type_name(value: &Value) -> Option<&'static str> {
+    Some(match value {
+        Value::Null => return None,
+        Value::Bool(_) => "a boolean",
+        Value::Number(_) => "a number",
+        Value::Text(_) | Value::Plain(_) => "a string",
+        Value::List(_) => "an array",
+        Value::Map(_) => "an object",
+    })
+}
+
+/// The tokens of JSON text, with one placeholder for all scalars of a type. Names are kept.
+struct Outline<'a>(&'a [u8]);
+
+impl<'a> Iterator for Outline<'a> {
+    type Item = &'a [u8];
+
+    fn next(&mut self) -> Option<&'a [u8]> {
+        let text = self.0.trim_ascii_start();
+        let first = *text.first()?;
+        let len = match first {
+            b'"' => string_len(text),
+            b'{' | b'}' | b'[' | b']' | b',' | b':' => 1,
+            _ => text.iter().position(|byte| b",]}".contains(byte)).unwrap_or(text.len()),
+        };
+        let (token, rest) = text.split_at_checked(len)?;
+        self.0 = rest.trim_ascii_start();
+        Some(match first {
+            b'"' if !self.0.starts_with(b":") => b"\"\"",
+            b't' | b'f' => b"true",
+            b'-' | b'0'..=b'9' => b"0",
+            _ => token,
+        })
+    }
+}
+
+/// Returns the length of the string literal at the start of `text`, with its quotes.
+fn string_len(text: &[u8]) -> usize {
+    let mut at = 1;
+    while let Some(&byte) = text.get(at) {
+        match byte {
+            b'"' => return at + 1,
+            b'\\' => at += 2,
+            _ => at += 1,
+        }
+    }
+    text.len()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::member;
+
+    // Proves V46.
+    #[test]
+    fn only_another_type_of_the_same_member_counts() {
+        for (old, new, expected) in [
+            (r#"{"a":1}"#, r#"{"a":"1"}"#, Some("a")),
+            (r#"{"a":1,"b":"x"}"#, r#"{"b":1,"a":"x"}"#, Some("a")),
+            (r#"{"s":"\"","a":[{"b":true}]}"#, r#"{"s":"\\","a":[{"b":0}]}"#, Some("a[0].b")),
+            (r#"{"a":1}"#, r#"[{"a":1}]"#, None),
+            (r#"{"a":1,"b":null}"#, r#"{"a":null,"b":[]}"#, None),
+            (r#"{"a":1,"b":true}"#, r#"{ "c":"", "b":false, "a":-2.5e3 }"#, None),
+            (r#"[1,"a"]"#, r#"["b",1,"a"]"#, None),
+            (r#"{"a":1}"#, r#"{"a":"1"#, None),
+        ] {
+            let found = member(old.as_bytes(), new.as_bytes());
+            assert_eq!(found.as_ref().map(|found| &*found.path), expected, "{new}");
+        }
+    }
+}

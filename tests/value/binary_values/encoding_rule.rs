@@ -1,0 +1,140 @@
+//! The rule that chooses the encoding of a saved file, step by step.
+
+use std::sync::Arc;
+
+use boltfs::value::editable::{Lookup, Neighbors, PatternQuery, SaveOutcome, Search, Values, save};
+
+use crate::common::case::Case;
+
+/// Runs `lines` on a database with gob numbers, MessagePack and JSON. `has PATH BYTES` asserts the
+/// stored bytes.
+#[track_caller]
+fn run(lines: &str) {
+    Case::new().sh_ok(&format!(
+        r#"raw() {{ printf "$2" | boltfs put -p db $1 2>/dev/null; }}
+           has() {{ boltfs cat --raw db $1 | cmp - <(printf "$2"); }}
+           edit() {{ boltfs --values all db -- sh -ec "cd \$BOLTFS_MOUNT; $1"; }}
+           raw floats/a '\5\10\0\376\43\100'
+           raw floats/b '\5\10\0\376\64\100'
+           raw ints/zero '\3\4\0\0'
+           raw ints/one '\3\4\0\2'
+           {lines}"#
+    ));
+}
+
+// Proves V21.
+#[test]
+fn the_old_value_precedes_the_moved_one_and_that_the_bucket() {
+    run(r"edit 'mv ints/one floats/a; echo 0 >floats/a; mv ints/zero floats/c; echo 2 >floats/c'
+          has floats/a '\3\10\0\0'
+          has floats/c '\3\4\0\4'");
+}
+
+// Proves V21.
+#[test]
+fn the_bucket_precedes_the_original_of_a_copy() {
+    run(r"raw text/a 12
+          edit 'mkdir new; for bucket in floats text new; do cp ints/zero $bucket; done'
+          has floats/zero '\3\10\0\0'
+          has text/zero '0\n'
+          has new/zero '\3\4\0\0'");
+}
+
+// Proves V21.
+#[test]
+fn an_emptied_map_keeps_its_format() {
+    run(r#"raw maps/gob '\16\377\201\4\1\2\377\202\0\1\14\1\14\0\0\4\377\202\0\0'
+           raw config/packed '\201\241k\1'
+           edit 'echo {} >config/packed'
+           has config/packed '\200'
+           echo '{"a":2}' | boltfs put --strict --values all db config/packed
+           has config/packed '\201\241a\2'"#);
+}
+
+// Proves V21.
+#[test]
+fn a_copy_of_the_same_type_proves_a_field_and_one_of_another_type_does_not() {
+    run(r"raw servers/a '\n\3one\20\1'
+          raw servers/b '\n\3two\20\2\30\7'
+          raw labels/a '\n\3one\22\3red'
+          edit 'cp servers/b servers/a'
+          has servers/a '\n\3two\20\2\30\7'
+          not 125 edit 'cp labels/a servers/a' 2>msgs
+          grep '2: expected an integer' msgs");
+}
+
+// Proves V21.
+#[test]
+fn a_large_bucket_can_have_a_type_for_each_prefix() {
+    run(
+        r#"for n in $(seq 200); do echo "{\"path\":\"both/count:$n\",\"base64\":\"AwQAAg==\"}"; done |
+               boltfs load db
+           raw both/ratio:1 '\5\10\0\376\43\100'
+           echo 7 | boltfs put --values all db both/count:x
+           has both/count:x '\3\4\0\16'
+           echo 2 | not boltfs put --values all db both/ratio:2"#,
+    );
+}
+
+// Proves V21.
+#[test]
+fn a_file_that_is_moved_in_an_export_keeps_its_bytes() {
+    run(r"boltfs export --values all db files
+          mv files/ints/one files/floats/moved
+          rm -r files/ints
+          echo 0 >files/floats/typed
+          boltfs apply files
+          has floats/moved '\3\4\0\2'
+          has floats/typed '\3\10\0\0'");
+}
+
+/// A bucket in a database that must not be searched.
+struct OnlyBucket(Arc<Neighbors>);
+
+impl Search for OnlyBucket {
+    fn neighbors(&self) -> Arc<Neighbors> {
+        Arc::clone(&self.0)
+    }
+
+    fn nearest(&self) -> Option<Vec<u8>> {
+        None
+    }
+
+    fn lookup(&self, _: PatternQuery<'_>) -> Lookup<Vec<u8>> {
+        panic!("the whole database is read");
+    }
+}
+
+// Proves V21.
+#[test]
+fn a_new_key_in_a_uniform_bucket_reads_few_values() {
+    let alike = |bytes: &[u8]| SaveOutcome::EncodedAlike(bytes.to_vec());
+    let rows: [(&[u8], &str, SaveOutcome); 4] = [
+        (b"\x03\x04\0\x02", "2", alike(b"\x03\x04\0\x04")),
+        (b"\n\x03abc\x10\x01", r#"{"1":"d","2":5}"#, alike(b"\n\x01d\x10\x05")),
+        (b"\x81\xa1k\x01", r#"{"new":true}"#, alike(b"\x81\xa3new\xc3")),
+        (br#"{"a":1}"#, r#"{"b":[]}"#, SaveOutcome::Other),
+    ];
+    for (value, typed, expected) in rows {
+        // The bucket has no end.
+        let bucket = OnlyBucket(Arc::new(Neighbors::read(Values::All, std::iter::repeat(value))));
+        assert_eq!(save(typed.as_bytes(), &[], Values::All, &bucket), expected);
+    }
+}
+
+// Proves V20.
+#[test]
+fn no_hint_leads_to_a_value_that_cannot_be_decoded() {
+    run(r#"echo 1.5 | not boltfs put --values all db ints/one 2>msgs
+           not grep '^hint: .*--force' msgs
+           for key in ints/one floats/a; do
+               echo 4 | not boltfs put --strict db $key 2>msgs
+               grep '^hint: edit the value with --values all' msgs
+               not grep 'boltfs value' msgs
+           done
+           boltfs value --int 4 --bytes 4 | not boltfs put --strict db ints/one
+           # These bytes are also the number 1027.
+           echo 4 | not boltfs put --strict db ints/zero 2>msgs
+           grep '^hint: if the value is gob, edit it with --values all' msgs
+           boltfs value --int 1028 --bytes 4 --little-endian | boltfs put --strict db ints/zero"#);
+}
