@@ -44,10 +44,12 @@ pub(crate) mod layered;
 #[doc(hidden)]
 pub mod live;
 pub(crate) mod map;
+mod memory;
 pub(crate) mod nesting;
 pub(crate) mod range;
 #[cfg(feature = "cli")]
 pub(crate) mod raw;
+mod readahead;
 pub(crate) mod snapshot;
 
 // Writing, checking and maintenance.

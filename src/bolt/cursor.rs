@@ -201,6 +201,7 @@ impl<'a> Cursor<'a> {
             if page.is_leaf() {
                 return Some(page.leaf(index));
             }
+            self.bucket.snapshot().pager().enter_child(page, index, |_| true);
             if let Err(e) = self.enter(index) {
                 return Some(Err(e));
             }

@@ -222,7 +222,7 @@ impl Disk for DbFile {
         let file = Arc::clone(&self.file);
         match &self.layer {
             None => Map::shared(file),
-            Some(layer) => Map::layered(file, &layer.file, layer.below.clone()),
+            Some(layer) => Map::layered(file, Arc::clone(layer)),
         }
     }
 }

@@ -16,9 +16,10 @@
 //! - A full tmpfs raises SIGBUS for a hole, because it must allocate a page to map one. The zeros
 //!   are then the real content, and no loss is recorded.
 //! - Lost bytes stay lost ([`Map::has_lost`]), even if the file grows again.
+//! - A map may have a second mapping of the same bytes (`readahead`). Both share one record.
 
 use std::ffi::{c_int, c_void};
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::ops::{Deref, Range};
 use std::os::fd::{AsRawFd, BorrowedFd};
 use std::sync::atomic::{AtomicI32, AtomicUsize, Ordering, fence};
@@ -29,7 +30,11 @@ use std::{io, ptr};
 use libc::__errno_location as errno_location;
 #[cfg(target_vendor = "apple")]
 use libc::__error as errno_location;
+use memmap2::{Mmap, MmapOptions};
 use rustix::mm::{MapFlags, ProtFlags};
+
+use super::layer::Layer;
+use super::readahead::{Pager, Paging};
 
 /// A read-only memory map of a file.
 #[derive(Clone)]
@@ -54,69 +59,44 @@ impl Map {
     ///
     /// # Errors
     /// Any error from `mmap(2)`.
-    #[allow(unsafe_code)]
     pub fn shared(file: Arc<File>) -> io::Result<Map> {
-        if file.metadata()?.len() == 0 {
+        let len = mappable_len(&file)?;
+        if len == 0 {
             return Ok(Map::from(Vec::new())); // mmap(2) refuses a length of 0
         }
-        // SAFETY: the slice is sound as long as the bytes that are read from it do not change.
-        // - Database: bbolt's lock is held while it is read, and excludes every program that
-        //   respects the lock. Our writer writes only pages that are unreachable from the states
-        //   being read, and a meta page, which was copied when the database was opened.
-        // - This mount's journal: it grows while mapped, and a rolled-back record is overwritten.
-        //   Only records that a file's content refers to are read, and none refers to a rolled-back
-        //   one. Data is copied and its checksum verified before use.
-        // - An earlier mount's journal: it is locked, and truncated only after it has been read.
-        // - The prefetch buffer: it is written freely, but never read through its map.
-        // - A database in use: `live` only compares and copies its pages, between fences, and
-        //   discards them if a commit has intervened.
-        // A program that ignores locks, or a live mount whose journal is being shown, can still
-        // change the bytes. They are plain integers, bounds-checked at each use, so the worst
-        // outcome is a wrong value. Truncated pages become zeros.
-        let bytes = unsafe { memmap2::Mmap::map(&*file)? };
-        let min_file_len = bytes.len();
-        Ok(Map::new(bytes, file, min_file_len))
+        Map::new(file, None, len)
     }
 
-    /// Maps the whole of `over`, but takes the range `below` from `file`. The range must be aligned
-    /// to the OS page size. `file` stays open as long as the map.
+    /// Maps the whole file of `layer`, but takes the range `layer.below` from `file`. Both files
+    /// stay open as long as the map.
     ///
     /// # Errors
-    /// Any error from `mmap(2)`, or the range lies outside `over`.
-    #[allow(unsafe_code)]
-    pub(super) fn layered(file: Arc<File>, over: &File, below: Range<u64>) -> io::Result<Map> {
-        let unit = os_page_size() as u64;
-        let is_inside = below.start <= below.end && below.end <= over.metadata()?.len();
-        if !is_inside || !below.start.is_multiple_of(unit) || !below.end.is_multiple_of(unit) {
-            return Err(io::ErrorKind::InvalidInput.into());
-        }
-        // SAFETY: a layer's file is private, and bytes that were read from it are not rewritten.
-        // The range is inside this new map, so no other memory is remapped. The argument for a file
-        // that is mapped alone applies to the range's bytes.
-        let bytes = unsafe {
-            let bytes = memmap2::Mmap::map(over)?;
-            if !below.is_empty() {
-                let start = bytes.as_ptr().add(below.start as usize);
-                rustix::mm::mmap(
-                    start.cast_mut().cast(),
-                    (below.end - below.start) as usize,
-                    ProtFlags::READ,
-                    MapFlags::SHARED | MapFlags::FIXED,
-                    &*file,
-                    below.start,
-                )?;
-            }
-            bytes
-        };
-        Ok(Map::new(bytes, file, below.end as usize))
+    /// Any error from `mmap(2)`, or the range is unaligned or lies outside the layer.
+    pub(super) fn layered(file: Arc<File>, layer: Arc<Layer>) -> io::Result<Map> {
+        let len = mappable_len(&layer.file)?;
+        Map::new(file, Some(layer), len)
     }
 
-    /// Creates a map that requires `file` to have at least `min_file_len` bytes.
-    fn new(bytes: memmap2::Mmap, file: Arc<File>, min_file_len: usize) -> Map {
+    fn new(file: Arc<File>, layer: Option<Arc<Layer>>, len: usize) -> io::Result<Map> {
         store_page_size();
+        let bytes = map_bytes(&file, layer.as_deref(), len)?;
+        let min_file_len = layer.as_ref().map_or(len, |layer| layer.below.end as usize);
         let watch = Watch::start(&bytes, &file, min_file_len);
-        let file = Some(file);
-        Map(Bytes::Mapped(Arc::new(Mapped { watch, bytes, file })))
+        let mapped = Mapped { watch, bytes, file: Some(file), layer, paging: OnceLock::new() };
+        Ok(Map(Bytes::Mapped(Arc::new(mapped))))
+    }
+
+    /// Returns the reader for the pages of a database, which have `page_size` bytes. The first call
+    /// decides whether the file fits into memory.
+    #[inline]
+    pub(super) fn pager(&self, page_size: usize) -> Pager<'_> {
+        match &self.0 {
+            Bytes::Mapped(map) => {
+                let choose = || Paging::choose(self.len(), || map.metadata(), || map.map_again());
+                Pager::new(&map.bytes, Some(map.paging_or(choose)), page_size)
+            }
+            Bytes::Held(bytes) => Pager::new(bytes, None, page_size),
+        }
     }
 
     /// Closes the file. Afterwards a truncation is detected only when the missing part is read, so
@@ -174,8 +154,7 @@ impl Map {
         // Order the caller's reads before the check.
         fence(Ordering::SeqCst);
         // A failed fstat is no evidence of a loss.
-        let metadata = map.file.as_ref().and_then(|file| file.metadata().ok());
-        let len = metadata.map_or(u64::MAX, |m| m.len());
+        let len = map.metadata().map_or(u64::MAX, |m| m.len());
         map.watch.record_file_len(usize::try_from(len).unwrap_or(usize::MAX));
         self.losses() != losses
     }
@@ -222,16 +201,94 @@ impl Deref for Map {
     }
 }
 
+/// Returns the length of `file` in bytes.
+fn mappable_len(file: &File) -> io::Result<usize> {
+    usize::try_from(file.metadata()?.len()).map_err(|_| io::ErrorKind::FileTooLarge.into())
+}
+
+/// Maps the first `len` bytes of `file`, or of `layer` over it.
+#[allow(unsafe_code)]
+fn map_bytes(file: &File, layer: Option<&Layer>, len: usize) -> io::Result<Mmap> {
+    let top = layer.map_or(file, |layer| &layer.file);
+    // SAFETY: the slice is sound as long as the bytes that are read from it do not change.
+    // - Database: bbolt's lock is held while it is read, and excludes every program that
+    //   respects the lock. Our writer writes only pages that are unreachable from the states
+    //   being read, and a meta page, which was copied when the database was opened.
+    // - This mount's journal: it grows while mapped, and a rolled-back record is overwritten.
+    //   Only records that a file's content refers to are read, and none refers to a rolled-back
+    //   one. Data is copied and its checksum verified before use.
+    // - An earlier mount's journal: it is locked, and truncated only after it has been read.
+    // - A layer: its file is private, and bytes that were read from it are not rewritten.
+    // - The prefetch buffer: it is written freely, but never read through its map.
+    // - A database in use: `live` only compares and copies its pages, between fences, and
+    //   discards them if a commit has intervened.
+    // A program that ignores locks, or a live mount whose journal is being shown, can still
+    // change the bytes. They are plain integers, bounds-checked at each use, so the worst
+    // outcome is a wrong value. Truncated pages become zeros.
+    let bytes = unsafe { MmapOptions::new().len(len).map(top)? };
+    let Some(Layer { below, .. }) = layer else {
+        return Ok(bytes);
+    };
+    let unit = os_page_size() as u64;
+    let is_inside = below.start <= below.end && below.end <= len as u64;
+    if !is_inside || !below.start.is_multiple_of(unit) || !below.end.is_multiple_of(unit) {
+        return Err(io::ErrorKind::InvalidInput.into());
+    }
+    if !below.is_empty() {
+        // SAFETY: the range is inside this new map, so no other memory is remapped. The argument
+        // above applies to the range's bytes.
+        unsafe {
+            rustix::mm::mmap(
+                bytes.as_ptr().add(below.start as usize).cast_mut().cast(),
+                (below.end - below.start) as usize,
+                ProtFlags::READ,
+                MapFlags::SHARED | MapFlags::FIXED,
+                file,
+                below.start,
+            )?;
+        }
+    }
+    Ok(bytes)
+}
+
 struct Mapped {
     watch: &'static Watch,
-    bytes: memmap2::Mmap,
+    bytes: Mmap,
     /// Used to query the length; `None` once closed.
     file: Option<Arc<File>>,
+    layer: Option<Arc<Layer>>,
+    /// Set when the first page of a database is read. Other files are read sequentially.
+    paging: OnceLock<Paging>,
+}
+
+impl Mapped {
+    fn metadata(&self) -> Option<Metadata> {
+        self.file.as_ref()?.metadata().ok()
+    }
+
+    /// Maps the same bytes to another address.
+    fn map_again(&self) -> Option<Mmap> {
+        map_bytes(self.file.as_ref()?, self.layer.as_deref(), self.bytes.len()).ok()
+    }
+
+    /// Returns the paging, which the first call takes from `choose`.
+    #[inline]
+    fn paging_or(&self, choose: impl FnOnce() -> Paging) -> &Paging {
+        self.paging.get_or_init(|| {
+            let paging = choose();
+            // The handler must know the mapping before any thread reads from it.
+            if let Some(bytes) = paging.second_mapping() {
+                self.watch.second_start.store(bytes.as_ptr() as usize, Ordering::SeqCst);
+            }
+            paging
+        })
+    }
 }
 
 impl Drop for Mapped {
     fn drop(&mut self) {
         // Must happen before the memory is unmapped and the descriptor closed.
+        self.watch.second_start.store(FREE, Ordering::SeqCst);
         self.watch.start.store(FREE, Ordering::SeqCst);
     }
 }
@@ -288,8 +345,8 @@ unsafe extern "C" fn on_sigbus(signal: c_int, info: *mut libc::siginfo_t, contex
         let address = (*info).si_addr() as usize;
         let is_handled = (*info).si_code > 0 // not sent by kill(2): there is an address
             && watches()
-                .find(|watch| watch.covers(address))
-                .is_some_and(|watch| replace_with_zeros(watch, address));
+                .find_map(|watch| Some((watch, watch.mapping_at(address)?)))
+                .is_some_and(|(watch, start)| replace_with_zeros(watch, start, address));
         *errno = saved;
         if !is_handled {
             forward_signal(signal, info, context);
@@ -304,10 +361,9 @@ unsafe extern "C" fn on_sigbus(signal: c_int, info: *mut libc::siginfo_t, contex
 /// allocate nor lock.
 ///
 /// # Safety
-/// To be called by the handler, for a map that has this address.
+/// To be called by the handler, for a mapping that begins at `start` and has this address.
 #[allow(unsafe_code)]
-unsafe fn replace_with_zeros(watch: &Watch, address: usize) -> bool {
-    let start = watch.start.load(Ordering::SeqCst);
+unsafe fn replace_with_zeros(watch: &Watch, start: usize, address: usize) -> bool {
     let end = start + watch.len.load(Ordering::SeqCst);
     let page = address - address % page_size();
     let Some(offset) = page.checked_sub(start) else {
@@ -406,6 +462,8 @@ pub fn page_size() -> usize {
 pub struct Watch {
     /// Address of the map, [`FREE`] or [`CLAIMED`]. Set last.
     pub start: AtomicUsize,
+    /// Address of the second mapping of the same bytes, or [`FREE`].
+    second_start: AtomicUsize,
     /// Length of the map in bytes.
     pub len: AtomicUsize,
     /// Descriptor of the mapped file, or [`NO_FILE`].
@@ -465,6 +523,7 @@ impl Watch {
         }
         let watch: &'static Watch = Box::leak(Box::new(Watch {
             start: AtomicUsize::new(CLAIMED),
+            second_start: AtomicUsize::new(FREE),
             len: AtomicUsize::new(0),
             file: AtomicI32::new(NO_FILE),
             min_file_len: AtomicUsize::new(0),
@@ -481,14 +540,15 @@ impl Watch {
         watch
     }
 
-    /// Returns true if the map contains `address`.
-    pub fn covers(&self, address: usize) -> bool {
-        let start = self.start.load(Ordering::SeqCst);
-        let len = self.len.load(Ordering::SeqCst);
-        // The length belongs to `start` only if the watch was not reused meanwhile.
-        start > CLAIMED
-            && self.start.load(Ordering::SeqCst) == start
-            && address.checked_sub(start).is_some_and(|at| at < len)
+    /// Returns the start of the mapping that contains `address`, if it belongs to this map.
+    fn mapping_at(&self, address: usize) -> Option<usize> {
+        [&self.start, &self.second_start].into_iter().find_map(|mapping| {
+            let start = mapping.load(Ordering::SeqCst);
+            let len = self.len.load(Ordering::SeqCst);
+            // The length belongs to `start` only if the watch was not reused meanwhile.
+            let is_current = start > CLAIMED && mapping.load(Ordering::SeqCst) == start;
+            (is_current && address.checked_sub(start)? < len).then_some(start)
+        })
     }
 
     /// Returns the number of bytes that the file must have.

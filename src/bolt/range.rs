@@ -103,6 +103,9 @@ impl<'a> End<'a> {
         }
         while let Some((page, index)) = self.next_index() {
             if !page.is_leaf() {
+                if self.direction == Direction::Ascending {
+                    self.bucket.snapshot().pager().enter_child(&page, index, |_| true);
+                }
                 let child = self.child(page, index)?;
                 self.enter(child)?;
                 continue;

@@ -11,6 +11,7 @@ use super::bucket::{BucketRef, inline_page};
 use super::map::Map;
 use super::meta::Metas;
 use super::page::{BRANCH, Element, FIRST_DATA_PAGE, FREELIST, Header, LEAF, Page};
+use super::readahead::Pager;
 use super::salvage;
 
 /// The page size of a file that does not show one.
@@ -19,9 +20,9 @@ const USUAL_PAGE_SIZE: u32 = 4096;
 const MAX_DEPTH: usize = 32;
 
 /// The bytes of a database file, divided into pages.
-#[derive(Debug, Clone, Copy)]
+#[derive(Clone, Copy)]
 pub struct RawFile<'a> {
-    bytes: &'a [u8],
+    pager: Pager<'a>,
     page_size: usize,
 }
 
@@ -52,7 +53,8 @@ impl<'a> RawFile<'a> {
     pub fn new(map: &'a Map) -> RawFile<'a> {
         let stored = Metas::find(map).ok().map(|metas| metas.page_size);
         let page_size = stored.or_else(|| salvage::page_size(map));
-        RawFile { bytes: map, page_size: page_size.unwrap_or(USUAL_PAGE_SIZE) as usize }
+        let page_size = page_size.unwrap_or(USUAL_PAGE_SIZE) as usize;
+        RawFile { pager: map.pager(page_size), page_size }
     }
 
     /// Returns the page size in bytes.
@@ -62,29 +64,23 @@ impl<'a> RawFile<'a> {
 
     /// Returns the number of whole pages.
     pub fn pages(&self) -> u64 {
-        (self.bytes.len() / self.page_size) as u64
+        (self.pager.bytes().len() / self.page_size) as u64
     }
 
     fn offset(&self, pgid: u64) -> Option<usize> {
         (FIRST_DATA_PAGE..self.pages()).contains(&pgid).then(|| pgid as usize * self.page_size)
     }
 
-    /// Returns the header of page `pgid`, if the page identifies itself.
-    fn header(&self, pgid: u64) -> Option<Header> {
-        let header = Header::read(self.bytes.get(self.offset(pgid)?..)?)?;
-        (header.id == pgid && matches!(header.flags, BRANCH | LEAF | FREELIST)).then_some(header)
-    }
-
     /// Returns the leaf or branch page `pgid`. Its run ends early at the end of the file, and at an
     /// overflow page that has a header of its own.
     pub fn page(&self, pgid: u64) -> Option<Page<'a>> {
-        let header = self.header(pgid)?;
         let start = self.offset(pgid)?;
-        let intact_overflow = (pgid + 1..self.pages())
-            .take(header.overflow as usize)
-            .take_while(|&next| self.header(next).is_none())
-            .count();
-        let run = self.bytes.get(start..start + (1 + intact_overflow) * self.page_size)?;
+        let header = own_header(self.pager.read(start..start + self.page_size)?, pgid)?;
+        let claimed_pages = (u64::from(header.overflow) + 1).min(self.pages() - pgid);
+        let claimed = self.pager.read(start..start + claimed_pages as usize * self.page_size)?;
+        let overflow = claimed.chunks(self.page_size).zip(pgid..).skip(1);
+        let intact_overflow = overflow.take_while(|&(page, id)| own_header(page, id).is_none());
+        let run = claimed.get(..(1 + intact_overflow.count()) * self.page_size)?;
         Page::new(pgid, header, start as u64, run).ok()
     }
 
@@ -113,6 +109,7 @@ impl<'a> RawFile<'a> {
                 let page = page.filter(|page| fits_range(page, from, to));
                 let children = page.filter(|page| !page.is_leaf()).and_then(children);
                 if let Some(children) = children {
+                    file.pager.request(children.iter().map(|&(_, child)| child));
                     // Push the last child first. Each child's range ends where the next one starts.
                     let mut next = to;
                     for (key, child) in children.into_iter().rev() {
@@ -131,6 +128,12 @@ impl<'a> RawFile<'a> {
             }
         })
     }
+}
+
+/// Returns the header of `page`, if it identifies the page as `pgid`.
+fn own_header(page: &[u8], pgid: u64) -> Option<Header> {
+    let header = Header::read(page)?;
+    (header.id == pgid && matches!(header.flags, BRANCH | LEAF | FREELIST)).then_some(header)
 }
 
 /// Returns true if `page` starts with the key `from`, and its last readable key is below `to`.

@@ -10,6 +10,7 @@ use super::freelist;
 use super::map::Map;
 use super::meta::{Meta, MetaError, Metas, NO_FREELIST, other_slot};
 use super::page::{self, ELEMENT_SIZE, Element, FIRST_DATA_PAGE, Header, Page};
+use super::readahead::Pager;
 
 /// Maximum B+tree height that is followed. A real tree has fewer than ten levels.
 pub const MAX_LEVELS: usize = 256;
@@ -21,6 +22,19 @@ pub struct OpenOptions {
     pub meta: Option<u8>,
     /// Open a file that ends before its high-water mark. Missing pages read as corrupted.
     pub allow_truncated: bool,
+}
+
+/// The parts of a page that a reader needs. In a file that is larger than memory, this decides
+/// which overflow pages are read from the disk.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reading {
+    Keys,
+    Everything,
+}
+
+/// Returns true if most pages of the run with this header hold no key.
+fn has_sparse_keys(header: Header) -> bool {
+    header.overflow / 4 > u32::from(header.count)
 }
 
 /// A committed state of a database.
@@ -143,6 +157,12 @@ impl Snapshot {
         &self.map
     }
 
+    /// Returns the reader of the file's pages.
+    #[inline]
+    pub(super) fn pager(&self) -> Pager<'_> {
+        self.map.pager(self.page_size())
+    }
+
     /// Returns the page that contains the byte at `offset`, for messages.
     pub fn pgid_at(&self, offset: u64) -> u64 {
         offset / u64::from(self.metas.page_size)
@@ -169,6 +189,11 @@ impl Snapshot {
     /// # Errors
     /// [`Error::Page`] if the page is corrupted.
     pub fn run(&self, pgid: u64) -> Result<(Header, &[u8])> {
+        self.run_for(pgid, Reading::Everything)
+    }
+
+    #[inline]
+    fn run_for(&self, pgid: u64, reading: Reading) -> Result<(Header, &[u8])> {
         let err = |damage| Err(Error::page(pgid, damage));
         let hwm = self.meta.hwm;
         if pgid < FIRST_DATA_PAGE || pgid >= hwm {
@@ -177,7 +202,8 @@ impl Snapshot {
         let page_size = self.page_size();
         // pgid < hwm <= 2^40 and page_size <= 2^24: no overflow.
         let start = pgid as usize * page_size;
-        let rest = self.map.get(start..self.readable_len).unwrap_or_default();
+        let pager = self.pager();
+        let rest = pager.bytes().get(start..self.readable_len).unwrap_or_default();
         self.verify_not_lost(pgid, start, rest.len().min(page_size))?;
         let Some(header) = Header::read(rest) else {
             return err(Damage::PastEndOfFile);
@@ -190,10 +216,14 @@ impl Snapshot {
         if u64::from(header.overflow) >= hwm - pgid {
             return err(Damage::OverflowPastEnd { overflow: header.overflow });
         }
-        match rest.get(..(header.overflow as usize + 1) * page_size) {
-            Some(run) => self.verify_not_lost(pgid, start, run.len()).map(|()| (header, run)),
-            None => err(Damage::PastEndOfFile),
+        let Some(run) = rest.get(..(header.overflow as usize + 1) * page_size) else {
+            return err(Damage::PastEndOfFile);
+        };
+        self.verify_not_lost(pgid, start, run.len())?;
+        if reading == Reading::Keys && has_sparse_keys(header) {
+            return Ok((header, run));
         }
+        Ok((header, pager.read(start..start + run.len()).unwrap_or(run)))
     }
 
     /// Returns the leaf or branch page `pgid`.
@@ -201,7 +231,13 @@ impl Snapshot {
     /// # Errors
     /// [`Error::Page`] if the page is corrupted.
     pub fn page(&self, pgid: u64) -> Result<Page<'_>> {
-        let (header, run) = self.run(pgid)?;
+        self.page_for(pgid, Reading::Everything)
+    }
+
+    /// Like [`page`](Self::page), for a reader that may not need the values.
+    #[inline]
+    pub(super) fn page_for(&self, pgid: u64, reading: Reading) -> Result<Page<'_>> {
+        let (header, run) = self.run_for(pgid, reading)?;
         Page::new(pgid, header, pgid * self.page_size() as u64, run)
     }
 
@@ -250,16 +286,34 @@ impl Snapshot {
     pub fn element_at(&self, offset: u64) -> Result<Element<'_>> {
         let pgid = self.pgid_at(offset);
         let outside = || Error::page(pgid, Damage::ElementOutside { index: 0 });
-        let pages = self.map.get(..self.readable_len).unwrap_or_default();
+        let pager = self.pager();
+        let pages = pager.bytes().get(..self.readable_len).unwrap_or_default();
         let at = usize::try_from(offset).map_err(|_| outside())?;
         if at < 2 * self.page_size() || at >= pages.len() {
             return Err(outside());
         }
         self.verify_not_lost(pgid, at, ELEMENT_SIZE)?;
-        let element = page::element_at(pages, offset).ok_or_else(outside)?;
-        let key_offset = element.value_offset as usize - element.key.len();
-        self.verify_not_lost(pgid, key_offset, element.key.len() + element.value.len())?;
+        let mut element = page::element_at(pages, offset).ok_or_else(outside)?;
+        let value = element.value_offset as usize;
+        let len = element.value.len();
+        self.verify_not_lost(pgid, value - element.key.len(), element.key.len() + len)?;
+        if len > self.page_size() {
+            element.value = pager.read(value..value + len).ok_or_else(outside)?;
+        }
         Ok(element)
+    }
+
+    /// Iterates over the results of [`element_at`](Self::element_at) for `offsets`. If the file is
+    /// larger than memory, ascending offsets read each page only once.
+    #[cfg(feature = "cli")]
+    pub(crate) fn elements_at<'a>(
+        &'a self,
+        offsets: &'a [u64],
+    ) -> impl Iterator<Item = Result<Element<'a>>> {
+        offsets.iter().enumerate().map(move |(index, &offset)| {
+            self.pager().enter_item(index, |index| Some(self.pgid_at(*offsets.get(index)?)));
+            self.element_at(offset)
+        })
     }
 }
 
@@ -299,7 +353,7 @@ impl<'a> Bucket<'a> {
         let len = self.at.value_len;
         let start = usize::try_from(offset).unwrap_or(usize::MAX);
         let end = start.checked_add(len);
-        let value = end.and_then(|end| self.snapshot.map.get(start..end));
+        let value = end.and_then(|end| self.snapshot.pager().bytes().get(start..end));
         let value = value.ok_or_else(|| Error::page(pgid, Damage::BucketValue { len }))?;
         self.snapshot.verify_not_lost(pgid, start, len)?;
         inline_page(pgid, value, offset)

@@ -8,7 +8,7 @@ use super::error::{Damage, Error, Result};
 use super::limits::MIN_FILE;
 use super::page::{Element, Page};
 use super::pageset::PageSet;
-use super::snapshot::{Bucket, Snapshot};
+use super::snapshot::{Bucket, Reading, Snapshot};
 use super::writer::Measure;
 
 /// Number of largest values that are remembered.
@@ -196,6 +196,7 @@ impl<'a> Walk<'a> {
             let result = if page.is_leaf() {
                 page.leaf(index).map(|element| self.count_element(&element))
             } else {
+                self.snapshot.pager().enter_child(&page, index, |_| true);
                 page.child(index).and_then(|child| self.enter(child.pgid, Role::Child))
             };
             if let Err(e) = result {
@@ -328,7 +329,7 @@ impl<'a> Walk<'a> {
     }
 
     fn enter(&mut self, pgid: u64, role: Role) -> Result<()> {
-        let page = self.snapshot.page(pgid)?;
+        let page = self.snapshot.page_for(pgid, Reading::Keys)?;
         let shared_error = |page| Error::page(page, Damage::Shared);
         if !self.stats.reached.insert(pgid) {
             return Err(shared_error(pgid));

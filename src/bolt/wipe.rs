@@ -18,6 +18,7 @@ use super::file::Disk;
 use super::meta::{Meta, other_slot};
 use super::page::Page;
 use super::pageset::PageSet;
+use super::readahead::Scan;
 use super::snapshot::Snapshot;
 use super::writer::{CommitError, CommitOptions, Committed, commit};
 use std::collections::HashSet;
@@ -67,7 +68,9 @@ impl Unused {
         });
         let mut slack_pages: HashSet<u64> = unpacked.filter_map(|finding| finding.pgid).collect();
         let mut next_pgid = 0;
+        let mut scan = Scan::new(snapshot.pager());
         while let Some(pgid) = report.reachable.next_from(next_pgid) {
+            scan.advance(pgid, |pgid| report.reachable.contains(pgid));
             let page = snapshot.page(pgid)?;
             if has_slack(&page)? {
                 slack_pages.insert(pgid);

@@ -69,6 +69,11 @@ impl<'a> WalkContext<'a> {
             needs_serial_walk: AtomicBool::default(),
         }
     }
+
+    /// Returns true if an earlier check has covered the page `pgid`.
+    pub(super) fn skips(&self, pgid: u64) -> bool {
+        [self.checked_roots, self.checked_leaves].iter().flatten().any(|set| set.contains(pgid))
+    }
 }
 
 /// Returns the number of pages below the high-water mark that begin inside the file.

@@ -15,7 +15,7 @@ use crate::bolt::bucket::{BUCKET_HEADER, BucketRef, inline_page};
 use crate::bolt::error::{Damage, Error};
 use crate::bolt::page::{Element, FIRST_DATA_PAGE, Header, Page};
 use crate::bolt::pageset::PageSet;
-use crate::bolt::snapshot::MAX_LEVELS;
+use crate::bolt::snapshot::{MAX_LEVELS, Reading};
 
 /// Maximum nesting of inline buckets that is followed. bbolt never nests them.
 const MAX_INLINE_DEPTH: u32 = 256;
@@ -216,6 +216,8 @@ impl<'g, 'a> Walker<'g, 'a> {
         frame.next += 1;
         let frame = *frame;
         if !frame.page.is_leaf() {
+            let context = self.context;
+            context.snapshot.pager().enter_child(&frame.page, index, |pgid| !context.skips(pgid));
             // An element that cannot be read was reported by `inspect`.
             let Ok(child) = frame.page.child(index) else {
                 return false;
@@ -387,7 +389,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             self.findings.mark_unfollowed();
             return self.report_lost_page(pgid, bounds, &Error::page(pgid, Damage::TooDeep));
         }
-        let page = match self.context.snapshot.page(pgid) {
+        let page = match self.context.snapshot.page_for(pgid, Reading::Keys) {
             Ok(page) => page,
             Err(e) => {
                 if let Error::Page { damage: Damage::OverflowPastEnd { overflow }, .. } = e {

@@ -3,6 +3,7 @@
 use crate::bolt::check::{KEPT, Report};
 use crate::bolt::page::{Element, FIRST_DATA_PAGE, Page};
 use crate::bolt::raw::RawFile;
+use crate::bolt::readahead::Scan;
 use crate::bolt::salvage::pages::Pages;
 use crate::bolt::snapshot::Snapshot;
 
@@ -28,15 +29,18 @@ pub(super) fn find_signs(state: &Snapshot, report: &Report) -> Vec<(u64, PageSig
     let pages = Pages::of(state);
     let root = state.page(state.meta().root).ok();
     let plain_leaves = report.free.as_ref().map(|free| free.plain_leaves());
+    let is_plain = |pgid| plain_leaves.is_some_and(|leaves| leaves.contains(pgid));
+    let mut scan = Scan::new(state.pager());
     let mut signs = Vec::new();
     let mut next = FIRST_DATA_PAGE;
     while signs.len() < KEPT
         && let Some(pgid) = report.reachable.next_from(next)
     {
         next = pgid + 1;
-        if plain_leaves.is_some_and(|leaves| leaves.contains(pgid)) {
+        if is_plain(pgid) {
             continue;
         }
+        scan.advance(pgid, |pgid| report.reachable.contains(pgid) && !is_plain(pgid));
         let Ok(page) = state.page(pgid) else {
             continue;
         };

@@ -47,6 +47,25 @@ fn a_map_detects_truncation_after_its_file_is_closed() {
     assert!(map.has_lost(20_480..LEN) && !map.has_lost(0..20_480));
 }
 
+#[test]
+fn a_truncation_is_survived_in_the_second_mapping() {
+    const PAGE: usize = 64 << 10;
+    let file = numbered_file(4 * PAGE);
+    let map = Map::of(&file).unwrap();
+    let Bytes::Mapped(mapped) = &map.0 else {
+        panic!("a non-empty file is mapped");
+    };
+    mapped.paging_or(|| Paging::random(mapped.map_again().unwrap(), 0));
+    let page = |pgid: usize| map.pager(PAGE).read(pgid * PAGE..(pgid + 1) * PAGE).unwrap();
+    assert_ne!(page(0).as_ptr(), map.as_ptr());
+    assert!((0..4).all(|pgid| has_expected_words(pgid * PAGE, page(pgid))));
+    file.set_len(2 * PAGE as u64).unwrap();
+    assert!(page(3).iter().all(|&byte| byte == 0));
+    assert!(map.has_lost(2 * PAGE..2 * PAGE + 1) && !map.has_lost(0..2 * PAGE));
+    assert!(has_expected_words(PAGE, page(1)));
+    assert!(map[2 * PAGE..].iter().all(|&byte| byte == 0));
+}
+
 /// Data returned to a reader of one map can come from another map of the same open file.
 #[test]
 fn an_unreadable_page_counts_as_a_loss_on_all_maps_of_the_file() {

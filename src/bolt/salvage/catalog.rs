@@ -12,6 +12,7 @@ use super::walk::Link;
 use crate::bolt::bucket::{BUCKET_HEADER, inline_page};
 use crate::bolt::page::{Element, FIRST_DATA_PAGE, Page, u64_at};
 use crate::bolt::pageset::PageSet;
+use crate::bolt::readahead::Scan;
 
 /// A multiset of pages, reduced to a hash that does not depend on their order.
 ///
@@ -89,12 +90,18 @@ impl<'a> Catalog<'a> {
         let mut catalog = Catalog { pages, subtrees: Vec::new(), children: PageSet::new() };
         let mut entered = PageSet::new();
         let mut stack = Vec::new();
+        let mut scan = Scan::new(pages.pager());
         for pgid in FIRST_DATA_PAGE..pages.end {
             tick();
+            scan.advance(pgid, |pgid| !entered.contains(pgid));
             catalog.enter(pgid, &mut entered, &mut stack);
             // A page is summarized after its children. A link that closes a cycle leads to a page
             // that was entered and has no summary yet, and so counts as broken.
             while let Some(frame) = stack.last() {
+                if !frame.page.is_leaf() {
+                    let is_new = |pgid| !entered.contains(pgid);
+                    pages.pager().enter_child(&frame.page, frame.next, is_new);
+                }
                 let child = link_target(&frame.page, frame.next);
                 if !child.is_some_and(|child| catalog.enter(child, &mut entered, &mut stack)) {
                     catalog.advance(&mut stack);

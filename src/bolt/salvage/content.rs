@@ -28,6 +28,10 @@ impl<'a> Follow<'a> for Planned<'_, 'a> {
         let Planned(plan) = self;
         let stored_target = [link.pgid];
         let replacement = plan.replacements.get(&link.at);
+        // Most links of an old branch page lead to pages that are used elsewhere, and are cut.
+        if replacement.is_none() {
+            link.announce(plan.pages.pager(), |_| true);
+        }
         let targets = replacement.map_or(&stored_target[..], |replacement| &replacement.pages);
         pages.extend(targets.iter().filter_map(|&pgid| plan.pages.page(pgid).ok()));
     }

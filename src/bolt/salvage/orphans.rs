@@ -6,6 +6,7 @@ use super::walk::Link;
 use crate::bolt::bucket::BucketRef;
 use crate::bolt::page::{FIRST_DATA_PAGE, Page};
 use crate::bolt::pageset::PageSet;
+use crate::bolt::readahead::Scan;
 use crate::bolt::snapshot::MAX_LEVELS;
 
 /// An orphaned subtree of intact pages.
@@ -29,10 +30,14 @@ pub(super) fn intact_pages(
 ) -> PageSet {
     let mut intact = PageSet::new();
     let mut pgid = FIRST_DATA_PAGE;
+    let is_free = |pgid| pgid < pages.end && !reached.contains(pgid) && among(pgid);
+    let mut scan = Scan::new(pages.pager());
     while pgid < pages.end {
         tick();
-        let is_free = !reached.contains(pgid) && among(pgid);
-        if is_free && let Some(page) = pages.intact_page(pgid) {
+        scan.advance(pgid, is_free);
+        if is_free(pgid)
+            && let Some(page) = pages.intact_page(pgid)
+        {
             intact.insert(pgid);
             pgid += u64::from(page.overflow());
         }
@@ -48,7 +53,9 @@ pub(super) fn intact_pages(
 /// out, and links can form a cycle.
 pub(super) fn trees<'a>(pages: Pages<'a>, intact: &PageSet) -> impl Iterator<Item = Orphan<'a>> {
     let mut has_parent = PageSet::new();
+    let mut scan = Scan::new(pages.pager());
     for pgid in intact.iter() {
+        scan.advance(pgid, |pgid| intact.contains(pgid));
         let Some(page) = pages.intact_page(pgid) else {
             continue;
         };

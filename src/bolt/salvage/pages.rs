@@ -11,6 +11,7 @@ use crate::bolt::page::{
     BRANCH, ELEMENT_SIZE, FIRST_DATA_PAGE, FREELIST, HEADER, Header, LEAF, META, Page,
     element_offset, u32_at,
 };
+use crate::bolt::readahead::Pager;
 use crate::bolt::snapshot::Snapshot;
 use std::ops::Range;
 
@@ -32,7 +33,20 @@ impl<'a> Pages<'a> {
         Pages { map, page_size, end: (map.len() / page_size) as u64 }
     }
 
-    /// Returns the bytes from page `pgid` up to `end`.
+    pub fn pager(&self) -> Pager<'a> {
+        self.map.pager(self.page_size)
+    }
+
+    /// Returns `count` pages from `pgid` on, for reading all of them; `None` if they pass `end`.
+    fn read(&self, pgid: u64, count: usize) -> Option<&'a [u8]> {
+        if count as u64 > self.end.checked_sub(pgid)? {
+            return None;
+        }
+        let start = pgid as usize * self.page_size;
+        self.pager().read(start..start + count * self.page_size)
+    }
+
+    /// Returns the bytes from page `pgid` up to `end`, for reading headers.
     fn bytes_from(&self, pgid: u64) -> Result<&'a [u8]> {
         if pgid < FIRST_DATA_PAGE || pgid >= self.end {
             return Err(Error::page(pgid, Damage::OutOfRange { hwm: self.end }));
@@ -40,7 +54,7 @@ impl<'a> Pages<'a> {
         // `end` is at most the number of pages in the map.
         let start = pgid as usize * self.page_size;
         let end = self.end as usize * self.page_size;
-        let rest = self.map.get(start..end).unwrap_or_default();
+        let rest = self.pager().bytes().get(start..end).unwrap_or_default();
         if self.map.has_lost(start..start + self.page_size) {
             Err(Error::page(pgid, Damage::Unreadable))
         } else {
@@ -96,8 +110,11 @@ impl<'a> Pages<'a> {
         let run = rest.get(..claimed_pages as usize * self.page_size).ok_or_else(too_long)?;
         let page = Page::new(pgid, header, pgid * self.page_size as u64, run)?;
         // Overflow pages beyond the content may belong to another run.
-        let needed_pages = page.used().unwrap_or(run.len()).div_ceil(self.page_size).max(1);
-        let run = run.get(..needed_pages * self.page_size).unwrap_or(run);
+        let Ok(used) = page.used() else {
+            return Ok(page);
+        };
+        let needed_pages = used.div_ceil(self.page_size).max(1);
+        let run = self.read(pgid, needed_pages).unwrap_or(run);
         let overflow = (needed_pages - 1) as u32;
         let header = Header { overflow, ..header };
         Page::new(pgid, header, page.offset(), run)
@@ -175,7 +192,7 @@ impl<'a> Pages<'a> {
     fn run(&self, pgid: u64) -> Option<(Header, &'a [u8])> {
         let rest = self.bytes_from(pgid).ok()?;
         let header = Header::read(rest).filter(|header| is_header_of(header, pgid))?;
-        let run = rest.get(..(header.overflow as usize + 1) * self.page_size)?;
+        let run = self.read(pgid, header.overflow as usize + 1)?;
         self.first_overwritten(pgid, run).is_none().then_some((header, run))
     }
 

@@ -187,6 +187,7 @@ impl<'a> Salvage<'a> {
     fn find_old(&mut self, survey: &mut Survey<'a>) {
         let mut misplaced = self.rejected_leaves(survey, Kind::Misplaced);
         misplaced.retain(|orphan| claim(survey, orphan));
+        survey.explains_holes = false;
         let free = self.claim_all(survey);
         // A link from an orphaned page to a reachable page is not a loss. An adopted bucket is met
         // a second time on the page that it came from, and keeps its link.

@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use super::catalog::{Catalog, Fingerprint, Subtree, link_target};
 use crate::bolt::meta::Meta;
 use crate::bolt::page::FIRST_DATA_PAGE;
+use crate::bolt::readahead::Scan;
 
 /// Maximum number of roots that are returned.
 const MAX_ROOTS: usize = 16;
@@ -207,7 +208,10 @@ impl Freelists {
     fn of(catalog: &Catalog<'_>) -> Freelists {
         let mut lists = Freelists::default();
         let data_pages = FIRST_DATA_PAGE..catalog.pages.end;
-        for page in data_pages.filter(|&page| catalog.get(page).is_none()) {
+        let is_candidate = |page| catalog.get(page).is_none();
+        let mut scan = Scan::new(catalog.pages.pager());
+        for page in data_pages.filter(|&page| is_candidate(page)) {
+            scan.advance(page, is_candidate);
             let Some((run, ids)) = catalog.pages.freelist(page) else {
                 continue;
             };

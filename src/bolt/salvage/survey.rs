@@ -88,6 +88,9 @@ pub(super) struct Survey<'a> {
     pub buckets: Vec<SurveyedBucket<'a>>,
     pub holes: Vec<Hole<'a>>,
     pub gaps: Vec<Gap<'a>>,
+    /// False once the cause of a new hole no longer matters. A link to a reached page is then
+    /// rejected without reading that page: old branch pages lead to most of the file.
+    pub explains_holes: bool,
     /// Keys and buckets.
     pub elements: u64,
     /// Called for each page.
@@ -110,6 +113,7 @@ impl<'a> Survey<'a> {
             buckets: Vec::new(),
             holes: Vec::new(),
             gaps: Vec::new(),
+            explains_holes: true,
             elements: 0,
             tick,
             reached_twice: PageSet::new(),
@@ -251,11 +255,16 @@ impl<'a> Survey<'a> {
         self.reached.insert_run(page.pgid(), u64::from(page.overflow()) + 1)
     }
 
+    /// Returns true if a link to page `pgid` is rejected whatever that page holds.
+    fn skips(&self, pgid: u64) -> bool {
+        !self.explains_holes && self.reached.contains(pgid)
+    }
+
     /// Follows `link`, and claims its target if that is accepted.
     fn enter(&mut self, link: &Link<'a>) -> Result<Page<'a>, (Cause, Error)> {
         let pgid = link.pgid;
         let reject_as_shared = || (Cause::ForeignPage, Error::page(pgid, Damage::Shared));
-        if self.disputed.contains(pgid) || self.donors.contains(pgid) {
+        if self.disputed.contains(pgid) || self.donors.contains(pgid) || self.skips(pgid) {
             return Err(reject_as_shared());
         }
         let page = self.pages.page(pgid).map_err(|why| match why {
@@ -363,6 +372,7 @@ impl<'a> Survey<'a> {
 
 impl<'a> Follow<'a> for Survey<'a> {
     fn follow(&mut self, link: Link<'a>, pages: &mut Vec<Page<'a>>) {
+        link.announce(self.pages.pager(), |pgid| !self.skips(pgid));
         match self.enter(&link) {
             Ok(page) => {
                 self.buckets[self.bucket].top.get_or_insert(page);

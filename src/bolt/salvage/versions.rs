@@ -10,6 +10,8 @@ use super::catalog::Catalog;
 use super::tree::{Item, Items, get, mentions, top_page};
 use super::walk::Link;
 use crate::bolt::page::{Element, Page};
+#[cfg(feature = "cli")]
+use crate::bolt::readahead::Scan;
 
 /// Maximum number of versions that are kept for a bucket, or tried for a first key.
 const MAX_VERSIONS: usize = 8;
@@ -40,7 +42,9 @@ impl<'a> Versions<'a> {
     pub fn from_roots(catalog: &'a Catalog<'a>, roots: &[u64], is_accounted: bool) -> Versions<'a> {
         let pages = catalog.pages;
         let mut starting_with: HashMap<_, Vec<u64>> = HashMap::new();
+        let mut scan = Scan::new(pages.pager());
         for (pgid, _) in catalog.iter() {
+            scan.advance(pgid, |pgid| catalog.get(pgid).is_some());
             if let Ok(key) = pages.page(pgid).and_then(|page| page.key(0)) {
                 starting_with.entry(key).or_default().push(pgid);
             }

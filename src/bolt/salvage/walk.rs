@@ -3,6 +3,7 @@
 
 use super::pages::IntactElements;
 use crate::bolt::page::{ELEMENT_SIZE, Element, HEADER, NO_PAGE, Page, element_offset};
+use crate::bolt::readahead::Pager;
 
 /// A reference to a page, from a branch element, a bucket header or a meta page.
 #[derive(Clone, Copy)]
@@ -55,6 +56,14 @@ impl<'a> Link<'a> {
             high: next.map(|next| next.key).or(high),
             parent: Some(page),
         })
+    }
+
+    /// Tells `pager` that a walk follows this link, and then the later ones of its branch page
+    /// whose targets `is_wanted` accepts.
+    pub(super) fn announce(&self, pager: Pager<'_>, is_wanted: impl Fn(u64) -> bool) {
+        if let Some((parent, index)) = self.parent.zip(self.index()) {
+            pager.enter_child(&parent, index, is_wanted);
+        }
     }
 
     /// Returns true if the link is in a bucket header, and not in a branch page or a meta page.

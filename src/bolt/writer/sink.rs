@@ -284,7 +284,7 @@ impl TruncationProbe {
             if is_written_to(pgid) {
                 return None;
             }
-            let page = base.map().get(start as usize..(start + size) as usize)?;
+            let page = base.pager().bytes().get(start as usize..(start + size) as usize)?;
             TruncationProbe::last_of(page, start)
         })
     }

@@ -10,7 +10,7 @@ use crate::bolt::bucket::{BucketRef, inline_page};
 use crate::bolt::error::{Error, Result};
 use crate::bolt::page::{Element, FIRST_DATA_PAGE, Page};
 use crate::bolt::pageset::PageSet;
-use crate::bolt::snapshot::Snapshot;
+use crate::bolt::snapshot::{Reading, Snapshot};
 
 /// The trust in the overflow counts of the base's page headers.
 #[derive(Clone, Copy)]
@@ -200,7 +200,7 @@ impl<'a> Transaction<'a> {
             let Some(pgid) = pages.pop() else {
                 return;
             };
-            let Ok(page) = self.base.page(pgid) else {
+            let Ok(page) = self.base.page_for(pgid, Reading::Keys) else {
                 if (FIRST_DATA_PAGE..self.base.meta().hwm).contains(&pgid) {
                     self.leaked.insert(pgid);
                 }
@@ -251,12 +251,14 @@ impl<'a> Transaction<'a> {
     }
 }
 
-/// Prefetches the headers of these pages into the CPU cache, so that the cache misses overlap.
+/// Prefetches the headers of these pages into the CPU cache, so that the cache misses overlap, and
+/// so do the reads from the disk.
 fn prefetch(base: &Snapshot, pages: &[u64]) {
     /// The first three cache lines of a page. Pages are aligned to at least 512 bytes, so `|` adds
     /// such an offset without overflow.
     const CACHE_LINES: [u64; 3] = [0, 64, 128];
-    let map = base.map();
+    base.pager().request(pages.iter().copied());
+    let map = base.pager().bytes();
     let size = base.page_size() as u64;
     let heads = pages.iter().flat_map(|pgid| CACHE_LINES.map(|at| pgid.saturating_mul(size) | at));
     let bytes = heads.filter_map(|at| map.get(usize::try_from(at).ok()?));
