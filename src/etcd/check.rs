@@ -187,7 +187,8 @@ enum Previous {
 
 /// The state of a key after its last record so far.
 struct KeyState {
-    hash: u64,
+    /// Identifies the key. Comparing it with an earlier record could take a read from the disk.
+    hash: [u64; 2],
     offset: u64,
     /// `None` after a tombstone.
     live: Option<Counters>,
@@ -198,18 +199,14 @@ struct KeyState {
 fn check_records(snapshot: &Snapshot, leases: &HashSet<i64>, report: &mut dyn FnMut(Finding)) {
     let compact_revision = meta::CompactionState::read(snapshot).compact_revision();
     let mut states: HashTable<KeyState> = HashTable::new();
-    let hasher = RandomState::new();
+    let hashers = [RandomState::new(), RandomState::new()];
     walk_bucket(snapshot, KEY_BUCKET, report, |element, report| {
         let record = match Record::read(element) {
             Ok(record) => record,
             Err(e) => return report(finding(KEY_BUCKET, element, Problem::Record(e))),
         };
-        let hash = hasher.hash_one(record.kv.key);
-        let is_same = |state: &KeyState| {
-            state.hash == hash
-                && element_key(snapshot, state.offset).is_some_and(|key| key == record.kv.key)
-        };
-        let entry = states.entry(hash, is_same, |state| state.hash);
+        let hash = hashers.each_ref().map(|hasher| hasher.hash_one(record.kv.key));
+        let entry = states.entry(hash[0], |state| state.hash == hash, |state| state.hash[0]);
         let previous = match &entry {
             Entry::Occupied(state) => state.get().live.map_or(Previous::Tombstone, Previous::Put),
             Entry::Vacant(_) => Previous::None,
@@ -245,7 +242,7 @@ fn check_objects(
     let live = states.iter().filter(|state| state.live.is_some());
     let mut offsets: Vec<_> = live.map(|state| state.offset).collect();
     offsets.sort_unstable();
-    let live_elements = || offsets.iter().filter_map(|&at| snapshot.element_at(at).ok());
+    let live_elements = || snapshot.elements_at(&offsets).flatten();
     let mut roots = HashSet::new();
     for element in live_elements() {
         if let Ok(Record { kv, .. }) = Record::read(&element)
@@ -306,11 +303,6 @@ fn check_last_leases(
             });
         }
     }
-}
-
-fn element_key(snapshot: &Snapshot, offset: u64) -> Option<&[u8]> {
-    let element = snapshot.element_at(offset).ok()?;
-    Some(Record::read(&element).ok()?.kv.key)
 }
 
 /// Validates the record of a put.

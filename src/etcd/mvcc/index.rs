@@ -10,6 +10,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use hashbrown::HashTable;
+use hashbrown::hash_table::Entry;
 
 use super::plaintext_cache::PlaintextCache;
 use super::record::{KeyValue, Record};
@@ -24,6 +25,8 @@ pub struct Index {
     revision: i64,
     /// The file offsets of the live keys' records, sorted by etcd key.
     entries: Vec<u64>,
+    /// The positions in `entries` of the keys that are also directories, ascending.
+    directories: Vec<usize>,
     /// The number of records up to the revision.
     records: u64,
     /// The number of malformed records and unreadable pages.
@@ -103,7 +106,7 @@ impl Index {
             return Err(IndexError::Compacted { asked, compacted });
         }
         let key_bucket = bucket(snapshot, KEY_BUCKET)?.ok_or(IndexError::NotEtcd)?;
-        let mut last_records = LastRecords::new();
+        let mut last_records = LastRecords::new(snapshot);
         let mut records = 0;
         let mut damaged = 0;
         let mut highest_revision = compaction.revision();
@@ -134,9 +137,11 @@ impl Index {
         {
             return Err(IndexError::Future { asked, latest: highest_revision });
         }
+        let keys = last_records.take_sorted();
         Ok(Index {
             revision: asked.unwrap_or(highest_revision),
-            entries: last_records.into_sorted_offsets(snapshot),
+            entries: keys.iter().map(|&(_, offset)| offset).collect(),
+            directories: directory_positions(&keys),
             records,
             damaged,
             plaintexts: PlaintextCache::default(),
@@ -145,9 +150,10 @@ impl Index {
 
     /// Sets the keyring with which [`read`](Self::read) decrypts values.
     pub fn with_keys(mut self, snapshot: &Snapshot, keys: &Arc<EncryptionKeys>) -> Index {
-        let records =
-            self.entries.iter().filter_map(|&offset| Some((offset, read_at(snapshot, offset)?)));
-        self.plaintexts = PlaintextCache::new(Arc::clone(keys), records);
+        // In file order, each page is read from the disk at most once.
+        let mut offsets = if keys.is_empty() { Vec::new() } else { self.entries.clone() };
+        offsets.sort_unstable();
+        self.plaintexts = PlaintextCache::new(Arc::clone(keys), read_all(snapshot, &offsets));
         self
     }
 
@@ -205,9 +211,15 @@ impl Index {
         self.entries.get(position).copied()
     }
 
+    /// Returns the positions of the keys that are also directories, as `/a` is with `/a/b`, in
+    /// ascending order.
+    pub fn directories(&self) -> &[usize] {
+        &self.directories
+    }
+
     /// Iterates over the live keys in order.
     pub fn iter<'a>(&'a self, snapshot: &'a Snapshot) -> impl Iterator<Item = KeyValue<'a>> + 'a {
-        self.entries.iter().filter_map(|&offset| read_at(snapshot, offset))
+        read_all(snapshot, &self.entries).map(|(_, kv)| kv)
     }
 
     /// Returns the file offsets of the live keys' records, in key order.
@@ -250,6 +262,15 @@ fn read_at(snapshot: &Snapshot, offset: u64) -> Option<KeyValue<'_>> {
     KeyValue::from_bytes(snapshot.element_at(offset).ok()?.value).ok()
 }
 
+/// Iterates over the readable records at `offsets`, each with its offset.
+fn read_all<'a>(
+    snapshot: &'a Snapshot,
+    offsets: &'a [u64],
+) -> impl Iterator<Item = (u64, KeyValue<'a>)> {
+    let elements = snapshot.elements_at(offsets).flatten();
+    elements.filter_map(|element| Some((element.offset, KeyValue::from_bytes(element.value).ok()?)))
+}
+
 /// Returns the key of the record at `offset`; empty if the record is no longer readable.
 fn key_at(snapshot: &Snapshot, offset: u64) -> &[u8] {
     read_at(snapshot, offset).map_or(&[], |kv| kv.key)
@@ -257,22 +278,45 @@ fn key_at(snapshot: &Snapshot, offset: u64) -> &[u8] {
 
 /// The last record of each key, during the scan.
 ///
-/// Keys are identified by 128 bits of keyed hashes. Comparing the keys themselves, which are
-/// scattered over the file, would dominate the run time.
-struct LastRecords {
+/// The keys are copied. They are scattered over the file, which may be larger than memory, so each
+/// comparison in place could be a read from the disk.
+struct LastRecords<'a> {
     table: HashTable<LastRecord>,
-    hashers: [RandomState; 2],
+    hasher: RandomState,
+    keys: KeyCopies<'a>,
 }
 
 struct LastRecord {
-    hash: [u64; 2],
+    hash: u64,
     offset: u64,
+    /// The position and the length of the key in [`KeyCopies`]. The length is 0 without a copy.
+    key_start: usize,
+    key_len: u16,
     is_tombstone: bool,
 }
 
-impl LastRecords {
-    fn new() -> LastRecords {
-        LastRecords { table: HashTable::new(), hashers: [RandomState::new(), RandomState::new()] }
+/// The keys of the [`LastRecords`], one after the other.
+struct KeyCopies<'a> {
+    bytes: Vec<u8>,
+    snapshot: &'a Snapshot,
+}
+
+impl KeyCopies<'_> {
+    /// Longer keys are read in place, so that each record takes a bounded amount of memory.
+    const MAX_LEN: usize = 1024;
+
+    fn get(&self, last: &LastRecord) -> &[u8] {
+        match last.key_len {
+            0 => key_at(self.snapshot, last.offset),
+            len => &self.bytes[last.key_start..][..usize::from(len)],
+        }
+    }
+}
+
+impl<'a> LastRecords<'a> {
+    fn new(snapshot: &'a Snapshot) -> LastRecords<'a> {
+        let keys = KeyCopies { bytes: Vec::new(), snapshot };
+        LastRecords { table: HashTable::new(), hasher: RandomState::new(), keys }
     }
 
     fn put(&mut self, element: &Element<'_>, record: &Record<'_>) {
@@ -281,23 +325,49 @@ impl LastRecords {
         if key.is_empty() {
             return;
         }
-        let hash = self.hashers.each_ref().map(|hasher| hasher.hash_one(key));
-        let last =
-            LastRecord { hash, offset: element.offset, is_tombstone: record.key.is_tombstone };
-        self.table.entry(hash[0], |last| last.hash == hash, |last| last.hash[0]).insert(last);
+        let hash = self.hasher.hash_one(key);
+        let (offset, is_tombstone) = (element.offset, record.key.is_tombstone);
+        let is_same = |last: &LastRecord| last.hash == hash && self.keys.get(last) == key;
+        match self.table.entry(hash, is_same, |last| last.hash) {
+            Entry::Occupied(mut entry) => {
+                let last = entry.get_mut();
+                *last = LastRecord { offset, is_tombstone, ..*last };
+            }
+            Entry::Vacant(entry) => {
+                let copy = if key.len() <= KeyCopies::MAX_LEN { key } else { &[] };
+                let (key_start, key_len) = (self.keys.bytes.len(), copy.len() as u16);
+                self.keys.bytes.extend_from_slice(copy);
+                entry.insert(LastRecord { hash, offset, key_start, key_len, is_tombstone });
+            }
+        }
     }
 
-    /// Returns the offsets of the live keys, in key order.
-    fn into_sorted_offsets(self, snapshot: &Snapshot) -> Vec<u64> {
-        let mut keys: Vec<_> = self
-            .table
+    /// Returns the live keys with the offsets of their records, in key order. Empties the table.
+    fn take_sorted(&mut self) -> Vec<(&[u8], u64)> {
+        let mut keys: Vec<_> = std::mem::take(&mut self.table)
             .into_iter()
             .filter(|last| !last.is_tombstone)
-            .map(|last| (key_at(snapshot, last.offset), last.offset))
+            .map(|last| (self.keys.get(&last), last.offset))
             .collect();
         sort_keys(&mut keys);
-        keys.into_iter().map(|(_, offset)| offset).collect()
+        keys
     }
+}
+
+/// Returns the positions of the sorted `keys` that are also directories, as `/a` is with `/a/b`.
+fn directory_positions(keys: &[(&[u8], u64)]) -> Vec<usize> {
+    let is_directory = |&position: &usize| {
+        let (key, _) = keys[position];
+        // All keys that start with this one come right after it.
+        let later = &keys[position + 1..];
+        if !later.first().is_some_and(|(next, _)| next.starts_with(key)) {
+            return false;
+        }
+        let directory = [key, b"/"].concat();
+        let first = later.partition_point(|&(other, _)| other < &directory[..]);
+        later.get(first).is_some_and(|(found, _)| found.starts_with(&directory))
+    };
+    (0..keys.len()).filter(is_directory).collect()
 }
 
 // Sorts the keys of the MVCC index, which are paths with long common prefixes.
@@ -317,7 +387,7 @@ struct SortEntry<'a> {
 
 /// Sorts by key, and equal keys by their numbers.
 ///
-/// The keys are scattered over a file, so each direct comparison would be a cache miss. Instead the
+/// The keys are scattered in memory, so each direct comparison would be a cache miss. Instead the
 /// next eight bytes of each key are copied, and the copies are sorted.
 pub(in crate::etcd) fn sort_keys(keys: &mut [(&[u8], u64)]) {
     let mut entries: Vec<_> =

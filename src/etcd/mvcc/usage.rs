@@ -120,8 +120,12 @@ pub fn usage(snapshot: &Snapshot, prefix: &[u8], limit: usize) -> Result<Usage> 
 
     let roots = Roots::find(markers);
     let mut groups = BTreeMap::new();
-    for records in keys.values() {
-        let Some(kv) = read_at(snapshot, records.last_offset) else {
+    // In file order, each page is read from the disk at most once.
+    let mut in_file_order: Vec<_> = keys.values().collect();
+    in_file_order.sort_unstable_by_key(|records| records.last_offset);
+    let offsets: Vec<_> = in_file_order.iter().map(|records| records.last_offset).collect();
+    for (records, last) in in_file_order.into_iter().zip(snapshot.elements_at(&offsets)) {
+        let Some(kv) = last.ok().and_then(|last| KeyValue::from_bytes(last.value).ok()) else {
             usage.damaged += 1;
             continue;
         };

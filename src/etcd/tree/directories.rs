@@ -170,7 +170,7 @@ impl Children<'_> {
             return Some((entry, end));
         }
         let mut name = names::segment(rest, is_first_segment, self.style);
-        if has_directory(self.index, self.snapshot, position, key) {
+        if self.index.directories().binary_search(&position).is_ok() {
             match names::beside(&name) {
                 Beside::Sibling(beside) => name = beside,
                 Beside::Inside => name.clear(), // listed in the directory
@@ -209,19 +209,6 @@ impl Iterator for Children<'_> {
             }
         }
     }
-}
-
-/// Returns true if `key`, which is at `position`, is also a directory, as `/a` is with `/a/b`.
-pub fn has_directory(index: &Index, snapshot: &Snapshot, position: usize, key: &[u8]) -> bool {
-    // All keys that start with this one come right after it.
-    let next = index.get(snapshot, position + 1);
-    if !next.is_some_and(|next| next.key.starts_with(key)) {
-        return false;
-    }
-    let directory = [key, b"/"].concat();
-    let first = index.find(snapshot, &directory).unwrap_or_else(|at| at);
-    let found = index.get(snapshot, first);
-    found.is_some_and(|found| found.key.starts_with(&directory))
 }
 
 /// Looks up a name in a directory.

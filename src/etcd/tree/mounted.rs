@@ -350,21 +350,11 @@ impl Offsets {
 
 /// Finds the path steps of the few keys that are also directories, such as `/a` with `/a/b`.
 fn sibling_steps(index: &Index, snapshot: &Snapshot, style: NameStyle) -> HashMap<u64, Box<[u8]>> {
-    let mut siblings = HashMap::new();
-    let mut previous_key: Option<&[u8]> = None;
-    for position in 0..index.len() {
-        let key = index.get(snapshot, position).map(|kv| kv.key);
-        // All keys that start with another one come right after it.
-        if let (Some(prefix), Some(key)) = (previous_key, key)
-            && key.starts_with(prefix)
-            && directories::has_directory(index, snapshot, position - 1, prefix)
-            && let Some(offset) = index.offset(position - 1)
-        {
-            siblings.insert(offset, sibling_step(prefix, style).into());
-        }
-        previous_key = key;
-    }
-    siblings
+    let step = |&position: &usize| {
+        let key = index.get(snapshot, position)?.key;
+        Some((index.offset(position)?, sibling_step(key, style).into()))
+    };
+    index.directories().iter().filter_map(step).collect()
 }
 
 /// Returns the path step of `key`, which is also a directory.

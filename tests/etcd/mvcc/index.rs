@@ -52,7 +52,7 @@ fn assert_tree(snapshot: &Snapshot, index: &Index) {
     assert_eq!(files.len(), index.len());
     for (path, position) in files {
         let kv = index.get(snapshot, position).expect("the key is there");
-        let is_directory = directories::has_directory(index, snapshot, position, kv.key);
+        let is_directory = !index.range(snapshot, &[kv.key, b"/"].concat()).is_empty();
         assert_eq!(path, names::path(kv.key, KeyKind::prefix_if(is_directory)));
         assert_eq!(names::key(&path).as_deref(), Ok(kv.key));
     }
