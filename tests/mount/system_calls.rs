@@ -300,3 +300,13 @@ fn a_listing_and_a_large_write_take_one_request_each() {
     assert!(printed.contains(" READDIRPLUS "), "{printed}");
     assert!(printed.contains(", size 1048576, write flags "), "{printed}");
 }
+
+// Proves A3.
+#[test]
+fn files_prefer_blocks_of_128_kib() {
+    let (_directory, file) = create_database(&sample());
+    let mount = Mount::new(&file, &[]);
+    fs::write(mount.join("b/new"), "new").unwrap();
+    let block_size = |path| fs::metadata(mount.join(path)).unwrap().blksize();
+    assert_eq!(["b/k", "b/new", "b"].map(block_size), [128 << 10, 128 << 10, 4 << 10]);
+}

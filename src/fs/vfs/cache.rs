@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 
 use crate::bolt::Element;
@@ -15,45 +16,96 @@ use crate::host::sync::Mutex;
 const MAX_UNCACHED_VALUE: usize = 4 << 10;
 /// Texts up to this length, in bytes, are not cached: they are read in one or two chunks.
 const MAX_UNCACHED_TEXT: usize = 64 << 10;
-/// Cache capacity in bytes.
+/// Cache capacity in bytes. The texts that are being read may exceed it.
 const TEXT_CAPACITY: usize = 16 << 20;
+/// A text whose reader has not returned while this many others were rendered counts as abandoned.
+/// The file system is not told when a file is closed.
+const MAX_IDLE_RENDERINGS: usize = 16;
 
 /// The most recently read large texts.
 #[derive(Default)]
 pub struct TextCache {
-    /// Oldest first.
-    texts: Mutex<Vec<(TextId, Arc<[u8]>)>>,
+    /// The least recently read first.
+    texts: Mutex<Vec<CachedText>>,
     /// Objects whose size was reported and that have not been read since.
     listing_cache: ListingCache,
-    /// The decoded text of the most recently requested edited value.
-    edited: Mutex<Option<(EditId, Arc<[u8]>)>>,
 }
 
 /// A file, and the version of the staged tree.
 type EditId = (Ino, u64);
 
-/// Identifies the rendering of a stored value.
-#[derive(PartialEq, Eq)]
-struct TextId {
-    form: Form,
-    /// The offset of the value in the database, in bytes.
-    offset: u64,
-    len: usize,
+/// Identifies a text.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TextId {
+    /// The rendering of the stored value of `len` bytes at `offset` of the database.
+    Stored { form: Form, offset: u64, len: usize },
+    /// The decoded text of an edited value.
+    Edited(EditId),
 }
 
 impl TextId {
     fn of(element: &Element<'_>, form: Form) -> TextId {
-        TextId { form, offset: element.value_offset, len: element.value.len() }
+        TextId::Stored { form, offset: element.value_offset, len: element.value.len() }
     }
+}
+
+/// The result of rendering a value.
+#[derive(Clone)]
+enum Text {
+    Rendered(Arc<[u8]>),
+    /// The text is the value itself, which has this length. Finding that out can take as long as a
+    /// rendering.
+    AsStored(usize),
+}
+
+impl Text {
+    fn bytes<'a>(&'a self, value: &'a [u8]) -> &'a [u8] {
+        match self {
+            Text::Rendered(text) => text,
+            Text::AsStored(_) => value,
+        }
+    }
+
+    fn len(&self) -> u64 {
+        match self {
+            Text::Rendered(text) => text.len() as u64,
+            Text::AsStored(len) => *len as u64,
+        }
+    }
+
+    /// Returns the bytes that the text takes of the capacity. The minimum bounds the number of
+    /// texts.
+    fn weight(&self) -> usize {
+        match self {
+            Text::Rendered(text) => text.len().max(MAX_UNCACHED_TEXT),
+            Text::AsStored(_) => MAX_UNCACHED_TEXT,
+        }
+    }
+}
+
+/// Invariant: a text that had to be rendered for a read past its start stays until its end is read,
+/// or it is abandoned. Otherwise files that are read in turns would evict each other, and each read
+/// would render a whole value. A program that reads only the start of files pins nothing.
+struct CachedText {
+    id: TextId,
+    text: Text,
+    is_pinned: bool,
+    /// Number of texts that were cached since this one was last read.
+    idle_renderings: usize,
+}
+
+/// Returns the bytes of a text that a read asks for.
+fn read_range(offset: u64, size: usize) -> Range<u64> {
+    offset..offset.saturating_add(size as u64)
 }
 
 impl TextCache {
     /// Returns the rendered length in bytes of the value of `element`.
     pub fn len(&self, element: &Element<'_>, form: Form) -> u64 {
         if element.value.len() > MAX_UNCACHED_VALUE
-            && let Some(text) = self.get(element, form)
+            && let Some(text) = self.get(TextId::of(element, form), 0..0)
         {
-            return text.len() as u64;
+            return text.len();
         }
         if !form.is_costly() {
             return form.shown_len(element.value);
@@ -80,57 +132,78 @@ impl TextCache {
         reply: impl FnOnce(&[u8]) -> T,
     ) -> T {
         let value = element.value;
+        let id = TextId::of(element, form);
         if value.len() > MAX_UNCACHED_VALUE
-            && let Some(text) = self.get(element, form)
+            && let Some(text) = self.get(id, read_range(offset, size))
         {
-            return reply(slice_for_read(&text, offset, size));
+            return reply(slice_for_read(text.bytes(value), offset, size));
         }
         let listed_text = if form.is_costly() {
             self.listing_cache.take((form, element.value_offset))
         } else {
             None
         };
-        match listed_text.map_or_else(|| form.shown(value), Cow::Owned) {
-            Cow::Borrowed(bytes) => reply(slice_for_read(bytes, offset, size)),
-            Cow::Owned(text) => {
-                let answer = reply(slice_for_read(&text, offset, size));
-                if value.len() > MAX_UNCACHED_VALUE && text.len() > MAX_UNCACHED_TEXT {
-                    self.put(element, form, text.into());
-                }
-                answer
-            }
+        let text = listed_text.map_or_else(|| form.shown(value), Cow::Owned);
+        let answer = reply(slice_for_read(&text, offset, size));
+        if value.len() > MAX_UNCACHED_VALUE && text.len() > MAX_UNCACHED_TEXT {
+            let text = match text {
+                Cow::Owned(text) => Text::Rendered(text.into()),
+                Cow::Borrowed(text) if std::ptr::eq(text, value) => Text::AsStored(value.len()),
+                Cow::Borrowed(_) => return answer,
+            };
+            self.put(id, text, read_range(offset, size));
         }
+        answer
     }
 
-    /// Returns the text that [`put_edited`](Self::put_edited) cached for `id`.
-    pub fn edited(&self, id: EditId) -> Option<Arc<[u8]>> {
-        let cached = self.edited.lock();
-        cached.as_ref().filter(|(cached_id, _)| *cached_id == id).map(|(_, text)| Arc::clone(text))
+    /// Returns the decoded text of an edited value, for a read of `size` bytes at `offset`. Calls
+    /// `decode` unless the text is cached.
+    pub fn edited<E>(
+        &self,
+        id: EditId,
+        offset: u64,
+        size: usize,
+        decode: impl FnOnce() -> Result<Vec<u8>, E>,
+    ) -> Result<Arc<[u8]>, E> {
+        let id = TextId::Edited(id);
+        if let Some(Text::Rendered(text)) = self.get(id, read_range(offset, size)) {
+            return Ok(text);
+        }
+        let text: Arc<[u8]> = decode()?.into();
+        self.put(id, Text::Rendered(Arc::clone(&text)), read_range(offset, size));
+        Ok(text)
     }
 
-    /// Caches the decoded text of one edited value, since it is read in chunks.
-    pub fn put_edited(&self, id: EditId, text: &Arc<[u8]>) {
-        *self.edited.lock() = Some((id, Arc::clone(text)));
-    }
-
-    fn get(&self, element: &Element<'_>, form: Form) -> Option<Arc<[u8]>> {
-        let key = TextId::of(element, form);
-        let texts = self.texts.lock();
-        texts.iter().rev().find(|(k, _)| *k == key).map(|(_, text)| text.clone())
-    }
-
-    fn put(&self, element: &Element<'_>, form: Form, text: Arc<[u8]>) {
-        let key = TextId::of(element, form);
+    /// Returns a cached text, of which the caller reads the bytes `read`.
+    fn get(&self, id: TextId, read: Range<u64>) -> Option<Text> {
         let mut texts = self.texts.lock();
-        texts.retain(|(k, _)| *k != key);
-        texts.push((key, text));
-        // The latest text stays whatever its length, or reading it in pieces would take quadratic
-        // time.
-        let mut total_bytes: usize = texts.iter().map(|(_, text)| text.len()).sum();
-        while total_bytes > TEXT_CAPACITY && texts.len() > 1 {
-            let (_, oldest) = texts.remove(0);
-            total_bytes -= oldest.len();
-        }
+        let position = texts.iter().rposition(|cached| cached.id == id)?;
+        let mut cached = texts.remove(position);
+        cached.is_pinned &= read.end < cached.text.len();
+        cached.idle_renderings = 0;
+        let text = cached.text.clone();
+        texts.push(cached);
+        Some(text)
+    }
+
+    /// Caches a text that was rendered for a read of the bytes `read`.
+    fn put(&self, id: TextId, text: Text, read: Range<u64>) {
+        let mut texts = self.texts.lock();
+        texts.retain(|cached| cached.id != id);
+        let weights = texts.iter().map(|cached| cached.text.weight());
+        let mut total_bytes = text.weight() + weights.sum::<usize>();
+        texts.retain_mut(|cached| {
+            cached.idle_renderings += 1;
+            cached.is_pinned &= cached.idle_renderings <= MAX_IDLE_RENDERINGS;
+            let stays = cached.is_pinned || total_bytes <= TEXT_CAPACITY;
+            if !stays {
+                total_bytes -= cached.text.weight();
+            }
+            stays
+        });
+        // The latest text stays whatever its length.
+        let is_pinned = read.start > 0 && read.end < text.len();
+        texts.push(CachedText { id, text, is_pinned, idle_renderings: 0 });
     }
 }
 
@@ -270,13 +343,74 @@ mod tests {
             assert_eq!(len > MAX_UNCACHED_TEXT as u64, kept);
             assert_eq!(cache.read(&element(value), Form::Text, 0, 10, <[u8]>::len), 10);
             assert_eq!(
-                cache.get(&element(value), Form::Text).map(|text| text.len() as u64),
+                cache.get(TextId::of(&element(value), Form::Text), 0..0).map(|text| text.len()),
                 kept.then_some(len)
             );
             assert_eq!(cache.len(&element(value), Form::Text), len);
             let end = cache.read(&element(value), Form::Text, len - 3, 10, <[u8]>::len);
             assert_eq!(end, 3);
         }
+    }
+
+    /// Texts of which two exceed the capacity, with a count of their renderings.
+    #[derive(Default)]
+    struct LargeTexts {
+        cache: TextCache,
+        renderings: usize,
+    }
+
+    impl LargeTexts {
+        const PIECES: u64 = 10;
+        const PIECE_LEN: usize = TEXT_CAPACITY / 16;
+
+        fn read(&mut self, file: u64, piece: u64) {
+            let offset = piece * Self::PIECE_LEN as u64;
+            let render = || {
+                self.renderings += 1;
+                Ok::<_, ()>(vec![0; Self::PIECES as usize * Self::PIECE_LEN])
+            };
+            self.cache.edited((Ino(file), 0), offset, Self::PIECE_LEN, render).unwrap();
+        }
+
+        fn cached(&self) -> usize {
+            self.cache.texts.lock().len()
+        }
+    }
+
+    #[test]
+    fn texts_that_are_read_in_turns_are_rendered_twice_and_then_released() {
+        for files in [2, 3, 8] {
+            let mut texts = LargeTexts::default();
+            for piece in 0..LargeTexts::PIECES {
+                (0..files).for_each(|file| texts.read(file, piece));
+            }
+            assert!(texts.renderings <= 2 * files as usize, "{} of {files}", texts.renderings);
+            texts.read(files, 0);
+            assert_eq!(texts.cached(), 1);
+        }
+    }
+
+    #[test]
+    fn abandoned_texts_are_released() {
+        let mut texts = LargeTexts::default();
+        texts.read(0, 1);
+        for file in 1..=MAX_IDLE_RENDERINGS as u64 {
+            texts.read(file, 0);
+            texts.read(file, 1);
+            assert_eq!(texts.cached(), 2);
+        }
+        texts.read(100, 0);
+        assert_eq!(texts.cached(), 1);
+    }
+
+    #[test]
+    fn a_long_value_that_is_no_json_is_parsed_once() {
+        let broken = format!("[{}1}}", "1,".repeat(MAX_UNCACHED_TEXT)).into_bytes();
+        let cache = TextCache::default();
+        assert_eq!(cache.read(&element(&broken), Form::Text, 0, 3, <[u8]>::to_vec), b"[1,");
+        // The cache knows a value by its place. Another parse would indent this one.
+        let valid = [&broken[..broken.len() - 1], b"]"].concat();
+        assert_eq!(cache.read(&element(&valid), Form::Text, 0, 3, <[u8]>::to_vec), b"[1,");
     }
 
     #[test]

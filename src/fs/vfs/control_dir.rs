@@ -222,7 +222,7 @@ impl Vfs {
     fn decoded_attr(&self, attr: Attr) -> Result<Attr> {
         let size = match attr.kind {
             NodeKind::Directory => 0,
-            NodeKind::File => match self.decoded_edit(attr.ino)? {
+            NodeKind::File => match self.decoded_edit(attr.ino, 0, 0)? {
                 Some(text) => text.len() as u64,
                 None => {
                     let key_line = self.key_line(attr.ino)?;
@@ -266,27 +266,23 @@ impl Vfs {
         })
     }
 
-    /// Decodes the value that a commit would store for the file with the kernel's inode `number`.
-    /// Returns `None` if the file was not written to.
-    fn decoded_edit(&self, number: Ino) -> Result<Option<Arc<[u8]>>> {
+    /// Decodes the value that a commit would store for the file with the kernel's inode `number`,
+    /// for a read of `size` bytes at `offset`. Returns `None` if the file was not written to.
+    fn decoded_edit(&self, number: Ino, offset: u64, size: usize) -> Result<Option<Arc<[u8]>>> {
         let snapshot = self.staged_snapshot();
         let staged = &snapshot.staged;
         let ino = self.node_of(staged, number)?;
         if staged.node(ino).is_none_or(|node| node.content.is_none()) {
             return Ok(None);
         }
-        let version = staged.version();
-        if let Some(text) = self.text_cache.edited((ino, version)) {
-            return Ok(Some(text));
-        }
-        let rules = self.rules(&snapshot.last_commit);
-        let value = self.steady(|| overlay::value_to_store(self.merged(staged), ino, rules))?;
-        let value = value.unwrap_or_default();
-        let key_line = self.key_line(number)?;
-        let text = [&Form::Decoded.shown(&value), trailer(&value, &key_line)].concat();
-        let text: Arc<[u8]> = text.into();
-        self.text_cache.put_edited((ino, version), &text);
-        Ok(Some(text))
+        let decode = || {
+            let rules = self.rules(&snapshot.last_commit);
+            let value = self.steady(|| overlay::value_to_store(self.merged(staged), ino, rules))?;
+            let value = value.unwrap_or_default();
+            let key_line = self.key_line(number)?;
+            Ok([&Form::Decoded.shown(&value), trailer(&value, &key_line)].concat())
+        };
+        self.text_cache.edited((ino, staged.version()), offset, size, decode).map(Some)
     }
 
     /// Implements [`Vfs::lookup`] for the mirror; `dir` is the mirrored node.
@@ -328,7 +324,7 @@ impl Vfs {
         size: usize,
         reply: impl FnOnce(&[u8]) -> T,
     ) -> Result<T> {
-        if let Some(text) = self.decoded_edit(ino)? {
+        if let Some(text) = self.decoded_edit(ino, offset, size)? {
             return Ok(reply(slice_for_read(&text, offset, size)));
         }
         let key_line = self.key_line(ino)?;

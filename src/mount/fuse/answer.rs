@@ -124,6 +124,15 @@ pub(super) fn file_type(kind: NodeKind) -> FileType {
     }
 }
 
+/// Returns the preferred size of reads and writes in bytes. Many programs size their buffers by it,
+/// and each write is a request.
+fn block_size(kind: NodeKind) -> u32 {
+    match kind {
+        NodeKind::Directory => 4 << 10,
+        NodeKind::File => 128 << 10,
+    }
+}
+
 pub(super) fn file_attr(attr: &Attr) -> FileAttr {
     FileAttr {
         ino: INodeNo(attr.ino.0),
@@ -139,7 +148,7 @@ pub(super) fn file_attr(attr: &Attr) -> FileAttr {
         uid: attr.attrs.uid,
         gid: attr.attrs.gid,
         rdev: 0,
-        blksize: 4096,
+        blksize: block_size(attr.kind),
         flags: 0,
     }
 }
