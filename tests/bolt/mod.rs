@@ -7,6 +7,7 @@ mod db;
 // Quick tier.
 mod fixtures;
 mod full_disk;
+mod larger_than_memory;
 mod live;
 mod lock_waiters;
 mod lost_writes;

@@ -6,6 +6,7 @@
 
 pub mod build;
 pub mod case;
+pub mod cgroup;
 pub mod commits;
 pub mod disk;
 pub mod environment;

@@ -21,7 +21,8 @@ type bulk struct {
 	Kind    string `json:"kind"`    // "random" (default): bytes; "text": letters and digits; "json": a compact object of about that size; "gob-jobs", "json-jobs": the same records in two encodings; "etcd": see etcd.go
 	Records int    `json:"records"` // of an etcd: changes of its keys
 	Seed    int64  `json:"seed"`
-	Batch   int    `json:"batch"` // keys in a transaction; 0: 100000
+	Batch   int    `json:"batch"`   // keys in a transaction; 0: 100000
+	Scatter bool   `json:"scatter"` // leave the pages in random order, as many small transactions do
 }
 
 // create makes the file anew, quickly: without syncs until the end. Pages are filled by 90 %, unless told otherwise.
@@ -50,24 +51,75 @@ func create(req request) (interface{}, error) {
 	started := time.Now()
 	random := rand.New(rand.NewSource(spec.Seed))
 	if spec.Kind == "etcd" {
-		if err := createEtcd(db, spec, random); err != nil {
-			return nil, err
-		}
-		return timing{UpdateNs: []int64{time.Since(started).Nanoseconds()}}, db.Sync()
+		err = createEtcd(db, spec, random)
+	} else {
+		err = createBuckets(db, spec, fill, random)
 	}
-	for n := 0; n < spec.Buckets; n++ {
-		path := [][]byte{[]byte(fmt.Sprintf("bucket-%06d", n))}
-		for depth := 0; depth <= spec.Depth; depth++ {
-			if err := fillBucket(db, path, spec, fill, random); err != nil {
-				return nil, err
-			}
-			path = append(path, []byte("sub"))
-		}
+	if err == nil && spec.Scatter {
+		err = scatter(db, random)
+	}
+	if err != nil {
+		return nil, err
 	}
 	if err := db.Sync(); err != nil {
 		return nil, err
 	}
 	return timing{UpdateNs: []int64{time.Since(started).Nanoseconds()}}, nil
+}
+
+func createBuckets(db *bolt.DB, spec bulk, fill float64, random *rand.Rand) error {
+	for n := 0; n < spec.Buckets; n++ {
+		path := [][]byte{[]byte(fmt.Sprintf("bucket-%06d", n))}
+		for depth := 0; depth <= spec.Depth; depth++ {
+			if err := fillBucket(db, path, spec, fill, random); err != nil {
+				return err
+			}
+			path = append(path, []byte("sub"))
+		}
+	}
+	return nil
+}
+
+// scatter writes about two keys of each page again, with the same values, in random order and in 200 transactions. bbolt
+// moves each leaf that it writes to the first free page.
+func scatter(db *bolt.DB, random *rand.Rand) error {
+	var keys [][]string // each with the path of its bucket
+	var collect func(b *bolt.Bucket, path []string) error
+	collect = func(b *bolt.Bucket, path []string) error {
+		return b.ForEach(func(key, value []byte) error {
+			below := append(path[:len(path):len(path)], string(key))
+			if value == nil {
+				return collect(b.Bucket(key), below)
+			}
+			keys = append(keys, below)
+			return nil
+		})
+	}
+	pages := 0
+	err := db.View(func(tx *bolt.Tx) error {
+		pages = int(tx.Size()) / db.Info().PageSize
+		return tx.ForEach(func(name []byte, b *bolt.Bucket) error { return collect(b, []string{string(name)}) })
+	})
+	random.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
+	if len(keys) > 2*pages {
+		keys = keys[:2*pages]
+	}
+	const transactions = 200
+	for n := 0; err == nil && n < transactions; n++ {
+		err = db.Update(func(tx *bolt.Tx) error {
+			for _, path := range keys[n*len(keys)/transactions : (n+1)*len(keys)/transactions] {
+				b, key := tx.Bucket([]byte(path[0])), []byte(path[len(path)-1])
+				for _, name := range path[1 : len(path)-1] {
+					b = b.Bucket([]byte(name))
+				}
+				if err := b.Put(key, append([]byte(nil), b.Get(key)...)); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	return err
 }
 
 func fillBucket(db *bolt.DB, path [][]byte, spec bulk, fill float64, random *rand.Rand) error {
