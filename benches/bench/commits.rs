@@ -21,6 +21,7 @@ fn sample(answer: &[u8]) -> Sample {
         wall: number("update_ns") as f64 / 1e9,
         cpu: f64::NAN,
         memory: number("peak_anon_kb") * 1024,
+        read: 0,
     }
 }
 

@@ -119,6 +119,13 @@ impl Place {
         self.database("random", self.many, 450)
     }
 
+    /// Returns a database like the large one, whose pages are in random order.
+    pub fn scattered(&self) -> PathBuf {
+        let spec = serde_json::json!(
+            {"keys": self.many, "value": 450, "kind": "text", "scatter": true, "seed": SEED});
+        self.make(&format!("scattered-{}-450-{SEED}.db", self.many), spec)
+    }
+
     /// Returns a copy of a database's keys, as files in the tmpfs directory.
     pub fn files(&self, database: &Path) -> PathBuf {
         let name = database.file_stem().unwrap();

@@ -3,6 +3,9 @@
 //! Run by `scripts/bench`, which builds what this needs. Each row measures its contestants in turn,
 //! several rounds in one run, and prints the medians and their ratio. Nothing here passes or fails.
 
+#[path = "../../tests/common/cgroup.rs"]
+mod cgroup;
+mod cold;
 mod commands;
 mod commits;
 mod data;
@@ -29,6 +32,7 @@ const GROUPS: &[fn(&data::Place, &mut runner::Runner<'_>)] = &[
     mounts::looking,
     mounts::removing,
     mounts::copying,
+    mounts::replacing,
     mounts::keeping,
     mounts::large_value,
     mounts::json,
@@ -39,6 +43,7 @@ const GROUPS: &[fn(&data::Place, &mut runner::Runner<'_>)] = &[
     commits::sparse,
     commits::checking,
     commits::copying,
+    cold::reading,
     live::copying,
     commands::searching,
     commands::walking,

@@ -17,12 +17,20 @@ pub struct Sample {
     pub cpu: f64,
     /// Most bytes of anonymous memory that the server (or bbolt) had.
     pub memory: u64,
+    /// Bytes that the programs run have read from a disk.
+    pub read: u64,
 }
 
 fn children_cpu() -> f64 {
     let usage = getrusage(UsageWho::RUSAGE_CHILDREN).expect("getrusage");
     let seconds = |t: nix::sys::time::TimeVal| t.tv_sec() as f64 + t.tv_usec() as f64 / 1_000_000.0;
     seconds(usage.user_time()) + seconds(usage.system_time())
+}
+
+/// Returns the bytes that the ended child processes have read from a disk.
+fn children_read() -> u64 {
+    let usage = getrusage(UsageWho::RUSAGE_CHILDREN).expect("getrusage");
+    usage.block_reads() as u64 * 512
 }
 
 /// Processor time of all threads of a process, in seconds.
@@ -49,10 +57,12 @@ pub fn anonymous(pid: u32) -> u64 {
 pub fn time(server: Option<u32>, work: impl FnOnce()) -> Sample {
     let cpu = || children_cpu() + server.map_or(0.0, process_cpu);
     let before = cpu();
+    let read_before = children_read();
     let started = Instant::now();
     work();
     let wall = started.elapsed().as_secs_f64();
-    Sample { wall, cpu: cpu() - before, memory: server.map_or(0, anonymous) }
+    let read = children_read() - read_before;
+    Sample { wall, cpu: cpu() - before, memory: server.map_or(0, anonymous), read }
 }
 
 /// Like [`time`], and samples the peak memory of the server during `work`.

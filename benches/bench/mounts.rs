@@ -153,6 +153,31 @@ pub fn copying(place: &Place, runner: &mut Runner<'_>) {
     );
 }
 
+pub fn replacing(place: &Place, runner: &mut Runner<'_>) {
+    let keys = place.keys / 10;
+    let name = format!("sed -i over {} keys", thousand(keys));
+    if !runner.wants(&[&name]) {
+        return;
+    }
+    let database = place.database("json", keys, 200);
+    let files = place.files(&database);
+    let copy = place.shm("copy");
+    let sed = |dir: &Path| sh(&format!("cd {} && sed -i s/item/part/ * || exit 2", text(dir)));
+    runner.row(
+        &name,
+        &mut || {
+            let mount = Mount::new(&database, &[]);
+            time(Some(mount.pid), || sed(&mount.bucket()))
+        },
+        Some(("tmpfs", &mut || {
+            run(Command::new("cp").arg("-r").arg(&files).arg(&copy));
+            let sample = time(None, || sed(&copy));
+            fs::remove_dir_all(&copy).unwrap();
+            sample
+        })),
+    );
+}
+
 pub fn keeping(place: &Place, runner: &mut Runner<'_>) {
     let keys = thousand(place.keys);
     let tar = format!("tar c of {keys} keys, cold mount");

@@ -23,6 +23,7 @@ impl Outcome {
     fn shown(&self, sample: &Sample) -> String {
         match self.metric {
             Metric::Memory => mebibytes(sample.memory),
+            Metric::Read => mebibytes(sample.read),
             Metric::Time => seconds(sample.wall),
         }
     }

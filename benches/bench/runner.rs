@@ -8,6 +8,8 @@ use std::path::Path;
 pub enum Metric {
     Time,
     Memory,
+    /// Bytes read from the disk.
+    Read,
 }
 
 /// The medians of one row.
@@ -56,11 +58,33 @@ impl<'a> Runner<'a> {
         if !self.wants(&[name]) {
             return;
         }
+        let (label, baseline) = baseline.unzip();
+        let (mine, theirs) = self.measure(name, ours, baseline);
+        self.add(name, Metric::Time, &mine, label.map(|label| (label, &theirs[..])));
+    }
+
+    /// Like [`row`](Self::row), and adds a second row with the bytes read from the disk.
+    pub fn row_with_reads(
+        &mut self,
+        name: &str,
+        ours: Contestant<'_>,
+        (label, baseline): (&'static str, Contestant<'_>),
+    ) {
+        let (mine, theirs) = self.measure(name, ours, Some(baseline));
+        self.add(name, Metric::Time, &mine, Some((label, &theirs)));
+        self.add(&format!("{name}: bytes read"), Metric::Read, &mine, Some((label, &theirs)));
+    }
+
+    /// Returns the samples of `ours` and of the baseline, one for each round.
+    fn measure(
+        &self,
+        name: &str,
+        ours: Contestant<'_>,
+        mut baseline: Option<Contestant<'_>>,
+    ) -> (Vec<Sample>, Vec<Sample>) {
         eprint!("{name} ");
         let mut mine = Vec::new();
         let mut theirs = Vec::new();
-        let label = baseline.as_ref().map(|(label, _)| *label);
-        let mut baseline = baseline.map(|(_, contestant)| contestant);
         for round in 0..self.rounds {
             // The second contestant finds warmer caches, so the order alternates.
             if round % 2 == 0 {
@@ -75,10 +99,10 @@ impl<'a> Runner<'a> {
             eprint!(".");
         }
         eprintln!();
-        self.add(name, Metric::Time, &mine, label.map(|label| (label, &theirs[..])));
+        (mine, theirs)
     }
 
-    /// Adds a row labelse samples the caller has taken.
+    /// Adds a row whose samples the caller has taken.
     pub fn add(
         &mut self,
         name: &str,
@@ -90,6 +114,7 @@ impl<'a> Runner<'a> {
             wall: median(samples.iter().map(|s| s.wall)),
             cpu: median(samples.iter().map(|s| s.cpu)),
             memory: median(samples.iter().map(|s| s.memory as f64)) as u64,
+            read: median(samples.iter().map(|s| s.read as f64)) as u64,
         };
         let ratio = |of: fn(&Sample) -> f64| {
             let pairs = baseline.iter().flat_map(|(_, theirs)| ours.iter().zip(*theirs));
@@ -97,6 +122,7 @@ impl<'a> Runner<'a> {
         };
         let of: fn(&Sample) -> f64 = match metric {
             Metric::Memory => |s| s.memory as f64,
+            Metric::Read => |s| s.read as f64,
             Metric::Time => |s| s.wall,
         };
         self.results.push(Outcome {
@@ -104,7 +130,7 @@ impl<'a> Runner<'a> {
             metric,
             ours: medians(ours),
             ratio: ratio(of),
-            cpu_ratio: ratio(|s| s.cpu),
+            cpu_ratio: if metric == Metric::Read { f64::NAN } else { ratio(|s| s.cpu) },
             baseline: baseline.map(|(label, samples)| (label, medians(samples))),
         });
     }
