@@ -180,8 +180,12 @@ impl Undelete<'_> {
         for (key, put) in &plan.puts {
             stage_key(&vfs, key, put).map_err(|e| vfs_failure(&store, &visible::key(key), &e))?;
         }
-        // The commit starts a new WAL, in which no entry is skipped.
-        let command = if destination.writes_database() { self.command() } else { history.command };
+        let command = match destination {
+            // The commit starts a new WAL, in which no entry is skipped.
+            Destination::Database { .. } => self.command(),
+            Destination::Output { file, .. } => self.command_on_output(file),
+            Destination::DryRun => history.command,
+        };
         let history = LoadedHistory {
             result: plan,
             older_sources: history.older_sources,
@@ -352,6 +356,17 @@ impl Undelete<'_> {
     pub fn command(&self) -> CommandLine {
         let command = CommandLine::on("etcd undelete", &self.source.database);
         match self.from {
+            Some(from) => command.path_option("--from", from).flag_if(self.source.force, "--force"),
+            None => command,
+        }
+    }
+
+    /// Returns the command line that goes on with `output`, which has the result of this one. The
+    /// output has no WAL, so a data directory supplies its older values.
+    fn command_on_output(&self, output: &Path) -> CommandLine {
+        let command = self.with_key_files(CommandLine::new("etcd undelete").path(output));
+        let database = self.source.database.as_path();
+        match self.from.or(database.is_dir().then_some(database)) {
             Some(from) => command.path_option("--from", from).flag_if(self.source.force, "--force"),
             None => command,
         }

@@ -74,6 +74,11 @@ pub trait CommitTarget: Send + Sync {
     /// Returns the reason not to commit the `staged` edits without `--force`, if any.
     fn refusal(&self, vfs: &Vfs, staged: &StagedSnapshot) -> Option<Failure>;
 
+    /// Returns a risk of the next commit, whatever its edits, that a user at a terminal must accept.
+    fn risk_to_confirm(&self) -> Option<Message> {
+        None
+    }
+
     /// Commits the staged edits, and moves all files into place. Returns the new database.
     ///
     /// # Errors

@@ -109,3 +109,22 @@ fn every_dry_run_has_the_short_option_unless_that_is_taken() {
     case.sh_ok("boltfs wipe -n db; boltfs repair -n db");
     assert!(fs::read(case.db()).unwrap() == before);
 }
+
+#[test]
+fn only_a_raft_store_with_a_hole_gets_advice_on_raft() {
+    for (bucket, is_raft) in [("posts", false), ("logs", true)] {
+        let case = Case::with(|_| {});
+        let report = case.sh_ok(&format!(
+            r#"for id in $(seq 900); do
+                   printf '{{"path":"{bucket}/0x%016x","text":"entry %d."}}\n' $id $id
+               done | boltfs load db
+               boltfs put -p db conf/term /dev/null
+               offset=$(grep -abo 'entry 450[.]' db | cut -d: -f1) size=$(getconf PAGESIZE)
+               dd if=/dev/zero of=db bs=$size seek=$((offset / size)) count=1 conv=notrunc
+               not boltfs salvage db saved"#
+        ));
+        let report = report.text() + &report.stderr;
+        assert!(report.contains("missing ID"), "{report}");
+        assert_eq!(report.contains("empty data directory"), is_raft, "{report}");
+    }
+}

@@ -56,3 +56,45 @@ fn advice_keeps_the_name_of_a_symbolic_link() {
     assert_eq!(undo, "boltfs undo 'my link' 3");
     assert_eq!(case.sh_ok(&format!("{undo}; boltfs cat data/real b/k")).text(), "value");
 }
+
+/// Runs each `boltfs` command that a hint of `report` has. Returns their number.
+fn follow_all(case: &Case, report: &str) -> usize {
+    let hints = report.lines().filter(|line| line.starts_with("hint: "));
+    let commands: Vec<_> =
+        hints.filter_map(|hint| Some(&hint[hint.find(": boltfs ")? + 2..])).collect();
+    for command in &commands {
+        case.sh_ok(command);
+    }
+    commands.len()
+}
+
+// Proves K324.
+#[test]
+fn advice_after_a_copy_edits_the_copy() {
+    const KEYS: [&str; 2] = ["/registry/configmaps/shop/app", "/registry/namespaces/default"];
+    for database in ["db", "d"] {
+        let case = Case::cluster();
+        let value = |file: &str, key: &str| case.sh_ok(&format!("boltfs cat {file} {key}")).stdout;
+        let values = KEYS.map(|key| value("db", key));
+        case.sh_ok(&format!(
+            "boltfs rm db {}; boltfs rm db {}; boltfs etcd restore db d --keep-revisions",
+            KEYS[0], KEYS[1]
+        ));
+        let files = || case.sh_ok("ls d; cksum db d/member/snap/db").text();
+        let before = files();
+
+        let undelete = format!("boltfs etcd undelete {database} --incident 84 --output out");
+        assert!(follow_all(&case, &case.sh_ok(&undelete).stderr) > 0);
+        assert!(KEYS.map(|key| value("out", key)) == values);
+
+        let compacted = case.sh_ok(&format!("boltfs compact {database} small")).stderr;
+        assert_eq!(follow_all(&case, &compacted), 1, "{compacted}");
+        let keys = |file: &str| case.sh_ok(&format!("boltfs etcd get {file} -o keys")).text();
+        assert_eq!(keys("small"), keys(database));
+
+        let repaired = case.sh_ok(&format!("boltfs repair {database} --output repaired")).stderr;
+        follow_all(&case, &repaired);
+        assert_eq!(keys("repaired"), keys(database));
+        assert_eq!(files(), before);
+    }
+}

@@ -97,7 +97,8 @@ impl CompactArgs {
         compact::prepare(&job, options.force)?;
 
         // These notes read the old file, which a compaction in place overwrites or replaces.
-        let remaining_notes = remaining_values::notes(&path, job.base(), &options.wal, scope);
+        let remaining_notes =
+            remaining_values::notes(job.target(), job.base(), &options.wal, scope);
         let Written { size, mut notes, .. } = compact::write(&job, self.fill)?;
         notes.extend(opened.note_on_copy());
         notes.extend(remaining_notes);

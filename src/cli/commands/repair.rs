@@ -218,7 +218,8 @@ fn describe_unchanged(repaired: &RepairedFile) -> Message {
         message.notes.push(Note::hint("its warnings do not affect bbolt; to see them").run(check));
     }
     if repaired.may_need_freelist {
-        let compact = CommandLine::new("compact").flag("--in-place").database(database);
+        let compact = CommandLine::new("compact").flag("--in-place");
+        let compact = compact.database(repaired.output.as_ref().unwrap_or(database));
         message.notes.extend([
             Note::fact(
                 "the file has no freelist, which applications built with boltdb/bolt 1.3.1 need",

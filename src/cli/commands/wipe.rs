@@ -69,6 +69,7 @@ impl WipeArgs {
         let job = Job::start(&path, opened.locked(program_of(&opened.snapshot)), destination)?;
         let mut wiped = wipe(&job, request.force)?;
         wiped.notes.extend(remaining_values::notes(job.target(), job.base(), &wal, Scope::DataDir));
+        wiped.notes.extend(remaining_values::hint_to_clear_wal(job.target(), job.base(), &wal));
         // The progress line must be gone before the report.
         drop(job);
         print_report(&wiped);

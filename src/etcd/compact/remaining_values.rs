@@ -5,6 +5,7 @@ use std::path::Path;
 use crate::bolt::Snapshot;
 use crate::etcd::datadir::notices::deleted_values_remain;
 use crate::etcd::directory::DataDir;
+use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::compact::plan;
 use crate::fs::program::wal::WalOptions;
 use crate::host::command_line::CommandLine;
@@ -51,4 +52,17 @@ pub fn data_dir_note(path: &Path, wal: &WalOptions) -> Vec<Note> {
         return Vec::new();
     };
     deleted_values_remain(&directory.with_wal_dir(wal.dir.as_deref()))
+}
+
+/// Returns the command that erases the WAL next to the database at `path`. A member of several gets
+/// none: a new WAL would split it off its cluster.
+pub fn hint_to_clear_wal(path: &Path, snapshot: &Snapshot, wal: &WalOptions) -> Option<Note> {
+    let directory = DataDir::of_database(&path.with_file_name("db"))?;
+    let directory = directory.with_wal_dir(wal.dir.as_deref());
+    let restore = directory.restore_in_place_command().flag("--include-uncommitted");
+    let compact = directory.command("etcd compact").without("--include-uncommitted");
+    let purpose =
+        "to clear the WAL, make a new one-member cluster, then delete the *.old-… directories";
+    let is_offered = Cluster::read(snapshot).members.len() == 1 && directory.displaced().is_none();
+    is_offered.then(|| Note::hint(purpose).run(format!("{restore} && {compact}")))
 }

@@ -12,19 +12,20 @@ use super::layer::state_of;
 use super::member::{Kept, Layout, NewMember};
 use super::notices;
 use super::state::BUMP;
+use super::unproved_end::UnprovedEnd;
 use crate::bolt::{Changes, CommitError, Committed, DbFile, Error, Snapshot, writer};
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::force_new_cluster::{ForceNewCluster, MergedMembers};
 use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::membership::peers::Peers;
-use crate::etcd::meta::Cluster;
+use crate::etcd::meta::{Cluster, Member};
 use crate::fs::copy;
 use crate::fs::copy::early::EarlyCopy;
 use crate::fs::overlay::{ChangeKind, Selection};
 use crate::fs::store::{CommitState, CommitTarget, Store};
 use crate::fs::vfs::{Committing, StagedSnapshot, Vfs};
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::message::Note;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
 
 impl DataDirTarget {
@@ -45,6 +46,11 @@ impl DataDirTarget {
 impl CommitTarget for DataDirTarget {
     fn refusal(&self, vfs: &Vfs, staged: &StagedSnapshot) -> Option<Failure> {
         self.refusal_of_losses(vfs, staged)
+    }
+
+    fn risk_to_confirm(&self) -> Option<Message> {
+        let end = self.facts.unproved_end.as_ref().filter(|end| end.changes_keys())?;
+        self.committed.lock().is_none().then(|| end.warning())
     }
 
     fn write(
@@ -124,8 +130,8 @@ pub struct MemberFacts {
     /// Clients may have seen writes that the opened state lacks, because of damage or
     /// `--ignore-wal`.
     pub lacks_writes: bool,
-    /// Number of requests that replay has skipped, because they are not known to be committed.
-    pub skipped: u64,
+    /// The requests of the WAL that are not known to be committed.
+    pub unproved_end: Option<UnprovedEnd>,
 }
 
 /// The data directory of a database that is edited.
@@ -133,10 +139,8 @@ pub struct DataDirTarget {
     pub(in crate::etcd) facts: MemberFacts,
     pub(in crate::etcd) layout: Layout,
     pub(in crate::etcd) new_cluster: ForceNewCluster,
-    /// Number of members of the old cluster.
-    old_member_count: usize,
-    /// Number of other members that may have later writes.
-    members_ahead: usize,
+    /// The members of the old cluster.
+    old_members: Vec<Member>,
     /// The result of the commits so far, if any.
     pub(in crate::etcd) committed: Mutex<Option<Replacement>>,
     /// The copy of the database for the first commit, if one was begun.
@@ -172,6 +176,7 @@ impl DataDirTarget {
         facts: MemberFacts,
         base: &Snapshot,
         early_copy: Option<EarlyCopy>,
+        is_dry_run: bool,
     ) -> Result<DataDirTarget> {
         let member = facts.directory.member();
         let Some(new_cluster) = ForceNewCluster::new(base, facts.id, unique_token()) else {
@@ -189,16 +194,13 @@ impl DataDirTarget {
         };
         let layout = Layout::of(&facts.directory)?;
         let old_members = Cluster::read(base).members;
-        let old_member_count = old_members.len();
-
         let members_ahead = Peers::of(&old_members, facts.id).possibly_ahead().count();
-        notices::warn_of_split(member, old_member_count, members_ahead);
+        notices::warn_of_split(member, old_members.len(), members_ahead, is_dry_run);
         Ok(DataDirTarget {
             facts,
             layout,
             new_cluster,
-            old_member_count,
-            members_ahead,
+            old_members,
             committed: Mutex::new(None),
             early_copy: Mutex::new(early_copy),
             alarm: Mutex::default(),
@@ -208,7 +210,7 @@ impl DataDirTarget {
     /// Returns true if clients may have seen later revisions than this directory has: another
     /// member may have been ahead, or the WAL is ignored or damaged.
     pub(in crate::etcd) fn needs_bump(&self) -> bool {
-        self.old_member_count > 1 || self.facts.lacks_writes
+        self.old_members.len() > 1 || self.facts.lacks_writes
     }
 
     /// Returns the reason why the `staged` edits would lose data or not be stored, if any.
@@ -251,13 +253,10 @@ impl DataDirTarget {
         let Some(Replacement { kept, cluster }) = self.committed.lock().clone() else {
             return Vec::new();
         };
-        let is_split = self.old_member_count > 1;
-        let mut notes = notices::skipped_entries(self.facts.skipped);
-        if is_split {
-            notes = notes.into_iter().map(notices::hint_to_step).collect();
-            notes.push(notices::stop_old_members(self.members_ahead, kept.member.as_deref()));
-        }
-        notes.extend(notices::identity(&cluster, is_split));
+        let is_split = self.old_members.len() > 1;
+        let skipped = self.facts.unproved_end.iter().filter(|end| !end.is_applied());
+        let mut notes: Vec<_> = skipped.flat_map(UnprovedEnd::notes).collect();
+        notes.extend(notices::identity(&cluster));
         if self.needs_bump() {
             notes.extend([
                 Note::fact(
@@ -271,9 +270,9 @@ impl DataDirTarget {
             notes.push(Note::warning("the keys of the v2 store are gone"));
         }
         notes.extend(self.alarm.lock().clone());
-        if is_split {
-            notes.extend(notices::add_old_members());
-        }
+        let left_out = notices::left_out(&self.old_members, self.new_cluster.own_name());
+        let left_out = is_split.then_some(&left_out[..]);
+        notes.extend(notices::steps_to_start(&self.layout, "with its usual flags", left_out));
         notes.extend(notices::after_replacement(&self.layout, &kept));
         notes
     }

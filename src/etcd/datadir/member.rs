@@ -30,6 +30,7 @@ use std::time::SystemTime;
 use rustix::fs::{CWD, FallocateFlags, RenameFlags, fallocate, renameat_with};
 use rustix::io::Errno;
 
+use super::displaced::Displaced;
 use super::outlook::{EtcdUser, KEPT_MODE_BITS};
 use super::running;
 use super::wal_files::{GUARD, WalFiles};
@@ -434,6 +435,8 @@ pub struct Layout {
     pub separate_wal: Option<PathBuf>,
     /// The content of `member/wal`, if that is a symbolic link to the separate WAL directory.
     pub wal_link: Option<PathBuf>,
+    /// `Some` if etcd does not read `member` under this name.
+    pub displaced: Option<Displaced>,
 }
 
 impl Layout {
@@ -485,7 +488,7 @@ impl Layout {
                 wal_link = Some(if points_to_wal { content } else { wal });
             }
         }
-        Ok(Layout { wal_link, member, separate_wal })
+        Ok(Layout { wal_link, member, separate_wal, displaced: directory.displaced() })
     }
 }
 

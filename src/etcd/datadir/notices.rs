@@ -3,11 +3,12 @@
 
 use std::path::Path;
 
+use super::displaced::Displaced;
 use super::member::{Kept, Layout, backups_of};
 use crate::bolt::Snapshot;
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::new_cluster::NewCluster;
-use crate::etcd::meta::{AlarmKind, Cluster};
+use crate::etcd::meta::{AlarmKind, Cluster, Member};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;
 use crate::host::file::resolve;
@@ -19,7 +20,7 @@ use crate::host::text::visible::line;
 
 /// Warns, before anything is replaced, that a commit would split a multi-member cluster.
 /// `ahead` of the other members may have later writes.
-pub(super) fn warn_of_split(source: &Path, members: usize, ahead: usize) {
+pub(super) fn warn_of_split(source: &Path, members: usize, ahead: usize, is_dry_run: bool) {
     if members <= 1 {
         return;
     }
@@ -29,59 +30,82 @@ pub(super) fn warn_of_split(source: &Path, members: usize, ahead: usize) {
     );
     let next =
         "if the others have quorum, use `etcdctl member remove` and `etcdctl member add` instead";
-    // A commit moves this member's files, so only its report can name their place.
-    logging::log(
-        &Message::warning(what).with(Note::hint(next)).with_all(members_ahead(ahead, None)),
-    );
+    let comparison = (is_dry_run && ahead > 0).then(|| compare_first(ahead, None));
+    let warning = Message::warning(what).with(Note::hint(next));
+    logging::log(&warning.with_all(may_be_ahead(ahead)).with_all(comparison));
 }
 
-/// Says that `count` other members may be ahead of the one that a new cluster is made from, and
-/// how to find out. `own` is a directory that has the old files of that member.
-pub fn members_ahead(count: usize, own: Option<&Path>) -> Vec<Note> {
-    if count == 0 {
-        return Vec::new();
-    }
-    let compare = "before etcd starts, compare the data directories of all members";
-    vec![may_be_ahead(count), Note::hint(compare).run(comparison(count, own))]
-}
-
-/// Warns that `count` other members may have writes which the new cluster lacks.
-pub fn may_be_ahead(count: usize) -> Note {
+/// Warns that `count` other members may have writes which the new cluster lacks, if there are any.
+pub fn may_be_ahead(count: usize) -> Option<Note> {
     let members = plural::count(count as u64, "other member");
-    Note::warning(format!("{members} may have later writes"))
+    (count > 0).then(|| Note::warning(format!("{members} may have later writes")))
 }
 
-/// Returns the command that compares the directory `own` with those of `count` other members.
-fn comparison(count: usize, own: Option<&Path>) -> CommandLine {
+/// Returns the hint of a dry run to compare the directory `own` with those of `count` other members.
+/// After a write it is too late: the members then belong to different clusters.
+pub fn compare_first(count: usize, own: Option<&Path>) -> Note {
     // The options of one member are wrong for the others, so `own` is a plain path.
     let check = CommandLine::new("check").path(own.unwrap_or(Path::new("DIR1")));
-    (2..count + 2).fold(check, |check, number| check.arg(format!("DIR{number}")))
+    let check = (2..count + 2).fold(check, |check, number| check.arg(format!("DIR{number}")));
+    Note::hint("first compare the data directories of all members").run(check)
 }
 
-/// Returns the step before a member that was split off its cluster starts. `ahead` and `own` are as
-/// for [`members_ahead`].
-pub fn stop_old_members(ahead: usize, own: Option<&Path>) -> Note {
-    if ahead == 0 {
-        return Note::step("stop the other members");
-    }
-    Note::step("stop the other members, and check them for later writes")
-        .run(comparison(ahead, own))
+/// Returns the members of the `old` cluster, other than `own_name`, that have ever started.
+pub fn left_out(old: &[Member], own_name: &str) -> Vec<Member> {
+    // A member that has never started has no name.
+    let is_other = |member: &&Member| !member.name.is_empty() && member.name != own_name;
+    old.iter().filter(is_other).cloned().collect()
 }
 
-/// Returns the step after a member that was split off its cluster has started.
-pub fn add_old_members() -> [Note; 2] {
-    [
-        Note::step("add the other members, one at a time")
-            .run("etcdctl member add NAME --peer-urls=URL"),
-        Note::detail(
-            "first move each data directory and any --wal-dir away, to avoid \"cluster ID mismatch\"",
+/// Returns the steps from a new `member` to one running cluster, for every command that writes one.
+/// `flags` completes "start etcd". `left_out` is `Some` if the member was split off a larger
+/// cluster, and has those of the others whose names are known.
+///
+/// The old members reject the new cluster ID, so nothing tells them that they were removed. Their
+/// directories must be gone before etcd starts.
+pub fn steps_to_start(layout: &Layout, flags: &str, left_out: Option<&[Member]>) -> Vec<Note> {
+    let mut notes: Vec<_> = layout.displaced.iter().map(Displaced::step_into_place).collect();
+    let flags = match (&layout.displaced, &layout.separate_wal) {
+        // etcd's usual --wal-dir has the WAL of the `member` that was moved aside.
+        (Some(_), Some(wal)) => format!("with --wal-dir {}", wal.as_os_str().maybe_quote()),
+        _ => flags.to_owned(),
+    };
+    let start = Note::step(format!("start etcd {flags}, then restart kube-apiserver"));
+    let Some(others) = left_out else {
+        notes.push(start);
+        return notes;
+    };
+    let names: Vec<_> = others.iter().map(|member| line(&member.name)).collect();
+    let add = match others.first() {
+        Some(first) => {
+            notes.push(Note::fact(format!("the new cluster lacks {}", names.join(", "))));
+            let urls = first.peer_urls.join(",");
+            format!("{} --peer-urls={}", first.name.maybe_quote(), urls.maybe_quote())
+        }
+        None => "NAME --peer-urls=URL".to_owned(),
+    };
+    notes.extend([
+        Note::warning(
+            "old members that boot again can form a second cluster, which serves stale data and \
+             accepts writes",
         ),
-    ]
+        Note::step(
+            "on each other member, stop etcd and move the data directory and any --wal-dir away",
+        ),
+        start,
+        Note::step("add the other members, one at a time").run(format!("etcdctl member add {add}")),
+    ]);
+    notes
 }
 
 /// Turns a hint into a step, so that it is printed before the step that starts etcd.
 pub fn hint_to_step(note: Note) -> Note {
     if note.kind == NoteKind::Hint { Note { kind: NoteKind::Step, ..note } } else { note }
+}
+
+/// Turns a hint at another result into a note, so that it precedes the steps and is not one of them.
+pub fn hint_to_offer(note: Note) -> Note {
+    if note.kind == NoteKind::Hint { Note { kind: NoteKind::Note, ..note } } else { note }
 }
 
 /// Describes the keys of the v2 API in `member`.
@@ -106,22 +130,18 @@ pub fn refuse_to_drop_v2_keys(member: &Path, count: u64) -> Failure {
         .with(Note::hint("to go on without them, add --force (for a mount, to `boltfs umount`)"))
 }
 
-/// Names the member and the cluster that a new `member` belongs to. If the member `is_split` off a
-/// larger cluster, its start is one of several steps.
-pub(super) fn identity(cluster: &NewCluster, is_split: bool) -> Vec<Note> {
+/// Names the member and the cluster that a new `member` belongs to.
+pub(super) fn identity(cluster: &NewCluster) -> Vec<Note> {
     let Some(member) = cluster.own() else {
         return Vec::new();
     };
     let name = line(&member.name);
     let urls = member.peer_urls.join(",");
     let ids = format!("member ID {:x}, cluster ID {:x}", member.id, cluster.id());
-    let how = format!("with its usual flags, as {name}, the only member of a new cluster");
-    let start = if is_split {
-        Note::step(format!("start etcd {how}"))
-    } else {
-        Note::fact(format!("etcd starts {how}"))
-    };
-    vec![start, Note::background(format!("{name} ({}): {ids}", line(&urls)))]
+    vec![
+        Note::fact(format!("{name} is the only member of a new cluster")),
+        Note::background(format!("{name} ({}): {ids}", line(&urls))),
+    ]
 }
 
 /// Returns advice on clearing the alarms that the new cluster has inherited from `state`, if any.
@@ -136,22 +156,6 @@ pub fn alarms(state: &Snapshot) -> Vec<Note> {
     vec![
         Note::warning(format!("the alarm {alarm} is still active, so etcd refuses writes")),
         Note::hint(next).run("etcdctl alarm disarm"),
-    ]
-}
-
-/// Warns that `count` WAL entries are not in the new cluster, if there are any.
-pub fn skipped_entries(count: u64) -> Vec<Note> {
-    if count == 0 {
-        return Vec::new();
-    }
-    let requests = plural::count(count, "request");
-    vec![
-        Note::warning(format!(
-            "the new cluster lacks the last {requests} of the WAL; clients may have had an answer"
-        )),
-        Note::hint(
-            "to include those requests, start again from the previous state with --include-uncommitted",
-        ),
     ]
 }
 
@@ -199,6 +203,7 @@ pub fn way_back(layout: &Layout, kept: &Kept) -> Option<String> {
     };
     let mut steps = Vec::new();
     if let Some(backup) = &kept.member {
+        steps.extend(layout.displaced.iter().filter_map(Displaced::way_back));
         steps.push(put_back(backup, &layout.member));
     }
     if let (Some(wal), Some(backup)) = (&layout.separate_wal, &kept.wal) {
@@ -223,18 +228,10 @@ pub fn deleted_values_remain(directory: &DataDir) -> Vec<Note> {
     other_paths.extend(received_databases.into_iter().map(|(_, path)| path));
     let what =
         format!("deleted and overwritten values are still in etcd's WAL, {}", wal.maybe_quote());
-    let restore = directory.restore_in_place_command().flag("--include-uncommitted");
-    let compact = directory.command("etcd compact").without("--include-uncommitted");
     let mut notes = vec![Note::warning(what)];
     notes.extend(
         other_paths.iter().map(|path| Note::detail(format!("and in {}", path.maybe_quote()))),
     );
-    notes.extend([
-        Note::background("etcd purges old WAL segments as it writes new ones"),
-        Note::hint(
-            "to clear the WAL, make a new one-member cluster, then delete the *.old-… directories",
-        )
-        .run(format!("{restore} && {compact}")),
-    ]);
+    notes.push(Note::background("etcd purges old WAL segments as it writes new ones"));
     notes
 }

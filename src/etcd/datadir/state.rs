@@ -10,6 +10,7 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use super::layer::{commit_to_layer, not_applied};
+use super::unproved_end::UnprovedEnd;
 use super::wal_files::{GUARD, WalFiles};
 use crate::bolt::{DbFile, Snapshot};
 use crate::etcd::directory::DataDir;
@@ -129,8 +130,8 @@ pub fn summarize(files: &WalFiles, wal: &Wal<'_>, base: &Snapshot) -> Option<Wal
     })
 }
 
-/// Replays the entries that `base` lacks, notes the result in `summary`, and hands it to `store`.
-/// The result also has raft's membership, which can differ from the database's. Returns `None` if
+/// Replays the entries that `base` lacks, notes the result in `summary`, and hands it to `store`
+/// with the unproved end of the WAL. The result also has raft's membership, which can differ from the database's. Returns `None` if
 /// `base` needs no change.
 ///
 /// # Errors
@@ -141,7 +142,7 @@ pub fn replay<T>(
     wal: &Wal<'_>,
     options: ReplayOptions,
     summary: &mut WalSummary,
-    store: impl FnOnce(&Replayed<'_>) -> Result<T>,
+    store: impl FnOnce(&Replayed<'_>, Option<UnprovedEnd>) -> Result<T>,
 ) -> Result<Option<T>> {
     if summary.last_entry <= summary.applied
         && !members::differs_from_database(&Cluster::read(base), wal)
@@ -156,7 +157,31 @@ pub fn replay<T>(
     summary.revision_in_database = replayed.revision_before;
     summary.revision_after_replay = replayed.revision;
     summary.writes = replayed.writes() as u64;
-    store(&replayed).map(Some)
+    store(&replayed, unproved_end(base, &index, wal, options, &replayed)).map(Some)
+}
+
+/// Returns the requests of `wal` that are not known to be committed. `replayed` is the replay over
+/// `base` with `options`.
+pub fn unproved_end(
+    base: &Snapshot,
+    index: &Index,
+    wal: &Wal<'_>,
+    options: ReplayOptions,
+    replayed: &Replayed<'_>,
+) -> Option<UnprovedEnd> {
+    let limit = |include_uncommitted| {
+        committed_limit(base, wal, ReplayOptions { include_uncommitted, ..options })
+    };
+    let committed = limit(false).entry?.max(replayed.applied_before);
+    if replayed.applied > committed {
+        return UnprovedEnd::of(wal, committed, replayed.applied, Some(replayed));
+    }
+    if replayed.uncommitted == 0 {
+        return None;
+    }
+    let whole = replay::replay(base, index, wal, limit(true)).ok();
+    let whole = whole.filter(|whole| whole.uncommitted == 0);
+    UnprovedEnd::of(wal, committed, replayed.applied, whole.as_ref())
 }
 
 /// Returns `base` with `replayed` in a layer over its file.
@@ -225,21 +250,6 @@ pub fn refuse_gap(directory: &DataDir, wal: &Wal<'_>) -> Result<()> {
     Err(Failure::of(format!("the WAL in {} is damaged", directory.wal().maybe_quote()))
         .with(Note::detail(gap))
         .with(Note::hint("see what can be saved").run(directory.command("check"))))
-}
-
-/// Warns that `count` entries at the end of the WAL were skipped.
-pub fn warn_of_uncommitted(count: u64) {
-    let (entries, them) = match count {
-        0 => return,
-        1 => ("entry is".to_owned(), "it"),
-        count => (format!("{count} entries are"), "them"),
-    };
-    let what =
-        format!("the last {entries} skipped: the WAL does not show that raft committed {them}");
-    let next =
-        format!("a client may have had its answer; to apply {them}, add --include-uncommitted");
-    let background = Note::background("this is the WAL of one of several members");
-    logging::log(&Message::warning(what).with(background).with(Note::hint(next)));
 }
 
 // The limits of WAL replay.

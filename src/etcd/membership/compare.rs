@@ -2,12 +2,13 @@
 //! committed, and where the members have diverged.
 //!
 //! Members are ranked as in a raft election: by the term of the last entry, then by its index. The
-//! length of a WAL means nothing, because a leader that is cut off keeps appending entries. A
-//! member whose repair is not exact competes with the state that can be recovered from it.
+//! length of a WAL means nothing, because a leader that is cut off keeps appending entries. If
+//! the repair of a member is not exact, `repair::continuation` ranks the recovered states instead.
 //!
 //! Members that have diverged form *sides*. Numbers do not show which side is right: two members
 //! that start from empty directories are a quorum too. So a majority outvotes only a member that has
-//! no writes of its own, and otherwise the user chooses.
+//! no writes of its own, and otherwise the user chooses. Members with the same raft log have no
+//! writes of their own: if their databases differ, one of them is inconsistent.
 
 use std::cmp::{Ordering, Reverse};
 
@@ -129,20 +130,34 @@ impl MemberComparison {
                 {
                     comparison.wals.push(divergence);
                 }
-                if let Some(divergence) = compare_records(members, pair) {
+                if let Some(mut divergence) = compare_records(members, pair) {
+                    if !comparison.is_split(pair) && share_request(members, pair) {
+                        divergence.has_own_writes = [false; 2];
+                        divergence.inconsistent = only_damaged(members, pair);
+                    }
                     comparison.records.push(divergence);
                 }
             }
         }
-        comparison.update_choices(members);
+        let choose = |side: Vec<usize>| {
+            let candidates = comparison.ranking(members, &side);
+            let exact = candidates.iter().find(|&&n| members[n].health != Health::Lossy);
+            let member = *exact.or(candidates.first())?;
+            Some(comparison.choose(members, member, side))
+        };
+        comparison.choices = comparison.sides().into_iter().filter_map(choose).collect();
         comparison
     }
 
-    /// Chooses the best member of each side, by the current [`MemberState::recoverable`].
-    pub fn update_choices(&mut self, members: &[MemberState<'_>]) {
-        let ranking = rank(members, &self.positions);
-        let sides = self.sides().into_iter();
-        self.choices = sides.filter_map(|side| self.choose(members, &ranking, side)).collect();
+    /// Returns the members of `side` that have a position, the furthest ahead first.
+    pub fn ranking(&self, members: &[MemberState<'_>], side: &[usize]) -> Vec<usize> {
+        let mut ranking = rank(members, &self.positions);
+        ranking.retain(|member| side.contains(member));
+        ranking
+    }
+
+    fn is_split(&self, pair: [usize; 2]) -> bool {
+        self.wals.iter().any(|found| found.is_split && found.members == pair)
     }
 
     /// Groups the members that are not outvoted, so that no two of a group have diverged.
@@ -200,35 +215,21 @@ impl MemberComparison {
             .any(|pair| pair == [one, other] || pair == [other, one])
     }
 
-    /// Returns true if `member` differs from a majority of the members, which agree among
-    /// themselves, and has no writes of its own.
+    /// Returns true if `member` has no writes of its own, and differs from members that agree among
+    /// themselves. These must be a majority, unless its own WAL shows it to be inconsistent.
     pub fn is_outvoted(&self, member: usize) -> bool {
         let others: Vec<usize> =
             (0..self.positions.len()).filter(|&other| self.differ(member, other)).collect();
         let agrees = |&one: &usize| others.iter().all(|&other| !self.differ(one, other));
-        others.len() > self.positions.len() / 2
+        let is_inconsistent = self.records.iter().any(|found| found.inconsistent == Some(member));
+        (is_inconsistent || others.len() > self.positions.len() / 2)
             && others.iter().all(agrees)
             && !self.has_own_writes(member)
     }
 
-    fn choose(
-        &self,
-        members: &[MemberState<'_>],
-        ranking: &[usize],
-        side: Vec<usize>,
-    ) -> Option<Choice> {
-        let candidates = ranking.iter().copied().filter(|n| side.contains(n));
-        let (lossy_members, exact_members): (Vec<_>, Vec<_>) =
-            candidates.partition(|&n| members[n].health == Health::Lossy);
-        // Unlike `max_by_key`, this gives a tie to the member that ranks first.
-        let best_lossy = lossy_members.into_iter().min_by_key(|&n| Reverse(members[n].recoverable));
-        let member = match (best_lossy, exact_members.first().copied()) {
-            (Some(lossy), Some(exact)) if self.recovers_more(members, lossy, exact) => lossy,
-            (_, Some(exact)) => exact,
-            (Some(lossy), None) => lossy,
-            (None, None) => return None,
-        };
-        let place = ranking.iter().position(|&n| n == member)?;
+    /// Describes the choice of `member` for `side`.
+    pub fn choose(&self, members: &[MemberState<'_>], member: usize, side: Vec<usize>) -> Choice {
+        let before = rank(members, &self.positions).into_iter().take_while(|&n| n != member);
         let is_ahead = |&other: &usize| self.positions[other] != self.positions[member];
         // A member with a corrupted database still has this side's raft log.
         let is_split =
@@ -239,31 +240,35 @@ impl MemberComparison {
         let quorum = Quorum::new(logs, &members[member].members());
         let is_behind =
             |&n: &usize| members[n].id().is_some() && !quorum.is_reached_in(&members[n].log);
-        Some(Choice {
+        Choice {
             member,
-            passed_over: ranking[..place].iter().copied().filter(is_ahead).collect(),
+            passed_over: before.filter(is_ahead).collect(),
             tail: Tail::of(&members[member], &quorum),
             commit_index: quorum.highest_commit_index(),
             reach: quorum.reach(),
             behind: side.iter().copied().filter(is_behind).collect(),
             voters: quorum.voters,
             side,
-        })
+        }
     }
+}
 
-    /// Returns true if a repair of the member `lossy` keeps more writes than `exact` has.
-    fn recovers_more(&self, members: &[MemberState<'_>], lossy: usize, exact: usize) -> bool {
-        let (Some(lossy_position), Some(exact_position)) =
-            (self.positions[lossy], self.positions[exact])
-        else {
-            return false;
-        };
-        // The uncommitted entries of `exact` are ignored only if `lossy` is in a later term.
-        // An unknown term (`None`) compares below every known one.
-        let is_deposed = exact_position.term.is_some() && lossy_position.term > exact_position.term;
-        let exact_index =
-            if is_deposed { members[exact].committed() } else { exact_position.index };
-        members[lossy].recoverable > exact_index
+/// Returns true if two members have committed the same request at the same index. Requests have
+/// unique IDs, so the two had one raft log then.
+fn share_request(members: &[MemberState<'_>], pair: [usize; 2]) -> bool {
+    let [one, other] = pair.map(|n| &members[n]);
+    let committed = one.committed().min(other.committed());
+    one.entries_after(0)
+        .take_while(|entry| entry.index <= committed)
+        .any(|entry| Write::of(entry).is_some() && other.entry(entry.index) == Some(entry))
+}
+
+/// Returns the damaged one of two members, if the other is intact.
+fn only_damaged(members: &[MemberState<'_>], pair: [usize; 2]) -> Option<usize> {
+    match pair.map(|n| members[n].health == Health::Intact) {
+        [false, true] => Some(pair[0]),
+        [true, false] => Some(pair[1]),
+        _ => None,
     }
 }
 
@@ -377,9 +382,6 @@ pub struct MemberState<'a> {
     pub cluster: Cluster,
     /// The condition of the directory.
     pub health: Health,
-    /// For a [`Health::Lossy`] member, the raft index that its repair reaches, less the number of
-    /// earlier writes that the repair may lose.
-    pub recoverable: u64,
     /// The raft index of the state on the pages, for a database whose B+tree is unreadable.
     pub index_on_pages: Option<u64>,
     /// The outline of the WAL.
@@ -406,7 +408,6 @@ impl<'a> MemberState<'a> {
             database,
             cluster,
             health,
-            recoverable: 0,
             index_on_pages: None,
         }
     }
@@ -504,6 +505,8 @@ pub struct RecordDivergence {
     pub count: u64,
     /// For each member, true if it has a record that corruption does not explain.
     pub has_own_writes: [bool; 2],
+    /// The damaged member, if the other is intact and has the same raft log.
+    pub inconsistent: Option<usize>,
 }
 
 /// The range of revisions that a database covers.
@@ -582,6 +585,7 @@ pub(super) fn compare_records(
                 keys: keys.map(|key| key.map(<[u8]>::to_vec)),
                 count: 0,
                 has_own_writes: [false; 2],
+                inconsistent: None,
             };
             divergence.get_or_insert_with(first).count += 1;
         } else if order.is_eq() {

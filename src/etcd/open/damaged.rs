@@ -381,7 +381,7 @@ pub fn diagnose_if_idle(path: &Path, options: &Options) -> Result<Idle> {
 pub fn refusal(plan: &Plan, directory: &DataDir) -> Failure {
     let keys = plural::count(plan.keys, "key");
     // A repair that needs flags also needs the explanation that `check` gives with them.
-    let next = if plan.refusals.is_empty() {
+    let next = if plan.refusals.is_empty() && directory.displaced().is_none() {
         let repair = directory.command("repair");
         Note::hint(format!("a repair saves {keys}"))
             .run(repair.flag_if(plan.has_skipped_requests(), "--include-uncommitted"))

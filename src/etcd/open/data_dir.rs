@@ -9,6 +9,7 @@ use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::datadir::member::backups_of;
 use crate::etcd::datadir::path::parent_of_data_dirs;
 use crate::etcd::datadir::state::{self, ReplayOptions, WalSummary};
+use crate::etcd::datadir::unproved_end::UnprovedEnd;
 use crate::etcd::datadir::wal_files::WalFiles;
 use crate::etcd::datadir::{deleted, notices};
 use crate::etcd::directory::{DataDir, PathKind, classify};
@@ -154,6 +155,8 @@ pub(super) struct WalRead<'a> {
     pub summary: Option<WalSummary>,
     /// The number of keys in the v2 store.
     pub v2_keys: u64,
+    /// The requests that are not known to be committed, after a replay.
+    pub unproved_end: Option<UnprovedEnd>,
 }
 
 impl<'a> WalRead<'a> {
@@ -163,6 +166,7 @@ impl<'a> WalRead<'a> {
         Ok(WalRead {
             summary: state::summarize(files, &wal, base),
             v2_keys: directory.count_v2_keys(&wal),
+            unproved_end: None,
             directory,
             wal,
         })
@@ -188,7 +192,11 @@ impl<'a> WalRead<'a> {
             if !access.only_shows() {
                 state::refuse_gap(self.directory, &self.wal)?;
             }
-            stored = state::replay(file, base, &self.wal, replay_options(options), summary, store)?;
+            let options = replay_options(options);
+            stored = state::replay(file, base, &self.wal, options, summary, |replayed, end| {
+                self.unproved_end = end;
+                store(replayed)
+            })?;
         }
         let applied_index = self.summary.map_or(0, |summary| summary.applied);
         state::warn_of_damage(&self.wal, applied_index);
@@ -197,7 +205,11 @@ impl<'a> WalRead<'a> {
                 .run(self.directory.command("check"));
             logging::log(&Message::warning(discarded.describe()).with(next));
         }
-        state::warn_of_uncommitted(self.summary.map_or(0, |summary| summary.left_out));
+        if let Some(end) = &self.unproved_end
+            && !(end.is_applied() && access.only_shows())
+        {
+            logging::log(&end.warning());
+        }
         self.warn_of_v2_keys();
         Ok(stored)
     }
@@ -211,7 +223,7 @@ impl<'a> WalRead<'a> {
     ) -> Option<String> {
         let summary = self.summary.as_mut()?;
         let options = replay_options(options);
-        match state::replay(file, base, &self.wal, options, summary, |_| Ok(())) {
+        match state::replay(file, base, &self.wal, options, summary, |_, _| Ok(())) {
             Ok(_) if summary.writes == 0 => None,
             Ok(_) => Some(plural::count(summary.writes, "write")),
             Err(_) => {

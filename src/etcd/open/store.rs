@@ -94,11 +94,10 @@ impl Opened {
             !view.read_only && destination.output().is_none() && is_etcd(&self.snapshot);
         let mut commit_target: Option<Box<dyn CommitTarget>> = None;
         if is_edited && let Some(member) = self.member {
-            match DataDirTarget::new(member, &self.snapshot, self.early_copy) {
+            let is_dry_run = destination == Destination::DryRun;
+            match DataDirTarget::new(member, &self.snapshot, self.early_copy, is_dry_run) {
                 Ok(target) => commit_target = Some(Box::new(target)),
-                Err(failure) if destination == Destination::DryRun => {
-                    warn_of_dry_run_refusal(&failure);
-                }
+                Err(failure) if is_dry_run => warn_of_dry_run_refusal(&failure),
                 Err(failure) => return Err(failure),
             }
         }

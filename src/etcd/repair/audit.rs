@@ -138,6 +138,18 @@ impl Audit {
         self.contradictions() == 0 && self.renumbered == 0 && self.later_revision.is_none()
     }
 
+    /// Adds the findings of `other`, an audit of the same state against the files of `witness`.
+    pub fn add(&mut self, other: &Audit, witness: Witness) {
+        for (key, loss) in &other.losses {
+            self.losses.entry(key.clone()).or_insert(Loss { witness, ..*loss });
+        }
+        self.renumbered = self.renumbered.max(other.renumbered);
+        let later_revision = other.later_revision.map(|(_, revision)| (witness, revision));
+        self.later_revision = self.later_revision.or(later_revision);
+        self.lacks_users |= other.lacks_users;
+        self.drops_most_of_tree |= other.drops_most_of_tree;
+    }
+
     /// Returns true if the state differs from the directory's own database.
     pub fn is_refuted_by_pages(&self) -> bool {
         let witnesses = self.losses.values().map(|loss| loss.witness);

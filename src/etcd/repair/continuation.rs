@@ -1,17 +1,24 @@
 //! The repair that continues a cluster from the chosen member, with the others as inputs.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use super::plan::{Overrides, Plan, Refusal};
+use super::audit::{AuditEvidence, LiveKeys, OtherState};
+use super::plan::{Overrides, Plan, Refusal, StateSource};
 use super::planner::{PlannerOptions, recover};
-use super::rebuild::report::Unproved;
+use super::state::Recovered;
+use crate::bolt::Map;
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
-use crate::etcd::membership::compare::{Choice, MemberComparison};
+use crate::etcd::membership::compare::{Choice, Health, MemberComparison, MemberState};
 use crate::etcd::open::{self, Options};
+use crate::etcd::wal::read::Wal;
+use crate::fs::copy;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Progress;
+use crate::host::text::plural::count;
+use crate::host::text::quote::Quotable;
+use crate::host::text::visible;
 
 /// The command that creates a new cluster with the state of the chosen member.
 pub struct RepairCommand {
@@ -33,59 +40,109 @@ pub struct RepairPlanner<'a> {
 }
 
 impl RepairPlanner<'_> {
-    /// Returns the raft index that a repair of `member` reaches, less the writes that it may lose
-    /// before that index. `plan_alone` is its plan without inputs.
-    pub fn recoverable_index(
+    /// Returns the member of the side of `choice` whose repair, with the others as inputs, loses
+    /// least. All results are ranked by one audit, in which each of them is a witness.
+    pub fn best_member(
         &self,
-        member: usize,
-        plan_alone: &Plan,
         comparison: &MemberComparison,
-    ) -> u64 {
-        if plan_alone.is_true_state() {
-            return plan_alone.index;
+        members: &[MemberState<'_>],
+        choice: &Choice,
+    ) -> usize {
+        let position = |member: usize| comparison.positions[member];
+        let index = |member: usize| position(member).map(|position| position.index);
+        let mut candidates = comparison.ranking(members, &choice.side);
+        candidates.retain(|&n| n == choice.member || members[n].health == Health::Lossy);
+        let is_reached =
+            |&n: &usize| position(n) <= position(choice.member) && index(n) <= index(choice.member);
+        let is_exact = members[choice.member].health != Health::Lossy;
+        if candidates.len() == 1 || is_exact && candidates.iter().all(is_reached) {
+            return choice.member;
         }
-        // The WAL may reach back to the state of another member, which then fills the holes.
-        let others = self.agreeing_members(member, comparison);
-        let index_with_others = match self.plan(member, &others, self.options) {
-            Ok(Some(plan)) => intact_index(&plan),
-            Ok(None) | Err(_) => 0,
+
+        let last_term = candidates.iter().filter_map(|&n| position(n)?.term).max();
+        let recover = |&member: &usize| {
+            let mut options = self.options.clone();
+            // A later leader has overwritten the uncommitted entries of an earlier term.
+            let term = position(member).and_then(|position| position.term);
+            options.wal.include_uncommitted = term.is_none() || term == last_term;
+            let inputs = self.inputs_of(member, comparison, choice);
+            Some((member, self.recover(member, &inputs, &options).ok()??))
         };
-        index_with_others.max(intact_index(plan_alone))
+        let results: Vec<_> = candidates.iter().filter_map(recover).collect();
+        let states: Vec<_> = results.iter().map(|(_, result)| result).collect();
+        let rank = |((_, Recovered { plan, .. }), losses): &(&(usize, Recovered), usize)| {
+            // A member whose repair only copies another's state adds nothing.
+            let is_copy = matches!(plan.source, StateSource::Input(_));
+            (plan.refusals.iter().any(needs_backup), *losses, !plan.is_true_state(), is_copy)
+        };
+        // A tie goes to the member that is furthest ahead.
+        let audited = results.iter().zip(count_losses(&states));
+        audited.min_by_key(rank).map_or(choice.member, |((member, _), _)| *member)
     }
 
-    /// Returns the repair for `choice`. `plans` are those of the damaged members, without inputs.
+    /// Returns the repair for each choice. `plans` are those of the damaged members, without inputs.
     ///
     /// # Errors
     /// A directory cannot be read any more.
-    pub fn repair(
+    pub fn repairs(
+        &self,
+        comparison: &MemberComparison,
+        plans: &[Option<Plan>],
+    ) -> Result<Vec<RepairCommand>> {
+        let planned =
+            comparison.choices.iter().map(|choice| self.repair(comparison, choice, plans));
+        let (mut repairs, results): (Vec<_>, Vec<_>) =
+            planned.collect::<Result<Vec<_>>>()?.into_iter().unzip();
+        if repairs.len() < 2 {
+            return Ok(repairs);
+        }
+        let sides = comparison.choices.iter().zip(&results).enumerate();
+        let sides: Vec<_> = sides
+            .filter_map(|(side, (choice, result))| {
+                let live = LiveKeys::read(&result.as_ref()?.snapshot).ok()?;
+                Some((side, &self.paths[choice.member], live))
+            })
+            .collect();
+        for (side, _, own) in &sides {
+            let others = sides.iter().filter(|(other, ..)| other != side);
+            let lacks = others.map(|(_, path, other)| describe_lack(own, other, path));
+            repairs[*side].caveats.extend(lacks);
+        }
+        Ok(repairs)
+    }
+
+    /// Returns the repair for `choice`, and its result if it had to be planned.
+    fn repair(
         &self,
         comparison: &MemberComparison,
         choice: &Choice,
         plans: &[Option<Plan>],
-    ) -> Result<RepairCommand> {
+    ) -> Result<(RepairCommand, Option<Recovered>)> {
         let mut options = self.options.clone();
         options.wal.include_uncommitted = !choice.tail.is_empty();
-        let mut agreeing_members = self.agreeing_members(choice.member, comparison);
-        agreeing_members.retain(|other| choice.side.contains(other));
+        let agreeing_members = self.inputs_of(choice.member, comparison, choice);
         let is_damaged = |&member: &usize| plans[member].is_some();
         // The user chooses among several sides by the outcomes of their plans.
-        let joint_plan = if comparison.choices.len() > 1
+        let joint = if comparison.choices.len() > 1
             || is_damaged(&choice.member)
             || agreeing_members.iter().any(is_damaged)
         {
-            self.plan(choice.member, &agreeing_members, &options)?
+            self.recover(choice.member, &agreeing_members, &options)?
         } else {
             None
         };
-        let Some(plan) = &joint_plan else {
-            return self.repair_of_sound(choice.member, &agreeing_members, &options);
+        let Some(Recovered { plan, .. }) = &joint else {
+            return Ok((self.repair_of_sound(choice.member, &agreeing_members, &options)?, None));
         };
-        // Beside another side, not even an exact repair may say that nothing is lost.
         let outcome = |plan: &Plan| {
-            if comparison.choices.len() > 1 && plan.is_complete() {
-                return vec![Note::fact(format!("the repair gives {}", plan.describe_size()))];
+            if comparison.choices.len() == 1 {
+                return plan.forecast("the repair gives");
             }
-            plan.forecast("the repair gives")
+            // All sides get the same words. Not even an exact repair may say that nothing is lost.
+            let size = Note::warning(format!("the repair gives {}", plan.describe_size()));
+            let losses = plan.loss_clauses().join("; ");
+            let losses = (!plan.is_complete()).then(|| format!("of its own history: {losses}"));
+            std::iter::once(size).chain(losses.map(Note::warning)).collect()
         };
         let repair_from_plan = |member, from: &[usize], plan: &Plan| {
             let mut repair = self.build_command(member, from, &plan.refusals, &options);
@@ -93,24 +150,24 @@ impl RepairPlanner<'_> {
             repair
         };
         if !plan.lacks_member_name() {
-            return Ok(repair_from_plan(choice.member, &agreeing_members, plan));
+            return Ok((repair_from_plan(choice.member, &agreeing_members, plan), joint));
         }
         // Only the WAL records the member ID, so a member that has its WAL takes over the state.
         for &host in &agreeing_members {
             let mut from = vec![choice.member];
             from.extend(agreeing_members.iter().filter(|&&other| other != host));
-            if let Some(host_plan) = self.plan(host, &from, &options)?
-                && !host_plan.lacks_member_name()
-                && !host_plan.is_unproved(&self.paths[choice.member])
-                && intact_index(&host_plan) >= intact_index(plan)
+            if let Some(hosted) = self.recover(host, &from, &options)?
+                && !hosted.plan.lacks_member_name()
+                && !hosted.plan.is_unproved(&self.paths[choice.member])
+                && joint.as_ref().is_some_and(|joint| count_losses(&[&hosted, joint]).is_sorted())
             {
-                return Ok(repair_from_plan(host, &from, &host_plan));
+                return Ok((repair_from_plan(host, &from, &hosted.plan), Some(hosted)));
             }
         }
         let mut repair = repair_from_plan(choice.member, &agreeing_members, plan);
         repair.command = plan.add_placeholders(repair.command);
         repair.caveats.extend(plan.explain_placeholders(&self.paths[choice.member]));
-        Ok(repair)
+        Ok((repair, joint))
     }
 
     /// Returns the repair of a sound member. Skips planning, which would read all directories
@@ -143,8 +200,6 @@ impl RepairPlanner<'_> {
         for &other in from {
             command = command.path_option("--from", &self.paths[other]);
         }
-        let needs_backup =
-            |refusal: &Refusal| matches!(refusal, Refusal::LostUsers | Refusal::LostDatabase);
         let overrides = Overrides { force: false, force_new_cluster: true, name: true };
         let needs_force =
             |refusal: &Refusal| refusal.applies_despite(overrides) && !needs_backup(refusal);
@@ -159,15 +214,28 @@ impl RepairPlanner<'_> {
         }
     }
 
-    fn agreeing_members(&self, member: usize, comparison: &MemberComparison) -> Vec<usize> {
-        (0..self.files.len())
+    /// Returns the other members of the side of `choice` that have no conflict with `member`.
+    fn inputs_of(
+        &self,
+        member: usize,
+        comparison: &MemberComparison,
+        choice: &Choice,
+    ) -> Vec<usize> {
+        let others = choice.side.iter().copied();
+        others
             .filter(|&other| other != member && self.files[other].is_some())
             .filter(|&other| !comparison.have_conflict(member, other))
             .collect()
     }
 
-    /// Plans `boltfs repair` of `member` with the inputs `from`; `None` if it was not checked.
-    fn plan(&self, member: usize, from: &[usize], options: &Options) -> Result<Option<Plan>> {
+    /// Recovers `member` with the inputs `from`, as `boltfs repair` would; `None` if it was not
+    /// checked.
+    fn recover(
+        &self,
+        member: usize,
+        from: &[usize],
+        options: &Options,
+    ) -> Result<Option<Recovered>> {
         let Some(files) = self.files[member] else {
             return Ok(None);
         };
@@ -178,10 +246,57 @@ impl RepairPlanner<'_> {
             keep_later: false,
             inputs: &open::inputs(&from, options)?,
             include_uncommitted: options.wal.include_uncommitted,
-            place: None,
+            place: Some(&copy::temporary()),
         };
-        Ok(Some(recover(files, &diagnosis, recovery, &progress)?.plan))
+        recover(files, &diagnosis, recovery, &progress).map(Some)
     }
+}
+
+fn needs_backup(refusal: &Refusal) -> bool {
+    matches!(refusal, Refusal::LostUsers | Refusal::LostDatabase)
+}
+
+/// Audits each of the `states` against all of them, and returns the number of keys that each loses.
+fn count_losses(states: &[&Recovered]) -> Vec<usize> {
+    let witnesses = states.iter().map(|state| OtherState {
+        database: &state.snapshot,
+        is_true: state.plan.is_true_state(),
+        is_continued: false,
+    });
+    let witnesses: Vec<_> = witnesses.collect();
+    let no_pages = Map::from(Vec::new());
+    let evidence = AuditEvidence::read(&no_pages, &[], &Wal::default(), &witnesses);
+    let count = |state: &&Recovered| {
+        let live = LiveKeys::read(&state.snapshot).unwrap_or_default();
+        let audit = evidence.audit(&live, &state.snapshot);
+        // A true state has not lost the keys that it lacks of an earlier one.
+        let maybe_lost = if state.plan.is_true_state() { 0 } else { audit.maybe_deleted.len() };
+        audit.losses.len() + maybe_lost
+    };
+    states.iter().map(count).collect()
+}
+
+/// Says what the side with the keys `own` lacks of the side of `path`, whose keys are `other`. The
+/// revisions of two sides cannot be compared, so only keys and values count.
+fn describe_lack(own: &LiveKeys<'_>, other: &LiveKeys<'_>, path: &Path) -> Note {
+    let (mut missing, mut different) = (Vec::new(), Vec::new());
+    for (&key, kv) in other.by_key() {
+        match own.by_key().get(key) {
+            None => missing.push(key),
+            Some(own) if own.value != kv.value => different.push(key),
+            Some(_) => {}
+        }
+    }
+    let [missing, different] = [missing, different].map(|keys| match keys.iter().min() {
+        Some(first) => {
+            format!("{} (first {})", count(keys.len() as u64, "key"), visible::key(first))
+        }
+        None => "no key".to_owned(),
+    });
+    let path = path.maybe_quote();
+    Note::warning(format!(
+        "of the side of {path}, it lacks {missing}, and has another value for {different}"
+    ))
 }
 
 fn caveat(refusal: &Refusal) -> Option<&'static str> {
@@ -202,32 +317,4 @@ fn caveat(refusal: &Refusal) -> Option<&'static str> {
         Refusal::V2Keys => Some("--force drops the keys of the v2 store"),
         Refusal::OtherMembers | Refusal::NoWalDirectory | Refusal::NoMemberName => None,
     }
-}
-
-/// Returns the raft index of `plan`, less one for each earlier write that may be lost.
-fn intact_index(plan: &Plan) -> u64 {
-    let report = &plan.report;
-    if plan.is_true_state() {
-        return plan.index;
-    }
-    if report.lacks_database || report.has_lost_auth || plan.audit.lacks_users {
-        return 0;
-    }
-    let missing_counts = report.missing.iter().map(|range| range.count());
-    let gap_lengths = report.unproved.iter().map(|doubt| match doubt {
-        Unproved::WalGap { first, last } => last.abs_diff(*first).saturating_add(1),
-        // Any number of writes may be lost, as without a database.
-        Unproved::LostLastPages { .. } => u64::MAX,
-        _ => 0,
-    });
-    // One lost write can appear in several counts, so take the largest, not the sum. Doubtful
-    // keys are not counted, because most of them are right.
-    let counts = [
-        missing_counts.fold(0, u64::saturating_add),
-        gap_lengths.fold(0, u64::saturating_add),
-        plan.dropped_keys().max(plan.audit.contradictions()),
-    ];
-    let lost_writes = counts.into_iter().max().unwrap_or(0);
-    // The state is unproved, so assume at least one lost write.
-    plan.index.saturating_sub(lost_writes.max(1))
 }

@@ -14,6 +14,7 @@ use super::audit::{Audit, Lack};
 use super::ownership::Ownership;
 use super::rebuild::report::{Cut, KeyDoubt, RebuildReport, Unproved};
 use crate::etcd::datadir::broken_segment::Discarded;
+use crate::etcd::datadir::unproved_end::UnprovedEnd;
 use crate::etcd::meta::Member;
 use crate::etcd::startup::Fault;
 use crate::etcd::wal::continuity::Mismatch;
@@ -38,7 +39,7 @@ pub enum StateSource {
     ContradictedDatabase,
     /// The records of all pages, joined with the WAL. The state has no history.
     Pages,
-    /// The state of an input that is ahead of the directory.
+    /// The state of an input that is ahead of the directory, or less damaged.
     Input(PathBuf),
 }
 
@@ -151,6 +152,8 @@ pub struct Plan {
     pub audit: Audit,
     /// The names of the PersistentVolumes whose claim a mixture lacks.
     pub unclaimed_volumes: Vec<String>,
+    /// The last requests of the WAL, if they are not known to be committed.
+    pub unproved_end: Option<UnprovedEnd>,
     /// A revision above the state's that clients may have seen.
     pub served: Option<ServedRevision>,
     /// The highest revision that any input or clients are known to have had.
@@ -355,6 +358,7 @@ impl Plan {
             "doubtful_keys": doubtful.collect::<Vec<_>>(),
             "only_in_inputs": self.offered_keys().into_iter().map(key).collect::<Vec<_>>(),
             "volumes_without_claim": self.unclaimed_volumes,
+            "unproved_end": self.unproved_end.iter().flat_map(UnprovedEnd::lines).collect::<Vec<_>>(),
             "doubts": self.doubts(),
             "refusals": refusals.collect::<Vec<_>>(),
         })

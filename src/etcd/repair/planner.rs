@@ -2,7 +2,7 @@
 //!
 //! Each source gives a candidate, and each candidate is audited against all inputs. The first one
 //! with a clean audit is taken, or else the one with the fewest contradictions. An input that is
-//! ahead of the directory can then take its place.
+//! ahead of the directory, or less contradicted, can then take its place.
 //!
 //! # Invariant
 //!
@@ -21,7 +21,7 @@
 mod related;
 mod sources;
 
-use super::audit::AuditEvidence;
+use super::audit::{AuditEvidence, Witness};
 use super::input::{Input, OtherMember};
 use super::plan::{Plan, Refusal, StateSource};
 use super::rebuild::report::Unproved;
@@ -162,6 +162,7 @@ fn recover_from(
         report: best.report,
         audit: best.audit,
         unclaimed_volumes: best.unclaimed_volumes,
+        unproved_end: best.unproved_end,
         served,
         highest_revision: served_revision.max(evidence.revision()),
         inputs: usable_paths.chain(contradicted_paths).cloned().collect(),
@@ -178,11 +179,25 @@ fn prefer_inputs<'a>(
     sources: &Sources<'_>,
     inputs: &RelatedInputs<'a>,
 ) -> Option<&'a Input> {
+    // A snapshot is a floor, and the guess of another member was made without it.
+    let has_snapshot = inputs.usable.iter().any(|related| related.input.member.is_none());
     let mut chosen = None;
-    for &related in &inputs.usable {
-        if let Some(candidate) = sources.candidate_without_replay(related)
-            && candidate.should_replace(best)
-        {
+    for (at, &related) in inputs.usable.iter().enumerate() {
+        let guess = related.input.member.as_ref().filter(|member| !member.plan.is_true_state());
+        if guess.is_some() && has_snapshot {
+            continue;
+        }
+        let Some(mut candidate) = sources.candidate_without_replay(related) else {
+            continue;
+        };
+        let is_better = match guess {
+            Some(_) => candidate.is_better_guess(best),
+            None => candidate.should_replace(best),
+        };
+        if is_better {
+            if let Some(member) = guess {
+                candidate.audit.add(&member.plan.audit, Witness::Other(at));
+            }
             *best = candidate;
             chosen = Some(related.input);
         }

@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use super::plan::{Invocation, Plan};
 use crate::etcd::datadir::notices;
 use crate::etcd::directory::DataDir;
-use crate::etcd::meta::Member;
 use crate::etcd::restore::Installed;
 use crate::fs::program::wal::WalOptions;
 use crate::host::command_line::CommandLine;
@@ -20,7 +19,7 @@ use crate::host::invocation::Reader;
 use crate::host::terminal::message::{Message, Note, NoteKind};
 use crate::host::terminal::printer::Style;
 use crate::host::text::quote::Quotable;
-use crate::host::text::visible::{line, visible};
+use crate::host::text::visible::visible;
 use crate::ops::notes::nothing_written;
 
 /// The report on a repair that was run, or would be without `--dry-run`.
@@ -76,7 +75,7 @@ impl Reporter<'_> {
         let shown = path.maybe_quote();
         let mut tail = self.installed.warnings.clone();
         // Hints are printed after the numbered steps, which is too late for these.
-        if !self.installed.left_out.is_empty() {
+        if self.next_steps().iter().any(|note| note.kind == NoteKind::Step) {
             tail = tail.into_iter().map(notices::hint_to_step).collect();
         }
         match (&written, &way_back) {
@@ -138,15 +137,13 @@ impl Reporter<'_> {
             );
         }
         offers.extend(self.offer_of_whole_state());
-        let start = format!("start etcd {flags}, then restart kube-apiserver");
-        let rejoin = rejoin_steps(&self.installed.left_out);
-        if rejoin.is_empty() {
-            offers.push(Note::hint(start));
-            return offers;
+        let mut steps = notices::steps_to_start(layout, &flags, self.installed.left_out.as_deref());
+        if let [start] = &mut steps[..] {
+            start.kind = NoteKind::Hint;
+        } else {
+            offers = offers.into_iter().map(notices::hint_to_offer).collect();
         }
-        // An offer must precede the numbered steps, and must not be taken for one of them.
-        let offers = offers.into_iter().map(|offer| Note { kind: NoteKind::Note, ..offer });
-        offers.chain([Note::step(start)]).chain(rejoin).collect()
+        [offers, steps].concat()
     }
 
     /// Offers to replace the new `member` by a state that the cluster had.
@@ -231,26 +228,6 @@ impl Reporter<'_> {
         }
         visible(&text).into_owned()
     }
-}
-
-/// Returns the steps with which the `others` join the new cluster, if there are any.
-fn rejoin_steps(others: &[Member]) -> Vec<Note> {
-    let Some(first) = others.first() else {
-        return Vec::new();
-    };
-    let names: Vec<_> = others.iter().map(|member| line(&member.name)).collect();
-    let add = format!(
-        "etcdctl member add {} --peer-urls={}",
-        first.name.maybe_quote(),
-        first.peer_urls.join(",").maybe_quote()
-    );
-    vec![
-        Note::fact(format!("this is now the only member, without {}", names.join(", "))),
-        Note::step(
-            "on each other member, stop etcd and move the data directory and any --wal-dir away",
-        ),
-        Note::step("add them one by one").run(add),
-    ]
 }
 
 /// Writes a new file. The report names keys, so only the owner of `member` can read it.

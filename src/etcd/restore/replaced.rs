@@ -326,7 +326,7 @@ impl Restore {
         // Each member would replay a WAL of another length, and the members would diverge.
         if self.members.initial_cluster.len() > 1 {
             let check = CommandLine::new("check").placeholder("DIR1").placeholder("DIR2");
-            let text = "to keep them, compare the old members, and continue with the best one";
+            let text = "to keep them, go back on every member, and continue with the best one";
             return Note::hint(text).run(format!("{check} …"));
         }
         let can_replay =

@@ -8,8 +8,9 @@ use super::write::{KeySummary, NewState, Purpose};
 use crate::bolt::Snapshot;
 use crate::bolt::check::Severity;
 use crate::etcd::check::{self, Finding, Severity as Consequence};
+use crate::etcd::datadir::state;
+use crate::etcd::datadir::unproved_end::UnprovedEnd;
 use crate::etcd::datadir::wal_files::WalFiles;
-use crate::etcd::datadir::{notices, state};
 use crate::etcd::directory::DataDir;
 use crate::etcd::meta::Member;
 use crate::etcd::mvcc::append::last_revision;
@@ -28,6 +29,7 @@ use crate::fs::recovery::warn_of_edits;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::resolve::is_same_file;
+use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Progress;
 use crate::host::text::quote::Quotable;
@@ -47,6 +49,9 @@ pub(super) struct RestoreSource {
     /// No other voting member has ever started, so no cluster is split.
     pub is_alone: bool,
     pub notes: Vec<Note>,
+    /// The last requests of the WAL, if they are not known to be committed. The user has had the
+    /// warning.
+    pub unproved_end: Option<UnprovedEnd>,
     /// The live keys, if they were audited.
     pub audited: Option<KeySummary>,
     /// The highest revision that the source's cluster may have served; 0 if it is not known.
@@ -107,7 +112,6 @@ impl Restore {
         if let Some(member) = &opened.member {
             self.refuse_v2_keys(&member.directory, member.v2_keys)?;
         }
-        let skipped_notes = notices::skipped_entries(opened.wal.map_or(0, |wal| wal.left_out));
         let mut source = RestoreSource {
             len_without_hash: len_without_hash(base),
             audited: None,
@@ -119,7 +123,8 @@ impl Restore {
             is_alone: false,
             is_inexact: false,
             member_id: opened.member.as_ref().map(|member| member.id),
-            notes: opened.note_on_copy().into_iter().chain(skipped_notes).collect(),
+            notes: opened.note_on_copy().into_iter().collect(),
+            unproved_end: opened.member.as_ref().and_then(|member| member.unproved_end.clone()),
             opened,
         };
         if let Some(old_wal) = &old_wal {
@@ -179,6 +184,11 @@ impl Restore {
         let recovered = replay_over_input(&files, &diagnosis, options, self.revision, progress)?;
         let plan = &recovered.plan;
         self.refuse_replay(path, plan, old_wal)?;
+
+        if let Some(end) = &plan.unproved_end {
+            logging::log(&end.warning());
+            source.unproved_end = Some(end.clone());
+        }
 
         let to = plan.revision;
         let revisions = plural::count(to.abs_diff(from), "revision");

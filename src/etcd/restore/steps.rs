@@ -30,6 +30,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::file::resolve::is_same_file;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::Progress;
+use crate::host::terminal::{logging, prompt};
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
@@ -94,9 +95,6 @@ impl Restore {
         // The revisions of two clusters cannot be compared.
         let later_writes = if foreign.is_some() { None } else { self.later_writes(target, state) };
         let members_ahead = members_ahead(&old_cluster, &source);
-        // `check` of several members takes no --wal-dir.
-        let origin = source.origin.as_ref().filter(|dir| dir.wal() == dir.member().join("wal"));
-        let origin = origin.map(DataDir::root);
         let has_steps = is_restore && !self.dry_run;
         let before_start = |note| if has_steps { hint_to_step(note) } else { note };
         let mut notes: Vec<_> = source.notes.drain(..).map(before_start).collect();
@@ -107,6 +105,7 @@ impl Restore {
             installed.warn(self.notes_on_split(split_members.len()));
         }
         installed.warn(foreign);
+        installed.warn(notices::may_be_ahead(members_ahead));
         installed.warn(notices::alarms(state));
 
         let new_state = source.new_state(restored.bump);
@@ -115,11 +114,15 @@ impl Restore {
             installed.message.text = self.outcome(keys, target, &cluster);
             installed
                 .warn(later_writes.into_iter().flat_map(|w| self.notes_on_later_writes(w, None)));
-            installed.warn(notices::members_ahead(members_ahead, origin));
+            // `check` of several members takes no --wal-dir.
+            let origin = source.origin.as_ref().filter(|dir| dir.wal() == dir.member().join("wal"));
+            let comparison = notices::compare_first(members_ahead, origin.map(DataDir::root));
+            installed.warn((members_ahead > 0).then_some(comparison));
             installed.message.notes.extend(restore_other_members(&cluster, restored.bump));
             return Ok(installed);
         }
 
+        self.confirm_unproved_end(&source)?;
         let layout = &installed.layout;
         let _created = CreatedDirectory::for_member(&layout.member, &source)?;
         let (kept, keys) = write_member(&new_state, layout, replaced_db, &cluster, progress)
@@ -132,25 +135,29 @@ impl Restore {
             installed.message.notes.extend(notices::after_replacement(layout, &kept));
         }
         let later = later_writes.map(|w| self.notes_on_later_writes(w, kept.member.as_deref()));
-        let old_files = origin.filter(|_| !is_in_place).or(kept.member.as_deref());
-        installed.warn(later.into_iter().flatten().map(before_start));
-        if is_restore && is_split {
-            installed.warn((members_ahead > 0).then(|| notices::may_be_ahead(members_ahead)));
-            installed.message.notes.push(notices::stop_old_members(members_ahead, old_files));
-        } else {
-            let ahead = notices::members_ahead(members_ahead, old_files);
-            installed.warn(ahead.into_iter().map(before_start));
-        }
+        installed.warn(later.into_iter().flatten().map(notices::hint_to_offer));
         repair_access(target, &mut installed);
         if !is_in_place && !replaced.has_run {
             advise_chown(target, &source, &mut installed);
         }
         if is_restore {
             installed.message.notes.extend(restore_other_members(&cluster, restored.bump));
-            installed.message.notes.extend(next_steps(&installed.layout, &kept, is_split));
+            let steps = next_steps(&installed, &kept);
+            installed.message.notes.extend(steps);
         }
         installed.kept = kept;
         Ok(installed)
+    }
+
+    /// At a terminal, asks whether to go on if the unproved end of the WAL changes keys.
+    fn confirm_unproved_end(&self, source: &RestoreSource) -> Result<()> {
+        let changes_keys = source.unproved_end.as_ref().is_some_and(|end| end.changes_keys());
+        let must_ask = changes_keys && !self.force && prompt::is_possible();
+        if must_ask && !prompt::confirm(None, "Write the new member") {
+            let next = "--include-uncommitted applies those requests; without it they are skipped";
+            return Err(Failure::new("nothing was written", next));
+        }
+        Ok(())
     }
 
     /// Returns the first line of the report.
@@ -291,19 +298,13 @@ fn restore_other_members(cluster: &NewCluster, bump: Option<i64>) -> Vec<Note> {
     ]
 }
 
-/// Returns the steps that start the new cluster. `is_split` is true if the old one had other
-/// members, which the new one lacks.
-fn next_steps(layout: &Layout, kept: &Kept, is_split: bool) -> Vec<Note> {
-    let start = match (&layout.separate_wal, &kept.member) {
-        (None, None) => "start etcd (if it uses --wal-dir, first restore again with that option)",
-        _ => "start etcd with its usual flags",
+/// Returns the steps that start the new cluster.
+fn next_steps(installed: &Installed, kept: &Kept) -> Vec<Note> {
+    let flags = match (&installed.layout.separate_wal, &kept.member) {
+        (None, None) => "(if it uses --wal-dir, first restore again with that option)",
+        _ => "with its usual flags",
     };
-    let mut steps =
-        vec![Note::step(start), Note::step("restart kube-apiserver: its watch cache is stale")];
-    if is_split {
-        steps.extend(notices::add_old_members());
-    }
-    steps
+    notices::steps_to_start(&installed.layout, flags, installed.left_out.as_deref())
 }
 
 // Chooses the state to restore: the source as it is, or the state that is recovered from a damaged
@@ -391,12 +392,14 @@ impl Restore {
             opened: Opened::alone(recovered.file.clone(), recovered.snapshot.clone()),
             len_without_hash: len_without_hash(&recovered.snapshot),
             notes: Vec::new(),
+            unproved_end: plan.unproved_end.clone(),
             audited: Some(KeySummary::of_recovered(recovered)),
             served_revision: replaced::served_by_source(&files.directory, plan),
             members: Some(plan.members.clone()),
             purpose,
             is_inexact: false,
         };
+        plan.unproved_end.iter().for_each(|end| logging::log(&end.warning()));
         let progress = Progress::shown(&self.source);
         self.install(&self.source, source, &target, replaced_db, &progress)
     }

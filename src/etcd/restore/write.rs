@@ -6,6 +6,7 @@ use std::thread;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Snapshot};
 use crate::etcd::datadir::layer::{commit_to, state_of};
 use crate::etcd::datadir::member::{Kept, Layout, NewMember};
+use crate::etcd::datadir::notices::left_out;
 use crate::etcd::datadir::state::bump_record;
 use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::meta::Member;
@@ -151,8 +152,8 @@ pub struct Installed {
     pub layout: Layout,
     /// The replaced directories.
     pub kept: Kept,
-    /// The members that have started, and are not in the new cluster.
-    pub left_out: Vec<Member>,
+    /// The other members that have started, if this one is split off a larger cluster.
+    pub left_out: Option<Vec<Member>>,
 }
 
 impl Installed {
@@ -165,14 +166,12 @@ impl Installed {
         notes: Vec<Note>,
     ) -> Installed {
         let own_name = cluster.own().map_or("", |member| &member.name);
-        // A member that has never started has no name.
-        let others = split_members.iter().filter(|m| !m.name.is_empty() && m.name != own_name);
         Installed {
             message: Message::default().with_all(identity(cluster)).with_all(notes),
             warnings: Vec::new(),
             layout,
             kept: Kept::default(),
-            left_out: others.cloned().collect(),
+            left_out: (split_members.len() > 1).then(|| left_out(split_members, own_name)),
         }
     }
 

@@ -22,6 +22,8 @@ pub struct Replayed<'a> {
     base: &'a Snapshot,
     /// The new MVCC records, in revision order.
     records: Vec<(RecordKey, KeyValue<'a>)>,
+    /// The raft index of the entry that has created each of the `records`.
+    record_entries: Vec<u64>,
     buckets: Buckets,
     /// The revision of the database.
     pub revision_before: i64,
@@ -49,6 +51,11 @@ impl Replayed<'_> {
     /// Returns the number of puts and deletions of keys.
     pub fn writes(&self) -> usize {
         self.records.len()
+    }
+
+    /// Returns the records that the entries after the raft index `entry` have created.
+    pub fn records_after(&self, entry: u64) -> &[(RecordKey, KeyValue<'_>)] {
+        &self.records[self.record_entries.partition_point(|&index| index <= entry)..]
     }
 
     /// Returns the changes as edits of the root bucket.
@@ -121,6 +128,7 @@ pub fn replay_assuming<'a>(
     state.assumptions = assumptions;
     state.members = members::raft_membership(&cluster, wal, applied);
     let mut last = EntryId { index: applied, term: cluster.term.unwrap_or(0) };
+    let mut record_entries = Vec::new();
     if let Some(run) = wal.range().filter(|run| run.last > applied) {
         if index.damaged() > 0 {
             return Err(ReplayError::Damaged(index.damaged()));
@@ -136,6 +144,7 @@ pub fn replay_assuming<'a>(
                 break;
             }
             state.apply(&entry)?;
+            record_entries.resize(state.records.len(), entry.index);
             last = EntryId { index: entry.index, term: entry.term };
         }
     }
@@ -156,6 +165,7 @@ pub fn replay_assuming<'a>(
     Ok(Replayed {
         base,
         records: state.records,
+        record_entries,
         buckets: state.buckets,
         revision_before: index.revision(),
         revision: state.revision,

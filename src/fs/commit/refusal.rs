@@ -59,12 +59,19 @@ impl Store {
         let staged = self.vfs.staged_snapshot();
         // The commit reports edits that cannot be inspected.
         let collected = self.collect_unsafe(&staged).ok()?;
-        if collected.unsafe_count() == 0 || self.refusal(&staged, self.policy).is_some() {
+        let target = self.commit_target.as_ref().filter(|_| self.staged_count() != Some(0));
+        let risk = target.and_then(|target| target.risk_to_confirm());
+        let has_unsafe = collected.unsafe_count() > 0;
+        if !has_unsafe && risk.is_none() || self.refusal(&staged, self.policy).is_some() {
             return None;
+        }
+        if !has_unsafe {
+            return risk;
         }
         let edits = plural::count(collected.unsafe_count(), "unsafe edit");
         let warning = Message::warning(format!("{edits} to {}", self.target().maybe_quote()));
-        Some(warning.with_all(self.unsafe_list(&collected, mount_point)))
+        let risk = risk.into_iter().flat_map(|risk| [vec![Note::warning(risk.text)], risk.notes]);
+        Some(warning.with_all(self.unsafe_list(&collected, mount_point)).with_all(risk.flatten()))
     }
 
     /// Records that the edits are the input of `boltfs load`, so that advice refers to its lines.

@@ -189,6 +189,9 @@ pub fn describe_id_gaps(state: &Snapshot, skipped: &[u8]) -> Vec<Note> {
             count(gap.missing, "missing ID"),
         ))
     });
+    // The layout of HashiCorp's raft-boltdb, which Consul, Vault and Nomad use.
+    let is_raft_log = gaps.iter().any(|gap| gap.bucket == [b"logs"])
+        && state.root().iter().flatten().any(|element| element.key == b"conf");
     let advice = [
         Note::fact("a raft log does not work with a hole"),
         Note::hint(
@@ -196,5 +199,5 @@ pub fn describe_id_gaps(state: &Snapshot, skipped: &[u8]) -> Vec<Note> {
             directory",
         ),
     ];
-    warnings.chain(advice.into_iter().filter(|_| !gaps.is_empty())).collect()
+    warnings.chain(advice.into_iter().filter(|_| is_raft_log)).collect()
 }

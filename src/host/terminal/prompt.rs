@@ -37,11 +37,17 @@ pub fn reattach_stdin() {
 
 /// Shows `edits`, and returns true if the user wants to commit them. No answer means no.
 pub fn confirm_unsafe_edits(edits: &Message) -> bool {
+    confirm(Some(edits), "Commit anyway")
+}
+
+/// Shows `situation`, and returns true if the user answers `question` with yes.
+pub fn confirm(situation: Option<&Message>, question: &str) -> bool {
     let Ok(mut terminal) = OpenOptions::new().read(true).write(true).open(TERMINAL) else {
         return false;
     };
     let _no_progress = progress::erase();
-    let question = Style::of(&terminal).render(Some("boltfs: "), edits) + "Commit anyway [y/N]? ";
+    let situation = situation.map(|message| Style::of(&terminal).render(Some("boltfs: "), message));
+    let question = format!("{}{question} [y/N]? ", situation.unwrap_or_default());
     let mut answer = String::new();
     terminal.write_all(question.as_bytes()).is_ok()
         && BufReader::new(terminal).read_line(&mut answer).is_ok()

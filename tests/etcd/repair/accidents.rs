@@ -3,6 +3,8 @@
 
 mod history;
 mod operator;
+mod running;
+mod tasks;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +15,7 @@ use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::temp::TempDir;
 use crate::common::tier::is_full;
 use history::{Accident, Backup, Fate, Ledger, State, read_state};
-use operator::{Recovery, recover};
+use operator::{Ending, Operator, Recovery};
 
 /// The phrases in which "lost" reports no loss.
 const DENIALS: [&str; 2] = ["nothing is lost", "of this member is lost"];
@@ -126,12 +128,9 @@ impl Trial<'_> {
         (more > less).then(|| format!("{more} wrong keys, but {less} after\n{}", lesser.transcript))
     }
 
-    /// Returns true for the exact result of a known bug, which seed 92 finds: the repair builds on
-    /// the emptied member, and has 47 wrong keys. Without the first member, it has 30.
-    fn is_known_to_be_worse(&self) -> bool {
-        let fates = vec![Fate::NoDatabase, Fate::Emptied, Fate::Truncated { percent: 42 }];
-        let known = Accident { is_purged: true, fates, backup: Backup::Foreign("nightly.db") };
-        *self.accident == known && self.wrong_keys(self.recovery) == 47
+    fn second_cluster(&self) -> Option<String> {
+        let members = &self.recovery.second_cluster;
+        (!members.is_empty()).then(|| members.join(", "))
     }
 
     fn misjudged_backup(&self) -> Option<String> {
@@ -174,7 +173,8 @@ impl Judge {
 
     fn recover(&mut self, accident: &Accident, ledger: &Ledger) -> Recovery {
         let known = self.recoveries.entry(accident.clone());
-        known.or_insert_with(|| recover(accident, ledger, self.recordings.path())).clone()
+        let operator = || Operator::new(accident, ledger, self.recordings.path(), Ending::Files);
+        known.or_insert_with(|| operator().recover()).clone()
     }
 
     /// Tries `accident`, and compares the result with those of `lesser`. Prints each violation.
@@ -189,13 +189,14 @@ impl Judge {
             *self.counts.entry(IS_COMPARED).or_default() += usize::from(lesser.state.is_some());
             trial.worse_than(&lesser)
         });
-        let worse = worse.filter(|_| !trial.is_known_to_be_worse());
         let assertions = [
             ("1. a loss is not reported", trial.hidden_loss()),
             ("2. the result is below the backup", trial.below_backup()),
             ("3. less input gives a better result", worse),
             ("4. the backup is misjudged", trial.misjudged_backup()),
             ("5. the operator must choose without need", trial.needless_question()),
+            ("6. old members can boot beside the new cluster", trial.second_cluster()),
+            ("7. a warning is not printed", recovery.unprinted_doubts.first().cloned()),
         ];
         for (assertion, violation) in assertions {
             *self.counts.entry(assertion).or_default() += usize::from(violation.is_some());
@@ -228,7 +229,7 @@ impl Judge {
     }
 }
 
-// Proves K310, K311.
+// Proves K310, K311, K322, K323.
 #[test]
 fn generated_recoveries_are_never_worse_than_their_inputs() {
     let mut judge = Judge::new();
@@ -248,13 +249,95 @@ fn generated_recoveries_are_never_worse_than_their_inputs() {
     }
 }
 
+// Proves K322.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_sample_of_recoveries_ends_at_real_members_of_one_cluster() {
+    let judge = Judge::new();
+    let mut grown = 0;
+    seeded(1, 12, |_, rng| {
+        let accident = Accident::random(rng);
+        let recordings = judge.recordings.path();
+        let ledger = accident.ledger(recordings);
+        let recovery = Operator::new(&accident, &ledger, recordings, Ending::Running).recover();
+        if recovery.report.is_some() {
+            assert_eq!(recovery.running_members, accident.fates.len(), "{}", recovery.transcript);
+        }
+        grown += usize::from(recovery.running_members > 1);
+    });
+    assert_floor("clusters that have grown again", grown, Floor { quick: 0, full: 4 });
+}
+
+// Proves K325.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_repair_does_not_build_on_an_emptied_member() {
+    let mut judge = Judge::new();
+    for fates in [
+        [Fate::LostPages { seed: 3 }, Fate::EmptiedWritten, Fate::NoDatabase],
+        [Fate::NoDatabase, Fate::Emptied, Fate::Truncated { percent: 42 }],
+    ] {
+        let fates = fates.to_vec();
+        let accident = Accident { is_purged: true, fates, backup: Backup::None, is_moved: false };
+        let recovery = judge.judge("", &accident, &accident.with_less_input());
+        assert!(recovery.state.is_some(), "{}", recovery.transcript);
+    }
+    judge.finish();
+}
+
+// Proves K325.
+#[test]
+fn a_repair_continues_with_the_less_damaged_input() {
+    let judge = Judge::new();
+    let fates = vec![Fate::LostPages { seed: 3 }, Fate::EmptiedWritten, Fate::NoDatabase];
+    let accident = Accident { is_purged: true, fates, backup: Backup::None, is_moved: false };
+    let ledger = accident.ledger(judge.recordings.path());
+    let keys_after = |member: &str, inputs: &str| {
+        let mut operator =
+            Operator::new(&accident, &ledger, judge.recordings.path(), Ending::Files);
+        let line =
+            format!("boltfs repair {member} --force-new-cluster --include-uncommitted {inputs}");
+        let report = operator.run(&line).expect_failure().text();
+        operator.follow_steps(&report, member);
+        operator.recovery.state.unwrap().into_keys().collect::<BTreeSet<_>>()
+    };
+    assert_eq!(keys_after("m2", "--from m0 --from m1"), keys_after("m0", ""));
+}
+
+// Proves K323.
+#[test]
+fn check_says_that_etcd_does_not_read_a_renamed_member() {
+    let mut judge = Judge::new();
+    for fate in [Fate::Sound, Fate::NoDatabase] {
+        let accident =
+            Accident { is_purged: false, fates: vec![fate], backup: Backup::None, is_moved: true };
+        let recovery = judge.judge("", &accident, &[]);
+        assert!(recovery.state.is_some(), "{}", recovery.transcript);
+        assert!(!recovery.transcript.contains("repair m0/member.bak"), "{}", recovery.transcript);
+    }
+    judge.finish();
+}
+
+// Proves K311.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_guess_of_another_member_does_not_displace_the_backup() {
+    let mut judge = Judge::new();
+    let fates =
+        vec![Fate::Truncated { percent: 52 }, Fate::LostPages { seed: 595 }, Fate::NoDatabase];
+    let backup = Backup::Own("nightly.db");
+    judge.judge("", &Accident { is_purged: true, fates, backup, is_moved: false }, &[]);
+    judge.finish();
+}
+
 // Proves K311.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_older_member_does_not_refute_a_backup_that_is_ahead_of_the_wal() {
     let mut judge = Judge::new();
     let fates = vec![Fate::OlderWritten, Fate::Gone, Fate::Older];
-    let accident = Accident { is_purged: true, fates, backup: Backup::Own("fresh.db") };
+    let accident =
+        Accident { is_purged: true, fates, backup: Backup::Own("fresh.db"), is_moved: false };
     let recovery = judge.judge("", &accident, &[]);
     assert!(recovery.has_seen_backup && recovery.state.is_some(), "{}", recovery.transcript);
     judge.finish();
@@ -265,7 +348,8 @@ fn an_older_member_does_not_refute_a_backup_that_is_ahead_of_the_wal() {
 fn a_member_without_its_wal_is_repaired_with_the_backup_and_reports_the_loss() {
     let mut judge = Judge::new();
     let fates = vec![Fate::Gone, Fate::Gone, Fate::NoWal];
-    let accident = Accident { is_purged: true, fates, backup: Backup::Own("nightly.db") };
+    let accident =
+        Accident { is_purged: true, fates, backup: Backup::Own("nightly.db"), is_moved: false };
     let recovery = judge.judge("", &accident, &[]);
     assert!(recovery.has_seen_backup && recovery.state.is_some(), "{}", recovery.transcript);
     judge.finish();
@@ -279,7 +363,8 @@ fn the_printed_restore_of_a_snapshot_names_one_member_of_several() {
     // Without the WAL, the operator fills in the name.
     for (fate, name) in [(Fate::NoDatabase, "m1"), (Fate::NoWal, "NAME")] {
         let fates = vec![Fate::Gone, fate, Fate::Gone];
-        let accident = Accident { is_purged: true, fates, backup: Backup::Own("nightly.db") };
+        let accident =
+            Accident { is_purged: true, fates, backup: Backup::Own("nightly.db"), is_moved: false };
         let place = TempDir::new("accident");
         accident.create(recordings, place.path());
         if fate == Fate::NoWal {
@@ -307,8 +392,17 @@ fn a_majority_does_not_outvote_a_member_with_writes_of_its_own() {
     let mut judge = Judge::new();
     for (is_purged, majority) in [(false, Fate::EmptiedWritten), (true, Fate::OlderWritten)] {
         let fates = vec![majority, Fate::Sound, majority];
-        let recovery = judge.judge("", &Accident { is_purged, fates, backup: Backup::None }, &[]);
+        let recovery = judge.judge(
+            "",
+            &Accident { is_purged, fates, backup: Backup::None, is_moved: false },
+            &[],
+        );
         assert!(recovery.is_undecided, "{}", recovery.transcript);
+        // Both sides are described in the same terms, and each has writes that the other lacks.
+        for words in ["  the repair gives ", "  of the side of "] {
+            assert_eq!(recovery.transcript.matches(words).count(), 2, "{}", recovery.transcript);
+        }
+        assert!(!recovery.transcript.contains("it lacks no key"), "{}", recovery.transcript);
     }
     judge.finish();
 }

@@ -12,6 +12,8 @@ use crate::cli::commands::etcd::check::{EtcdFinding, EtcdFindingKind, EtcdReport
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
 use crate::etcd::datadir::outlook::{FullDisk, Inaccessible, Outlook};
 use crate::etcd::datadir::state::{ReplayOptions, committed_limit};
+use crate::etcd::datadir::unproved_end::UnprovedEnd;
+use crate::etcd::directory::DataDir;
 use crate::etcd::meta::{Alarm, AlarmKind, Member};
 use crate::etcd::open::{self, Options};
 use crate::etcd::repair::plan::{Invocation, Plan};
@@ -24,7 +26,7 @@ use crate::fs::database::OpenMode;
 use crate::fs::program::wal::WalOptions;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
-use crate::host::terminal::message::{Message, Note};
+use crate::host::terminal::message::{Message, Note, NoteKind};
 use crate::host::terminal::progress::Progress;
 use crate::host::terminal::stdout::{print, print_report};
 use crate::host::text::plural::count;
@@ -100,8 +102,10 @@ impl DirectoryVerdict {
         if repair_wal_options != options.wal {
             plan = plan_with(&repair_wal_options)?;
         }
+        let next_step = files.directory.steps_before_repair();
         Ok(DirectoryVerdict {
-            next_step: plan.next_step(&Invocation::new(path, &repair_wal_options)),
+            next_step: next_step
+                .unwrap_or_else(|| plan.next_step(&Invocation::new(path, &repair_wal_options))),
             plan: Some(plan),
             database,
             faults: diagnosis.faults,
@@ -162,6 +166,7 @@ impl DirectoryVerdict {
             .with_all(causes)
             .with_all(plan.losses())
             .with_all(plan.findings())
+            .with_all(plan.unproved_end.iter().flat_map(UnprovedEnd::notes))
             .with_all(self.next_step.clone())
     }
 
@@ -277,6 +282,9 @@ impl StartOutlook {
         } else {
             advice.extend(releases.map(Note::fact));
         }
+        // The user may only be checking a backup, so the move is no hint.
+        let displaced = DataDir::at(&self.path).displaced();
+        advice.extend(displaced.map(|it| Note { kind: NoteKind::Note, ..it.step_into_place() }));
         advice.extend(self.describe_quorum());
         advice.extend(cures);
         advice.extend(self.describe_alarms());

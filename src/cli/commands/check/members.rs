@@ -120,15 +120,12 @@ fn compare_members<'a>(
         }
     }
     let mut comparison = MemberComparison::of(&members);
-    for (number, (member, plan)) in members.iter_mut().zip(plans).enumerate() {
-        if let (Health::Lossy, Some(plan)) = (member.health, plan) {
-            member.recoverable = planner.recoverable_index(number, plan, &comparison);
-        }
+    for choice in std::mem::take(&mut comparison.choices) {
+        let member = planner.best_member(&comparison, &members, &choice);
+        let choice = comparison.choose(&members, member, choice.side);
+        comparison.choices.push(choice);
     }
-    comparison.update_choices(&members);
-    let repairs =
-        comparison.choices.iter().map(|choice| planner.repair(&comparison, choice, plans));
-    let repairs = repairs.collect::<Result<_>>()?;
+    let repairs = planner.repairs(&comparison, plans)?;
     let directories = planner
         .paths
         .iter()

@@ -11,7 +11,6 @@ use super::encode::read_manifest;
 use crate::cli::commands::args::{EditArgs, KeyFileArgs, NameStyleArgs, SourceArgs, ViewArgs};
 use crate::etcd::cluster::put::{KeyOptions, Manifest, put_objects};
 use crate::etcd::datadir::key_files::read_keys_for;
-use crate::fs::commit::destination::Destination;
 use crate::fs::program::TREE;
 use crate::fs::program::names::{self, KeyKind};
 use crate::host::command_line::CommandLine;
@@ -103,13 +102,7 @@ impl PutArgs {
         let name = names::path(key.as_bytes(), KeyKind::Leaf);
         let path = OsString::from_vec([TREE.as_bytes(), b"/", &name].concat());
         let put = CommandLine::on("put", &self.file.database).arg(path).flag("-p");
-        // The advice must not write where the user's command would not have.
-        let put = match self.edit.destination() {
-            Destination::DryRun => put.flag("--dry-run"),
-            Destination::Output { file, .. } => put.path_option("--output", file),
-            Destination::Database { backup: Some(file) } => put.path_option("--backup", file),
-            Destination::Database { backup: None } => put,
-        };
+        let put = self.edit.destination().add_to(put);
         let command = match value {
             Some(value) => format!("printf %s {} | {put}", value.as_os_str().maybe_quote()),
             None => put.placeholder("FILE").to_string(),

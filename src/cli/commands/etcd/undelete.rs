@@ -163,10 +163,7 @@ impl UndeleteArgs {
         for command in commands.take(MAX_SHOWN_COMMANDS) {
             say_note(&Note::hint("to see an old value").run(command));
         }
-        // After --output, the command would edit another file than the one with the result.
-        if plan.findings.contains_key(&KeyFinding::Differs)
-            && !matches!(self.edit.destination(), Destination::Output { .. })
-        {
+        if plan.findings.contains_key(&KeyFinding::Differs) {
             let command = undelete.command_to_overwrite(history);
             say_note(&Note::hint("to replace the live values").run(command));
         }

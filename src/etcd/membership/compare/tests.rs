@@ -132,20 +132,6 @@ fn a_member_that_has_lost_data_is_passed_over() {
 }
 
 #[test]
-fn a_damaged_member_is_chosen_if_more_of_it_can_be_recovered() {
-    let ahead = wal(1, &[2, 3, 3, 3, 3], 3, 5);
-    let stale = wal(2, &[2, 3, 3], 3, 2);
-    let deposed = wal(2, &[2; 9], 2, 1);
-    for (other, recoverable, chosen) in [(&stale, 3, 1), (&stale, 4, 0), (&deposed, 2, 0)] {
-        let files = [ahead.clone(), other.clone()];
-        let mut members = read_members(&files, 3);
-        members[0].health = Health::Lossy;
-        members[0].recoverable = recoverable;
-        assert_eq!(choice(&members).member, chosen, "{recoverable}");
-    }
-}
-
-#[test]
 fn a_conflict_is_a_split_only_at_a_committed_entry() {
     for (commit, is_split) in [(1, false), (2, true)] {
         let files = [wal(1, &[2, 2, 2, 2], 2, commit), wal(2, &[2, 3], 3, 2)];

@@ -20,9 +20,9 @@ pub struct Write<'a> {
     /// The puts of all branches.
     pub puts: Vec<Put<'a>>,
     /// The deletions of all branches.
-    deletions: Vec<KeyRange<'a>>,
+    pub deletions: Vec<KeyRange<'a>>,
     /// The lease that is revoked.
-    revoked_lease: Option<i64>,
+    pub revoked_lease: Option<i64>,
 }
 
 impl<'a> Write<'a> {

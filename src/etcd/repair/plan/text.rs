@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use super::next_step::absolute;
 use super::{Exactness, NotReplayed, Plan, StateSource};
+use crate::etcd::datadir::unproved_end::UnprovedEnd;
 use crate::etcd::repair::audit::{Lack, Loss, Witness};
 use crate::etcd::repair::rebuild::report::{KeyDoubt, RevisionRange, Unproved};
 use crate::host::command_line::CommandLine;
@@ -90,7 +91,7 @@ impl Plan {
                 let wal = if self.has_wal { "joined with the WAL" } else { "and no WAL" };
                 format!("{base}the records on all pages of the database, {wal}")
             }
-            StateSource::Input(path) => format!("{}, which is further ahead", path.maybe_quote()),
+            StateSource::Input(path) => format!("{}, which has more writes", path.maybe_quote()),
         }
     }
 
@@ -170,6 +171,8 @@ impl Plan {
                 }
             }));
         }
+        let unproved: Vec<_> = self.unproved_end.iter().flat_map(UnprovedEnd::lines).collect();
+        lists.push(unproved.into_iter());
         lists
     }
 
@@ -333,7 +336,7 @@ impl Plan {
     }
 
     /// Describes the losses and doubts. If anything is known to be lost, the first clause says so.
-    fn loss_clauses(&self) -> Vec<String> {
+    pub(crate) fn loss_clauses(&self) -> Vec<String> {
         let mut clauses = Vec::new();
         if self.report.lacks_database {
             clauses.push("most keys are lost: the database is gone".to_owned());

@@ -25,9 +25,9 @@ use crate::bolt::{CommitError, DbFile, Error, OpenOptions, Snapshot};
 use crate::etcd::datadir::diagnosis::{Diagnosis, DirectoryFiles, applied_of};
 use crate::etcd::datadir::layer::{commit_to, state_of};
 use crate::etcd::datadir::state::{
-    ReplayOptions, committed_limit, find_assumptions, layered, warn_of_ambiguities,
-    warn_of_uncommitted,
+    ReplayOptions, committed_limit, find_assumptions, layered, unproved_end, warn_of_ambiguities,
 };
+use crate::etcd::datadir::unproved_end::UnprovedEnd;
 use crate::etcd::membership::members;
 use crate::etcd::meta::CompactionState;
 use crate::etcd::mvcc::append::last_revision;
@@ -287,8 +287,8 @@ impl<'a> Sources<'a> {
         }
         let live = LiveKeys::read(&input.state).ok()?;
         let mut report = match &input.member {
-            Some(member) if member.plan.exactness() < Exactness::TrueState => return None,
-            Some(member) => member.plan.report.clone(),
+            // The whole state that it offers is in another directory.
+            Some(member) => RebuildReport { whole_state: None, ..member.plan.report.clone() },
             None => RebuildReport {
                 unproved: vec![Unproved::AfterSnapshot { revision: live.revision }],
                 ..RebuildReport::default()
@@ -296,14 +296,16 @@ impl<'a> Sources<'a> {
         };
         let doubts = &mut report.unproved;
         doubts.retain(|doubt| !matches!(doubt, Unproved::OtherMembers { .. }));
-        Some(Candidate::new(
+        let candidate = Candidate::new(
             StateSource::Input(input.path.clone()),
             &input.file,
             &input.state,
             &live,
             report,
             self.evidence,
-        ))
+        );
+        let unproved_end = input.member.as_ref().and_then(|other| other.plan.unproved_end.clone());
+        Some(Candidate { unproved_end, ..candidate })
     }
 
     fn replay_backup(&self, related: Related<'_>, diagnosis: &Diagnosis) -> Result<Replay> {
@@ -390,10 +392,10 @@ impl<'a> Sources<'a> {
             doubts.extend(ambiguities.into_iter().map(Unproved::Ambiguous));
             doubts.extend(self.doubts_about_end(replayed.applied, replayed.uncommitted));
         } else {
-            // An undamaged directory has these two as well, and every command only warns of them.
+            // An undamaged directory has these and skipped requests too, and every command only
+            // warns of them.
             warn_of_ambiguities(&ambiguities);
             if revision.is_none() {
-                warn_of_uncommitted(replayed.uncommitted);
                 doubts.extend(self.doubts_about_end(replayed.applied, 0));
             }
         }
@@ -411,7 +413,8 @@ impl<'a> Sources<'a> {
         });
         let evidence = earlier_evidence.as_ref().unwrap_or(self.evidence);
         let candidate = Candidate::new(source, &file, &snapshot, &live, report, evidence);
-        Ok(Ok(candidate))
+        let unproved_end = unproved_end(base, &index, &wal, options, &replayed);
+        Ok(Ok(Candidate { unproved_end, ..candidate }))
     }
 
     /// Returns the highest committed index according to the database, its pages and other members.
@@ -522,7 +525,8 @@ impl<'a> Sources<'a> {
         let wal = &self.wal;
         let applied_index = self.rebuilder.applied();
         let wal_end = wal.last_entry().map_or(0, |entry| entry.index);
-        let last_index = self.last_entry_to_apply(wal_end);
+        let committed = self.last_committed_entry(wal_end);
+        let last_index = if self.options.include_uncommitted { wal_end } else { committed };
         let backups = self.inputs.usable.iter().map(|usable| &usable.input.state);
         let base = self.base_input();
         let options = JoinOptions {
@@ -581,7 +585,12 @@ impl<'a> Sources<'a> {
         let compact_revision = CompactionState::read(&snapshot).revision();
         live.revision = compact_revision.max(newest_revision);
         let evidence = earlier_evidence.as_ref().unwrap_or(self.evidence);
-        Ok(Candidate::new(StateSource::Pages, &file, &snapshot, &live, report, evidence))
+        let candidate =
+            Candidate::new(StateSource::Pages, &file, &snapshot, &live, report, evidence);
+        // A state that ends early has none of the last requests, whatever the options.
+        let is_cut = candidate.report.cut.is_some();
+        let unproved_end = UnprovedEnd::of(wal, committed, last_index, None).filter(|_| !is_cut);
+        Ok(Candidate { unproved_end, ..candidate })
     }
 
     /// Returns the newer of `base` and the database, if the database is undamaged in itself.
@@ -619,12 +628,12 @@ impl<'a> Sources<'a> {
         Ok(OpenDatabase { file, snapshot })
     }
 
-    /// Returns the index of the last entry that the join applies, for a WAL that ends at `wal_end`.
-    fn last_entry_to_apply(&self, wal_end: u64) -> u64 {
+    /// Returns the index of the last entry that is known to be committed, for a WAL that ends at `wal_end`.
+    fn last_committed_entry(&self, wal_end: u64) -> u64 {
         let wal = &self.wal;
         let members = members::members_from_wal(wal, wal_end, None);
         let is_alone = members.is_none_or(|members| members.is_only_voter(wal.metadata.member));
-        if is_alone || self.options.include_uncommitted {
+        if is_alone {
             return wal_end;
         }
         let committed = self.known_committed(&StateSource::Pages);
@@ -667,6 +676,7 @@ pub struct Candidate {
     pub report: RebuildReport,
     pub audit: Audit,
     pub unclaimed_volumes: Vec<String>,
+    pub unproved_end: Option<UnprovedEnd>,
 }
 
 impl Candidate {
@@ -691,6 +701,7 @@ impl Candidate {
             report,
             audit,
             unclaimed_volumes: if is_mixture { volumes::without_claim(live) } else { Vec::new() },
+            unproved_end: None,
         }
     }
 
@@ -699,7 +710,16 @@ impl Candidate {
         self.audit.contradictions().cmp(&other.audit.contradictions())
     }
 
-    /// Returns true if this candidate, the state of an input, is better than `best`. It must lose
+    /// Returns true if this candidate, the state of a member that is too damaged for a true one, is
+    /// better than `best`: that is no true state either, and lacks more keys of the inputs.
+    pub fn is_better_guess(&self, best: &Candidate) -> bool {
+        let is_guess = Exactness::of(&best.report) < Exactness::TrueState;
+        let lacks =
+            |it: &Candidate| it.audit.contradictions() + it.audit.maybe_deleted.len() as u64;
+        is_guess && !self.report.lacks_database && lacks(self) < lacks(best)
+    }
+
+    /// Returns true if this candidate, the true state of an input, is better than `best`. It must lose
     /// nothing that any input has.
     pub fn should_replace(&self, best: &Candidate) -> bool {
         // An inexact state from pages has no history, so even an inexact input is preferred.

@@ -202,7 +202,7 @@ fn assert_different_records_are_found(cluster: &Cluster) {
     assert_eq!(column(&report["differences"], "kind"), json!(["mvcc", "mvcc"]));
     assert_eq!(report["continue_with"]["directory"], "m1");
     assert_contains(&message, "rotten differs from the other members");
-    assert_contains(&message, "replace the others");
+    assert_contains(&message, "start m1, m2, and replace rotten");
     assert!(!message.contains("--from rotten"), "{message}");
 }
 
@@ -256,4 +256,32 @@ fn assert_other_paths_are_refused(cluster: &Cluster) {
     cluster.assert_check_refuses("m0 absent", "absent: No such file");
     cluster.assert_check_refuses("m0 m1 --wal-dir m0/member/wal", "the WAL of one member");
     cluster.assert_check_refuses("m0 m1 --meta 0", "cannot be used with");
+}
+
+// Proves K310.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_member_that_has_skipped_entries_of_the_common_raft_log_is_no_side() {
+    let cluster = Cluster::new(&[]);
+    let [first, second, third] = cluster.grow(cluster.start(0));
+    put_keys(&second, "/early", 3);
+    second.stop();
+    cluster.sh("cp m1/member/snap/db early.db");
+    let second = cluster.start(1);
+    put_keys(&second, "/skipped", 3);
+    second.stop();
+    // As etcd 3.5.0 to 3.5.2 could leave it: the consistent index is ahead of the data.
+    cluster.sh("cp m1/member/snap/db late.db
+         boltfs cat late.db meta/consistent_index | boltfs put early.db meta/consistent_index --force
+         cp early.db m1/member/snap/db");
+    let second = cluster.start(1);
+    put_keys(&second, "/late", 5);
+    let expected = key_names(&first);
+    assert_ne!(key_names(&second), expected);
+    [first, second, third].into_iter().for_each(Etcd::stop);
+
+    assert_contains(&cluster.sh("not boltfs check m0 m1 m2"), "start m0, m2, and replace m1 ");
+    let report = cluster.sh("not boltfs check m1 m0");
+    cluster.sh(&format!("{} || test $? = 1", advised_command(&report, "and run: ")));
+    assert_eq!(key_names(&cluster.start(0)), expected);
 }

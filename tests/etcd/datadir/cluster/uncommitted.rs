@@ -1,4 +1,5 @@
-//! Printed commands that edit a killed member keep the writes that are not known to be committed.
+//! The writes of a killed member that are not known to be committed: printed commands keep them, and
+//! a command that makes a new cluster names their keys.
 
 use super::Cluster;
 use crate::common::case::Case;
@@ -61,4 +62,49 @@ fn undelete_prints_the_flag_only_while_entries_are_skipped() {
     assert!(!report.contains("skipped"), "{report}");
     let listed = list();
     assert!(!advised_command(&listed, "undo:    ").contains("--include-uncommitted"), "{listed}");
+}
+
+// Proves K326.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_new_cluster_names_the_keys_of_the_unproved_end_and_asks_at_a_terminal() {
+    let cluster = Cluster::new(RARE_COMMITS);
+    let [first, second, third] = cluster.grow(cluster.start(0));
+    for key in ["/a/1", "/a/2", "/b", "/c"] {
+        first.ask(&["put", key, "v"]);
+    }
+    first.ask(&["del", "/c"]);
+    first.ask(&["snapshot", "save", cluster.case.join("before.db").to_str().unwrap()]);
+    first.ask(&["del", "--prefix", "/a/"]);
+    first.kill();
+    drop((second, third));
+    cluster.sh("mv m0 killed");
+
+    for command in [
+        "rm m0 .etcd/b",
+        "etcd undelete m0 /c",
+        "m0 -- sh -c 'rm $BOLTFS_MOUNT/.etcd/b'",
+        "etcd restore m0 m0",
+        "etcd restore before.db m0 --wal m0",
+        "repair m0 --force-new-cluster",
+    ] {
+        for flag in ["", "--include-uncommitted"] {
+            let command = command.replacen("m0", &format!("m0 {flag}"), 1);
+            let script = format!("boltfs {command}\n");
+            std::fs::write(cluster.case.join("command"), script).unwrap();
+            // A mount repeats its question until the answer is to discard or to commit.
+            for (answers, is_yes) in [("n d", false), ("y c", true)] {
+                let shown = cluster.sh(&format!(
+                    "rm -rf m0; cp -a --sparse=always killed m0
+                     printf '%s\\n' {answers} | script -qc 'sh command' /dev/null"
+                ));
+                let (before, _) = shown.split_once("]? ").expect(&shown);
+                assert_contains(before, "delete: /a/1, /a/2");
+                let is_written = cluster.sh("ls m0").contains("member.old");
+                assert_eq!(is_written, is_yes, "{shown}");
+            }
+            let keys = key_names(&cluster.start(0));
+            assert_eq!(keys.iter().any(|key| key == "/a/1"), flag.is_empty(), "{command}");
+        }
+    }
 }

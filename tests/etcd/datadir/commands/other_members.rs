@@ -1,5 +1,5 @@
 //! Every command, on the member of three that was stopped first: each that makes a new cluster
-//! says that the others may have later writes, and names the `check` that shows it.
+//! says that the others may have later writes, and that they must not boot again.
 
 use super::TABLE;
 use crate::common::case::Case;
@@ -34,7 +34,7 @@ fn last_comparison(report: &str) -> &str {
 // Proves K318.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn every_command_that_makes_a_new_cluster_names_the_comparison() {
+fn every_command_that_makes_a_new_cluster_warns_of_the_other_members() {
     let cluster = Cluster::new(&[]);
     let [first, second, third] = cluster.grow(cluster.start(0));
     put_keys(&first, "/old", 2);
@@ -57,9 +57,9 @@ fn every_command_that_makes_a_new_cluster_names_the_comparison() {
             continue;
         }
         assert_contains(&report, WARNING);
-        let check = last_comparison(&report).replace(OTHERS, "m1 m2");
-        let comparison = cluster.sh(&format!("{check} || test $? = 1"));
-        assert_contains(&comparison, " m0 ");
+        let is_split = !lines.contains("--initial-cluster");
+        assert_eq!(report.contains("can form a second cluster"), is_split, "{report}");
+        assert!(!report.contains(OTHERS), "{report}");
     }
 }
 

@@ -181,6 +181,8 @@ pub struct Accident {
     pub is_purged: bool,
     pub fates: Vec<Fate>,
     pub backup: Backup,
+    /// The operator has renamed the `member` of the first directory to `member.bak`.
+    pub is_moved: bool,
 }
 
 impl Accident {
@@ -193,8 +195,13 @@ impl Accident {
         }
         let foreign = *rng.pick(&["fresh.db", "nightly.db"].map(Backup::Foreign));
         let backups = [Backup::None, Backup::Own("fresh.db"), Backup::Own("nightly.db"), foreign];
-        let accident = Accident { is_purged: !rng.one_in(4), fates, backup: *rng.pick(&backups) };
-        if accident.has_survivor() { accident } else { Accident::random(rng) }
+        let (is_purged, backup) = (!rng.one_in(4), *rng.pick(&backups));
+        let accident = Accident { is_purged, fates, backup, is_moved: false };
+        if accident.has_survivor() {
+            Accident { is_moved: rng.one_in(6), ..accident }
+        } else {
+            Accident::random(rng)
+        }
     }
 
     /// Returns true if a member of the ledger's history is left. Otherwise no file knows of it.
@@ -226,7 +233,7 @@ impl Accident {
         Ledger::read(&self.history(recordings, self.is_purged))
     }
 
-    /// Creates `backup.db` and the data directories in `place`. Returns the names of the latter.
+    /// Creates `backup.db` and the data directories in `place`. Returns the paths of the latter.
     pub fn create(&self, recordings: &Path, place: &Path) -> Vec<String> {
         let own = self.history(recordings, self.is_purged);
         let backup = place.join("backup.db");
@@ -244,8 +251,14 @@ impl Accident {
             };
             let name = format!("m{number}");
             sparse::copy(&own.join(copy).join(&name), &place.join(&name));
-            fate.damage(&place.join(&name).join("member"));
-            names.push(name);
+            let member = place.join(&name).join("member");
+            fate.damage(&member);
+            if self.is_moved && names.is_empty() {
+                fs::rename(&member, member.with_extension("bak")).unwrap();
+                names.push(format!("{name}/member.bak"));
+            } else {
+                names.push(name);
+            }
         }
         names
     }

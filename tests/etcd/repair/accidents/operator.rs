@@ -1,4 +1,4 @@
-//! An operator who runs `boltfs check`, and then the printed commands, with the backup at hand.
+//! An operator who runs `boltfs check`, and then every printed step, with the backup at hand.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -6,154 +6,271 @@ use std::path::Path;
 use std::{env, fs};
 
 use super::history::{Accident, Backup, Fate, Ledger, State, read_state};
+use super::running::RunningCluster;
 use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
 use crate::common::temp::TempDir;
 
 const FROM_BACKUP: &str = " --from backup.db";
+const MEMBERS: [&str; 3] = ["m0", "m1", "m2"];
 
 /// The result of following the advice.
 #[derive(Clone, Default)]
 pub struct Recovery {
     /// The commands, and all that they have printed.
     pub transcript: String,
-    /// The keys of the new cluster; `None` if the advice ends in a refusal.
+    /// The keys in the directory that etcd starts from; `None` if the advice ends in a refusal.
     pub state: Option<State>,
     /// The output of the command that has made the state, if it is a repair.
     pub report: Option<String>,
     /// The keys that the report of that repair lists as doubtful.
     pub doubtful: BTreeSet<String>,
+    /// The doubts of the audit that only the report file has.
+    pub unprinted_doubts: Vec<String>,
     /// boltfs has exited with 0, or has said that nothing is lost.
     pub claims_no_loss: bool,
     /// `check` has printed a command for each of several sides.
     pub is_undecided: bool,
     /// boltfs was given the backup.
     pub has_seen_backup: bool,
+    /// The old members that were still in place when the new cluster started.
+    pub second_cluster: Vec<String>,
+    /// The number of real members that have served `state` as one cluster.
+    pub running_members: usize,
 }
 
-struct Operator<'a> {
+/// The judge of the last steps.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Ending {
+    /// The files that etcd would start from.
+    Files,
+    /// Also a real etcd for each member.
+    Running,
+}
+
+pub struct Operator<'a> {
     accident: &'a Accident,
     ledger: &'a Ledger,
+    ending: Ending,
+    /// The paths that the operator gives to the first `check`.
+    pub paths: Vec<String>,
+    commands: Vec<String>,
     place: TempDir,
-    recovery: Recovery,
+    pub recovery: Recovery,
 }
 
-/// Creates the files of `accident`, and recovers the cluster.
-pub fn recover(accident: &Accident, ledger: &Ledger, recordings: &Path) -> Recovery {
-    let place = TempDir::new("accident");
-    let members = accident.create(recordings, place.path());
-    let mut operator = Operator { accident, ledger, place, recovery: Recovery::default() };
-    operator.check(&members);
-    operator.recovery
+/// A line of advice.
+struct Hint<'a> {
+    text: &'a str,
+    command: Option<&'a str>,
+    is_numbered: bool,
 }
 
-/// Returns the command at the end of `line`, if it is one that recovers.
-fn command_in(line: &str) -> Option<&str> {
-    let starts = ["boltfs repair ", "boltfs salvage ", "boltfs etcd restore "];
-    Some(&line[starts.iter().filter_map(|start| line.find(start)).min()?..])
+fn hints(report: &str) -> Vec<Hint<'_>> {
+    let parse = |line| {
+        let line: &str = line;
+        let step = line.split_once(". ").filter(|(number, _)| number.parse::<u8>().is_ok());
+        let text = step.map_or(line, |(_, text)| text);
+        let starts = [": boltfs ", ": mv ", ": chown ", ": etcdctl "];
+        let start = starts.iter().filter_map(|start| text.find(start)).min();
+        Hint { text, command: start.map(|at| &text[at + 2..]), is_numbered: step.is_some() }
+    };
+    report.lines().filter_map(|line| line.strip_prefix("hint: ")).map(parse).collect()
 }
 
-/// Returns the first data directory that `text` names.
-fn member_in(text: &str) -> &str {
-    text.split(' ').find(|word| ["m0", "m1", "m2"].contains(word)).expect(text)
+/// Iterates over the members whose directories `text` names.
+fn members_in(text: &str) -> impl Iterator<Item = &str> {
+    text.split([' ', '/', ',', ':']).filter(|word| MEMBERS.contains(word))
 }
 
-impl Operator<'_> {
+impl<'a> Operator<'a> {
+    /// Creates the files of `accident`.
+    pub fn new(
+        accident: &'a Accident,
+        ledger: &'a Ledger,
+        recordings: &Path,
+        ending: Ending,
+    ) -> Operator<'a> {
+        let place = TempDir::new("accident");
+        let paths = accident.create(recordings, place.path());
+        let recovery = Recovery::default();
+        Operator { accident, ledger, ending, paths, commands: Vec::new(), place, recovery }
+    }
+
+    /// Recovers the cluster.
+    pub fn recover(mut self) -> Recovery {
+        self.check(&format!("boltfs check {}", self.paths.join(" ")));
+        self.recovery
+    }
+
     fn fate(&self, member: &str) -> Fate {
         self.accident.fates[member[1..].parse::<usize>().unwrap()]
     }
 
-    fn run(&mut self, command: &str) -> Output {
+    /// Runs a line in a shell. The same line twice is a loop.
+    pub fn run(&mut self, line: &str) -> Output {
+        let transcript = &self.recovery.transcript;
+        let is_repeated = self.commands.iter().any(|earlier| earlier == line);
+        assert!(!is_repeated, "the advice loops, at {line}:\n{transcript}");
+        self.commands.push(line.to_owned());
         let program = env::var_os("BOLTFS_PROGRAM").unwrap_or(BOLTFS.into());
-        let arguments = command.split_whitespace().skip(1);
-        let output = run(new_command(program).args(arguments).current_dir(self.place.path()));
+        let script = format!(r#"boltfs() {{ "$0" "$@"; }}; exec 2>&1; {line}"#);
+        let mut shell = new_command("sh");
+        let output = run(shell.args(["-c", &script]).arg(program).current_dir(self.place.path()));
         assert!(matches!(output.code(), Some(0..=2)), "{:?}: {output}", self.accident);
-        self.recovery.transcript += &format!("$ {command}\n{}{}", output.text(), output.stderr);
-        self.recovery.has_seen_backup |= command.contains("backup.db");
+        self.recovery.transcript += &format!("$ {line}\n{}", output.text());
+        self.recovery.has_seen_backup |= line.contains("backup.db");
         output
     }
 
-    fn read_state(&mut self, directory: &str) {
-        self.recovery.state = Some(read_state(&self.place.join(directory)));
-    }
-
-    fn read_doubtful_keys(&mut self, report: &str) {
+    fn read_report_file(&mut self, report: &str) {
         let path = report.lines().find_map(|line| line.strip_prefix("note: the details"));
         let (_, path) = path.and_then(|path| path.split_once(": ")).expect(report);
         let details = fs::read_to_string(self.place.path().join(path.trim_matches('\''))).unwrap();
         let keys =
             details.lines().filter_map(|line| line.strip_prefix("doubtful: ")?.split_once(": "));
         self.recovery.doubtful = keys.map(|(key, _)| key.to_owned()).collect();
+        let is_of_audit = |line: &&str| {
+            line.starts_with("not proved: ")
+                && ["the later revision", "records differ"].iter().any(|it| line.contains(it))
+        };
+        // The file can have other paths than the terminal, so the first words are left out.
+        let doubts = details.lines().filter(is_of_audit);
+        let unprinted =
+            doubts.filter(|line| !report.contains(line.rsplit(" the ").next().unwrap()));
+        self.recovery.unprinted_doubts = unprinted.map(str::to_owned).collect();
     }
 
-    fn check(&mut self, members: &[String]) {
-        let output = self.run(&format!("boltfs check {}", members.join(" ")));
+    /// Runs `line`, which ends in a `boltfs check`, and follows its advice.
+    fn check(&mut self, line: &str) {
+        let output = self.run(line);
         let report = output.text();
-        let lines = report.lines().filter(|line| !line.contains(" instead"));
-        let commands: Vec<_> = lines.filter_map(command_in).collect();
-        self.recovery.is_undecided = members.len() > 1 && commands.len() > 1;
+        let hints = hints(&report);
+        let (_, operands) = line.rsplit_once("boltfs check ").expect(line);
+        let paths: Vec<_> = operands.split(' ').collect();
+        let sides = hints.iter().filter(|hint| hint.text.starts_with("to keep only the side of"));
         // Of several sides, the operator recognizes the cluster's own.
-        let own_side = commands.iter().max_by_key(|command| {
-            let named = members.iter().filter(|&member| command.contains(member));
-            let strangers = named.filter(|member| self.fate(member).has_diverged()).count();
-            (self.fate(member_in(command)).revision(self.ledger), Reverse(strangers))
+        let own_side = sides.max_by_key(|hint| {
+            let (names, _) = hint.text.split_once(": ").unwrap();
+            let fates: Vec<_> = members_in(names).map(|member| self.fate(member)).collect();
+            let strangers = fates.iter().filter(|fate| fate.has_diverged()).count();
+            (fates.iter().map(|fate| fate.revision(self.ledger)).max(), Reverse(strangers))
         });
+        self.recovery.is_undecided |= own_side.is_some();
+        let steps: Vec<_> = hints.iter().filter(|hint| hint.is_numbered).collect();
         let quorum = self.accident.fates.len() / 2 + 1;
-        if let Some(command) = own_side {
+        if !steps.is_empty() {
+            let commands: Vec<_> = steps.iter().map(|step| step.command.expect(&report)).collect();
+            self.follow(&commands.join(" && "));
+        } else if let Some(command) = own_side.or(hints.last()).and_then(|hint| hint.command) {
             self.follow(command);
-        } else if output.is_success() && members.len() < quorum {
-            let member = &members[0];
-            self.follow(&format!(
-                "boltfs repair {member} --force-new-cluster --include-uncommitted"
-            ));
+        } else if output.is_success() && paths.len() < quorum {
+            let path = paths[0];
+            self.follow(&format!("boltfs repair {path} --force-new-cluster --include-uncommitted"));
         } else if output.is_success() {
-            // At worst, the members that are furthest behind start first, and elect a leader.
-            let mut members = members.to_vec();
-            members.sort_by_key(|member| self.fate(member).revision(self.ledger));
-            let leader = &members[quorum - 1];
-            self.run(&format!("boltfs etcd restore {leader} started --include-uncommitted"));
-            self.read_state("started");
+            let offer = report.lines().find_map(|line| line.split_once("put it in place: "));
+            if let Some((_, command)) = offer {
+                self.run(command);
+            }
+            self.start_old_members(members_in(operands).collect());
             self.recovery.claims_no_loss = true;
         }
     }
 
+    /// Starts `members` as they are. At worst, those that are furthest behind elect the leader.
+    pub fn start_old_members(&mut self, mut members: Vec<&str>) {
+        members.sort_by_key(|member| self.fate(member).revision(self.ledger));
+        let leader = members[self.accident.fates.len() / 2];
+        let started = self.run(&format!("boltfs etcd restore {leader} new --include-uncommitted"));
+        assert!(started.is_success(), "{}", self.recovery.transcript);
+        self.recovery.state = Some(read_state(&self.place.join("new")));
+    }
+
     /// Runs `printed` with the backup. After a refusal, runs the command on its last line.
     fn follow(&mut self, printed: &str) {
+        if printed.contains("boltfs check ") {
+            return self.check(printed);
+        }
         let mut command = printed.to_owned();
         if self.accident.backup != Backup::None && command.starts_with("boltfs repair") {
             command = command.replace(" --from SNAPSHOT", "") + FROM_BACKUP;
         }
-        let mut tried = Vec::new();
         while !command.contains("SNAPSHOT") {
-            assert!(!tried.contains(&command), "the advice loops:\n{}", self.recovery.transcript);
-            tried.push(command.clone());
-            let member = member_in(&command).to_owned();
+            let member = members_in(&command).next().expect(&command).to_owned();
             let typed = command.replace("NAME", &member).replace("URL", "http://127.0.0.1:2380");
-            let outputs: Vec<_> = typed.split("; ").map(|part| self.run(part)).collect();
-            let last = outputs.last().unwrap();
-            let report = last.text();
-            if last.is_success() || report.starts_with("Repaired") {
-                self.read_state(&member);
-                if command.starts_with("boltfs repair") {
-                    self.recovery.report = Some(report.clone());
-                }
-                if report.starts_with("Repaired") {
-                    self.read_doubtful_keys(&report);
+            let output = self.run(&typed);
+            let report = output.text();
+            let repaired = report.find("Repaired: ").map(|start| &report[start..]);
+            if output.is_success() || repaired.is_some() {
+                if let Some(repaired) = repaired {
+                    self.recovery.report = Some(repaired.to_owned());
+                    self.read_report_file(repaired);
                 }
                 // The restore of a backup claims only the state of that backup.
                 self.recovery.claims_no_loss = !command.starts_with("boltfs etcd restore")
-                    && (outputs[0].is_success() || report.contains("nothing is lost"));
-                return;
+                    && (output.is_success() || report.contains("nothing is lost"));
+                return self.follow_steps(&report, &member);
             }
-            let advice = last.stderr.lines().last().unwrap_or("");
             let is_foreign = matches!(self.accident.backup, Backup::Foreign(_));
-            command = match command_in(advice) {
+            command = match hints(&report).last() {
                 // boltfs cannot tell whose backup this is, and leaves the answer to the operator.
-                Some(_) if is_foreign && advice.contains("if backup.db is") => printed.to_owned(),
-                Some(next) => next.to_owned(),
-                None => return,
+                Some(hint) if is_foreign && hint.text.contains("if backup.db is") => {
+                    printed.to_owned()
+                }
+                Some(Hint { command: Some(next), .. }) => (*next).to_owned(),
+                _ => return,
             };
+        }
+    }
+
+    /// Takes every step of `report`, in which a command has written a new cluster on `member`.
+    pub fn follow_steps(&mut self, report: &str, member: &str) {
+        let others = MEMBERS[..self.accident.fates.len()].iter().filter(|&&other| other != member);
+        let others: Vec<_> = others.copied().collect();
+        let mut cluster = None;
+        let steps = hints(report);
+        for step in steps.iter().filter(|it| it.is_numbered || it.text.starts_with("start etcd")) {
+            if step.text.starts_with("on each other member, stop etcd and move") {
+                for directory in others.iter().map(|other| self.place.join(other)) {
+                    if directory.exists() {
+                        fs::rename(&directory, directory.with_extension("away")).unwrap();
+                    }
+                }
+            } else if step.text.starts_with("start etcd with its usual flags") {
+                let directory = self.place.join(member);
+                let is_in_place = |other: &&&str| self.place.join(other).join("member").exists();
+                let in_place = others.iter().filter(is_in_place).map(|&other| other.to_owned());
+                self.recovery.second_cluster = in_place.collect();
+                assert!(directory.join("member").exists(), "{}", self.recovery.transcript);
+                self.recovery.state = Some(read_state(&directory));
+                if self.ending == Ending::Running {
+                    cluster = Some(RunningCluster::start(&directory, member));
+                }
+            } else if step.text.starts_with("add the other members") {
+                if let Some(cluster) = &mut cluster {
+                    others.iter().for_each(|other| cluster.add(&self.place.join(other), other));
+                }
+            } else if let Some(command) = step.command.filter(|it| !it.starts_with("boltfs")) {
+                assert!(self.run(command).is_success(), "{}", self.recovery.transcript);
+            } else {
+                panic!(
+                    "no operator can take the step {:?}:\n{}",
+                    step.text, self.recovery.transcript
+                );
+            }
+        }
+        let state = self.recovery.state.as_ref();
+        let state = state.unwrap_or_else(|| panic!("etcd is not started:\n{report}"));
+        self.recovery.running_members = cluster.map_or(0, |cluster| cluster.verify(state));
+    }
+
+    /// Runs every `boltfs` command that `report` advises.
+    pub fn follow_hints(&mut self, report: &str) {
+        let commands = hints(report).into_iter().filter_map(|hint| hint.command);
+        for command in commands.filter(|command| command.starts_with("boltfs ")) {
+            let report = self.run(command).text();
+            self.follow_hints(&report);
         }
     }
 }

@@ -1,5 +1,4 @@
-//! The summary that `check` and `repair` print, and the report file with the details. Every test of
-//! `repair` also checks the length of the summary.
+//! The summary that `check` and `repair` print, and the report file with the details.
 
 use serde_json::Value;
 

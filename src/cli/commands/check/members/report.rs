@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
+use crate::etcd::directory::DataDir;
 use crate::etcd::membership::compare::{Choice, MemberComparison, MemberState};
 use crate::etcd::membership::quorum::Reach;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::repair::continuation::RepairCommand;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;
-use crate::host::terminal::message::{Message, Note, NoteKind};
+use crate::host::terminal::message::{Command, Message, Note, NoteKind};
 use crate::host::text::plural::{count, subject};
 use crate::host::text::quote::Quotable;
 
@@ -131,6 +132,27 @@ impl MembersReport<'_> {
             && !self.comparison.is_outvoted(number)
     }
 
+    /// Returns the steps that put the `needed` directories where etcd reads them, and then compare
+    /// the members again. Returns `None` if all are in place.
+    fn steps_into_place(&self, needed: impl IntoIterator<Item = usize>) -> Option<Vec<Note>> {
+        let mut paths: Vec<_> = self.directories.iter().map(|dir| dir.path.to_owned()).collect();
+        let mut steps = Vec::new();
+        for number in needed {
+            if let Some(displaced) = DataDir::at(&paths[number]).displaced()
+                && let Some(root) = displaced.root()
+            {
+                paths[number] = root.to_owned();
+                steps.push(displaced.step_into_place());
+            }
+        }
+        if steps.is_empty() {
+            return None;
+        }
+        let check = paths.iter().fold(CommandLine::new("check"), CommandLine::path);
+        steps.push(Note::step("compare the members again").run(check));
+        Some(steps)
+    }
+
     /// Shows each side with the outcome of its repair and the command.
     fn describe_sides(&self) -> Message {
         let is_kept = |&member: &usize| !self.comparison.is_outvoted(member);
@@ -144,7 +166,14 @@ impl MembersReport<'_> {
         for (choice, repair) in self.sides() {
             let paths: Vec<_> = choice.side.iter().map(|&n| self.quoted_path(n)).collect();
             let purpose = format!("to keep only the side of {}", paths.join(", "));
-            message.notes.push(Note::hint(purpose).run(&repair.command));
+            let command = match self.steps_into_place([repair.directory]) {
+                Some(steps) => {
+                    let commands = steps.into_iter().filter_map(|step| step.command);
+                    Command::from(commands.map(String::from).collect::<Vec<_>>().join(" && "))
+                }
+                None => Command::from(&repair.command),
+            };
+            message.notes.push(Note::hint(purpose).run(command));
             // As details, the caveats stay with their side.
             let caveats = Message::default().with_all(repair.caveats.clone());
             let details =
@@ -170,14 +199,19 @@ impl MembersReport<'_> {
             _ => &[],
         });
         let mut notes: Vec<_> = obstacles.cloned().collect();
-        if can_start && (0..self.directories.len()).all(|number| self.is_healthy(number)) {
+        let (healthy, others): (Vec<_>, Vec<_>) =
+            (0..self.directories.len()).partition(|&number| self.is_healthy(number));
+        let started = healthy.iter().copied().filter(|&n| can_start && n != repair.directory);
+        let steps_into_place = self.steps_into_place(started.chain([repair.directory]));
+        if can_start && others.is_empty() {
             let action = if notes.is_empty() {
                 "start the members; no repair is needed"
             } else {
                 "then start the members; their data needs no repair"
             };
             let verdict = format!("the members are sound; {shown} {}", self.describe_lead(choice));
-            return Message::outcome(verdict).with_all(notes).with(Note::hint(action));
+            let next = steps_into_place.unwrap_or_else(|| vec![Note::hint(action)]);
+            return Message::outcome(verdict).with_all(notes).with_all(next);
         }
         let verdict = if choice.passed_over.is_empty() {
             format!("continue with {shown}: it {}", self.describe_lead(choice))
@@ -206,12 +240,17 @@ impl MembersReport<'_> {
             ]);
         }
         notes.extend_from_slice(&repair.caveats);
-        if can_start {
+        if let Some(steps) = steps_into_place {
+            notes.extend(steps);
+        } else if can_start {
+            let [healthy, others] = [healthy, others].map(|members| {
+                members.iter().map(|&n| self.quoted_path(n)).collect::<Vec<_>>().join(", ")
+            });
             notes.extend([
-                Note::hint(
-                    "the sound members are a quorum; if they can reach each other, start them, \
-                     and replace the others with `etcdctl member remove` and `etcdctl member add`",
-                ),
+                Note::hint(format!(
+                    "the sound members are a quorum; if they can reach each other, start {healthy}, \
+                     and replace {others} with `etcdctl member remove` and `etcdctl member add`"
+                )),
                 Note::hint("otherwise stop all members, and run").run(&repair.command),
             ]);
         } else {

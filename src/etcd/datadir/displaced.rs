@@ -1,0 +1,91 @@
+//! The files of a member in a directory that etcd does not read, such as `member.old-DATE`.
+
+use std::path::{Path, PathBuf};
+
+use crate::etcd::directory::DataDir;
+use crate::host::command_line::CommandLine;
+use crate::host::file::side_file::backup_name;
+use crate::host::invocation;
+use crate::host::terminal::message::Note;
+use crate::host::text::quote::Quotable;
+
+/// A `member` under another name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Displaced {
+    /// The directory.
+    path: PathBuf,
+    /// The data directory that it lies in; `None` if its name does not show that it lies in one.
+    root: Option<PathBuf>,
+    /// A free name for the `member` of that data directory, if it has one.
+    aside: Option<PathBuf>,
+}
+
+impl DataDir {
+    /// Returns `Some` if etcd would not read this directory: it is not named `member`, and no
+    /// `member` next to it or on the command line links to it.
+    pub fn displaced(&self) -> Option<Displaced> {
+        let path = self.member();
+        let parent = path.parent()?;
+        let typed = invocation::current().into_iter().flat_map(|invocation| &invocation.paths);
+        let mut roots = typed.flat_map(|typed| typed.ancestors()).chain([parent]);
+        let has_link = |root: &Path| DataDir::of_member(&root.join("member")).member() == path;
+        if path.ends_with("member") || roots.any(has_link) {
+            return None;
+        }
+        let is_in_root = path.file_name()?.as_encoded_bytes().starts_with(b"member");
+        let place = parent.join("member");
+        let is_taken = is_in_root && place.symlink_metadata().is_ok();
+        Some(Displaced {
+            path: path.to_owned(),
+            root: is_in_root.then(|| parent.to_owned()),
+            aside: is_taken.then(|| backup_name(&place)),
+        })
+    }
+
+    /// Returns the steps that replace the advice to repair this directory, if it lies next to the
+    /// place of `member`. A repair there would not change what etcd serves.
+    pub fn steps_before_repair(&self) -> Option<Vec<Note>> {
+        let displaced = self.displaced()?;
+        let check = CommandLine::new("check").path(displaced.root()?);
+        Some(vec![displaced.step_into_place(), Note::step("check it there").run(check)])
+    }
+}
+
+impl Displaced {
+    /// Returns the data directory that it lies in, if that is known.
+    pub fn root(&self) -> Option<&Path> {
+        self.root.as_deref()
+    }
+
+    /// Returns the step after which etcd reads the directory.
+    pub fn step_into_place(&self) -> Note {
+        let shown = self.path.maybe_quote();
+        let text = format!("etcd does not read {shown}; to use it, stop etcd and put it in place");
+        let Some(root) = &self.root else {
+            let keep = "mv -T DIR/member DIR/member.old-$(date +%FT%H-%M-%S)";
+            return Note::step(format!("{text}, in the data directory DIR")).run(format!(
+                "{keep} && mv -T {} DIR/member",
+                self.path.as_os_str().maybe_quote()
+            ));
+        };
+        let place = root.join("member");
+        let moves = self.aside.iter().map(|aside| rename(&place, aside));
+        let moves: Vec<_> = moves.chain([rename(&self.path, &place)]).collect();
+        Note::step(text).run(moves.join(" && "))
+    }
+
+    /// Returns the command that takes back [`step_into_place`](Self::step_into_place), if that
+    /// step was taken.
+    pub fn way_back(&self) -> Option<String> {
+        let place = self.root.as_ref()?.join("member");
+        let mut moves = vec![rename(&place, &self.path)];
+        moves.extend(self.aside.iter().map(|aside| rename(aside, &place)));
+        let path = self.path.as_os_str().maybe_quote();
+        Some(format!("if ! test -e {path}; then {}; fi", moves.join(" && ")))
+    }
+}
+
+/// Returns the `mv` command, with absolute paths: a name that the user has typed may be a link.
+fn rename(from: &Path, to: &Path) -> String {
+    format!("mv -T {} {}", from.as_os_str().maybe_quote(), to.as_os_str().maybe_quote())
+}
