@@ -128,3 +128,19 @@ fn only_a_raft_store_with_a_hole_gets_advice_on_raft() {
         assert_eq!(report.contains("empty data directory"), is_raft, "{report}");
     }
 }
+
+#[cfg(feature = "mount")]
+#[test]
+fn no_hint_after_a_strict_unmount_commits_the_refused_edit() {
+    for (mount, umount) in [("--strict", ""), ("", "--strict")] {
+        let case = Case::new();
+        case.sh_ok(&format!(
+            "boltfs {mount} db mnt
+             : >mnt/b/k
+             not boltfs umount {umount} mnt 2>said
+             sed -n 's/^hint: to [^:]*: //p' said | sed -n 1p | sh
+             flock db true"
+        ));
+        assert_eq!(case.value("b", "k").as_deref(), Some("value"), "{mount} {umount}");
+    }
+}

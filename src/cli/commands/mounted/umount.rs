@@ -10,6 +10,7 @@ use std::{io, thread};
 use super::confirm;
 use super::connect::{self, DeadMount, NoAnswer};
 use crate::fs::commit::report::CommitReport;
+use crate::fs::commit::request::CommitPolicy;
 use crate::fs::journal;
 use crate::fs::recovery::discard::discard_of_dead_mount;
 use crate::host::command_line::CommandLine;
@@ -93,7 +94,9 @@ pub fn umount(path: &Path, how: Unmount) -> Result<CommitReport> {
         }
         UnmountAnswer::Detached(users) => return Ok(detached_report(&mount, &users)),
         UnmountAnswer::Command { pid } => return Err(ends_with_command(&mount, pid)),
-        UnmountAnswer::Refused(refusal) => return Err(explain_refusal(&mount, refusal)),
+        UnmountAnswer::Refused(refusal) => {
+            return Err(explain_refusal(&mount, refusal, how.policy));
+        }
     }
     let report = wait_for_report(&mut client, &mount, &notice, how.discard)?;
     client.wait_for_end();
@@ -152,7 +155,7 @@ fn unmount_failure(mount: &Mount, reason: &str) -> Failure {
     )
 }
 
-fn explain_refusal(mount: &Mount, refusal: UnmountRefusal) -> Failure {
+fn explain_refusal(mount: &Mount, refusal: UnmountRefusal, policy: CommitPolicy) -> Failure {
     match refusal {
         UnmountRefusal::Busy(users) => busy_failure(mount, &users),
         UnmountRefusal::Covered(by) => {
@@ -168,21 +171,26 @@ fn explain_refusal(mount: &Mount, refusal: UnmountRefusal) -> Failure {
                 Note::hint("unmount that first").run(format!("umount {other}")),
             )
         }
-        UnmountRefusal::Strict(why) => commit_refusal(mount, why.into_message(Level::Error)),
+        UnmountRefusal::Strict(why) => {
+            commit_refusal(mount, why.into_message(Level::Error), policy)
+        }
         UnmountRefusal::Failed(reason) => unmount_failure(mount, &reason),
     }
 }
 
 /// Returns the failure for a commit that the daemon refuses in advance, for example because of
-/// an unsafe edit under `--strict`. A plain `umount` cannot be refused, and keeps the edits in the
-/// journal.
-fn commit_refusal(mount: &Mount, why: Message) -> Failure {
+/// an unsafe edit under `--strict`.
+///
+/// A plain `umount` keeps the edits in the journal only if the mount's own options refuse them. It
+/// knows nothing of this command's `policy`.
+fn commit_refusal(mount: &Mount, why: Message, policy: CommitPolicy) -> Failure {
+    let keep = Note::hint("to keep the edits in the journal").run(unmount_command(&mount.point));
     let discard = CommandLine::new("umount").flag("--discard").path(&mount.point);
-    Failure::of(format!("NOT UNMOUNTED: {}", why.text)).with_all(why.notes).with_all([
-        Note::fact(format!("{} stays mounted", mount.point.maybe_quote())),
-        Note::hint("to keep the edits in the journal").run(unmount_command(&mount.point)),
-        Note::hint("to drop them").run(discard),
-    ])
+    Failure::of(format!("NOT UNMOUNTED: {}", why.text))
+        .with_all(why.notes)
+        .with(Note::fact(format!("{} stays mounted", mount.point.maybe_quote())))
+        .with_all((!policy.strict).then_some(keep))
+        .with(Note::hint("to drop the edits").run(discard))
 }
 
 /// Returns the command that waits until the daemon of `mount` has released the database.
