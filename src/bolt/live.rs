@@ -33,7 +33,7 @@ use std::time::{Duration, Instant};
 use super::error::{Error, OpenError};
 use super::file::Disk;
 use super::meta::{Meta, other_slot};
-pub use selection::{Below, Selection, Step};
+pub use selection::{Below, KeyRange, Selection, Step};
 pub use source::{LiveFile, RawMetas, Source};
 use walk::{Round, Walk, unwritable};
 

@@ -77,6 +77,26 @@ pub fn expand(word: &str, args: &[OsString], operands: &[usize]) -> Option<Vec<O
     }
 }
 
+/// Like [`expand`], for the aliases that only read a database. The result may have options that its
+/// command lacks.
+pub fn expand_reading(word: &str, args: &[OsString], operands: &[usize]) -> Option<Vec<OsString>> {
+    let (&database, rest) = operands.split_first()?;
+    let command: &[&str] = match (word, rest.len()) {
+        ("tree", _) => &["ls", "-R"],
+        ("du" | "info", _) => &["stats"],
+        ("buckets", _) | ("keys", 1..) => &["ls", "--as-bbolt"],
+        ("get", 1) => &["cat"],
+        ("get", 2..) => &["cat", "--as-bbolt"],
+        _ => return None,
+    };
+    let line = command.iter().map(OsString::from).chain(args.iter().cloned());
+    is_database(Path::new(&args[database])).then(|| line.collect())
+}
+
+/// The commands that a release has taken for the name of a database. A database of such a name is
+/// still mounted.
+pub const FORMER_FILE_NAMES: [&str; 2] = ["create", "mkdir"];
+
 // Words that users type for a boltfs command, and the command line that does what they ask for.
 //
 // A line is suggested only if the user's operands fill all of it, so that it runs as printed.
@@ -107,22 +127,19 @@ const fn guess(
     Guess { words, operands, purpose, line, command }
 }
 
-const LIST: &str = "list dir keys buckets";
-const READ: &str = "get read show print";
+const LIST: &str = "list dir";
+const READ: &str = "read show print";
 const WRITE: &str = "set write";
 const REMOVE: &str = "del delete remove";
 const UNDO: &str = "revert rollback";
 const COPY: &str =
     r#"boltfs --raw {DB} -- sh -c 'cd "$BOLTFS_MOUNT" && cp -a "./$0" "./$1"' {FROM} {TO}"#;
-const MKDIR: &str = r#"boltfs {DB} -- sh -c 'mkdir -p "$BOLTFS_MOUNT/$0"' {BUCKET}"#;
 
 /// All forms. The first one that fits is suggested.
 #[rustfmt::skip]
 pub const GUESSES: &[Guess] = &[
     guess(LIST, "DB", "list the buckets", "boltfs ls {DB}", "ls"),
     guess(LIST, "DB BUCKET", "list the bucket", "boltfs ls {DB} {BUCKET}", "ls"),
-    guess("tree", "DB", "list all keys", "boltfs ls -R {DB}", "ls"),
-    guess("tree", "DB BUCKET", "list all keys", "boltfs ls -R {DB} {BUCKET}", "ls"),
     guess(READ, "DB PATH", "read the key", "boltfs cat {DB} {PATH}", "cat"),
     guess(READ, "DB BUCKET KEY", "read the key", "boltfs cat {DB} {BUCKET}/{KEY}", "cat"),
     guess(READ, "DB PATH OTHER", "read the keys", "boltfs cat {DB} {PATH} {OTHER}", "cat"),
@@ -130,7 +147,7 @@ pub const GUESSES: &[Guess] = &[
     guess("search", "DB WORD", "search the values", "boltfs grep {DB} {WORD}", "grep"),
     guess("search", "WORD DB", "search the values", "boltfs grep {DB} {WORD}", "grep"),
     guess("find", "DB WORD", "search the paths", "boltfs ls -R {DB} | grep -F -e {WORD}", "ls"),
-    guess("info stat pages du", "DB", "show the space usage", "boltfs stats {DB}", "stats"),
+    guess("stat pages", "DB", "show the space usage", "boltfs stats {DB}", "stats"),
     guess("pending info stat", "EDITED", "list the edits", "boltfs status {EDITED}", "status"),
     guess("compare", "DB FILE", "compare the databases", "boltfs diff {DB} {FILE}", "diff"),
     guess(WRITE, "DB PATH VALUE", "store the value",
@@ -145,14 +162,11 @@ pub const GUESSES: &[Guess] = &[
     guess(REMOVE, "DB BUCKET", "remove the bucket and its keys", "boltfs rm -r {DB} {BUCKET}",
         "rm"),
     guess("rename move", "DB FROM TO", "rename it", "boltfs mv {DB} {FROM} {TO}", "mv"),
-    guess("mkdir", "DB BUCKET", "create the bucket", MKDIR, "put"),
     guess("copy cp backup", "DB NEW", "copy the database", "boltfs snapshot {DB} {NEW}",
         "snapshot"),
     guess("copy cp", "DB FROM TO", "copy it", COPY, "snapshot"),
-    guess("create init", "NEW", "create an empty database", "boltfs --create {NEW} -- true",
-        "load"),
-    guess("create init", "NEW EMPTY", "create and mount it", "boltfs --create {NEW} {EMPTY}",
-        "load"),
+    guess("init", "NEW", "create an empty database", "boltfs create {NEW}", "create"),
+    guess("init", "NEW EMPTY", "create and mount it", "boltfs --create {NEW} {EMPTY}", "create"),
     guess("import", "DB LINES", "load the lines", "boltfs load {DB} {LINES}", "load"),
     guess("import", "NEW LINES", "load the lines", "boltfs load {NEW} {LINES}", "load"),
     guess("import save", "EXPORT", "commit the edits", "boltfs apply {EXPORT}", "umount"),
@@ -182,6 +196,11 @@ pub const ONLY_HELP: &[(&str, &str)] = &[
     ("restore", "etcd restore"),
     ("undelete", "etcd undelete"),
     ("touch", "put"),
+    ("tree", "ls"),
+    ("buckets", "ls"),
+    ("keys", "ls"),
+    ("get", "cat"),
+    ("du", "stats"),
     ("sh", ""),
     ("shell", ""),
 ];

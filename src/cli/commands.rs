@@ -2,10 +2,12 @@
 
 mod apply;
 pub mod args;
+mod bbolt;
 mod cat;
 mod check;
 mod commit;
 mod compact;
+mod create;
 mod diff;
 mod discard;
 mod dump;
@@ -15,6 +17,7 @@ mod grep;
 mod journal;
 mod load;
 mod ls;
+mod mkdir;
 #[cfg(mounts)]
 pub mod mounted;
 mod mv;
@@ -55,6 +58,8 @@ table::commands!(Command {
         Put(put::PutArgs),
         Mv(mv::MvArgs),
         Rm(rm::RmArgs),
+        Mkdir(mkdir::MkdirArgs),
+        Create(create::CreateArgs),
         Sequence(sequence::SequenceArgs),
         Load(load::LoadArgs),
         Export(export::ExportArgs),

@@ -48,6 +48,9 @@ const ETCD: Section = (
      encryption-config wal-dir include-uncommitted keep-later ignore-wal",
 );
 
+/// The heading of the options that select a range of keys.
+pub const RANGE_HEADING: &str = "Range options";
+
 /// The name of a command and its one-line description.
 struct Entry {
     name: String,
@@ -127,6 +130,8 @@ fn under_headings<'a>(
     for &(heading, names) in sections {
         for name in names.split(' ') {
             let arg = command.get_arguments().find(|arg| arg.get_long() == Some(name));
+            // The `--from` of `ls` has a heading of its own, and another meaning.
+            let arg = arg.filter(|arg| arg.get_help_heading() != Some(RANGE_HEADING));
             if let Some(id) = arg.map(|arg| arg.get_id().clone()) {
                 // clap orders the headings by their first argument, and this moves one to the end.
                 command = command.mut_arg(id, |arg| arg.help_heading(heading));

@@ -45,6 +45,11 @@ pub fn interpret(args: &[OsString], boltfs: &Command) -> Meaning {
     let Some((word, rest)) = rest.split_first() else {
         return Meaning::Run(args.to_owned());
     };
+    if aliases::FORMER_FILE_NAMES.iter().any(|name| word == name)
+        && (is_certainly_database(Path::new(word)) || args.iter().any(|arg| arg == "--create"))
+    {
+        return Meaning::Run([before, &[Path::new(".").join(word).into()], rest].concat());
+    }
     if let Some(command) = boltfs.find_subcommand(word) {
         if !before.is_empty() {
             // After options, the word may be a database that is named like a command.
@@ -59,6 +64,7 @@ pub fn interpret(args: &[OsString], boltfs: &Command) -> Meaning {
             return Meaning::Run(vec![word.clone(), "--help".into()]);
         }
         return detect_joined_path(command, rest)
+            .or_else(|| detect_missing_output(command, rest))
             .or_else(|| describe_as_get(command, rest))
             .or_else(|| detect_etcd_guess(command, rest, boltfs))
             .unwrap_or_else(|| Meaning::Run([std::slice::from_ref(word), rest].concat()));
@@ -120,6 +126,24 @@ fn detect_missing_operand(args: &[OsString], operands: &[usize]) -> Option<Meani
     })
 }
 
+/// Detects `boltfs compact DB`, which needs an output or `--in-place`.
+fn detect_missing_output(command: &Command, rest: &[OsString]) -> Option<Meaning> {
+    let is_complete =
+        |arg: &OsString| ["--in-place", "--", "-h", "--help"].iter().any(|a| arg == a);
+    let has_one_operand = operand_indices(rest, command).len() == 1;
+    if command.get_name() != "compact" || !has_one_operand || rest.iter().any(is_complete) {
+        return None;
+    }
+    let line = |last: &str| [&["compact".into()], rest, &[last.into()]].concat();
+    let forms = [("to write a smaller copy", "smaller.db"), ("to shrink the file", "--in-place")];
+    let hints: Vec<_> = forms
+        .into_iter()
+        .filter(|(_, last)| is_accepted(&line(last)))
+        .map(|(purpose, last)| Note::hint(purpose).run(CommandLine::of_args(line(last))))
+        .collect();
+    (!hints.is_empty()).then(|| mistake("compact needs a new file, or --in-place", hints))
+}
+
 /// Returns true if `args` have `-h` and no operand.
 fn asks_for_help(command: &Command, args: &[OsString]) -> bool {
     args.iter().any(|arg| arg == "-h") && operand_indices(args, command).is_empty()
@@ -128,7 +152,7 @@ fn asks_for_help(command: &Command, args: &[OsString]) -> bool {
 /// Detects `boltfs cat DB/KEY`, with a slash instead of a space.
 fn detect_joined_path(command: &Command, rest: &[OsString]) -> Option<Meaning> {
     let name = command.get_name();
-    if !["ls", "cat", "put", "mv", "rm"].contains(&name) {
+    if !["ls", "cat", "put", "mv", "rm", "mkdir"].contains(&name) {
         return None;
     }
     let operands = operand_indices(rest, command);
@@ -348,7 +372,7 @@ fn short_option(letter: char, command: &Command) -> Option<&Arg> {
 }
 
 fn takes_value(arg: &Arg) -> bool {
-    arg.get_action().takes_values()
+    arg.get_action().takes_values() && !arg.is_require_equals_set()
 }
 
 /// Moves options from before a command to after its name, if the command has them.
@@ -426,6 +450,10 @@ fn interpret_unknown_word(
     let other_args = [before, rest].concat();
     let operands = operand_indices(&other_args, boltfs);
     if let Some(args) = aliases::expand(word, &other_args, &operands) {
+        return Some(interpret(&args, boltfs));
+    }
+    let reading = aliases::expand_reading(word, &other_args, &operands);
+    if let Some(args) = reading.filter(|args| is_accepted(args)) {
         return Some(interpret(&args, boltfs));
     }
     if word == "edit" {

@@ -31,6 +31,8 @@ pub enum FailureKind {
     AfterCommit,
     /// A commit was refused before it began, as by `--strict`.
     Refused,
+    /// An archive is intact, and holds no database.
+    NoDatabaseInArchive,
     /// Any other cause.
     Other,
 }
@@ -47,6 +49,7 @@ impl FailureKind {
             FailureKind::DiskFull
             | FailureKind::AfterCommit
             | FailureKind::Refused
+            | FailureKind::NoDatabaseInArchive
             | FailureKind::Other => "other",
         }
     }

@@ -5,6 +5,7 @@
 //! 2. `create` bulk-loads a new database from the spool, or `fill` stages the spool in an
 //!    existing one.
 
+mod etcd_keys;
 pub mod input;
 pub mod spool;
 
@@ -101,6 +102,8 @@ impl Load {
     }
 
     fn create(&self, spool: &Spool) -> Result<Loaded> {
+        etcd_keys::refuse_any(spool)?;
+        etcd_keys::warn_of_raw_bucket(spool);
         if self.destination.output().is_some() || self.destination.backup().is_some() {
             let shown = self.database.maybe_quote();
             return Err(Failure::new(
@@ -222,10 +225,16 @@ impl<E: Into<vfs::Error>> From<E> for Refusal {
 /// # Errors
 /// A line has a key where the database has a bucket, or the reverse; or the database is damaged
 /// there. Without `force`, also if a line would write an MVCC record of etcd.
-pub fn stage(opened: &OpenedStore, spool: Spool, force: bool) -> Result<Vec<Note>> {
+pub fn stage(opened: &OpenedStore, mut spool: Spool, force: bool) -> Result<Vec<Note>> {
     let store = &opened.store;
     let vfs = store.vfs();
     store.set_edited_by_load();
+    if vfs.program().is_some() {
+        etcd_keys::stage(store, &mut spool)?;
+    } else {
+        etcd_keys::refuse_any(&spool)?;
+        etcd_keys::warn_of_raw_bucket(&spool);
+    }
     // The commit does not validate streamed keys. So every key is staged if boltfs knows the
     // application, or if the input has an ID above the sequence of its bucket.
     let streams_new_buckets = vfs.program().is_none() && spool.summary.low_sequence.is_none();
@@ -360,6 +369,9 @@ impl<'a> Stager<'a> {
         };
         let base = match (record.kind, old) {
             (_, None) if level.ino.is_root() && self.is_key_tree(key) => {
+                if key == program::TREE.as_bytes() && record.kind != SpoolKind::Value {
+                    return Ok(None);
+                }
                 return Err(Refusal::Conflict("is a view of etcd's keys, not a bucket"));
             }
             (SpoolKind::Value, Some(old)) if old.is_bucket() => {

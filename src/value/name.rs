@@ -222,6 +222,19 @@ impl NameStyle {
         }
     }
 
+    /// Like [`encode_into`](Self::encode_into), but never shortens the name. Only a file name has a
+    /// limit.
+    pub fn encode_whole_into(self, out: &mut Vec<u8>, key: &[u8], parent: Parent) {
+        if !self.is_cut(key) {
+            self.encode_into(out, key, parent);
+        } else if self.is_hex(key) {
+            out.extend_from_slice(HEX_PREFIX);
+            hex::encode_into(out, key);
+        } else {
+            push_escaped(out, key, text::escaped_head(key), usize::MAX);
+        }
+    }
+
     /// Returns the key that `name` stands for in `parent`.
     ///
     /// Success guarantees that [`encode`](Self::encode) gives the key exactly this name. For a
@@ -249,6 +262,12 @@ impl NameStyle {
     pub fn is_derived(self, key: &[u8]) -> bool {
         derived_name(key, Parent::Other, self).is_some()
     }
+}
+
+/// Returns true if `name` is the shortened name of a long key, with or without a suffix.
+#[inline]
+pub fn is_shortened(name: &[u8]) -> bool {
+    name.len() >= MIN_TEXT_CUT + HASH_LEN && name.windows(2).any(|two| two == b"%~")
 }
 
 /// [`NameStyle::encode`] with the default style.

@@ -28,6 +28,7 @@ pub const TABLE: &[(&str, &str)] = &[
     ("put", "boltfs put db notes/new /dev/null --output out"),
     ("mv", "boltfs mv db notes/k notes/l"),
     ("rm", "boltfs rm db notes/k --dry-run"),
+    ("mkdir", "boltfs mkdir db notes/new"),
     ("sequence", "boltfs sequence db notes"),
     ("load", r#"echo '{"path":"notes/l","text":""}' | boltfs load db"#),
     ("export", "boltfs export db out notes"),
@@ -54,12 +55,13 @@ pub const TABLE: &[(&str, &str)] = &[
 ];
 
 /// The commands that open no database, and `check`, whose report has every finding.
-const WITHOUT_ROW: [&str; 12] = [
+const WITHOUT_ROW: [&str; 13] = [
     "check",
     "commit",
     "discard",
     "etcd decode",
     "etcd encode",
+    "create",
     "generate",
     "journal",
     "key",

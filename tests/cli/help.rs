@@ -137,7 +137,8 @@ fn the_options_for_etcd_come_last_and_only_in_the_long_help() {
         let has_no_short_help = command == "ls" || command == "grep";
         let short = if has_no_short_help { Vec::new() } else { option_sections(&command, "-h") };
         for (heading, lines) in long.iter().chain(&short) {
-            assert!(!lines.iter().any(is_for_etcd), "{command}, {heading}: {lines:?}");
+            let is_range = heading == "Range options";
+            assert!(is_range || !lines.iter().any(is_for_etcd), "{command}, {heading}: {lines:?}");
             assert!(lines.len() <= 12, "{command}, {heading}: {lines:?}");
         }
     }

@@ -33,9 +33,10 @@ const READERS: [(&str, &str); 18] = [
 ];
 
 /// The commands that write a database or a data directory, or open none, and `snapshot` itself.
-const OTHERS: [&str; 23] = [
+const OTHERS: [&str; 25] = [
     "apply",
     "commit",
+    "create",
     "discard",
     "etcd compact",
     "etcd decode",
@@ -46,6 +47,7 @@ const OTHERS: [&str; 23] = [
     "journal",
     "key",
     "load",
+    "mkdir",
     "mv",
     "name",
     "put",

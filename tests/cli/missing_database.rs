@@ -22,6 +22,7 @@ const TABLE: &[(&str, &str)] = &[
     ("put", "$db b/k /dev/null"),
     ("mv", "$db b/k b/l"),
     ("rm", "$db b/k"),
+    ("mkdir", "$db new"),
     ("sequence", "$db b"),
     ("export", "$db out"),
     ("apply", "$db"),
@@ -49,8 +50,8 @@ const TABLE: &[(&str, &str)] = &[
     ("etcd encode", "$db"),
 ];
 
-/// The commands that open no file, and `load`, which creates a missing database.
-const WITHOUT_ROW: [&str; 5] = ["generate", "key", "load", "name", "value"];
+/// The commands that open no file, and those that create a missing database.
+const WITHOUT_ROW: [&str; 6] = ["create", "generate", "key", "load", "name", "value"];
 
 #[test]
 fn each_command_has_a_row() {

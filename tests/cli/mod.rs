@@ -28,10 +28,12 @@ mod owners;
 mod paths;
 mod pipes;
 mod printer;
+mod ranges;
 #[path = "../released/program.rs"]
 mod released;
 #[cfg(feature = "mount")]
 mod scripts;
+mod selection;
 #[cfg(feature = "mount")]
 mod suggestions;
 #[cfg(feature = "mount")]

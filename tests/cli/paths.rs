@@ -17,6 +17,7 @@ const COMMANDS: &[(&str, &str)] = &[
     ("mv", r#"boltfs mv db "$K" other/k; test "$(boltfs cat db other/k)" = secret"#),
     ("mv", r#"boltfs mv db other/k "$K"; not boltfs grep db secret"#),
     ("rm", r#"boltfs rm db "$K"; not boltfs grep db secret"#),
+    ("mkdir", r#"boltfs mkdir db "${B}new"; boltfs ls db "$B" | grep /new/"#),
     ("sequence", r#"test "$(boltfs sequence db "$B")" = 7"#),
     ("export", r#"rm -rf files; boltfs export db files "$B"; cat files/*/* | grep secret"#),
     ("redact", r#"rm -f out; boltfs redact db out "$K"; not boltfs grep out secret"#),

@@ -22,8 +22,6 @@ const LINES: &str = r#"echo '{"path":"b/text","text":"new"}' >lines"#;
 const FORMS: &[(&str, &str, &str)] = &[
     ("", "db", "grep -x c/ out"),
     ("", "db c/deep", "grep -x c/deep/k out"),
-    ("", "db", "grep -x c/deep/k out"),
-    ("", "db c", "grep -x c/deep/k out"),
     ("", "db b/text", "grep -x 'some text' out"),
     ("echo found | boltfs put db 'b/a%2F b'", "db b 'a/ b'", "grep -x found out"),
     ("", "db b/text c/deep/k", "grep -x 'some textv' out"),
@@ -42,7 +40,6 @@ const FORMS: &[(&str, &str, &str)] = &[
     ("", "db b/text c/deep/k", "not boltfs cat db b/text; not boltfs cat db c/deep/k"),
     ("", "db c", "not boltfs ls db c; boltfs ls db b"),
     ("", "db b/text b/moved", "not boltfs cat db b/text; boltfs cat db b/moved"),
-    ("", "db 'e/f g'", "boltfs ls db e | grep -x 'e/f g/'"),
     ("", "db other", "boltfs diff db other"),
     ("boltfs sequence db c 7", "db c e", "boltfs cat db e/deep/k; boltfs sequence db e | grep 7"),
     ("", "other", "boltfs check other"),
@@ -146,7 +143,7 @@ fn a_corrected_command_line_runs_as_suggested() {
         ("del -n db b text", is_help),
         ("del db b c", is_help),
         ("del db b/text b/none", is_help),
-        ("get db c/deep k", "grep -x v out"),
+        ("read db c/deep k", "grep -x v out"),
         ("mnt", is_help),
     ] {
         run_suggestion("", args, check);

@@ -62,6 +62,15 @@ pub struct Bulk {
     pub seed: i64,
 }
 
+/// Consecutive keys of a bucket. Both bounds are inclusive.
+#[derive(Clone, Debug)]
+pub struct Range {
+    pub from: Option<Vec<u8>>,
+    pub to: Option<Vec<u8>>,
+    pub reverse: bool,
+    pub limit: Option<usize>,
+}
+
 /// The reason why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
@@ -225,6 +234,24 @@ impl Oracle {
         let response = self.request(request)?;
         let time = response["update_ns"].as_u64();
         Ok(Duration::from_nanos(time.expect("the oracle reports the duration")))
+    }
+
+    /// Returns the keys that bbolt's `Cursor` finds in `range` of the top-level `bucket`.
+    pub fn range(
+        &self,
+        file: &Path,
+        bucket: &[u8],
+        range: &Range,
+    ) -> Result<Vec<Vec<u8>>, Failure> {
+        let [from, to] = [&range.from, &range.to].map(|key| key.as_deref().map(to_hex));
+        let range = json!({
+            "bucket": to_hex(bucket), "from": from, "to": to,
+            "reverse": range.reverse, "limit": range.limit,
+        });
+        let response =
+            self.request(json!({"op": "range", "file": path_text(file), "range": range}))?;
+        let keys = response["keys"].as_array().expect("the oracle lists keys");
+        Ok(keys.iter().map(|key| from_hex(key.as_str().expect("a key in hex"))).collect())
     }
 
     /// Lists all pages. Overflow pages are part of their first page, unless they are free.

@@ -16,6 +16,9 @@ transcripts! {
     a_stopped_cluster_is_edited: "Edit a stopped cluster",
     #[test]
     #[ignore = "slow: scripts/test --all"]
+    keys_that_are_not_file_paths: "Keys that are not file paths",
+    #[test]
+    #[ignore = "slow: scripts/test --all"]
     a_restore_stops_at_a_revision: "Restore options",
     #[test]
     an_obstacle_to_an_upgrade: "Releases and upgrades",

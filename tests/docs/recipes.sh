@@ -21,7 +21,7 @@ a_failure_keeps_the_old_backups() {
         chmod +x "$scratch/failing/boltfs"
         rm -f backups/db-2*
         not run_as_cron PATH="$scratch/failing:/usr/bin:/bin"
-        [[ -e backups/db-old ]]
+        [[ $(echo backups/db-*) == backups/db-old ]]
     done
     rm -f backups/db-2*
     run_as_cron

@@ -3,6 +3,7 @@
 mod archives;
 mod broken_backups;
 mod get_objects;
+mod literal_keys;
 mod live_snapshot;
 mod lost_root_password;
 mod queries;

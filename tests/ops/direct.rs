@@ -22,8 +22,11 @@ fn ls_and_cat_show_what_a_mount_shows() {
              list() {
                  find mnt -mindepth 1 -type d -printf "$1%P/\n" -o -printf "$2%P\n" | sort
              }
-             boltfs ls -R db | sort | cmp - <(list '' '')
-             boltfs ls -lR db | sort | cmp - <(list '           -  ' '%12s  ')
+             # Only a mount shortens a name, to at least 234 bytes and a hash.
+             starts() { LC_ALL=C sed -E 's,([^/]{200})[^/]*,\1,g' | sort; }
+             boltfs ls -R db | starts | cmp - <(list '' '' | starts)
+             boltfs ls -lR db | starts | cmp - <(list '           -  ' '%12s  ' | starts)
+             boltfs ls -R db | not grep %~
              [ $(list '' '' | wc -l) -gt 5 ]
              list '' '' | grep -v '/$' | sed -n 1,200p | while IFS= read -r key; do
                  boltfs cat -- db "$key" | cmp - "mnt/$key"

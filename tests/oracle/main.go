@@ -56,6 +56,7 @@ type request struct {
 	Script    [][]edit   `json:"script"`    // edit, bench-commit: transactions
 	Bulk      *bulk      `json:"bulk"`      // create
 	Benchmark *benchmark `json:"benchmark"` // bench-update
+	Range     *keyRange  `json:"range"`     // range
 	Options   options    `json:"options"`
 }
 
@@ -180,6 +181,8 @@ func handle(req request) (a answer) {
 		result, err = dump(req)
 	case "check":
 		result, err = check(req)
+	case "range":
+		result, err = listRange(req)
 	case "pages":
 		result, err = pages(req)
 	case "stats":

@@ -74,6 +74,50 @@ func openIfBucket(open func([]byte) *bolt.Bucket, k, v []byte) *bolt.Bucket {
 	return open(k)
 }
 
+// keyRange selects keys of a top-level bucket. Keys are in hex, and an empty bound is none.
+type keyRange struct {
+	Bucket  string `json:"bucket"`
+	From    string `json:"from"`
+	To      string `json:"to"` // inclusive
+	Reverse bool   `json:"reverse"`
+	Limit   *int   `json:"limit"`
+}
+
+// listRange seeks to one end of the range, and walks to the other.
+func listRange(req request) (interface{}, error) {
+	db, err := openExisting(req.File, req.Options.bolt(true))
+	if err != nil {
+		return nil, err
+	}
+	defer db.Close()
+	r := req.Range
+	name, _ := hex.DecodeString(r.Bucket)
+	from, _ := hex.DecodeString(r.From)
+	to, _ := hex.DecodeString(r.To)
+	keys := []string{}
+	err = db.View(func(tx *bolt.Tx) error {
+		c := tx.Bucket(name).Cursor()
+		k, _ := c.Seek(from)
+		step := c.Next
+		if r.Reverse {
+			step = c.Prev
+			if k, _ = c.Seek(to); k == nil || len(to) == 0 {
+				k, _ = c.Last()
+			} else if !bytes.Equal(k, to) {
+				k, _ = c.Prev()
+			}
+		}
+		for ; k != nil && (r.Limit == nil || len(keys) < *r.Limit); k, _ = step() {
+			if bytes.Compare(k, from) < 0 || (len(to) > 0 && bytes.Compare(k, to) > 0) {
+				break
+			}
+			keys = append(keys, hex.EncodeToString(k))
+		}
+		return nil
+	})
+	return map[string][]string{"keys": keys}, err
+}
+
 // verdict of bbolt on a file.
 type verdict struct {
 	// What Tx.Check reports, and then what our walk finds that bbolt 1.3.6's check does not look at.

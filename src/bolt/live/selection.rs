@@ -1,6 +1,7 @@
 //! The part of a database that a copy must have, and the pages that lead to it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use crate::bolt::bucket::BucketRef;
 use crate::bolt::page::Page;
@@ -26,6 +27,43 @@ pub enum Below {
     Everything,
 }
 
+/// Consecutive entries of a bucket.
+#[derive(Debug, Clone, Default)]
+pub struct KeyRange {
+    /// The lowest key, which need not exist.
+    pub from: Option<Vec<u8>>,
+    /// The highest key, which need not exist.
+    pub to: Option<Vec<u8>>,
+    /// The entries are read in descending order.
+    pub is_reversed: bool,
+    /// The most entries that are read.
+    pub limit: Option<usize>,
+}
+
+impl KeyRange {
+    /// Returns true if `key` is within the bounds.
+    pub fn contains(&self, key: &[u8]) -> bool {
+        self.from.as_deref().is_none_or(|from| from <= key)
+            && self.to.as_deref().is_none_or(|to| key <= to)
+    }
+
+    /// Returns the children of `branch` that a cursor can enter.
+    ///
+    /// Each child has at least one key. The first one may have none in the range, and the cursor
+    /// reads one key past the end.
+    fn children(&self, branch: &Page<'_>) -> Range<usize> {
+        let child_for = |key: &Option<Vec<u8>>| branch.child_for(key.as_ref()?).ok();
+        let start = child_for(&self.from).unwrap_or(0);
+        let end = child_for(&self.to).map_or(branch.count(), |last| last + 1);
+        let most = self.limit.map_or(usize::MAX, |limit| limit.saturating_add(1));
+        if self.is_reversed {
+            start.saturating_sub(1).max(end.saturating_sub(most)).min(end.saturating_sub(2))..end
+        } else {
+            start..(end + 1).min(start.saturating_add(most)).max(start + 2).min(branch.count())
+        }
+    }
+}
+
 /// A set of paths, as a tree of scopes.
 #[derive(Debug, Clone)]
 pub struct Selection {
@@ -40,6 +78,7 @@ struct Scope {
     /// For each key, the index of the scope of the bucket that it may be.
     keys: BTreeMap<Vec<u8>, u32>,
     prefixes: BTreeSet<Vec<u8>>,
+    ranges: Vec<KeyRange>,
 }
 
 /// The part that is selected of the subtree at a page.
@@ -71,6 +110,21 @@ impl Selection {
 
     /// Adds the keys at `path`, and the part `below` those that are buckets.
     pub fn add(&mut self, path: &[Step], below: Below) {
+        for scope in self.add_path(path) {
+            let scope = &mut self.scopes[scope as usize];
+            scope.below = scope.below.max(below);
+        }
+    }
+
+    /// Adds the keys at `path`, and the entries in `range` of those that are buckets.
+    pub fn add_range(&mut self, path: &[Step], range: &KeyRange) {
+        for scope in self.add_path(path) {
+            self.scopes[scope as usize].ranges.push(range.clone());
+        }
+    }
+
+    /// Adds the keys at `path`, and returns the indexes of their scopes.
+    fn add_path(&mut self, path: &[Step]) -> Vec<u32> {
         let mut parents = vec![0];
         for step in path {
             // One new scope serves all keys of a step, so their number does not multiply.
@@ -91,10 +145,7 @@ impl Selection {
             children.dedup();
             parents = children;
         }
-        for parent in parents {
-            let scope = &mut self.scopes[parent as usize];
-            scope.below = scope.below.max(below);
-        }
+        parents
     }
 
     pub(super) fn root(&self) -> Part {
@@ -147,6 +198,9 @@ impl Selection {
         };
         let mut parts = vec![None; branch.count()];
         for index in scope.keys.keys().filter_map(|key| branch.child_for(key).ok()) {
+            parts[index] = Some(part);
+        }
+        for index in scope.ranges.iter().flat_map(|range| range.children(branch)) {
             parts[index] = Some(part);
         }
         for prefix in &scope.prefixes {

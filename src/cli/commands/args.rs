@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::num::ParseIntError;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
@@ -11,13 +11,17 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use crate::bolt::live::{Below, Selection};
 use crate::cli::exit::reported;
 use crate::cli::programs::open_store;
+use crate::etcd::directory::database_in;
 use crate::etcd::open::{self, SnapshotRead};
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::request::CommitPolicy;
 use crate::fs::overlay::{Values, ViewOptions};
 use crate::fs::program::wal::WalOptions;
 use crate::fs::store::Store;
-use crate::host::failure::Result;
+use crate::host::failure::{Failure, FailureKind, Result};
+use crate::host::file::lock::EarlyWait;
+use crate::host::terminal::message::Note;
+use crate::host::text::quote::Quotable;
 use crate::ops::direct::commit::edit_and_commit;
 use crate::ops::direct::{DatabaseSource, selection};
 use crate::value::name::NameStyle;
@@ -232,6 +236,32 @@ pub struct LockArgs {
         value_parser = parse_seconds
     )]
     pub wait: Duration,
+}
+
+impl LockArgs {
+    /// Runs `read`, which reads the input of an edit of `database`. That comes before the lock: the
+    /// input may come from a command that holds it.
+    ///
+    /// # Errors
+    /// `read` fails. Without `force`, also if its source may have given up on the lock.
+    pub fn read_input<T>(
+        &self,
+        database: &Path,
+        force: bool,
+        read: impl FnOnce() -> Result<T>,
+    ) -> Result<T> {
+        let wait = EarlyWait::start(&database_in(database).unwrap_or_else(|| database.to_owned()));
+        let input = read()?;
+        let Some(pid) = wait.outlasting_holder(self.wait).filter(|_| !force) else {
+            return Ok(input);
+        };
+        let what = format!("{} is in use by pid {pid}", database.maybe_quote());
+        Err(Failure::of(what)
+            .with_kind(FailureKind::InUse)
+            .with(Note::fact("it had the lock all the time, so the input may be incomplete"))
+            .with(Note::fact("nothing was changed"))
+            .with(Note::hint("run the whole pipeline again later, or add --force to wait")))
+    }
 }
 
 /// Returns the destination of a commit for `--output`, `--backup` and `--dry-run`.

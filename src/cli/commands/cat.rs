@@ -7,6 +7,7 @@ use std::ops::ControlFlow;
 use clap::Args;
 
 use super::args::{RESERVE_HELP, SnapshotFlag, SourceArgs};
+use super::bbolt;
 use crate::bolt::live::Below;
 use crate::cli::exit::{FAILURE, SUCCESS};
 use crate::fs::store::Store;
@@ -19,6 +20,7 @@ use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::printed;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
+use crate::ops::direct::etcd_key::{self, Takes};
 use crate::ops::direct::path::{PathEntry, decoded_root, find_each, root};
 use crate::ops::direct::value::{
     BATCH_BYTES, BATCH_KEYS, EncryptedValues, PIECE_LEN, ValuesHint, for_each_piece, read_value,
@@ -47,6 +49,10 @@ pub struct CatArgs {
     /// names and key bytes
     #[arg(value_name = "PATH", required = true)]
     paths: Vec<OsString>,
+
+    // The alias `get`.
+    #[arg(long, hide = true, conflicts_with_all = ["decoded", "values"])]
+    as_bbolt: bool,
 }
 
 // The options of the commands that read values.
@@ -93,6 +99,10 @@ impl CatArgs {
     /// # Errors
     /// The database cannot be opened, or a write to standard output fails.
     pub fn run(self) -> Result<u8> {
+        if self.as_bbolt {
+            let source = self.read.snapshot.with_force(self.force).source(&self.read.source);
+            return bbolt::print_value(source, &self.paths);
+        }
         let (store, root) = self.read.open(&self.paths, Below::Nothing, self.force)?;
         let mut cat = Cat {
             store: &store,
@@ -108,7 +118,7 @@ impl CatArgs {
             has_heading: false,
         };
         for path in &self.paths {
-            cat.print_matches(root.clone(), path);
+            cat.print_matches(root.clone(), &etcd_key::operand(&store, path, Takes::Keys).path);
         }
         printed(cat.write_result.and_then(|()| cat.out.flush()))?;
         // A pipe gets the ciphertext, as from a mount; a terminal gets nothing.
@@ -261,7 +271,8 @@ impl Cat<'_> {
         }
         let gap = if self.has_heading { "\n" } else { "" };
         self.has_heading = true;
-        if let Err(e) = writeln!(self.out, "{gap}==> {} <==", line(&entry.path)) {
+        let path = entry.clone().with_whole_path(self.vfs).path;
+        if let Err(e) = writeln!(self.out, "{gap}==> {} <==", line(&path)) {
             return Ok(Err(e));
         }
         let mut last_byte = b'\n';

@@ -39,7 +39,8 @@ const ERRORS: u8 = 1;
 ///
 /// Finds damaged and stale pages, and prints the command that repairs or salvages the database,
 /// with its cost in keys. Repeated findings are counted; -v lists each, and the page statistics.
-/// With several files, or any other directory, prints one line for each bbolt file.
+/// With several files, or any other directory, prints one line for each bbolt file, compressed or
+/// not.
 ///
 /// For an etcd data directory, also checks the WAL and the raft snapshots, and predicts whether
 /// etcd starts with the right keys. With several etcd data directories, compares the members of one
@@ -123,18 +124,18 @@ impl CheckArgs {
                 deleted::refuse(path)?;
             }
             let databases = discover::databases(&paths);
+            let none_found =
+                || directory_refusal(path, "no bbolt file was found in it; give a database file");
             if databases.is_empty() {
-                return Err(directory_refusal(
-                    path,
-                    "no bbolt file was found in it; give a database file",
-                ));
+                return Err(none_found());
             }
             // A single directory that holds only etcd data directories falls through, and is
             // refused below with a message that names them.
             let has_only_data_directories =
                 databases.iter().all(|database| matches!(database, Discovered::DataDirectory(_)));
             if paths.len() > 1 || !has_only_data_directories {
-                return several::run(&databases, &options, &keys, self.json);
+                return several::run(&databases, &options, &keys, self.json)?
+                    .ok_or_else(none_found);
             }
         }
         options.covers_wal = open::whole_directory(path, &options).is_some();

@@ -34,8 +34,9 @@ Example: boltfs dump db | boltfs load copy.db"#;
 ///
 /// Reads the output of boltfs dump, or lines with a path and a value in any order, and stores them
 /// in one transaction. Missing buckets are created. In an existing database, other keys are kept
-/// and no sequence is lowered; etcd's MVCC records (bucket key) need --force there. Exit status: 0
-/// done; 1 nothing was written.
+/// and no sequence is lowered; etcd's MVCC records (bucket key) need --force there. The output of
+/// boltfs ls -R --json DB .etcd is stored as new revisions of etcd's keys. Exit status: 0 done; 1
+/// nothing was written.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct LoadArgs {
@@ -65,7 +66,8 @@ impl LoadArgs {
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
         let destination = self.edit.destination();
-        let spool = self.read(destination.output().unwrap_or(&self.database))?;
+        let read = || self.read(destination.output().unwrap_or(&self.database));
+        let spool = self.lock.read_input(&self.database, self.edit.force, read)?;
         let load = Load {
             database: self.database,
             destination,

@@ -11,8 +11,10 @@ use clap::{ArgAction, Args};
 use serde_json::json;
 
 use super::args::{SnapshotArgs, SourceArgs};
-use crate::bolt::live::Below;
+use super::bbolt;
+use crate::bolt::live::{Below, KeyRange};
 use crate::cli::exit::{FAILURE, SUCCESS};
+use crate::cli::help::RANGE_HEADING;
 use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
 use crate::host::failure::{Failure, Result};
@@ -23,9 +25,10 @@ use crate::host::text::size::size;
 use crate::host::text::visible::line;
 use crate::ops::direct::compare::sequence;
 use crate::ops::direct::path::{PathEntry, find, for_each_child, root};
+use crate::ops::direct::range::{for_each_in_range, parse_bound, sort_key};
 use crate::ops::direct::value::read_value;
-use crate::ops::direct::vfs_failure;
 use crate::ops::direct::walk::for_each_name;
+use crate::ops::direct::{selection, vfs_failure};
 use crate::value::editable::{self, Values};
 use crate::value::json::{JsonStyle, Separators, collapse};
 
@@ -73,9 +76,35 @@ pub struct LsArgs {
 
     /// Print one line of JSON for each entry, with its stored value or its sequence
     ///
-    /// With --values all, a binary value that has fields is printed as "shown" instead, for jq.
+    /// With --values all, "shown" has the fields of a value, for jq: beside the text of JSON, and in
+    /// place of a binary value. An etcd key with a lease has "lease". boltfs load reads these lines.
     #[arg(long, conflicts_with = "long")]
     json: bool,
+
+    /// List only keys from KEY on, in byte order; KEY is a name, and need not exist
+    #[arg(long, value_name = "KEY", allow_hyphen_values = true, conflicts_with = "recursive")]
+    #[arg(help_heading = RANGE_HEADING)]
+    from: Option<OsString>,
+
+    /// List only keys up to and including KEY
+    #[arg(long, value_name = "KEY", allow_hyphen_values = true, conflicts_with = "recursive")]
+    #[arg(help_heading = RANGE_HEADING)]
+    to: Option<OsString>,
+
+    /// List in descending order
+    #[arg(long, conflicts_with = "recursive")]
+    #[arg(help_heading = RANGE_HEADING)]
+    reverse: bool,
+
+    /// Stop after N entries
+    #[arg(long, value_name = "N")]
+    #[arg(help_heading = RANGE_HEADING)]
+    limit: Option<usize>,
+
+    // The aliases `buckets` and `keys`.
+    #[arg(long, hide = true)]
+    #[arg(conflicts_with_all = ["directory", "long", "recursive", "json", "from", "to", "reverse", "limit"])]
+    as_bbolt: bool,
 }
 
 impl LsArgs {
@@ -85,12 +114,21 @@ impl LsArgs {
     /// # Errors
     /// The database cannot be opened, or a write to standard output fails.
     pub fn run(self) -> Result<u8> {
+        if self.as_bbolt {
+            return bbolt::print_keys(&self.snapshot.source(&self.source), &self.paths);
+        }
+        let range = self.range()?;
         let below = match (self.directory, self.recursive) {
             (true, _) => Below::Nothing,
             (false, false) => Below::Entries,
             (false, true) => Below::Everything,
         };
         let mut source = self.snapshot.source_of(&self.source, &self.paths, below);
+        if let Some(range) = &range
+            && let Some(selection) = source.snapshot.as_mut().filter(|_| !self.directory)
+        {
+            *selection = selection::of_ranges(&self.paths, source.view.names, range);
+        }
         // JSON output is made from the stored bytes.
         source.view.raw |= self.json;
         let store = source.open_to_read()?;
@@ -98,6 +136,8 @@ impl LsArgs {
         let mut list = List {
             args: &self,
             vfs: &vfs,
+            range: range.as_ref(),
+            remaining: self.limit.unwrap_or(usize::MAX),
             out: queued_stdout(if self.json { Backlog::Values } else { Backlog::Paths }),
             is_terminal: io::stdout().is_terminal(),
             colours: wants_colours(),
@@ -118,18 +158,38 @@ impl LsArgs {
         if self.paths.is_empty() {
             selected.push(root(&store)?);
         }
+        if self.reverse {
+            selected.reverse();
+        }
         for entry in selected {
-            list.print_tree(&store, entry, &mut report);
+            list.print_tree(&store, entry.with_whole_path(&vfs), &mut report);
         }
         let List { write_result, mut out, .. } = list;
         printed(write_result.and_then(|()| out.flush()))?;
         Ok(status)
+    }
+
+    /// Returns the range that is listed of each bucket, unless it is listed from its start.
+    fn range(&self) -> Result<Option<KeyRange>> {
+        let bound = |typed: &Option<OsString>| {
+            typed.as_ref().map(|typed| parse_bound(typed, &self.paths)).transpose()
+        };
+        let (from, to) = (bound(&self.from)?, bound(&self.to)?);
+        if from.as_ref().zip(to.as_ref()).is_some_and(|(from, to)| from > to) {
+            log::warn!("no key is in the range: --from is the lower bound, also with --reverse");
+        }
+        let has_limit = self.limit.is_some() && !self.recursive;
+        let is_given = from.is_some() || to.is_some() || self.reverse || has_limit;
+        Ok(is_given.then_some(KeyRange { from, to, is_reversed: self.reverse, limit: self.limit }))
     }
 }
 
 struct List<'a> {
     args: &'a LsArgs,
     vfs: &'a Vfs,
+    range: Option<&'a KeyRange>,
+    /// The number of entries that `--limit` still allows.
+    remaining: usize,
     out: BufWriter<QueuedStdout>,
     is_terminal: bool,
     colours: bool,
@@ -141,15 +201,23 @@ impl List<'_> {
     /// Prints a key, or the contents of a bucket.
     fn print_tree(&mut self, store: &Store, entry: PathEntry, report: &mut dyn FnMut(Failure)) {
         if !entry.is_bucket() || self.args.directory {
-            self.print_entry(&entry);
+            let is_in_range = |range: &KeyRange| range.contains(&sort_key(self.vfs, &entry));
+            if self.flow().is_continue() && self.range.is_none_or(is_in_range) {
+                self.print_entry(&entry);
+            }
             return;
         }
         let mut buckets = vec![entry];
         while let Some(bucket) = buckets.pop()
-            && self.write_result.is_ok()
+            && self.flow().is_continue()
         {
             let first_child = buckets.len();
-            let list_result = if self.args.json || self.args.long || self.is_terminal {
+            let list_result = if let Some(range) = self.range {
+                for_each_in_range(store, &bucket, range, &mut |entry| {
+                    self.print_entry(&entry.with_whole_path(self.vfs));
+                    self.flow()
+                })
+            } else if self.args.json || self.args.long || self.is_terminal {
                 self.print_entries(&bucket, &mut buckets)
             } else {
                 self.print_paths(&bucket, &mut buckets)
@@ -171,6 +239,7 @@ impl List<'_> {
         nested: &mut Vec<PathEntry>,
     ) -> vfs::Result<()> {
         for_each_child(self.vfs, bucket, &mut |entry| {
+            let entry = entry.with_whole_path(self.vfs);
             self.print_entry(&entry);
             if entry.is_bucket() && self.args.recursive {
                 nested.push(entry);
@@ -187,6 +256,7 @@ impl List<'_> {
             let end: &[u8] = if dir.is_some() { b"/\n" } else { b"\n" };
             let parts = [prefix.as_bytes(), name, end];
             self.write_result = parts.iter().try_for_each(|part| self.out.write_all(part));
+            self.remaining -= 1;
             if let Some(dir) = dir.filter(|_| self.args.recursive) {
                 match self.vfs.getattr(dir) {
                     Ok(attr) => nested.push(bucket.child(name, attr)),
@@ -199,10 +269,12 @@ impl List<'_> {
     }
 
     fn flow(&self) -> ControlFlow<()> {
-        if self.write_result.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        let is_done = self.write_result.is_err() || self.remaining == 0;
+        if is_done { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 
     fn print_entry(&mut self, entry: &PathEntry) {
+        self.remaining -= 1;
         let path = entry.display_path();
         // Escape for a terminal only: another command needs the exact path.
         let shown = if !self.is_terminal {
@@ -248,17 +320,35 @@ fn as_json(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<String> {
         };
         return Ok(object.to_string());
     };
-    if vfs.options().view.values == Values::All
-        && let Some(shown) = editable::shown(&value, Values::All)
-    {
-        let compact =
-            collapse(&shown, JsonStyle { separators: Separators::Compact, newline: false });
-        let shown = String::from_utf8_lossy(compact.as_deref().unwrap_or(shown.trim_ascii_end()));
-        return Ok(format!(r#"{{"path":{},"shown":{shown}}}"#, json!(entry.path)));
-    }
-    let object = match str::from_utf8(&value) {
-        Ok(text) => json!({ "path": entry.path, "text": text }),
-        Err(_) => json!({ "path": entry.path, "base64": STANDARD.encode(&value) }),
+    let shows_fields = vfs.options().view.values == Values::All;
+    let (mut object, fields) = match shows_fields.then(|| editable::shown(&value, Values::All)) {
+        Some(Some(shown)) => (json!({ "path": entry.path }), Some(Cow::Owned(shown))),
+        _ => {
+            let object = match str::from_utf8(&value) {
+                Ok(text) => json!({ "path": entry.path, "text": text }),
+                Err(_) => json!({ "path": entry.path, "base64": STANDARD.encode(&value) }),
+            };
+            (object, (shows_fields && has_json_fields(&value)).then_some(Cow::Borrowed(&value[..])))
+        }
     };
-    Ok(object.to_string())
+    if let Some(lease) = vfs.lease(entry.attr.ino) {
+        // In hex, as etcdctl prints it. jq would round a number.
+        object["lease"] = format!("{lease:016x}").into();
+    }
+    let mut line = object.to_string();
+    // The tokens are copied, so that a number of any size keeps its digits.
+    if let Some(fields) = fields {
+        let compact =
+            collapse(&fields, JsonStyle { separators: Separators::Compact, newline: false });
+        let fields = String::from_utf8_lossy(compact.as_deref().unwrap_or(fields.trim_ascii()));
+        line.pop();
+        line.extend([r#","shown":"#, &fields, "}"]);
+    }
+    Ok(line)
+}
+
+/// Returns true if `value` is a JSON object or array that jq can read.
+fn has_json_fields(value: &[u8]) -> bool {
+    matches!(value.trim_ascii_start().first(), Some(b'{' | b'['))
+        && serde_json::from_slice::<serde_json::Value>(value).is_ok()
 }

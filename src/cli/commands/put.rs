@@ -27,7 +27,7 @@ pub struct PutArgs {
     #[command(flatten)]
     source: SourceArgs,
 
-    /// The key: BUCKET/KEY, as ls prints it
+    /// The key: BUCKET/KEY as ls prints it, or an etcd key with its leading slash
     #[arg(value_name = "PATH")]
     path: OsString,
 
@@ -49,8 +49,8 @@ impl PutArgs {
     /// # Errors
     /// The value cannot be read or stored. Nothing was changed.
     pub fn run(self) -> Result<u8> {
-        // Read before locking: the value may come from a command that holds the database's lock.
-        let value = read_value(self.file.as_deref())?;
+        let read = || read_value(self.file.as_deref());
+        let value = self.source.lock.read_input(&self.source.database, self.edit.force, read)?;
         let missing =
             if self.parents { MissingBucket::Create } else { MissingBucket::SuggestParents };
         self.edit.run(&self.source, |store| put(store, &self.path, value, missing))

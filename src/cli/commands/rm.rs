@@ -58,8 +58,11 @@ impl RmArgs {
     /// The database cannot be opened, or a deletion is refused. Nothing was changed.
     pub fn run(self) -> Result<u8> {
         let options = RemoveOptions { recursive: self.recursive, ignore_missing: self.missing };
-        // Read before locking: the list may come from a command that holds the database's lock.
-        let list = self.files_from.as_deref().map(read_list).transpose()?.unwrap_or_default();
+        let SourceArgs { database, lock, .. } = &self.source;
+        let list = match &self.files_from {
+            Some(file) => lock.read_input(database, self.edit.force, || read_list(file))?,
+            None => Vec::new(),
+        };
         let listed = path_list::parse(&list, if self.null { 0 } else { b'\n' })?;
         self.edit.run(&self.source, |store| remove(store, &self.paths, &listed, options))
     }

@@ -174,7 +174,9 @@ pub(in crate::fs) fn replaced_failure(path: &Path) -> Failure {
 /// Returns the advice for a file that could not grow or get its owner; `None` for any other error.
 pub fn write_advice(e: &io::Error) -> Option<Note> {
     if let Some(NoRoom::Reserved { .. }) = NoRoom::of(e) {
-        return Some(Note::hint(format!("{MAKE_ROOM}, or give up the reserve with --force")));
+        return Some(Note::hint(format!(
+            "{MAKE_ROOM}, write to another disk, or give up the reserve with --force"
+        )));
     }
     if e.get_ref().is_some_and(|cause| cause.is::<OwnerLost>()) {
         let advice =

@@ -29,6 +29,14 @@ impl Store {
         self.known_unsafe.lock().extend(warnings);
     }
 
+    /// Returns the warnings of [`add_unsafe`](Self::add_unsafe) if the edits change nothing, and so
+    /// no commit reports them.
+    pub fn unsafe_without_change(&self) -> Vec<String> {
+        let warnings = self.known_unsafe.lock().clone();
+        let is_unreported = !warnings.is_empty() && self.staged_count() == Some(0);
+        if is_unreported { warnings } else { Vec::new() }
+    }
+
     /// Returns the reason not to commit the `staged` edits, if one is known in advance.
     /// The options of the mount apply in addition to `policy`.
     pub fn refusal(&self, staged: &StagedSnapshot, policy: CommitPolicy) -> Option<Failure> {

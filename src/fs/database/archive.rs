@@ -23,7 +23,7 @@ use super::last_write::LastWrite;
 use crate::bolt::{DbFile, Disk, Metas, OpenError};
 use crate::fs::database::advice::{other_temp_dir, warn_of_dry_run_refusal};
 use crate::host::command_line::CommandLine;
-use crate::host::failure::{Failure, Result};
+use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::file::new_file::NewFile;
 use crate::host::process::signals;
 use crate::host::terminal::message::Note;
@@ -149,7 +149,11 @@ impl Problem {
                 Note::hint("unpack it, and give the data directory").run(command),
             ),
         };
-        Failure::new(what, next)
+        let failure = Failure::new(what, next);
+        match self {
+            Problem::NoDatabase => failure.with_kind(FailureKind::NoDatabaseInArchive),
+            _ => failure,
+        }
     }
 }
 

@@ -4,6 +4,7 @@
 use super::options::ViewOptions;
 use crate::fs::program;
 use crate::fs::program::step::{self, Level, Step};
+use crate::value::name::is_shortened;
 use crate::value::name::{MAX_PATH, NameError, NameStyle, Parent};
 
 /// The naming rules for the entries of a directory.
@@ -87,6 +88,28 @@ pub fn path(keys: &[impl AsRef<[u8]>], style: NameStyle) -> String {
         }
         _ => style.path(keys.iter().map(AsRef::as_ref)),
     }
+}
+
+/// Like [`shown_path`], but no name is shortened.
+pub fn whole_path(keys: &[impl AsRef<[u8]>], view: &ViewOptions) -> String {
+    let shown = shown_path(keys, view);
+    if !is_shortened(shown.as_bytes()) {
+        return shown;
+    }
+    let style = view.names;
+    let is_tree = keys.first().is_some_and(|root| program::is_tree(root.as_ref()));
+    let mut level = Level::Root;
+    let names = keys.iter().map(AsRef::as_ref).enumerate().map(|(depth, key)| {
+        let mut name = Vec::new();
+        if is_tree && depth > 0 {
+            step::whole_name_into(&mut name, key, level, style);
+            level = level.after(key);
+        } else {
+            style.encode_whole_into(&mut name, key, Parent::at_depth(depth));
+        }
+        String::from_utf8_lossy(&name).into_owned()
+    });
+    below_mount_root(names.collect::<Vec<_>>().join("/"), keys, view)
 }
 
 /// Like [`path`], but relative to the mount's root, which with `keys_only` is the key tree.

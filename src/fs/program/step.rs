@@ -114,6 +114,19 @@ pub fn name_into(out: &mut Vec<u8>, step: &[u8], level: Level, style: NameStyle)
     }
 }
 
+/// Like [`name_into`], but never shortens the name.
+pub fn whole_name_into(out: &mut Vec<u8>, step: &[u8], level: Level, style: NameStyle) {
+    match Step::read(step, level) {
+        Some(
+            parsed @ (Step::Key(segment) | Step::KeyBeside(segment) | Step::Directory(segment)),
+        ) if style.is_cut(segment) => {
+            style.encode_whole_into(out, segment, Parent::Other);
+            out.extend(matches!(parsed, Step::KeyBeside(_)).then_some(b'%'));
+        }
+        _ => name_into(out, step, level, style),
+    }
+}
+
 /// Returns the steps that `name` can stand for in a directory at `level`: at most one to a
 /// directory and one to a key. A truncated name yields no step: only a search of the entries finds
 /// it.

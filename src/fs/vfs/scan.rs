@@ -7,23 +7,24 @@ use std::ops::ControlFlow;
 use super::Vfs;
 use crate::bolt::Element;
 use crate::fs::overlay::base::Elements;
-use crate::fs::overlay::{Form, Ino, Naming};
+use crate::fs::overlay::{Form, Ino};
+use crate::value::name::{NameStyle, Parent};
 use crate::value::text;
 
 /// An entry of [`Vfs::scan`].
 pub struct ScannedEntry<'a> {
     element: &'a Element<'a>,
-    naming: Naming,
+    style: NameStyle,
     form: &'a Form,
     /// The inode number, if the entry is a bucket.
     pub bucket: Option<Ino>,
 }
 
 impl ScannedEntry<'_> {
-    /// Appends the file name to `out`.
+    /// Appends the name to `out`, whole also if a file name would be shortened.
     #[inline]
     pub fn name_into(&self, out: &mut Vec<u8>) {
-        self.naming.name_into(out, self.element.key);
+        self.style.encode_whole_into(out, self.element.key, Parent::Other);
     }
 
     /// Returns the file content of a key.
@@ -68,13 +69,13 @@ impl Vfs {
         let Elements::Walk(mut cursor) = elements else {
             return None;
         };
-        let naming = Naming::Bucket(self.options.view.names);
+        let style = self.options.view.names;
         let form = &self.form(dir);
         let mut end = ScanEnd::Complete;
         for element in &mut cursor {
             let element = element.as_ref().ok()?;
             let bucket = if element.is_bucket() { Some(base_dir.ino(element).ok()?) } else { None };
-            if each(ScannedEntry { element, naming, form, bucket }).is_break() {
+            if each(ScannedEntry { element, style, form, bucket }).is_break() {
                 end = ScanEnd::Stopped(element.offset);
                 break;
             }

@@ -1,10 +1,11 @@
-//! Lists the keys of a bucket that have a given prefix, without reading the others.
+//! Lists the keys of a bucket that have a given prefix or are in a range, without reading the others.
 
-use std::ops::ControlFlow;
+use std::ops::{Bound, ControlFlow};
 
 use super::dir::DirEntry;
 use super::{Result, Vfs};
 use crate::fs::overlay::Ino;
+use crate::value::name::Parent;
 
 /// Consecutive entries of a bucket. The cookie of a stored entry is the offset of its element.
 struct Run {
@@ -14,7 +15,45 @@ struct Run {
     last_cookie: u64,
 }
 
+/// An entry of [`Vfs::seek_range`].
+pub struct RangeEntry {
+    /// The inode number.
+    pub ino: Ino,
+    /// The stored key.
+    pub key: Vec<u8>,
+    /// The file name.
+    pub name: Vec<u8>,
+}
+
 impl Vfs {
+    /// Returns the first `limit` entries of `dir` whose keys are in `range`, from its end if
+    /// `is_reversed`. Returns `None` if `dir` has to be listed in full: it does not show a stored
+    /// bucket as it is, or the search meets damage.
+    pub fn seek_range(
+        &self,
+        dir: Ino,
+        range: &(Bound<Vec<u8>>, Bound<Vec<u8>>),
+        is_reversed: bool,
+        limit: usize,
+    ) -> Option<Vec<RangeEntry>> {
+        if !self.is_unedited_bucket(dir) || !self.read_staged().is_empty() {
+            return None;
+        }
+        let base_dir = self.base.dir(dir).ok()?.filter(|dir| !self.base.is_damaged(dir))?;
+        let [from, to] = [&range.0, &range.1].map(|bound| bound.as_ref().map(Vec::as_slice));
+        let mut cursor = base_dir.bucket.range((from, to));
+        let next = || if is_reversed { cursor.next_back() } else { cursor.next() };
+        let entries = std::iter::from_fn(next).take(limit).map(|element| {
+            let element = element.ok()?;
+            Some(RangeEntry {
+                ino: base_dir.ino(&element).ok()?,
+                key: element.key.to_vec(),
+                name: self.options.view.names.encode(element.key, Parent::Other),
+            })
+        });
+        entries.collect::<Option<_>>().filter(|_| !self.snapshot().map().has_lost_any())
+    }
+
     /// Like [`readdir`](Self::readdir) from the start, but may leave out the entries whose keys
     /// start with none of `prefixes`. These are sorted, and none starts with another.
     ///

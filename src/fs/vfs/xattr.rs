@@ -171,6 +171,17 @@ impl Vfs {
         }
     }
 
+    /// Returns the lease ID of the file `ino`, if it is a key in a key tree and has a lease.
+    pub fn lease(&self, ino: Ino) -> Option<i64> {
+        let lease = ino.is_in_key_tree().then(|| self.merged(&self.read_staged()).lease(ino));
+        lease.filter(|&lease| lease != 0)
+    }
+
+    /// Returns true if the database has `lease`. The key tree must be open.
+    pub fn has_lease(&self, lease: i64) -> bool {
+        self.merged(&self.read_staged()).has_lease(lease)
+    }
+
     /// Attaches the new key `ino` to a lease, given in hex.
     fn set_lease(&self, ino: Ino, value: &[u8]) -> Result<()> {
         // A directory is not stored, so a journal could not name it after a commit.

@@ -124,6 +124,34 @@ fn try_last_time(file: &dyn Lockable, timeout: Duration) -> Result<(), LockError
 /// or for the end of this very command.
 const IDLE_LIMIT: Duration = Duration::from_secs(10);
 
+/// The holders of a lock at the start of a command that reads its input before it locks.
+///
+/// The input may come from a command that waits for the same lock. If that one gives up, the input
+/// is incomplete, so the reader must not wait longer and then store it.
+pub struct EarlyWait {
+    path: PathBuf,
+    holders: Vec<u32>,
+    since: Instant,
+}
+
+impl EarlyWait {
+    /// Notes the processes that hold the lock on the file at `path`.
+    pub fn start(path: &Path) -> EarlyWait {
+        let path = resolve::canonical(path).unwrap_or_else(|_| path.to_owned());
+        EarlyWait { holders: lockers_at(&path), path, since: Instant::now() }
+    }
+
+    /// Returns a holder that has kept the lock for as long as a command with this `timeout` waits.
+    pub fn outlasting_holder(&self, timeout: Duration) -> Option<u32> {
+        let limit = if timeout.is_zero() { IDLE_LIMIT } else { timeout };
+        // The commands of a pipeline do not start at the same moment.
+        if self.holders.is_empty() || self.since.elapsed() < limit / 2 {
+            return None;
+        }
+        lockers_at(&self.path).into_iter().find(|pid| self.holders.contains(pid))
+    }
+}
+
 /// The wait after which the user is told about it.
 const NOTICE_AFTER: Duration = Duration::from_secs(15);
 

@@ -8,7 +8,7 @@ use crate::fs::commit::request::CommitPolicy;
 use crate::fs::damage;
 use crate::fs::overlay::Selection;
 use crate::fs::store::Store;
-use crate::host::failure::Result;
+use crate::host::failure::{Failure, Result};
 use crate::host::process::timeout::{self, SlowNotice};
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::stdout::print;
@@ -33,6 +33,13 @@ pub fn edit_and_commit(
     let listener = slow_notice.listener(store.path());
     store.progress.during(listener, || stage(&opened))?;
     drop(slow_notice);
+    // The edit that the user has meant may have been another one, which does change something.
+    for warning in store.unsafe_without_change() {
+        if policy.strict {
+            return Err(Failure::of(warning).with(Note::fact("--strict: nothing was changed")));
+        }
+        logging::log(&Message::warning(warning));
+    }
     commit(store, policy)
 }
 
@@ -96,7 +103,7 @@ fn print_changes(store: &Store) -> Result<()> {
     let mut lines = String::new();
     let listed = store.vfs().pending(Selection::All, &mut |change| {
         let pending = &change.pending;
-        let path = pending.shown_path();
+        let path = pending.whole_path();
         lines.push_str(&format!("{} {}\n", pending.kind.name(), line(&path)));
     });
     listed.map_err(|e| vfs_failure(store, "the changes", &e.into()))?;

@@ -1,9 +1,10 @@
-//! Stages the edits of `boltfs put`, `mv` and `rm`.
+//! Stages the edits of `boltfs put`, `mkdir`, `mv` and `rm`.
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::{OsStr, OsString};
 use std::sync::Arc;
 
+use super::etcd_key::{self, Operand, Takes};
 use super::path::{
     PathEntry, creation_failure, encoded_name_advice, ends_in_dot, find_exact, find_literal,
     find_to_edit, list_advice, lookup_child, not_found_failure, path_components, requires_bucket,
@@ -11,10 +12,12 @@ use super::path::{
 };
 use super::steps::{copy_all, make_bucket, remove_all, store_value};
 use super::vfs_failure;
+use crate::fs::program::names::KeyKind;
 use crate::fs::store::Store;
 use crate::fs::vfs::{Error, RenameMode};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::value::path_list::BYTE_ORDER_MARK;
 
@@ -44,8 +47,15 @@ pub struct RemoveOptions {
 /// A bucket is missing or damaged, or `path` cannot be the path of a key.
 pub fn put(store: &Store, path: &OsStr, value: Vec<u8>, if_missing: MissingBucket) -> Result<()> {
     let vfs = store.vfs();
-    let path = resolve_etcd_key(store, path);
+    let Operand { path: typed, ambiguity } = etcd_key::operand(store, path, Takes::Keys);
+    store.add_unsafe(Vec::from_iter(ambiguity));
+    etcd_key::warn_of_escapes(store, &typed);
+    let path = resolve_etcd_key(store, &typed);
     let shown = path.to_string_lossy();
+    if let Some(key) = etcd_key::new_key_without_path(store, &typed) {
+        let stored = etcd_key::store(&vfs, key, Arc::new(value.into()));
+        return stored.map_err(|e| vfs_failure(store, &shown, &e));
+    }
     let to_failure = |e: Error| creation_failure(store, &shown, &e);
     let names = path_components(&path);
     let if_missing = if is_in_key_tree(store, &names) { MissingBucket::Create } else { if_missing };
@@ -54,7 +64,12 @@ pub fn put(store: &Store, path: &OsStr, value: Vec<u8>, if_missing: MissingBucke
     };
     if requires_bucket(&path) {
         let what = format!("{} can only name a bucket", line(&shown));
-        return Err(Failure::new(what, "give the key as BUCKET/KEY, without a final slash"));
+        if path == typed {
+            return Err(Failure::new(what, "give the key as BUCKET/KEY, without a final slash"));
+        }
+        let literal = etcd_key::path_of(&vfs, typed.as_encoded_bytes(), KeyKind::Leaf);
+        let next = format!("for a new key with this spelling, give {}", literal.maybe_quote());
+        return Err(Failure::new(what, next));
     }
     let with_name_advice = |failure: Failure| match encoded_name_advice(store, &path) {
         Some(next) => Failure::new(failure.what(), next),
@@ -69,6 +84,33 @@ pub fn put(store: &Store, path: &OsStr, value: Vec<u8>, if_missing: MissingBucke
     }
     let name = existing.as_ref().map_or(*name, |entry| &entry.name);
     store_value(&vfs, bucket.attr.ino, name, Arc::new(value.into())).map_err(to_failure)
+}
+
+/// Stages the new buckets `paths`. With [`MissingBucket::Create`], they may exist.
+///
+/// # Errors
+/// A parent is missing or damaged, or a path exists or is in the key tree.
+pub fn make_buckets(store: &Store, paths: &[OsString], if_missing: MissingBucket) -> Result<()> {
+    for typed in paths {
+        let path = resolve_etcd_key(store, typed);
+        let names = path_components(&path);
+        let shown = typed.maybe_quote();
+        if is_in_key_tree(store, &names) {
+            return Err(Failure::new(
+                format!("{shown} would be a prefix of etcd's keys, which is not stored"),
+                "`boltfs put` creates a key with any prefix",
+            ));
+        }
+        if if_missing != MissingBucket::Create {
+            if find_exact(store, &path)?.is_some() {
+                let next = "to accept a bucket that exists, add --parents";
+                return Err(Failure::new(format!("{shown} exists already"), next));
+            }
+            walk_to_bucket(store, names.split_last().map_or(&[], |last| last.1), if_missing)?;
+        }
+        walk_to_bucket(store, &names, MissingBucket::Create)?;
+    }
+    Ok(())
 }
 
 /// Returns a warning if the resolved `path` looks like an etcd key, but leads to a raw `bucket`.
@@ -107,7 +149,13 @@ fn walk_to_bucket(store: &Store, names: &[&[u8]], if_missing: MissingBucket) -> 
                     }
                     MissingBucket::Refuse => list_advice(store, &bucket),
                 };
-                return Err(Failure::new(what, next));
+                let tree = tree_name(store).filter(|_| bucket.path.is_empty());
+                let as_etcd_key = tree.map(|tree| {
+                    Note::fact(format!(
+                        "clients see no raw bucket; etcd's keys start with /, or are in {tree}/%noslash/"
+                    ))
+                });
+                return Err(Failure::new(what, next).with_all(as_etcd_key));
             }
             Err(e) => return Err(creation_failure(store, &shown, &e)),
         };
@@ -118,16 +166,32 @@ fn walk_to_bucket(store: &Store, names: &[&[u8]], if_missing: MissingBucket) -> 
     Ok(bucket)
 }
 
-/// Returns `matches`, the entries that `typed` names, if they can be moved or deleted by that path.
-fn verify_operand(store: &Store, typed: &OsStr, matches: Vec<PathEntry>) -> Result<Vec<PathEntry>> {
+/// Returns the entries that `typed` names for a move or a deletion, or none if `is_optional`. `find`
+/// looks up a path.
+fn select(
+    store: &Store,
+    typed: &OsStr,
+    takes: Takes,
+    is_optional: bool,
+    find: impl FnOnce(&OsStr) -> Result<Vec<PathEntry>>,
+) -> Result<Vec<PathEntry>> {
+    let Operand { path, ambiguity } = etcd_key::operand(store, typed, takes);
+    let matches = find(&path)?;
     match matches.first() {
-        None => Err(not_found_failure(store, typed)),
+        None if is_optional && etcd_key::operand(store, typed, Takes::Keys).path == typed => {
+            Ok(matches)
+        }
+        None => Err(not_found_failure(store, typed).with_all(ambiguity.map(Note::fact))),
         // The root has messages of its own.
-        Some(entry) if ends_in_dot(typed) && !entry.name.is_empty() => Err(Failure::new(
+        Some(entry) if ends_in_dot(&path) && !entry.name.is_empty() => Err(Failure::new(
             format!("{} ends in a dot", line(&typed.to_string_lossy())),
             "give BUCKET for the bucket itself, or 'BUCKET/*' for its contents",
         )),
-        Some(_) => Ok(matches),
+        Some(_) => {
+            store.add_unsafe(Vec::from_iter(ambiguity));
+            etcd_key::warn_of_escapes(store, &path);
+            Ok(matches)
+        }
     }
 }
 
@@ -138,10 +202,12 @@ fn verify_operand(store: &Store, typed: &OsStr, matches: Vec<PathEntry>) -> Resu
 /// A path of `from` matches nothing, or an entry cannot be moved to `to`.
 pub fn rename(store: &Store, from: &[OsString], to: &OsStr) -> Result<()> {
     let mut sources = Vec::new();
-    for path in from {
-        sources.extend(verify_operand(store, path, find_to_edit(store, path)?)?);
+    for typed in from {
+        let find = |path: &OsStr| find_to_edit(store, path);
+        sources.extend(select(store, typed, Takes::KeysAndPrefixes, false, find)?);
     }
-    let to = resolve_etcd_key(store, to);
+    let to = destination_path(store, to, &mut sources)?;
+    let to = resolve_etcd_key(store, &to);
     let (bucket, new_name) = find_destination(store, &to, &sources)?;
     refuse_conflicts(&sources)?;
     if sources.iter().any(|source| source.attr.ino.is_in_key_tree())
@@ -154,6 +220,31 @@ pub fn rename(store: &Store, from: &[OsString], to: &OsStr) -> Result<()> {
         move_entry(store, entry, &bucket, &name, &to)?;
     }
     Ok(())
+}
+
+/// Returns the path for `typed`, the destination of `sources`.
+fn destination_path(store: &Store, typed: &OsStr, sources: &mut [PathEntry]) -> Result<OsString> {
+    let vfs = store.vfs();
+    let Operand { path, ambiguity } = etcd_key::operand(store, typed, Takes::KeysAndPrefixes);
+    if requires_bucket(typed) {
+        let has_empty_segment = typed.as_encoded_bytes().windows(2).any(|two| two == b"//");
+        store.add_unsafe(Vec::from_iter(ambiguity.filter(|_| has_empty_segment)));
+        return Ok(typed.to_owned());
+    }
+    store.add_unsafe(Vec::from_iter(ambiguity));
+    etcd_key::warn_of_escapes(store, &path);
+    let (Some(key), [source]) = (etcd_key::new_key_without_path(store, &path), sources) else {
+        return Ok(path);
+    };
+    let path = etcd_key::make_path(&vfs, key)
+        .map_err(|e| vfs_failure(store, &typed.to_string_lossy(), &e))?;
+    // A source that has become a prefix of its destination has its other name now.
+    if !source.is_bucket()
+        && vfs.lookup(source.dir, &source.name).is_ok_and(|now| now.kind != source.attr.kind)
+    {
+        source.name.push(b'%');
+    }
+    Ok(path)
 }
 
 /// Returns the bucket that `sources` move to, and the new name of a single source that gets one.
@@ -255,18 +346,15 @@ pub fn remove(
     options: RemoveOptions,
 ) -> Result<()> {
     let mut entries = Vec::new();
-    let mut select = |path: &OsStr, matches: Vec<PathEntry>| -> Result<()> {
-        if !(matches.is_empty() && options.ignore_missing) {
-            entries.extend(verify_operand(store, path, matches)?);
-        }
-        Ok(())
-    };
-    for path in paths {
-        select(path, find_to_edit(store, path)?)?;
+    let takes = if options.recursive { Takes::KeysAndPrefixes } else { Takes::Keys };
+    for typed in paths {
+        let find = |path: &OsStr| find_to_edit(store, path);
+        entries.extend(select(store, typed, takes, options.ignore_missing, find)?);
     }
-    for path in listed {
-        let path = without_byte_order_mark(store, path).as_ref();
-        select(path, Vec::from_iter(find_literal(store, path)?))?;
+    for typed in listed {
+        let typed = without_byte_order_mark(store, typed).as_ref();
+        let find = |path: &OsStr| find_literal(store, path).map(Vec::from_iter);
+        entries.extend(select(store, typed, takes, options.ignore_missing, find)?);
     }
     for entry in entries {
         let shown = entry.display_path();
@@ -278,7 +366,9 @@ pub fn remove(
             ));
         }
         if entry.is_bucket() && !options.recursive {
-            let what = format!("{shown} is a bucket");
+            let kind =
+                if entry.attr.ino.is_in_key_tree() { "a prefix, not a key" } else { "a bucket" };
+            let what = format!("{shown} is {kind}");
             let next = "to delete it with its contents, add --recursive";
             return Err(Failure::new(what, next));
         }

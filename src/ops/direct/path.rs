@@ -8,6 +8,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::vfs_failure;
 use crate::fs::overlay::{Ino, NodeKind};
@@ -17,7 +18,8 @@ use crate::fs::vfs::dir::DirEntry;
 use crate::fs::vfs::{self, Attr, Error, Vfs};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::message::Note;
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
@@ -25,7 +27,7 @@ use crate::value::codec::hex;
 use crate::value::dump::path::printed_key;
 use crate::value::glob::{KeyPattern, MatchedBy, WILDCARDS};
 use crate::value::ids;
-use crate::value::name::{NameStyle, Parent};
+use crate::value::name::{NameStyle, Parent, is_shortened};
 
 /// A key or bucket that a path leads to.
 #[derive(Debug, Clone)]
@@ -69,6 +71,42 @@ impl PathEntry {
     pub fn child(&self, name: &[u8], attr: Attr) -> PathEntry {
         PathEntry { dir: self.attr.ino, name: name.to_vec(), path: self.path_of(name), attr }
     }
+
+    /// Returns the entry with the path that commands print, in which no name is shortened.
+    pub fn with_whole_path(mut self, vfs: &Vfs) -> PathEntry {
+        if !is_shortened(self.path.as_bytes()) {
+            return self;
+        }
+        let mut whole = Vec::new();
+        let mut end = 0;
+        for name in self.path.split('/') {
+            end += name.len();
+            let ino = if !is_shortened(name.as_bytes()) {
+                None
+            } else if end == self.path.len() {
+                Some(self.attr.ino)
+            } else {
+                lookup(vfs, self.path[..end].as_ref()).ok().flatten().map(|bucket| bucket.attr.ino)
+            };
+            let name = name.as_bytes();
+            whole.push(ino.map_or(Cow::Borrowed(name), |ino| whole_name(vfs, ino, name)));
+            end += 1;
+        }
+        self.path = String::from_utf8_lossy(&whole.join(&b'/')).into_owned();
+        self
+    }
+}
+
+/// Returns the name that commands print for the entry `ino`, whose file name is `name`.
+pub fn whole_name<'a>(vfs: &Vfs, ino: Ino, name: &'a [u8]) -> Cow<'a, [u8]> {
+    let Some(key) = is_shortened(name).then(|| vfs.key_of(ino)).flatten() else {
+        return Cow::Borrowed(name);
+    };
+    let mut whole = Vec::new();
+    vfs.options().view.names.encode_whole_into(&mut whole, &key, Parent::Other);
+    // The mark of an etcd key that is also a prefix.
+    whole.extend(name.last().filter(|&&byte| byte == b'%'));
+    Cow::Owned(whole)
 }
 
 /// Returns the root of the database.
@@ -154,8 +192,10 @@ pub fn lookup_child(vfs: &Vfs, parent: &PathEntry, name: &[u8]) -> vfs::Result<P
         found => return found.map(|attr| parent.child(name, attr)),
     }
     let level = Parent::root_if(dir.undecoded().unwrap_or(dir).is_root());
-    let key = printed_key(name, level).ok_or(Error::NotFound)?;
-    let shown_name = vfs.options().view.names.encode(&key, level);
+    let unmarked = name.strip_suffix(b"%").filter(|_| dir.is_in_key_tree());
+    let key = printed_key(unmarked.unwrap_or(name), level).ok_or(Error::NotFound)?;
+    let mut shown_name = vfs.options().view.names.encode(&key, level);
+    shown_name.extend(unmarked.map(|_| b'%'));
     let attr = vfs.lookup(dir, &shown_name)?;
     // Two long keys can have the same shortened name.
     if vfs.key_of(attr.ino) != Some(key) {
@@ -220,7 +260,7 @@ pub fn find_literal(store: &Store, typed: &OsStr) -> Result<Option<PathEntry>> {
 /// # Errors
 /// Nothing matches, or a bucket on the path is damaged.
 pub fn find(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
-    let matches = find_matches(store, typed)?;
+    let matches = collect_matches(store, typed, &mut warn_of_hidden_matches(store))?;
     if matches.is_empty() {
         return Err(not_found_failure(store, typed));
     }
@@ -232,7 +272,7 @@ pub fn find(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
 /// # Errors
 /// The path is invalid, or a bucket on it is damaged.
 pub fn find_matches(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
-    collect_matches(store, typed, &mut |_, _, _| {})
+    collect_matches(store, typed, &mut |_| {})
 }
 
 /// Like [`find_matches`], for entries that will be edited. The edit is unsafe if a pattern selects
@@ -254,7 +294,11 @@ pub fn find_to_edit(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
         store.check();
     }
     let mut tallies = BTreeMap::<usize, Tally>::new();
-    let matches = collect_matches(store, typed, &mut |depth, pattern, entry| {
+    let mut warn = warn_of_hidden_matches(store);
+    let matches = collect_matches(store, typed, &mut |wildcard| {
+        let Wildcard::Matched { depth, pattern, entry } = wildcard else {
+            return warn(wildcard);
+        };
         let tally = tallies.entry(depth).or_default();
         match vfs.key_of(entry.attr.ino).and_then(|key| pattern.matched_by(&entry.name, &key)) {
             Some(MatchedBy::Bytes) => tally.by_bytes += 1,
@@ -278,16 +322,70 @@ pub fn find_to_edit(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
     Ok(matches)
 }
 
-/// Receives each entry that a pattern selects, with the index of the pattern in the path.
-type OnPatternMatch<'a> = &'a mut dyn FnMut(usize, &KeyPattern, &PathEntry);
+/// The effect of a component that has a wildcard.
+#[derive(Clone, Copy)]
+enum Wildcard<'a> {
+    /// The component with the index `depth` has selected `entry` as a pattern.
+    Matched { depth: usize, pattern: &'a KeyPattern, entry: &'a PathEntry },
+    /// The component is the name of `entry` in `parent`, and so selects nothing else.
+    Named { parent: &'a PathEntry, entry: &'a PathEntry },
+}
+
+type OnWildcard<'a> = &'a mut dyn FnMut(Wildcard<'_>);
+
+/// The number of entries that a command may still compare with names that have a wildcard. Without
+/// a limit, naming each key of a bucket of such keys would take quadratic time.
+static COMPARISONS_LEFT: AtomicU64 = AtomicU64::new(1_000_000);
+
+/// Returns a callback that warns, once, of a name that hides other matches of its pattern.
+fn warn_of_hidden_matches(store: &Store) -> impl FnMut(Wildcard<'_>) {
+    let mut has_warned = false;
+    move |wildcard| {
+        if let Wildcard::Named { parent, entry } = wildcard
+            && !has_warned
+            && let Some(other) = find_hidden_match(store, parent, entry)
+        {
+            has_warned = true;
+            let warning = Message::warning(format!(
+                "{} exists, so it is no pattern, and does not select keys such as {}",
+                entry.path.maybe_quote(),
+                other.maybe_quote()
+            ));
+            let ls = CommandLine::on("ls", store.path()).arg(parent.display_path());
+            let hint = "name the others, or write a wildcard as [*] to mean only that key; see all";
+            logging::log(&warning.with(Note::hint(hint).run(ls)));
+        }
+    }
+}
+
+/// Returns the path of another entry of `parent` that the name of `entry` matches as a pattern.
+fn find_hidden_match(store: &Store, parent: &PathEntry, entry: &PathEntry) -> Option<String> {
+    let vfs = store.vfs();
+    let pattern = KeyPattern::new(&entry.name, vfs.options().view.names).ok()??;
+    let mut hidden = None;
+    // The entry itself is readable, so damage next to it is no reason to fail.
+    let _ = list_candidates(store, parent, &pattern, &mut |DirEntry { name, attr, .. }| {
+        if COMPARISONS_LEFT.load(Ordering::Relaxed) == 0 {
+            return ControlFlow::Break(());
+        }
+        COMPARISONS_LEFT.fetch_sub(1, Ordering::Relaxed);
+        let is_other = !matches!(name, b"." | b"..") && name != entry.name;
+        if is_other && pattern.matches(name, || vfs.key_of(attr.ino)) {
+            hidden = Some(parent.path_of(name));
+            return ControlFlow::Break(());
+        }
+        ControlFlow::Continue(())
+    });
+    hidden
+}
 
 fn collect_matches(
     store: &Store,
     typed: &OsStr,
-    on_pattern_match: OnPatternMatch<'_>,
+    on_wildcard: OnWildcard<'_>,
 ) -> Result<Vec<PathEntry>> {
     let mut matches = Vec::new();
-    for_each_match(store, root(store)?, typed, on_pattern_match, &mut |entry| {
+    for_each_match(store, root(store)?, typed, on_wildcard, &mut |entry| {
         matches.push(entry);
         ControlFlow::Continue(())
     })?;
@@ -306,7 +404,7 @@ pub fn find_each(
     each: &mut dyn FnMut(PathEntry) -> ControlFlow<()>,
 ) -> Result<()> {
     let mut has_match = false;
-    for_each_match(store, root, typed, &mut |_, _, _| {}, &mut |entry| {
+    for_each_match(store, root, typed, &mut warn_of_hidden_matches(store), &mut |entry| {
         has_match = true;
         each(entry)
     })?;
@@ -316,11 +414,21 @@ pub fn find_each(
     Ok(())
 }
 
+/// Returns true if `typed` matches one key below `root`, and nothing else.
+pub fn is_one_key(store: &Store, root: &PathEntry, typed: &OsStr) -> bool {
+    let mut matches = Vec::new();
+    let found = for_each_match(store, root.clone(), typed, &mut |_| {}, &mut |entry| {
+        matches.push(entry);
+        if matches.len() < 2 { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    });
+    found.is_ok() && matches!(&matches[..], [entry] if !entry.is_bucket())
+}
+
 fn for_each_match(
     store: &Store,
     root: PathEntry,
     typed: &OsStr,
-    on_pattern_match: OnPatternMatch<'_>,
+    on_wildcard: OnWildcard<'_>,
     each: &mut dyn FnMut(PathEntry) -> ControlFlow<()>,
 ) -> Result<()> {
     refuse_dot_dot(store, typed)?;
@@ -342,8 +450,14 @@ fn for_each_match(
                 if !accepts_keys && !entry.is_bucket() {
                     return flow;
                 }
-                if let Some(pattern) = pattern {
-                    on_pattern_match(depth, pattern, &entry);
+                match pattern {
+                    Some(pattern) => {
+                        on_wildcard(Wildcard::Matched { depth, pattern, entry: &entry })
+                    }
+                    None if name.iter().any(|&byte| WILDCARDS.contains(&byte.into())) => {
+                        on_wildcard(Wildcard::Named { parent: &parent, entry: &entry });
+                    }
+                    None => {}
                 }
                 if is_last_component {
                     flow = each(entry);
@@ -402,12 +516,21 @@ fn match_component(
         }
         each(parent.child(name, attr), Some(&pattern))
     };
+    list_candidates(store, parent, &pattern, &mut select).map_err(to_failure)
+}
+
+/// Calls `each` with the entries of `parent` that `pattern` can match, and possibly with others.
+fn list_candidates(
+    store: &Store,
+    parent: &PathEntry,
+    pattern: &KeyPattern,
+    each: &mut dyn FnMut(DirEntry<'_>) -> ControlFlow<()>,
+) -> vfs::Result<()> {
     // Corruption can put a key where a seek misses it.
     match pattern.key_prefixes().filter(|_| !store.has_failed_check()) {
-        Some(prefixes) => vfs.readdir_prefixes(parent.attr.ino, &prefixes, &mut select),
-        None => vfs.readdir(parent.attr.ino, 0, &mut select),
+        Some(prefixes) => store.vfs().readdir_prefixes(parent.attr.ino, &prefixes, each),
+        None => store.vfs().readdir(parent.attr.ino, 0, each),
     }
-    .map_err(to_failure)
 }
 
 /// Calls `each` with the entries of a bucket, until it breaks.

@@ -6,7 +6,7 @@
 use std::ffi::OsString;
 
 use super::path::{candidate_names, path_components};
-use crate::bolt::live::{Below, Selection, Step};
+use crate::bolt::live::{Below, KeyRange, Selection, Step};
 use crate::value::dump::path::printed_key;
 use crate::value::glob::KeyPattern;
 use crate::value::name::{Decoded, NameStyle, Parent};
@@ -16,10 +16,28 @@ const MAX_COMPONENTS: usize = 32;
 
 /// Returns the selection of `paths`, or of the root if there are none, with the part `below`.
 pub fn of_paths(paths: &[OsString], style: NameStyle, below: Below) -> Selection {
-    let mut selection = Selection::nothing();
+    let mut selection = select(paths, style, |selection, steps| selection.add(steps, below));
     if paths.is_empty() {
         selection.add(&[], below);
     }
+    selection
+}
+
+/// Returns the selection of `paths`, with the entries in `range` of those that are buckets.
+pub fn of_ranges(paths: &[OsString], style: NameStyle, range: &KeyRange) -> Selection {
+    // The root is always listed in full.
+    if paths.is_empty() || paths.iter().any(|path| path_components(path).is_empty()) {
+        return of_paths(paths, style, Below::Entries);
+    }
+    select(paths, style, |selection, steps| selection.add_range(steps, range))
+}
+
+fn select(
+    paths: &[OsString],
+    style: NameStyle,
+    add: impl Fn(&mut Selection, &[Step]),
+) -> Selection {
+    let mut selection = Selection::nothing();
     for path in paths {
         let names = path_components(path);
         // `.boltfs/` has views of the whole database.
@@ -27,7 +45,7 @@ pub fn of_paths(paths: &[OsString], style: NameStyle, below: Below) -> Selection
             return Selection::everything();
         }
         let steps: Vec<_> = (0..names.len()).map(|depth| step(&names, depth, style)).collect();
-        selection.add(&steps, below);
+        add(&mut selection, &steps);
     }
     selection
 }

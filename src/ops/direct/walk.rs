@@ -1,13 +1,13 @@
 //! Visits all names of a bucket, or all values below it, without an allocation for each key.
 //!
-//! Entries are read in batches, and passed on once the batch is known to be valid. A bucket is read
-//! with [`Vfs::scan`] as far as that works, and from there with [`Vfs::readdir`], which reports
-//! damage.
+//! Names are never shortened. Entries are read in batches, and passed on once the batch is known to
+//! be valid. A bucket is read with [`Vfs::scan`] as far as that works, and from there with
+//! [`Vfs::readdir`], which reports damage.
 
 use std::mem;
 use std::ops::ControlFlow::{self, Break, Continue};
 
-use super::path::PathEntry;
+use super::path::{PathEntry, whole_name};
 use super::value::{BATCH_BYTES, BATCH_KEYS};
 use crate::fs::overlay::{Ino, NodeKind};
 use crate::fs::vfs::{self, ScanEnd, Vfs};
@@ -48,7 +48,10 @@ pub fn for_each_name(
     }
     vfs.readdir(dir, cookie, &mut |entry| match entry.name {
         b"." | b".." => Continue(()),
-        name => each(name, (entry.attr.kind == NodeKind::Directory).then_some(entry.attr.ino)),
+        name => {
+            let bucket = (entry.attr.kind == NodeKind::Directory).then_some(entry.attr.ino);
+            each(&whole_name(vfs, entry.attr.ino, name), bucket)
+        }
     })
 }
 
@@ -64,6 +67,7 @@ pub fn for_each_value(
     is_wanted: impl Fn(&[u8]) -> bool,
     each: &mut EachValue<'_>,
 ) -> ControlFlow<()> {
+    let entry = entry.clone().with_whole_path(vfs);
     if !entry.is_bucket() {
         return pass_value(vfs, entry.attr.ino, &entry.path, each);
     }
@@ -182,7 +186,7 @@ impl Batch {
             listing.cookie = entry.cookie;
             if entry.attr.kind == NodeKind::File {
                 self.inos.push(entry.attr.ino);
-                self.names.extend_from_slice(entry.name);
+                self.names.extend_from_slice(&whole_name(vfs, entry.attr.ino, entry.name));
                 self.name_ends.push(self.names.len());
                 bytes += entry.attr.size;
                 if bytes >= BATCH_BYTES || self.inos.len() == BATCH_KEYS {
@@ -190,7 +194,8 @@ impl Batch {
                     return Break(());
                 }
             } else if entry.name != b"." && entry.name != b".." {
-                end = BatchEnd::Bucket { dir: entry.attr.ino, name: entry.name.to_vec() };
+                let name = whole_name(vfs, entry.attr.ino, entry.name).into_owned();
+                end = BatchEnd::Bucket { dir: entry.attr.ino, name };
                 return Break(());
             }
             Continue(())

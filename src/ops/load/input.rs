@@ -4,11 +4,13 @@
 use std::io::{self, BufRead, Read};
 use std::path::Path;
 
+use super::etcd_keys::EtcdKey;
 use super::spool::{Numbered, Spool, SpoolKind, SpoolWriter, bad_line, spool_failure};
 use crate::bolt::limits::MAX_VALUE;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
+use crate::ops::direct::etcd_key::of_listed_path;
 use crate::value::dump::parse::{DumpContent, DumpEntry, Line, LineError, parse, verify_start};
 
 /// The number of bytes after which the start of a line is verified, before more of it is read.
@@ -32,6 +34,7 @@ pub fn read(input: impl BufRead, name: &str, near: &Path) -> Result<Spool> {
         unfinished_dumps: 0,
         is_dump: false,
         top_level_key_line: None,
+        etcd_keys: Vec::new(),
     };
     let mut writer = SpoolWriter::new(name, near)?;
     while let Some(next) = lines.next_entry()? {
@@ -52,7 +55,7 @@ pub fn read(input: impl BufRead, name: &str, near: &Path) -> Result<Spool> {
     }
     lines.verify_complete()?;
     lines.verify_top_level()?;
-    writer.finish()
+    Ok(Spool { etcd_keys: lines.etcd_keys, ..writer.finish()? })
 }
 
 /// Returns the entries from which `spool` was written.
@@ -101,6 +104,8 @@ struct Lines<'a, R> {
     is_dump: bool,
     /// The number of the first line with a key outside any bucket.
     top_level_key_line: Option<u64>,
+    /// The keys that only etcd can hold.
+    etcd_keys: Vec<EtcdKey>,
 }
 
 impl<R: BufRead> Lines<'_, R> {
@@ -110,7 +115,11 @@ impl<R: BufRead> Lines<'_, R> {
             let parsed = parse(&self.buffer).map_err(|why| self.refusal(&why))?;
             self.is_empty &= parsed == Line::Blank;
             match parsed {
-                Line::Blank => {}
+                Line::Blank | Line::EtcdPrefix => {}
+                Line::EtcdKey { path, value, lease } => {
+                    let key = of_listed_path(&path).map_err(|why| self.refusal(&why.into()))?;
+                    self.etcd_keys.push(EtcdKey { line: self.line_number, key, value, lease });
+                }
                 Line::Start => {
                     self.unfinished_dumps += 1;
                     self.is_dump = true;

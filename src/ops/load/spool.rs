@@ -11,6 +11,7 @@ use std::fmt::Display;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+use super::etcd_keys::EtcdKey;
 use crate::bolt::page::u64_at;
 use crate::bolt::{BucketEdit, Edit, Edits, Error, Map, Source};
 use crate::fs::copy;
@@ -112,6 +113,8 @@ pub struct Spool {
     pub(super) map: Map,
     /// The name of the input, for messages.
     pub(super) name: String,
+    /// The keys in `.etcd/` that no bucket can hold. The others are records.
+    pub(super) etcd_keys: Vec<EtcdKey>,
     /// The summary of the input.
     pub summary: InputSummary,
 }
@@ -402,6 +405,7 @@ impl SpoolWriter {
         Ok(Spool {
             map: Map::of(self.file.file()).map_err(|e| spool_failure(&e))?,
             name: self.name,
+            etcd_keys: Vec::new(),
             summary: self.summary,
         })
     }

@@ -26,6 +26,17 @@ pub enum Line {
     End,
     /// A bucket or a key.
     Entry(DumpEntry),
+    /// A key in `.etcd/` that no bucket can hold: it has a lease, or a name such as `%`.
+    EtcdKey {
+        /// The path below `.etcd/`.
+        path: String,
+        /// The value.
+        value: Vec<u8>,
+        /// The lease ID.
+        lease: Option<i64>,
+    },
+    /// A directory in `.etcd/` with a name such as `%`. It stands for no data.
+    EtcdPrefix,
 }
 
 /// A bucket or a key.
@@ -73,6 +84,8 @@ pub enum LineError {
     UnknownMember(String),
     #[error("\"shown\" cannot be loaded")]
     Shown,
+    #[error("\"shown\" differs from the value")]
+    ShownDiffers,
     #[error("\"{0}\" is given twice")]
     Repeated(&'static str),
     #[error("\"{0}\" must be {1}")]
@@ -113,9 +126,10 @@ impl LineError {
             LineError::Unfinished => "it is truncated, or indented (use jq -c)",
             LineError::Trailing(_) => "each object needs a line, ended by LF or CRLF",
             LineError::UnknownMember(_) => {
-                "there are path, json, text, base64, value, bucket, sequence"
+                "there are path, json, text, base64, value, bucket, sequence, lease"
             }
             LineError::Shown => "list without --values all, or use `boltfs dump`",
+            LineError::ShownDiffers => "keep one of the two: del(.shown), or {path, json: .shown}",
             LineError::NoValue => r#"add "json", "text" or "base64", or "bucket":true"#,
             LineError::Path(e) => e.hint(),
             LineError::KeyInRoot => "the path of a key is BUCKET/KEY",
@@ -129,10 +143,13 @@ impl LineError {
 type Result<T> = std::result::Result<T, LineError>;
 
 /// The names of all members.
-const NAMES: [&str; 11] = [
+const NAMES: [&str; 13] = [
     "path", "json", "text", "base64", "value", "bucket", "sequence", "spaced", "newline", "format",
-    "end",
+    "end", "lease", "shown",
 ];
+
+/// The start of the paths of etcd's keys.
+const ETCD_KEYS: &str = ".etcd/";
 
 /// Parses `line`, with or without a line ending and a byte order mark.
 ///
@@ -262,9 +279,6 @@ impl<'a> Members<'a> {
     fn add(&mut self, quoted: &str, json: &'a str) -> Result<()> {
         const MAX_SHOWN_CHARS: usize = 40;
         let unquoted = unquote(quoted).unwrap_or_default();
-        if unquoted == "shown" {
-            return Err(LineError::Shown);
-        }
         let Some(name) = NAMES.into_iter().find(|name| *name == unquoted) else {
             return Err(LineError::UnknownMember(quoted.chars().take(MAX_SHOWN_CHARS).collect()));
         };
@@ -306,8 +320,19 @@ impl<'a> Members<'a> {
         }
         // `boltfs ls` ends the path of a bucket with a slash.
         let bucket_path = path.strip_suffix('/');
-        let path = path::keys(bucket_path.unwrap_or(&path))?;
+        let keys = path::keys(bucket_path.unwrap_or(&path));
         let is_bucket = self.take_flag("bucket")? || bucket_path.is_some();
+        if let Some(path) = path.strip_prefix(ETCD_KEYS)
+            && let lease = self.take(&["lease"]).map(Member::lease).transpose()?
+            && (lease.is_some() || keys == Err(PathError::Escape))
+        {
+            if is_bucket {
+                return self.finish("bucket").map(|()| Line::EtcdPrefix);
+            }
+            let lease = lease.filter(|&lease| lease != 0);
+            return Ok(Line::EtcdKey { path: path.to_owned(), value: self.take_value()?, lease });
+        }
+        let path = keys?;
         let sequence = self.take(&["sequence"]).map(Member::number).transpose()?;
         let content = if is_bucket || sequence.is_some() {
             self.finish(if is_bucket { "bucket" } else { "sequence" })?;
@@ -341,7 +366,9 @@ impl<'a> Members<'a> {
 
     /// Returns the bytes to store.
     fn take_value(&mut self) -> Result<Vec<u8>> {
-        let member = self.take(&["json", "text", "base64", "value"]).ok_or(LineError::NoValue)?;
+        let shown = self.take(&["shown"]);
+        let missing = if shown.is_some() { LineError::Shown } else { LineError::NoValue };
+        let member = self.take(&["json", "text", "base64", "value"]).ok_or(missing)?;
         let value = match member.name {
             "base64" => STANDARD
                 .decode(member.string()?.as_bytes())
@@ -351,6 +378,11 @@ impl<'a> Members<'a> {
             _ => self.apply_style(member.json)?,
         };
         self.finish(member.name)?;
+        // Beside a JSON text, `shown` is a copy for jq. An edit of the copy would be lost.
+        let tree = |json: &[u8]| serde_json::from_slice::<serde_json::Value>(json).ok();
+        if shown.is_some_and(|shown| tree(shown.json.as_bytes()) != tree(&value)) {
+            return Err(LineError::ShownDiffers);
+        }
         Ok(value)
     }
 
@@ -370,6 +402,11 @@ impl<'a> Members<'a> {
 impl<'a> Member<'a> {
     fn string(self) -> Result<Cow<'a, str>> {
         unquote(self.json).ok_or(LineError::Type(self.name, "a string of Unicode text"))
+    }
+
+    fn lease(self) -> Result<i64> {
+        let id = unquote(self.json).and_then(|hex| u64::from_str_radix(&hex, 16).ok());
+        id.map(u64::cast_signed).ok_or(LineError::Type(self.name, "a string of hex digits"))
     }
 
     fn number(self) -> Result<u64> {

@@ -1,6 +1,5 @@
 //! The path of a bucket or key in a dump: the names of a mount, but never shortened.
 
-use crate::bolt::text::{escaped_head, push_escaped};
 use crate::value::codec::hex;
 use crate::value::name::{self, Decoded, NameStyle, Parent};
 
@@ -32,22 +31,14 @@ impl PathError {
             PathError::Dots => "such a key is written %2E or %2E%2E",
             PathError::Escape => "a percent sign is written %25",
             PathError::Hex => "text that starts so is written %30x",
-            PathError::Shortened => "`boltfs dump` prints the whole key",
+            PathError::Shortened => "`boltfs ls` prints the whole name",
         }
     }
 }
 
 /// Appends the name of `key` in `parent` to `path`.
 pub fn push_name(path: &mut Vec<u8>, key: &[u8], parent: Parent) {
-    let style = NameStyle::default();
-    if !style.is_cut(key) {
-        style.encode_into(path, key, parent);
-    } else if style.is_hex(key) {
-        path.extend_from_slice(b"0x");
-        hex::encode_into(path, key);
-    } else {
-        push_escaped(path, key, escaped_head(key), usize::MAX);
-    }
+    NameStyle::default().encode_whole_into(path, key, parent);
 }
 
 /// Returns the key for which a listing in any style, or a dump, prints exactly `name`. Returns
@@ -55,10 +46,12 @@ pub fn push_name(path: &mut Vec<u8>, key: &[u8], parent: Parent) {
 /// may mean these five characters.
 pub fn printed_key(name: &[u8], parent: Parent) -> Option<Vec<u8>> {
     let key = decode_name(str::from_utf8(name).ok()?, parent).ok()?;
-    let mut dumped = Vec::new();
-    push_name(&mut dumped, &key, parent);
-    let is_listed = |style: &NameStyle| style.encode(&key, parent) == name;
-    (dumped == name || [NameStyle::Hex, NameStyle::Text].iter().any(is_listed)).then_some(key)
+    let is_printed = |style: &NameStyle| {
+        let mut printed = Vec::new();
+        style.encode_whole_into(&mut printed, &key, parent);
+        printed == name
+    };
+    [NameStyle::Mostly, NameStyle::Hex, NameStyle::Text].iter().any(is_printed).then_some(key)
 }
 
 /// Returns the keys along `path`, from the root down. None of them is empty.
@@ -74,7 +67,10 @@ pub fn keys(path: &str) -> Result<Vec<Vec<u8>>, PathError> {
 
 /// Returns the key that `name` stands for. Unlike a mount, accepts any key in hex or with escapes:
 /// a script that writes lines need not know which form a mount would choose.
-fn decode_name(name: &str, parent: Parent) -> Result<Vec<u8>, PathError> {
+///
+/// # Errors
+/// The name stands for no key.
+pub fn decode_name(name: &str, parent: Parent) -> Result<Vec<u8>, PathError> {
     match name::decode(name.as_bytes(), parent) {
         Ok(Decoded::Key(key)) => Ok(key),
         Ok(Decoded::Hashed { .. }) => Err(PathError::Shortened),

@@ -71,6 +71,8 @@ const TABLE: &[(&str, Use)] = &[
     ("put", Edits("echo x | boltfs put $b cluster/x")),
     ("mv", Edits("boltfs mv $b cluster/clusterVersion cluster/x")),
     ("rm", Edits("boltfs rm $b cluster/clusterVersion")),
+    ("mkdir", Edits("boltfs mkdir $b notes")),
+    ("create", TakesNoDatabase),
     ("sequence", Reads("boltfs sequence $b cluster")),
     ("sequence", Edits("boltfs sequence $b cluster 7")),
     ("export", Reads("boltfs export $b out; ls out")),

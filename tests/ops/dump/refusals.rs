@@ -83,7 +83,7 @@ fn a_contradiction_is_found_between_distant_lines_and_with_the_database() {
     }
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
     fs::copy(sample, case.db()).unwrap();
-    let view = br#"{"path":".etcd/k","text":""}"#;
+    let view = br#"{"path":".etcd@5/k","text":""}"#;
     assert_refused(&case, "db", view, &["line 1 of in: ", "etcd's keys"]);
 }
 

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use crate::bolt::meta::{META_LEN, MIN_PAGE_SIZE, Meta};
 use crate::bolt::page::{BRANCH, FREELIST, HEADER, Header, LEAF};
 use crate::etcd::directory::database_in;
+use crate::fs::database::archive::{ArchiveFormat, has_archive_name};
 
 /// The page sizes at which a file without a first meta page is recognized.
 const PAGE_SIZES: [u64; 3] = [4096, 16384, 65536];
@@ -25,6 +26,8 @@ pub enum Discovered {
     Database(PathBuf),
     /// A file with bbolt's pages, and no valid meta page.
     WithoutMetaPages(PathBuf),
+    /// A compressed file or an archive in a directory, which may hold no database.
+    Archive(PathBuf),
     /// An etcd data directory.
     DataDirectory(PathBuf),
     /// A file or directory that may hide a database.
@@ -66,6 +69,17 @@ fn visit(
     to_visit: &mut Vec<PathBuf>,
 ) -> io::Result<Option<Discovered>> {
     let metadata = path.symlink_metadata()?;
+    let is_archive = || File::open(path).is_ok_and(|file| ArchiveFormat::of(&file).is_some());
+    if metadata.is_file() && is_archive() {
+        return Ok(Some(Discovered::Archive(path.to_owned())));
+    }
+    // The check says why `backup.db.xz`, or an empty `backup.db.gz`, cannot be read.
+    if metadata.is_file()
+        && has_archive_name(path)
+        && has_database_extension(&path.with_extension(""))
+    {
+        return Ok(Some(Discovered::Database(path.to_owned())));
+    }
     if metadata.is_file() && metadata.len() >= u64::from(MIN_PAGE_SIZE) {
         return classify(path);
     }
@@ -84,6 +98,10 @@ fn visit(
     entries.sort_unstable_by(|a, b| b.cmp(a));
     to_visit.extend(entries);
     Ok(None)
+}
+
+fn has_database_extension(path: &Path) -> bool {
+    path.extension().is_some_and(|end| end == "db" || end == "bolt")
 }
 
 fn is_kept_original(path: &Path) -> bool {
@@ -129,7 +147,6 @@ fn classify(path: &Path) -> io::Result<Option<Discovered>> {
         }
     }
     // A power failure can leave nothing but the name and the length.
-    let has_database_extension = path.extension().is_some_and(|end| end == "db" || end == "bolt");
-    let is_zeroed = has_database_extension && read_head(0)?.iter().all(|&byte| byte == 0);
+    let is_zeroed = has_database_extension(path) && read_head(0)?.iter().all(|&byte| byte == 0);
     Ok(is_zeroed.then(|| Discovered::Database(path.to_owned())))
 }

@@ -11,7 +11,7 @@ use super::json;
 use crate::cli::exit::{FAILURE, SUCCESS, TROUBLE};
 use crate::etcd::open::Options;
 use crate::host::command_line::CommandLine;
-use crate::host::failure::Result;
+use crate::host::failure::{FailureKind, Result};
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::stdout::{print, print_report};
 use crate::host::text::plural::{count, subject};
@@ -48,7 +48,7 @@ struct Row {
 }
 
 /// Checks each of `databases`. Returns the exit status: 1 if a file is damaged, otherwise 2 if one
-/// could not be checked.
+/// could not be checked. Returns `None` if all were archives without a database.
 ///
 /// # Errors
 /// The output cannot be written.
@@ -57,14 +57,16 @@ pub(super) fn run(
     options: &Options,
     keys: &Arc<EncryptionKeys>,
     as_json: bool,
-) -> Result<u8> {
+) -> Result<Option<u8>> {
     let mut rows = Vec::new();
-    for database in databases {
-        let row = Row::check(database, options, keys);
+    for row in databases.iter().filter_map(|database| Row::check(database, options, keys)) {
         if !as_json {
             print(&format!("{}: {}\n", row.path.maybe_quote(), row.text))?;
         }
         rows.push(row);
+    }
+    if rows.is_empty() {
+        return Ok(None);
     }
     // Reversed, because `max_by_key` returns the last of equal rows, and the first is wanted.
     let worst =
@@ -75,11 +77,11 @@ pub(super) fn run(
     } else {
         print_report(&summary(&rows, worst))?;
     }
-    Ok(match worst.map(|row| row.health) {
+    Ok(Some(match worst.map(|row| row.health) {
         Some(Health::Damaged) => FAILURE,
         Some(Health::Unchecked) => TROUBLE,
         _ => SUCCESS,
-    })
+    }))
 }
 
 fn summary(rows: &[Row], worst: Option<&Row>) -> Message {
@@ -98,12 +100,18 @@ fn summary(rows: &[Row], worst: Option<&Row>) -> Message {
 }
 
 impl Row {
-    fn check(database: &Discovered, options: &Options, keys: &Arc<EncryptionKeys>) -> Row {
-        match database {
-            Discovered::Database(path) => match FileCheck::run(path, options, keys) {
-                Ok(check) => Row::checked(path, &check),
-                Err(failure) => Row::failed(path, Health::Unchecked, failure.what()),
-            },
+    fn check(database: &Discovered, options: &Options, keys: &Arc<EncryptionKeys>) -> Option<Row> {
+        let may_hold_none = matches!(database, Discovered::Archive(_));
+        Some(match database {
+            Discovered::Database(path) | Discovered::Archive(path) => {
+                match FileCheck::run(path, options, keys) {
+                    Ok(check) => Row::checked(path, &check),
+                    Err(e) if may_hold_none && e.kind() == FailureKind::NoDatabaseInArchive => {
+                        return None;
+                    }
+                    Err(failure) => Row::failed(path, Health::Unchecked, failure.what()),
+                }
+            }
             Discovered::WithoutMetaPages(path) => {
                 Row::failed(path, Health::Damaged, "both meta pages are lost")
             }
@@ -115,7 +123,7 @@ impl Row {
             Discovered::Unreadable(path, why) => {
                 Row::failed(path, Health::Unchecked, &why.to_string())
             }
-        }
+        })
     }
 
     fn checked(path: &Path, check: &FileCheck) -> Row {

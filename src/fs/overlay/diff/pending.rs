@@ -72,6 +72,12 @@ impl Pending<'_> {
         format!("{}{slash}", naming::shown_path(&self.path, self.view))
     }
 
+    /// Like [`shown_path`](Self::shown_path), but no name is shortened.
+    pub fn whole_path(&self) -> String {
+        let slash = if self.bucket { "/" } else { "" };
+        format!("{}{slash}", naming::whole_path(&self.path, self.view))
+    }
+
     /// Returns the old path of a moved bucket, formatted like [`shown_path`](Self::shown_path).
     pub fn shown_from(&self) -> Option<String> {
         let from = self.from.as_ref()?;

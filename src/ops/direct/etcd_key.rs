@@ -1,0 +1,243 @@
+//! Takes an operand as an etcd key, byte for byte as etcdctl does.
+//!
+//! A path cannot spell every key: it has no empty names, `%` and `0x` start escapes, and the name
+//! of a key that is also a prefix leads to the directory. The commands that work on single keys
+//! therefore look for a live key with the operand's bytes first, and continue with its path in the
+//! key tree.
+
+use std::ffi::{OsStr, OsString};
+use std::ops::ControlFlow;
+use std::os::unix::ffi::OsStringExt;
+use std::sync::Arc;
+
+use super::path::{
+    PathEntry, for_each_child, lookup, path_components, requires_bucket, resolve_etcd_key,
+    tree_name,
+};
+use crate::fs::overlay::{Content, Ino, NodeKind};
+use crate::fs::program::names::{self, Beside, KeyKind};
+use crate::fs::program::{TREE, step};
+use crate::fs::store::Store;
+use crate::fs::vfs::{self, Error, RenameMode, Vfs};
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
+use crate::host::text::quote::Quotable;
+use crate::host::text::visible::{self, line};
+use crate::value::dump::path::{PathError, decode_name};
+use crate::value::name::Parent;
+
+/// The entries that a command can act on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Takes {
+    /// Only keys, as `put` and `rm` do.
+    Keys,
+    /// Also all keys with a prefix, as `mv` and `rm -r` do.
+    KeysAndPrefixes,
+}
+
+/// An operand of a command.
+#[derive(Debug)]
+pub struct Operand {
+    /// The path of the live key that the operand spells, or else the operand itself.
+    pub path: OsString,
+    /// The other meaning of the operand, which makes an edit of `path` unsafe.
+    pub ambiguity: Option<String>,
+}
+
+/// Returns the meaning of `typed` for a command that `takes` these entries.
+pub fn operand(store: &Store, typed: &OsStr, takes: Takes) -> Operand {
+    let vfs = store.vfs();
+    let key = typed.as_encoded_bytes();
+    let as_path = |ambiguity| Operand { path: typed.to_owned(), ambiguity };
+    if !may_be_key(store, typed) {
+        return as_path(None);
+    }
+    let differs_from = |reason: &str, key_path: &OsStr| {
+        let path = path_components(&resolve_etcd_key(store, typed)).join(&b'/');
+        format!(
+            "{} {reason}: the edit takes the path {}, not the key {}",
+            line(&typed.to_string_lossy()),
+            line(&String::from_utf8_lossy(&path)),
+            line(&key_path.to_string_lossy())
+        )
+    };
+    let Some(entry) = find_live(&vfs, key) else {
+        let has_empty_segment = key.starts_with(b"/") && key.windows(2).any(|two| two == b"//");
+        return as_path(has_empty_segment.then(|| {
+            differs_from("has two slashes in a row", &path_of(&vfs, key, KeyKind::Leaf))
+        }));
+    };
+    if takes == Takes::KeysAndPrefixes && is_prefix(&vfs, key, &entry) {
+        return as_path(Some(differs_from("is a key and a prefix", entry.path.as_ref())));
+    }
+    Operand { path: entry.path.into(), ambiguity: None }
+}
+
+/// Warns if a write to `typed` goes to another key than it spells, because `typed` is no live key
+/// and has the escapes of a path.
+pub fn warn_of_escapes(store: &Store, typed: &OsStr) {
+    let spelled = typed.as_encoded_bytes();
+    if let Some(path) = spelled.strip_prefix(b"/")
+        && let Ok(key) = names::key(path)
+        && key != spelled
+        && may_be_key(store, typed)
+    {
+        let literal = path_of(&store.vfs(), spelled, KeyKind::Leaf);
+        let warning = Message::warning(format!(
+            "{} is no live key, and as a path it means the key {}",
+            visible::key(spelled),
+            visible::key(&key)
+        ));
+        let hint = format!("for a new key with this spelling, give {}", literal.maybe_quote());
+        logging::log(&warning.with(Note::hint(hint)));
+    }
+}
+
+/// Returns false if `typed` leads to a raw bucket, to the key tree by its name, or to `.boltfs`.
+fn may_be_key(store: &Store, typed: &OsStr) -> bool {
+    if tree_name(store).is_none() {
+        return false;
+    }
+    let bytes = typed.as_encoded_bytes();
+    let first = bytes.strip_prefix(b"/").unwrap_or(bytes).split(|&byte| byte == b'/').next();
+    match first {
+        Some(b"" | b".") | None => bytes.starts_with(b"/"),
+        Some(_) if bytes.starts_with(b"/") => resolve_etcd_key(store, typed) != typed,
+        Some(first) => store.vfs().lookup(Ino::ROOT, first).is_err(),
+    }
+}
+
+/// Returns the path that `key` has, or would have.
+pub fn path_of(vfs: &Vfs, key: &[u8], kind: KeyKind) -> OsString {
+    let style = vfs.options().view.names;
+    let steps = step::to_key(key, kind, style);
+    let below = step::path(steps.iter().map(Vec::as_slice), style);
+    OsString::from_vec([TREE.as_bytes(), b"/", &below].concat())
+}
+
+/// Returns the file of `key`, if the key is live.
+pub fn find_live(vfs: &Vfs, key: &[u8]) -> Option<PathEntry> {
+    [KeyKind::Leaf, KeyKind::Prefix]
+        .into_iter()
+        .filter_map(|kind| lookup(vfs, &path_of(vfs, key, kind)).ok().flatten())
+        .find(|entry| !entry.is_bucket())
+}
+
+/// Returns true if other keys are below the live `key`, whose file is `entry`.
+fn is_prefix(vfs: &Vfs, key: &[u8], entry: &PathEntry) -> bool {
+    if path_of(vfs, key, KeyKind::Leaf) != *entry.path {
+        return true;
+    }
+    // The file of `/a/` is inside the directory of the prefix `/a/`.
+    let parent = entry.path.rsplit_once('/').filter(|_| key.ends_with(b"/"));
+    let Some(Ok(Some(directory))) = parent.map(|(path, _)| lookup(vfs, path.as_ref())) else {
+        return false;
+    };
+    let mut has_other = false;
+    let listed = for_each_child(vfs, &directory, &mut |child| {
+        has_other = child.attr.ino != entry.attr.ino;
+        if has_other { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    });
+    has_other || listed.is_err()
+}
+
+/// Returns the bytes of `typed` if it spells a new key that cannot be created by this path: the key
+/// is below another one, is a prefix of others, or has a segment that is no file name.
+pub fn new_key_without_path<'a>(store: &Store, typed: &'a OsStr) -> Option<&'a [u8]> {
+    let vfs = store.vfs();
+    let key = typed.as_encoded_bytes();
+    let segments: Vec<_> = key.strip_prefix(b"/")?.split(|&byte| byte == b'/').collect();
+    let is_plain = segments == path_components(typed) && !segments.contains(&&b".."[..]);
+    if !is_plain || requires_bucket(typed) || !may_be_key(store, typed) {
+        return None;
+    }
+    let style = vfs.options().view.names;
+    let path = resolve_etcd_key(store, typed);
+    let found = lookup(&vfs, &path).ok()?;
+    if found.as_ref().is_some_and(|entry| !entry.is_bucket()) {
+        return None;
+    }
+    let numbered = || segments.iter().enumerate();
+    if numbered().any(|(depth, name)| step::of_name(name, level_at(depth), style).is_err()) {
+        return Some(key);
+    }
+    // With an escape, the operand is a path to another key than it spells.
+    let is_literal =
+        numbered().all(|(depth, name)| names::segment(name, depth == 0, style) == *name);
+    let is_below_key = || {
+        let mut prefixes = (1..key.len()).filter(|&end| key[end] == b'/');
+        prefixes.any(|end| find_live(&vfs, &key[..end]).is_some())
+    };
+    (is_literal && (found.is_some() || is_below_key())).then_some(key)
+}
+
+fn level_at(depth: usize) -> step::Level {
+    if depth == 0 { step::Level::Root } else { step::Level::Inner }
+}
+
+/// Creates the directories that lead to `key`, and returns the last one with the step to the file.
+/// A key that becomes a prefix gets its other name, `a%`.
+fn make_directories(vfs: &Vfs, key: &[u8], kind: KeyKind) -> vfs::Result<(Ino, Vec<u8>)> {
+    let style = vfs.options().view.names;
+    let mut steps = step::to_key(key, kind, style);
+    let last = steps.pop().ok_or(Error::Invalid)?;
+    let mut dir = vfs.lookup(Ino::ROOT, TREE.as_bytes())?.ino;
+    let mut level = step::Level::Root;
+    for step in steps {
+        let mut name = Vec::new();
+        step::name_into(&mut name, &step, level, style);
+        if vfs.lookup(dir, &name).is_ok_and(|attr| attr.kind == NodeKind::File) {
+            let Beside::Sibling(beside) = names::beside(&name) else {
+                return Err(Error::NotDirectory);
+            };
+            vfs.rename(dir, &name, dir, &beside, RenameMode::NoReplace)?;
+        }
+        dir = vfs.bucket_by_key(dir, &step)?;
+        level = level.after(&step);
+    }
+    Ok((dir, last))
+}
+
+/// Creates the directories for the new `key`, and returns the path that its file will have.
+///
+/// # Errors
+/// The key tree cannot be edited.
+pub fn make_path(vfs: &Vfs, key: &[u8]) -> vfs::Result<OsString> {
+    make_directories(vfs, key, KeyKind::Leaf)?;
+    Ok(path_of(vfs, key, KeyKind::Leaf))
+}
+
+/// Stages `value` under the new or live `key`.
+///
+/// # Errors
+/// The key tree cannot be edited.
+pub fn store(vfs: &Vfs, key: &[u8], value: Arc<Content>) -> vfs::Result<()> {
+    let leaf = lookup(vfs, &path_of(vfs, key, KeyKind::Leaf))?;
+    let kind = KeyKind::prefix_if(leaf.is_some_and(|entry| entry.is_bucket()));
+    let (dir, step) = make_directories(vfs, key, kind)?;
+    vfs.put_key(dir, &step, value)
+}
+
+/// Returns the key of the file that `ls` prints as `.etcd/` and `path`.
+///
+/// # Errors
+/// A name stands for no segment.
+pub fn of_listed_path(path: &str) -> Result<Vec<u8>, PathError> {
+    let mut listed: Vec<_> = path.split('/').collect();
+    let has_slash = listed.len() == 1 || listed[0].as_bytes() != names::NO_SLASH;
+    match listed.last_mut() {
+        Some(last) if last.as_bytes() == names::INSIDE => listed.truncate(listed.len() - 1),
+        Some(last) if last.len() > 1 => *last = last.strip_suffix('%').unwrap_or(last),
+        _ => {}
+    }
+    let mut key = Vec::new();
+    for (depth, name) in listed.into_iter().skip(usize::from(!has_slash)).enumerate() {
+        if has_slash || depth > 0 {
+            key.push(b'/');
+        }
+        if name != "%" {
+            key.extend(decode_name(name, Parent::at_depth(depth))?);
+        }
+    }
+    if key.is_empty() { Err(PathError::EmptyName) } else { Ok(key) }
+}

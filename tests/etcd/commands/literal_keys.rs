@@ -1,0 +1,174 @@
+//! `cat`, `put`, `mv`, `rm` and `load` take etcd's keys as etcdctl does.
+
+use std::collections::BTreeMap;
+
+use crate::common::Etcd;
+use crate::common::case::{Case, assert_failed};
+use crate::common::rng::{Floor, Rng, assert_floor, seeded};
+use crate::common::temp::TempDir;
+use crate::etcd::support::keys::{save_snapshot, served_keys, start_restored};
+
+/// The value and the lease ID of each key.
+type State = BTreeMap<String, (String, i64)>;
+
+fn state_of(etcd: &Etcd) -> State {
+    let text = |bytes| String::from_utf8(bytes).expect("UTF-8 text");
+    served_keys(etcd).into_iter().map(|(key, kv)| (text(key), (text(kv.value), kv.lease))).collect()
+}
+
+fn random_key(rng: &mut Rng, segments: &[&str]) -> String {
+    let path: Vec<_> = (0..rng.range(1, 3)).map(|_| *rng.pick(segments)).collect();
+    format!("/{}", path.join("/"))
+}
+
+/// Starts an etcd with keys that no path spells, a third of them with a lease.
+fn start_with_random_keys(dir: &TempDir, rng: &mut Rng) -> Etcd {
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    let granted = etcd.ask(&["lease", "grant", "3600"]);
+    let lease = granted.split(' ').nth(1).expect("lease ID granted");
+    let long = "l".repeat(300);
+    let segments =
+        ["a", "a", "b", "", "", "%", "a%", "%41", "%25", "0x61", "0x00", "*", ".", &long];
+    for number in 0..24 {
+        let key = random_key(rng, &segments);
+        let key = if rng.one_in(8) { format!("bare{key}") } else { key };
+        let lease = if rng.one_in(3) { lease } else { "0" };
+        etcd.ask(&["put", "--lease", lease, &key, &format!("value {number}")]);
+    }
+    etcd
+}
+
+/// Runs one random command on `db`, and the same with etcdctl. Returns false if boltfs has refused
+/// an ambiguous operand.
+fn edit_both(case: &Case, etcd: &Etcd, rng: &mut Rng) -> bool {
+    let state = state_of(etcd);
+    let live = rng.pick(&state.keys().collect::<Vec<_>>()).to_string();
+    let (value, lease) = &state[&live];
+    assert_eq!(case.sh_ok(&format!("boltfs cat db '{live}'")).text(), *value, "{live}");
+    // An escape in a new key keeps its meaning in a path.
+    let new = random_key(rng, &["a", "b", "c", "", "50%off", "0xyz"]) + "/b";
+    let new = if rng.one_in(3) { new.replacen("/b", "", 1).replace("/a", "/a/c") } else { new };
+    let new = if new.is_empty() || new.ends_with('/') { new + "/a" } else { new };
+    let is_prefix = |key: &str| {
+        let prefix = format!("{}/", key.strip_suffix('/').unwrap_or(key));
+        state.keys().any(|other| other != key && other.starts_with(&prefix))
+            || state.keys().any(|other| other.starts_with(&format!("{key}/")))
+    };
+    let has_empty_segment = new.contains("//") && !state.contains_key(&new);
+    let lease = format!("--lease={lease:x}");
+    let put = |key| {
+        vec![
+            "put",
+            if state.contains_key(key) { "--ignore-lease" } else { "--lease=0" },
+            key,
+            "new",
+        ]
+    };
+    let (line, requests, is_ambiguous) = match rng.below(5) {
+        0 => (format!("printf new | boltfs put db '{live}'"), vec![put(&*live)], false),
+        1 => (format!("printf new | boltfs put db '{new}'"), vec![put(&*new)], has_empty_segment),
+        2 => (format!("boltfs rm -r db '{live}'"), vec![vec!["del", &live]], is_prefix(&live)),
+        // As with mv(1), a prefix as the destination receives the source.
+        3 if !state.contains_key(&new) && !is_prefix(&new) => (
+            format!("boltfs mv db '{live}' '{new}'"),
+            vec![vec!["put", &lease, &new, value], vec!["del", &live]],
+            is_prefix(&live) || has_empty_segment,
+        ),
+        _ => (format!("boltfs rm db '{live}'"), vec![vec!["del", &live]], false),
+    };
+    let output = case.sh(&format!("{line} --strict"));
+    assert_eq!(output.is_success(), !is_ambiguous, "{line}: {output}");
+    for request in requests.iter().filter(|_| !is_ambiguous) {
+        etcd.ask(request);
+    }
+    !is_ambiguous
+}
+
+// Proves U100.
+#[test]
+fn edits_of_literal_keys_give_the_keys_of_etcdctl() {
+    let mut edits = 0;
+    seeded(0x11e7, 10, |_, rng| {
+        let dir = TempDir::new("literal-keys");
+        let etcd = start_with_random_keys(&dir, rng);
+        let case = Case::with(|db| drop(save_snapshot(&etcd, db)));
+        edits += (0..14).filter(|_| edit_both(&case, &etcd, rng)).count();
+        assert_eq!(state_of(&start_restored(&dir, "restored", &case.db())), state_of(&etcd));
+    });
+    assert_floor("edits that were not ambiguous", edits, Floor { quick: 6, full: 90 });
+}
+
+// Proves U105.
+#[test]
+fn a_listing_of_all_keys_loads_with_its_leases() {
+    seeded(0x11e8, 4, |_, rng| {
+        let dir = TempDir::new("listed-keys");
+        let etcd = start_with_random_keys(&dir, rng);
+        let expected = state_of(&etcd);
+        let case = Case::with(|db| drop(save_snapshot(&etcd, db)));
+        case.sh_ok("boltfs ls -R --json db .etcd >lines");
+        etcd.ask(&["del", "", "--from-key"]);
+        etcd.ask(&["put", "/a", "a key where the listing may have a prefix"]);
+        save_snapshot(&etcd, &case.join("emptied"));
+        case.sh_ok(
+            "boltfs rm --output without-a emptied /a
+             boltfs load --strict without-a lines
+             boltfs load --strict without-a lines 2>&1 | grep 'nothing to commit'
+             boltfs load emptied lines
+             boltfs ls -R db .etcd | grep -v '/$' | xargs -d '\\n' boltfs cat emptied",
+        );
+        assert_eq!(state_of(&start_restored(&dir, "loaded", &case.join("without-a"))), expected);
+    });
+}
+
+// Proves U105.
+#[test]
+fn a_key_that_cannot_get_its_lease_is_an_unsafe_edit() {
+    let case = Case::cluster();
+    case.sh_ok(
+        r#"echo '{"path":".etcd/lock","text":"me","lease":"00000000000000ff"}' >lines
+           boltfs ls -R --json db /registry/configmaps >plain"#,
+    );
+    assert_failed(&case.sh("boltfs load --strict db lines"), 1, "/lock would never expire");
+    assert_failed(&case.sh("boltfs load new lines"), 1, "is a key of etcd");
+    let output = case.sh_ok("boltfs load new plain");
+    assert!(output.stderr.contains("is an ordinary bucket"), "{output}");
+}
+
+// Proves U100.
+#[test]
+fn an_ambiguous_write_keeps_its_meaning_as_a_path_and_names_both() {
+    let case = Case::cluster();
+    case.sh_ok(
+        "for key in /dns/zone /dns/zone/www /t/node; do printf old | boltfs put db $key; done",
+    );
+    case.sh_ok("EDITOR='sed -i s/old/new/' boltfs edit db /dns/zone");
+    for (operands, meanings) in [
+        ("-r db /dns/zone", "takes the path .etcd/dns/zone, not the key .etcd/dns/zone%"),
+        ("db /t//node", "takes the path .etcd/t/node, not the key .etcd/t/%/node"),
+    ] {
+        assert_failed(&case.sh(&format!("boltfs rm --strict {operands}")), 1, meanings);
+        assert!(case.sh_ok(&format!("boltfs rm {operands}")).stderr.contains(meanings));
+    }
+    let rest =
+        case.sh_ok("boltfs etcd get db -o keys | grep -v ^/registry; boltfs cat db /dns/zone");
+    assert!(rest.text().ends_with("/dns/zone\nnew") && !rest.text().contains("/t/"), "{rest}");
+}
+
+// Proves U106.
+#[test]
+fn a_write_to_another_key_than_was_spelled_names_that_key() {
+    let case = Case::cluster();
+    case.sh_ok("printf old | boltfs put db /p/from");
+    for (line, key) in [
+        ("printf new | boltfs put db /p/50%", "/p/50"),
+        ("boltfs mv db /p/from /p/a%25", "/p/a%"),
+        ("printf new | boltfs put db /p/%/b", "/p//b"),
+    ] {
+        let output = case.sh_ok(&format!("{line} --strict"));
+        assert!(output.stderr.contains(&format!("it means the key {key}\n")), "{output}");
+        assert!(!case.sh_ok(&format!("boltfs rm db {key}")).stderr.contains("warning"));
+    }
+    let lines = "printf new | boltfs put db .etcd/p/50%25; boltfs cat db /p/50%";
+    assert_eq!(case.sh_ok(lines).text(), "new");
+}
