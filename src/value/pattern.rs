@@ -7,11 +7,14 @@ mod translate;
 use std::ops::Range;
 
 use memchr::memchr;
-use regex::bytes::Regex;
+use regex::bytes::{Regex, RegexBuilder};
 
 use longest::LongestMatcher;
 pub use translate::{Extent, Invalid, Options, Syntax};
 use translate::{Translation, translate};
+
+/// The limit for the memory of an NFA, in bytes. Each `\w` takes about 50 KiB.
+const MAX_NFA_SIZE: usize = 64 << 20;
 
 /// A compiled pattern.
 pub struct Pattern {
@@ -31,7 +34,8 @@ impl Pattern {
         const TOO_LARGE: Invalid = "it is too large or too deeply nested";
         let Translation { exact, relaxed } = translate(pattern, options)?;
         // This comes first, because it limits the size.
-        let regex = Regex::new(&relaxed).map_err(|_| TOO_LARGE)?;
+        let regex =
+            RegexBuilder::new(&relaxed).size_limit(MAX_NFA_SIZE).build().map_err(|_| TOO_LARGE)?;
         let hir = regex_syntax::parse(&exact).map_err(|_| TOO_LARGE)?;
         let properties = hir.properties();
         let may_be_empty = properties.minimum_len() == Some(0);

@@ -15,6 +15,7 @@ enum Verdict {
     /// Both find no match, or both fail.
     NeitherMatches,
     OnlyBoltfsRefuses,
+    OnlyGnuRefuses,
 }
 
 /// The same values as keys of the bucket `b`, and as files of the directory `b`.
@@ -56,6 +57,10 @@ impl Twins {
                 Some(2) => Verdict::NeitherMatches,
                 _ => Verdict::OnlyBoltfsRefuses,
             };
+        }
+        // boltfs takes `[а-я]` and `[0-9-_]`, as 0.4.0 did.
+        if ["Invalid range end", "Invalid collation"].iter().any(|e| expected.stderr.contains(e)) {
+            return Verdict::OnlyGnuRefuses;
         }
         let binary = |stderr: &str| -> Vec<String> {
             let lines = stderr.lines().filter(|line| line.ends_with("binary file matches"));
@@ -133,7 +138,7 @@ fn with_anchors(rng: &mut Rng, pattern: &str) -> String {
 #[test]
 fn valid_patterns_and_flags_give_the_output_of_gnu_grep() {
     const FLAGS: &str = "-i -i -v -w -w -x -a -a -n -n -h -H -Z -l -L -c -q -m0 -m1 -m2 -A0 -A1 -A3 \
-                         -B1 -B2 -C1 -o -o --only-matching";
+                         -B1 -B2 -C1 -I -I -s -o -o --only-matching";
     let mut matches = 0;
     let mut word_matches = 0;
     seeded(0x67e9, 100, |_, rng| {
@@ -158,6 +163,7 @@ fn valid_patterns_and_flags_give_the_output_of_gnu_grep() {
                     word_matches += usize::from(args.contains(&"-w"));
                 }
                 Verdict::NeitherMatches => {}
+                Verdict::OnlyGnuRefuses => panic!("{args:?} is not valid"),
                 // With -w, a pattern must not match the empty string.
                 Verdict::OnlyBoltfsRefuses => {
                     let may_be_empty = twins.matches_empty_line(syntax, &unanchored.join("\n"));
@@ -216,11 +222,35 @@ fn unusual_patterns_with_one_meaning_are_accepted() {
 }
 
 #[test]
-fn a_range_beyond_ascii_needs_force() {
-    let case = Twins::new(&["ж", "Ж", "z"]).case;
-    let lines = "not 2 boltfs grep db '[а-я]'
-        boltfs grep --force -h db '[а-я]'; boltfs grep --force -hi db '[а-я]'";
-    assert_eq!(case.sh_ok(lines).text(), "ж\nж\nЖ\n");
+fn brackets_that_glibc_refuses_keep_their_released_meaning() {
+    let case = Twins::new(&["ж", "Ж", "Z", "my-post_1", "a:b"]).case;
+    let lines = "boltfs grep -h db '[а-я]'; boltfs grep --force -hi db '[а-я]'
+        boltfs grep -hE db '^[a-z0-9-_]+$'";
+    assert_eq!(case.sh_ok(lines).text(), "ж\nж\nЖ\nmy-post_1\n");
+}
+
+// Proves U70.
+#[test]
+fn pattern_files_colours_and_long_repetitions_are_as_in_gnu_grep() {
+    let twins = Twins::new(&["one two\nthree", "two\0", "four"]);
+    twins.case.sh_ok(r"printf 'two\n^f\n' >list; touch empty");
+    for args in [
+        &["-f", "list"][..],
+        &["-Ic", "-f", "list", "-e", "three"],
+        &["-f", "empty"],
+        &["-vx", "-f", "empty"],
+        &["--color=always", "-n", "t[wh]"],
+        &["--color", "one"],
+        &["--colour=never", "one"],
+        &["-E", r"\w{1,255}"],
+    ] {
+        assert!(twins.compare(args), "{args:?}");
+    }
+    twins.case.sh_ok(
+        r"printf '\xef\xbb\xbftwo\r\n^f\r\n' | boltfs grep -l -f - db | cmp - <(grep -l -f list b/*)
+          not 2 boltfs grep -s db one b/absent 2>said
+          test ! -s said",
+    );
 }
 
 // Proves U70.

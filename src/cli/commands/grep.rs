@@ -3,9 +3,11 @@
 mod flags;
 mod printer;
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
+use std::fs;
 use std::io::{self, IsTerminal};
 use std::ops::ControlFlow;
+use std::path::Path;
 
 use clap::{ArgAction, Args};
 
@@ -17,11 +19,13 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::{say, say_note};
 use crate::host::terminal::stdout::printed;
+use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
-use crate::ops::direct::path::{PathEntry, find_each, tree_name};
+use crate::ops::direct::path::{PathEntry, find_each, is_one_key, tree_name};
 use crate::ops::direct::value::{EncryptedValues, ValuesHint};
 use crate::ops::direct::vfs_failure;
 use crate::ops::direct::walk::for_each_value;
+use crate::value::path_list::BYTE_ORDER_MARK;
 use crate::value::pattern::Pattern;
 use flags::{MatchArgs, OutputArgs, Report};
 use printer::Printer;
@@ -39,7 +43,7 @@ pub struct GrepArgs {
     read: ReadArgs,
 
     /// A basic regular expression, as for grep, without back-references
-    #[arg(value_name = "PATTERN", required_unless_present = "patterns")]
+    #[arg(value_name = "PATTERN", required_unless_present_any = ["patterns", "files"])]
     pattern: Option<OsString>,
 
     /// Buckets and keys to search (default: all); '*', '?' and '[…]' match names and key bytes
@@ -73,7 +77,11 @@ impl GrepArgs {
     pub fn run(mut self) -> Result<u8> {
         let typed = self.take_pattern()?;
         let pattern = Pattern::new(&typed, self.matching.options(&self.output)).map_err(|why| {
-            Failure::of(format!("invalid pattern '{}'", line(&typed)))
+            let what = match self.matching.files.first() {
+                Some(file) => format!("invalid pattern in {}", file.maybe_quote()),
+                None => format!("invalid pattern '{}'", line(&typed)),
+            };
+            Failure::of(what)
                 .with(Note::detail(why))
                 .with(Note::hint("to search for exactly this text, add -F"))
         })?;
@@ -136,12 +144,19 @@ impl GrepArgs {
         }
     }
 
-    /// Returns the patterns, one on each line. With `-e`, the first operand becomes a path.
+    /// Returns the patterns, one on each line. With `-e` or `-f`, the first operand becomes a path.
     fn take_pattern(&mut self) -> Result<String> {
         let operand = self.pattern.take();
-        if !self.matching.patterns.is_empty() {
+        if !self.matching.patterns.is_empty() || !self.matching.files.is_empty() {
             self.paths.splice(..0, operand);
-            return Ok(self.matching.patterns.join("\n"));
+            let mut patterns = self.matching.patterns.clone();
+            for file in &self.matching.files {
+                patterns.extend(read_patterns(file)?);
+            }
+            if patterns.is_empty() {
+                self.matching.match_no_line();
+            }
+            return Ok(patterns.join("\n"));
         }
         operand.unwrap_or_default().into_string().map_err(|_| {
             Failure::new(
@@ -150,6 +165,16 @@ impl GrepArgs {
             )
         })
     }
+}
+
+/// Returns the lines of `file`, without a byte order mark and carriage returns.
+fn read_patterns(file: &Path) -> Result<Vec<String>> {
+    let text = if file == "-" { io::read_to_string(io::stdin()) } else { fs::read_to_string(file) };
+    let text = text.map_err(|e| {
+        let what = format!("cannot read {}: {e}", file.maybe_quote());
+        Failure::new(what, "give -f a UTF-8 file with one pattern on each line")
+    })?;
+    Ok(text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&text).lines().map(String::from).collect())
 }
 
 /// The state of one search.
@@ -212,7 +237,9 @@ impl Search<'_> {
     fn report(&mut self, failure: &Failure) -> ControlFlow<()> {
         self.has_failed = true;
         self.write_result = self.printer.flush();
-        say(failure);
+        if !self.args.output.no_messages {
+            say(failure);
+        }
         self.flow()
     }
 
@@ -228,16 +255,6 @@ impl Search<'_> {
             ControlFlow::Continue(())
         }
     }
-}
-
-/// Returns true if `path` matches one key and nothing else.
-fn is_one_key(store: &Store, root: &PathEntry, path: &OsStr) -> bool {
-    let mut matches = Vec::new();
-    let found = find_each(store, root.clone(), path, &mut |entry| {
-        matches.push(entry);
-        if matches.len() < 2 { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-    });
-    found.is_ok() && matches!(&matches[..], [entry] if !entry.is_bucket())
 }
 
 /// Returns true if `pattern` has two tokens of JSON that indentation would separate.

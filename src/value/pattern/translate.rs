@@ -36,8 +36,6 @@ pub struct Options {
     pub extent: Extent,
     /// `-i`.
     pub ignore_case: bool,
-    /// `--force`: a range beyond ASCII is accepted, in the order of code points.
-    pub unicode_ranges: bool,
     /// `--only-matching`.
     pub only_matching: bool,
 }
@@ -302,8 +300,9 @@ impl<'a> Translator<'a> {
                 members += &self.range(first, last)?;
             }
             has_only_characters = false;
+            // After a range or a class, as in `[a-z0-9-_]`, a dash stands for itself.
             if self.take_range_dash() {
-                return Err("a - follows a range or a class; put it last in the brackets");
+                members += &self.class_members('-');
             }
         }
         let list = &list[..list.len() - self.rest.len() - 1];
@@ -328,20 +327,16 @@ impl<'a> Translator<'a> {
     }
 
     fn range(&self, first: char, last: char) -> Result<String, Invalid> {
-        if !first.is_ascii() || !last.is_ascii() {
-            if !self.options.unicode_ranges {
-                return Err("a range beyond ASCII depends on the locale; --force uses code points");
+        // Beyond ASCII, a range is in the order of code points.
+        if !last.is_ascii() && first <= last {
+            let mut class = ClassUnicode::new([ClassUnicodeRange::new(first, last)]);
+            if self.options.ignore_case {
+                class.case_fold_simple();
             }
-            if first <= last {
-                let mut class = ClassUnicode::new([ClassUnicodeRange::new(first, last)]);
-                if self.options.ignore_case {
-                    class.case_fold_simple();
-                }
-                let escaped = |range: &ClassUnicodeRange| {
-                    format!("{}-{}", range.start().escape_unicode(), range.end().escape_unicode())
-                };
-                return Ok(class.iter().map(escaped).collect());
-            }
+            let escaped = |range: &ClassUnicodeRange| {
+                format!("{}-{}", range.start().escape_unicode(), range.end().escape_unicode())
+            };
+            return Ok(class.iter().map(escaped).collect());
         }
         // With `-i`, glibc converts the pattern and the line to upper case.
         let fold = |c: char| if self.options.ignore_case { c.to_ascii_uppercase() } else { c };

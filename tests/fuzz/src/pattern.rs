@@ -12,7 +12,6 @@ pub fn run(input: &[u8]) {
         syntax: [Syntax::Basic, Syntax::Extended, Syntax::Fixed][flags % 3],
         extent: [Extent::Any, Extent::Word, Extent::Line][flags / 3 % 3],
         ignore_case: flags / 9 % 2 == 1,
-        unicode_ranges: flags / 18 % 2 == 1,
         only_matching: false,
     };
     let mut parts = rest.splitn(2, |&byte| byte == 0);

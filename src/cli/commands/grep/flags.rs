@@ -1,11 +1,15 @@
 //! The flags of `boltfs grep` that GNU grep has too.
 
-use clap::Args;
+use std::path::PathBuf;
 
+use clap::{Args, ColorChoice};
+
+use crate::cli::commands::args::RESERVE_HELP;
 use crate::value::pattern::{Extent, Options, Syntax};
 
 const MATCH: &str = "Match options";
 const OUTPUT: &str = "Output options";
+const CONTEXT: &str = "Context options";
 
 // The flags that select lines.
 #[derive(Debug, Args)]
@@ -14,6 +18,10 @@ pub struct MatchArgs {
     #[arg(short = 'e', long = "regexp", value_name = "PATTERN", allow_hyphen_values = true)]
     #[arg(help_heading = MATCH)]
     pub patterns: Vec<String>,
+
+    /// Search for each line of FILE (- for standard input); otherwise like -e
+    #[arg(short = 'f', long = "file", value_name = "FILE", help_heading = MATCH)]
+    pub files: Vec<PathBuf>,
 
     /// PATTERN is an extended regular expression
     #[arg(short = 'E', long, conflicts_with = "fixed_strings", help_heading = MATCH)]
@@ -27,8 +35,7 @@ pub struct MatchArgs {
     #[arg(short, long, help_heading = MATCH)]
     ignore_case: bool,
 
-    /// Accept a range beyond ASCII, in the order of code points; give up the reserve of --snapshot
-    #[arg(long, help_heading = MATCH)]
+    #[arg(long, help = RESERVE_HELP, hide_short_help = true)]
     pub force: bool,
 
     /// Match only whole words
@@ -50,6 +57,10 @@ pub struct MatchArgs {
     /// Treat binary values as text
     #[arg(short = 'a', long, help_heading = MATCH)]
     pub text: bool,
+
+    /// Treat binary values as if they did not match
+    #[arg(short = 'I', overrides_with = "text", help_heading = MATCH)]
+    pub skips_binary: bool,
 }
 
 impl MatchArgs {
@@ -70,13 +81,14 @@ impl MatchArgs {
             Extent::Any
         };
         let only_matching = output.only_matching;
-        Options {
-            syntax,
-            extent,
-            ignore_case: self.ignore_case,
-            unicode_ranges: self.force,
-            only_matching,
-        }
+        Options { syntax, extent, ignore_case: self.ignore_case, only_matching }
+    }
+
+    /// Replaces an empty list of patterns, which matches no line, as GNU grep does: by the inverse
+    /// of the empty pattern.
+    pub fn match_no_line(&mut self) {
+        self.invert_match ^= true;
+        (self.word_regexp, self.line_regexp) = (false, false);
     }
 
     /// Returns true in the two cases in which GNU grep sees that no line can be selected.
@@ -106,6 +118,16 @@ pub struct OutputArgs {
     #[arg(short, long, alias = "silent", help_heading = OUTPUT)]
     quiet: bool,
 
+    /// Do not report paths that are missing or unreadable; the exit status is still 2
+    #[arg(short = 's', long, help_heading = OUTPUT)]
+    pub no_messages: bool,
+
+    /// Highlight matches, paths and line numbers
+    #[arg(long, alias = "colour", value_name = "WHEN", help_heading = OUTPUT)]
+    #[arg(num_args = 0..=1, require_equals = true)]
+    #[arg(default_value = "auto", default_missing_value = "auto")]
+    pub color: ColorChoice,
+
     /// Print only the matches, each on its own line (also -o)
     #[arg(long, help_heading = OUTPUT)]
     pub only_matching: bool,
@@ -127,15 +149,15 @@ pub struct OutputArgs {
     pub null: bool,
 
     /// Print NUM lines after each selected line
-    #[arg(short = 'A', long, value_name = "NUM", help_heading = OUTPUT)]
+    #[arg(short = 'A', long, value_name = "NUM", help_heading = CONTEXT)]
     after_context: Option<usize>,
 
     /// Print NUM lines before each selected line
-    #[arg(short = 'B', long, value_name = "NUM", help_heading = OUTPUT)]
+    #[arg(short = 'B', long, value_name = "NUM", help_heading = CONTEXT)]
     before_context: Option<usize>,
 
     /// Print NUM lines before and after each selected line
-    #[arg(short = 'C', long, value_name = "NUM", help_heading = OUTPUT)]
+    #[arg(short = 'C', long, value_name = "NUM", help_heading = CONTEXT)]
     context: Option<usize>,
 }
 

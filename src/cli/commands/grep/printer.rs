@@ -2,6 +2,7 @@
 
 use std::io::{self, BufWriter, IsTerminal, Write};
 
+use clap::ColorChoice;
 use memchr::{memchr, memchr2, memrchr};
 
 use super::flags::{Context, MatchArgs, OutputArgs, Report};
@@ -109,7 +110,11 @@ impl<'a> Printer<'a> {
             output,
             out: queued_stdout(backlog),
             is_terminal: io::stdout().is_terminal(),
-            has_colours: wants_colours(),
+            has_colours: match output.color {
+                ColorChoice::Auto => wants_colours(),
+                ColorChoice::Always => true,
+                ColorChoice::Never => false,
+            },
             is_single_key: false,
             has_selected: false,
             has_binary_match: false,
@@ -126,7 +131,8 @@ impl<'a> Printer<'a> {
         let Printer { pattern, matching, .. } = *self;
         let is_binary = !matching.text && memchr(0, value).is_some();
         let mut key = Key { path, value, is_binary, printed_end: None, has_omitted_line: false };
-        let may_select = matching.invert_match || pattern.may_match(value);
+        let is_skipped = is_binary && matching.skips_binary;
+        let may_select = !is_skipped && (matching.invert_match || pattern.may_match(value));
         let mut selected = key
             .lines_from(Position::default())
             .filter(|line| pattern.is_match(line.bytes) != matching.invert_match)
@@ -148,7 +154,7 @@ impl<'a> Printer<'a> {
             Report::Lines if is_binary => key.has_omitted_line = is_selected,
             Report::Lines => self.print_lines(&mut key, selected, is_first)?,
         }
-        if key.has_omitted_line {
+        if key.has_omitted_line && !matching.skips_binary {
             self.has_binary_match = true;
             self.out.flush()?;
             say(format!("{path}: binary file matches"));
@@ -272,14 +278,15 @@ impl<'a> Printer<'a> {
 
     /// Prints `bytes`. A terminal gets no control character of the database.
     fn print(&mut self, bytes: &[u8], colour: Option<&str>) -> io::Result<()> {
-        if !self.is_terminal {
-            return self.out.write_all(bytes);
+        let colour = colour.filter(|_| self.has_colours);
+        if let Some(colour) = colour {
+            write!(self.out, "\x1b[{colour}m\x1b[K")?;
         }
-        let text = String::from_utf8_lossy(bytes);
-        let text = visible(&text);
-        match colour.filter(|_| self.has_colours) {
-            Some(colour) => write!(self.out, "\x1b[{colour}m\x1b[K{text}\x1b[m\x1b[K"),
-            None => self.out.write_all(text.as_bytes()),
+        if self.is_terminal {
+            self.out.write_all(visible(&String::from_utf8_lossy(bytes)).as_bytes())?;
+        } else {
+            self.out.write_all(bytes)?;
         }
+        colour.map_or(Ok(()), |_| self.out.write_all(b"\x1b[m\x1b[K"))
     }
 }
