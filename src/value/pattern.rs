@@ -9,12 +9,9 @@ use std::ops::Range;
 use memchr::memchr;
 use regex::bytes::{Regex, RegexBuilder};
 
-use longest::LongestMatcher;
+use longest::{LongestMatcher, MAX_NFA_SIZE};
 pub use translate::{Extent, Invalid, Options, Syntax};
 use translate::{Translation, translate};
-
-/// The limit for the memory of an NFA, in bytes. Each `\w` takes about 50 KiB.
-const MAX_NFA_SIZE: usize = 64 << 20;
 
 /// A compiled pattern.
 pub struct Pattern {

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use super::spool::{Spool, SpoolKind, SpoolRecord, bad_line, spool_failure};
+use super::spool::{EtcdKey, Spool, SpoolKind, SpoolRecord, bad_line, spool_failure};
 use crate::fs::program::TREE;
 use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
@@ -14,14 +14,6 @@ use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible;
 use crate::ops::direct::{etcd_key, vfs_failure};
-
-/// A key of etcd in the input.
-pub(super) struct EtcdKey {
-    pub line: u64,
-    pub key: Vec<u8>,
-    pub value: Vec<u8>,
-    pub lease: Option<i64>,
-}
 
 /// The fate of the lease in a line.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -4,8 +4,7 @@
 use std::io::{self, BufRead, Read};
 use std::path::Path;
 
-use super::etcd_keys::EtcdKey;
-use super::spool::{Numbered, Spool, SpoolKind, SpoolWriter, bad_line, spool_failure};
+use super::spool::{EtcdKey, Numbered, Spool, SpoolKind, SpoolWriter, bad_line, spool_failure};
 use crate::bolt::limits::MAX_VALUE;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};

@@ -11,7 +11,6 @@ use std::fmt::Display;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use super::etcd_keys::EtcdKey;
 use crate::bolt::page::u64_at;
 use crate::bolt::{BucketEdit, Edit, Edits, Error, Map, Source};
 use crate::fs::copy;
@@ -106,6 +105,14 @@ pub struct InputSummary {
     pub keys: u64,
     /// The first bucket whose sequence seems to be missing or too low.
     pub low_sequence: Option<LowSequence>,
+}
+
+/// A key of etcd in the input.
+pub(super) struct EtcdKey {
+    pub line: u64,
+    pub key: Vec<u8>,
+    pub value: Vec<u8>,
+    pub lease: Option<i64>,
 }
 
 /// The complete input of a load.

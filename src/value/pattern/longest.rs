@@ -13,8 +13,10 @@ use regex_automata::util::look::Look;
 use regex_automata::util::primitives::StateID;
 use regex_syntax::hir::{Class, ClassUnicode, Hir, HirKind};
 
-use super::MAX_NFA_SIZE;
 use super::translate::WORD;
+
+/// The limit for the memory of an NFA, in bytes. `\w{1,255}` needs more than the default of `regex`.
+pub const MAX_NFA_SIZE: usize = 64 << 20;
 
 /// The maximum length of a character in UTF-8.
 const MAX_CHAR_LEN: usize = 4;
