@@ -205,8 +205,11 @@ impl<'a> WalRead<'a> {
                 .run(self.directory.command("check"));
             logging::log(&Message::warning(discarded.describe()).with(next));
         }
+        // The commit that has left an old member behind has decided the end of its WAL.
+        let is_old_history = access == Access::ReadHistory && self.directory.displaced().is_some();
         if let Some(end) = &self.unproved_end
             && !(end.is_applied() && access.only_shows())
+            && !is_old_history
         {
             logging::log(&end.warning());
         }

@@ -126,10 +126,9 @@ pub(super) fn describe_outcome(outcome: &CommitOutcome, target: &Path, database:
     while let Some(part) = parts.next_if(|part| changes.len() + part.len() <= MAX_COUNTS_LEN) {
         changes = format!("{changes}; {part}");
     }
-    let compaction = keys
-        .as_ref()
-        .filter(|keys| keys.compacts)
-        .map(|keys| Note::fact(format!("{} compacts up to there when it starts", keys.program)));
+    let compaction = keys.as_ref().filter(|keys| keys.compacts).map(|keys| {
+        Note::fact(format!("{} compacts the older revisions when it starts", keys.program))
+    });
     let target = target.maybe_quote();
     Message::outcome(format!("{done} transaction {txid} to {target}{copy}: {changes}"))
         .with_all(parts.map(Note::detail))

@@ -103,6 +103,9 @@ fn a_new_cluster_names_the_keys_of_the_unproved_end_and_asks_at_a_terminal() {
                 let is_written = cluster.sh("ls m0").contains("member.old");
                 assert_eq!(is_written, is_yes, "{shown}");
             }
+            // The old member supplies history, but its end is no longer in question.
+            let listed = cluster.sh("boltfs etcd undelete m0 2>&1 || true");
+            assert!(!listed.contains("at the end of the WAL"), "{command}: {listed}");
             let keys = key_names(&cluster.start(0));
             assert_eq!(keys.iter().any(|key| key == "/a/1"), flag.is_empty(), "{command}");
         }
