@@ -202,9 +202,10 @@ impl Rescue {
             .iter()
             .filter(|file| is_needed(&file.path) && is_lost(&file.path))
             .collect();
-        // Of two deleted files with one path, the map keeps the one that was written last.
+        // Of two deleted files with one path, the map keeps the one that was created last. etcd can
+        // write to the old one while it closes it.
         lost.sort_by_cached_key(|file| {
-            fs::metadata(&file.descriptor).and_then(|it| it.modified()).ok()
+            fs::metadata(&file.descriptor).and_then(|it| it.created().or(it.modified())).ok()
         });
         let files: BTreeMap<_, _> = lost
             .into_iter()

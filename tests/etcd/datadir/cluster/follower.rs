@@ -66,10 +66,12 @@ fn the_old_database_of_a_follower_is_not_a_lost_one() {
     assert_eq!(cluster.sh("boltfs etcd get copy last").trim(), "written");
     assert_contains(&open_databases(), "db (deleted)");
 
-    // Now both are deleted, and the advice saves the newer one.
+    // Now both are deleted, and the advice saves the newer one, whichever was written last.
+    cluster
+        .sh(&format!("find /proc/{pid}/fd -lname '*/db (deleted)' -exec touch -d tomorrow {{}} +"));
     let report = cluster.sh(&format!("rm m{n}/member/snap/db; not 2 boltfs check m{n}"));
     let advice = &report[report.find("kill -STOP").expect("a rescue is advised")..];
     cluster.sh(advice.lines().next().unwrap());
-    let saved = format!("boltfs etcd get m{n} last --wait 120 2>/dev/null");
+    let saved = format!("boltfs etcd get m{n} last --wait 120 2>said || {{ cat said; false; }}");
     assert_eq!(cluster.sh(&saved).trim(), "written");
 }
