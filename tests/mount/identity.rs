@@ -32,7 +32,8 @@ fn reuse_device_number(mount: &str, ending: &str) -> ReusedDevice {
         let expected = device("ma");
         case.sh_ok(
             "
-            until grep -q . ma/b/k; do sleep 0.05; done
+            # A daemon that is stopped before it is ready would give up the mount.
+            until boltfs status ma; do sleep 0.05; done
             echo of-a > ma/b/edited
             sync ma/b/edited
         ",
