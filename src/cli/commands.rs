@@ -60,7 +60,6 @@ table::commands!(Command {
         Rm(rm::RmArgs),
         Mkdir(mkdir::MkdirArgs),
         Create(create::CreateArgs),
-        Sequence(sequence::SequenceArgs),
         Load(load::LoadArgs),
         Export(export::ExportArgs),
         Apply(apply::ApplyArgs),
@@ -84,6 +83,7 @@ table::commands!(Command {
         Etcd(etcd::EtcdCommand),
     }
     "Others" {
+        Sequence(sequence::SequenceArgs),
         Name(names::NameArgs),
         Key(names::KeyArgs),
         Value(value::ValueArgs),

@@ -20,21 +20,21 @@ const LARGE_WINDOW: u32 = 4096;
 
 /// Commands on `db`, each with the number of passes that it makes over a database.
 const READERS: &[(&str, u32)] = &[
-    ("$boltfs check db", 1),
-    ("not $boltfs grep db no-such-text", 1),
-    ("$boltfs stats db", 1),
-    ("$boltfs ls -R db", 1),
+    ("boltfs check db", 1),
+    ("not boltfs grep db no-such-text", 1),
+    ("boltfs stats db", 1),
+    ("boltfs ls -R db", 1),
     // The check, and the listing.
-    ("$boltfs dump db", 2),
+    ("boltfs dump db", 2),
 ];
 const WRITERS: &[(&str, u32)] = &[
-    ("$boltfs put db bucket-000000/new /dev/null", 1),
+    ("boltfs put db bucket-000000/new /dev/null", 1),
     // The check, the copy, and the check of the copy.
-    ("$boltfs compact db out", 3),
+    ("boltfs compact db out", 3),
     // The same, the plan, and the search for keys that only free pages have.
-    ("$boltfs salvage db out", 5),
+    ("boltfs salvage db out", 5),
     // The check, the search for unused data, and the check of the result.
-    ("$boltfs wipe db", 3),
+    ("boltfs wipe db", 3),
 ];
 
 /// A database that bbolt wrote, and a disk for copies of it.
@@ -140,7 +140,7 @@ impl Bench {
         }
         // The check in the background, and the listing.
         self.assert_passes(
-            "$boltfs -r db ../mnt; find ../mnt/bucket-* -false; $boltfs umount ../mnt",
+            "boltfs -r db ../mnt; find ../mnt/bucket-* -false; boltfs umount ../mnt",
             2,
         );
     }
@@ -200,11 +200,11 @@ fn overflow_pages_are_read_once_for_each_pass_as_root() {
     let spec = json!({"keys": 600, "value": 100_000, "kind": "text", "scatter": true});
     let bench = Bench::new(&spec, LARGE_WINDOW);
     bench.assert_all_commands(|_, _| ());
-    for (line, passes) in [("$boltfs cat db '*/*'", 1), ("$boltfs export db out", 2)] {
+    for (line, passes) in [("boltfs cat db '*/*'", 1), ("boltfs export db out", 2)] {
         assert_large_requests(line, &bench.assert_passes(line, passes));
     }
     // A reader of keys leaves the values on the disk.
-    assert!(bench.run(LIMIT, "$boltfs stats db").bytes < bench.len() / 4);
+    assert!(bench.run(LIMIT, "boltfs stats db").bytes < bench.len() / 4);
 }
 
 #[test]
@@ -213,8 +213,8 @@ fn a_value_that_is_larger_than_memory_is_read_in_large_requests_as_root() {
     needs_root!();
     let bench = Bench::new(&json!({"keys": 1, "value": 64 << 20}), USUAL_WINDOW);
     for line in [
-        "not $boltfs grep db no-such-text",
-        "$boltfs -r db ../mnt; cat ../mnt/*/key-*; $boltfs umount ../mnt",
+        "not boltfs grep db no-such-text",
+        "boltfs -r db ../mnt; cat ../mnt/*/key-*; boltfs umount ../mnt",
     ] {
         assert_large_requests(line, &bench.assert_passes(line, 2));
     }
@@ -228,7 +228,7 @@ fn a_damaged_file_is_read_once_for_each_pass_as_root() {
     bench.case.sh_ok("dd if=/dev/zero of=db bs=4096 seek=5000 count=300 conv=notrunc");
     // Both states are checked, and all pages are searched for older ones. `salvage` then tries
     // mixtures of these states.
-    for (line, passes) in [("not $boltfs check db", 5), ("not $boltfs salvage db out", 12)] {
+    for (line, passes) in [("not boltfs check db", 5), ("not boltfs salvage db out", 12)] {
         assert_reads_ahead(line, &bench.assert_passes(line, passes));
     }
 }
@@ -240,16 +240,16 @@ fn an_etcd_snapshot_is_read_once_for_each_pass_as_root() {
     let spec =
         json!({"keys": 8000, "records": 32_000, "value": 1100, "kind": "etcd", "scatter": true});
     let bench = Bench::new(&spec, LARGE_WINDOW);
-    bench.assert_passes("$boltfs ls db .etcd", 1);
-    bench.assert_passes("$boltfs etcd status db", 1);
+    bench.assert_passes("boltfs ls db .etcd", 1);
+    bench.assert_passes("boltfs etcd status db", 1);
     // These read the records, and then the last one of each key.
-    bench.assert_passes("$boltfs etcd du db", 2);
-    bench.assert_passes("$boltfs etcd get db", 2);
+    bench.assert_passes("boltfs etcd du db", 2);
+    bench.assert_passes("boltfs etcd get db", 2);
     // Most passes are scans of all pages, without the tree.
-    assert_reads_ahead("salvage", &bench.assert_passes("$boltfs salvage db out", 10));
+    assert_reads_ahead("salvage", &bench.assert_passes("boltfs salvage db out", 10));
     bench.case.sh_ok(r"printf $(sha256sum <db | cut -c-64 | sed 's/../\\x&/g') >>db");
     // The hash, the pages, the records, and the objects.
-    let reads = bench.assert_passes("$boltfs check db", 5);
+    let reads = bench.assert_passes("boltfs check db", 5);
     assert_reads_ahead("check", &reads);
 }
 
@@ -259,14 +259,14 @@ fn a_file_that_fits_keeps_the_read_ahead_of_the_kernel_as_root() {
     needs_root!();
     let bench = Bench::new(&small_values(), USUAL_WINDOW);
     let limit = bench.len() * 3 / 2;
-    let reads = bench.run(limit, "$boltfs check db");
+    let reads = bench.run(limit, "boltfs check db");
     assert!(reads.bytes < bench.len() * 11 / 10, "{reads:?}");
     assert_large_requests("check", &reads);
     // Two such files do not fit together.
-    bench.case.sh_ok("cp db other.db; $boltfs put other.db bucket-000000/new /dev/null");
-    let reads = bench.run(limit, "not $boltfs diff db other.db");
+    bench.case.sh_ok("cp db other.db; boltfs put other.db bucket-000000/new /dev/null");
+    let reads = bench.run(limit, "not boltfs diff db other.db");
     assert!(reads.bytes < bench.len() * 3, "{reads:?}");
-    bench.assert_passes("not $boltfs diff db other.db", 2);
+    bench.assert_passes("not boltfs diff db other.db", 2);
     // The check, and the copy.
-    bench.assert_passes("$boltfs snapshot db out", 2);
+    bench.assert_passes("boltfs snapshot db out", 2);
 }

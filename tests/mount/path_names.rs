@@ -44,6 +44,8 @@ const SCRIPTS: &[(&str, &str)] = &[
             boltfs mv --output $new $db cluster/{old,note}
             edited $new"),
     ("rm", "printf 1 | boltfs put $db cluster/note; boltfs rm $db cluster/note"),
+    ("mkdir", "boltfs mkdir $db notes"),
+    ("create", "boltfs create $new; boltfs check $new"),
     ("sequence", "boltfs sequence $db cluster 7"),
     ("export", "boltfs export --etcd --encryption-config $keys $db $new; boltfs apply $new"),
     ("apply", "boltfs export $db $new; printf 1 >$new/cluster/note; boltfs apply $new; edited $db"),

@@ -43,6 +43,13 @@ const DIFFERENCES: &[Difference] = &[
     ("put and mv create the directories of an etcd key, which are only a prefix", |t| {
         t.agrees_after_mkdir
     }),
+    // etcdctl judges the result, in `etcd::commands::literal_keys`.
+    ("put creates an etcd key at a prefix or below a key, where no file can be", |t| {
+        t.line.command == "put"
+            && t.ours.status == 0
+            && t.has_operand(|o| o.typed.starts_with('/') && o.word.contains(".etcd/"))
+            && ["Is a directory", "Not a directory"].iter().any(|words| t.gnu_says_only(words))
+    }),
 ];
 
 /// The commands that run on each database.

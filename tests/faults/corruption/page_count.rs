@@ -62,7 +62,7 @@ fn a_page_that_hides_all_its_keys_is_kept() {
     let case = Case::with(|db| fs::write(db, fixture()).unwrap());
     let lost = fixture()[LEAF * PAGE_SIZE..][..PAGE_SIZE].to_vec();
     let words = "bucket bad: page 6 says it is empty but holds data";
-    let keys = ";\n  the keys from \"key-010\" to before \"key-021\" of this bucket cannot be read";
+    let keys = "; the keys from \"key-010\" to before \"key-021\" of this bucket cannot be read";
     let check = case.boltfs(&["check", "db"]);
     assert_eq!(check.code(), Some(1), "{check}");
     assert!(check.text().contains(&format!("\nerror: {words}{keys}\n")), "{check}");

@@ -112,6 +112,7 @@ const NO_OPTIONS: &str = "";
 const FORCED: &[&str] = &[
     "boltfs rm $OPTIONS -r db meta",
     "boltfs mv $OPTIONS db app/text members/1234",
+    "boltfs mkdir $OPTIONS db members/1234",
     "boltfs sequence $OPTIONS db ids 1",
     "echo '{apiVersion: v1, kind: Pod, metadata: {name: p, namespace: shop}}' |
      boltfs etcd put $OPTIONS db -",

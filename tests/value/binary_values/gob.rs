@@ -53,12 +53,13 @@ fn every_way_to_edit_stores_gob() {
 }
 
 /// For each command with `--values`: a script in which that command has `--values all`.
-const COMMANDS: [(&str, &str); 10] = [
+const COMMANDS: [(&str, &str); 11] = [
     ("cat", "all cat db $k | jq -e '.Status == \"failed\"'"),
     ("diff", "boltfs rm db $k; not all diff first db | grep '^-  \"Status\": \"failed\"'"),
     ("export", "all export db files; jq -e .Status files/$k"),
     ("grep", "all grep db '\"Status\": \"failed\"' $k"),
     ("ls", "all ls --json db $k | jq -e .shown.Status"),
+    ("mkdir", "all mkdir db jobs/new; go_reads $k failed"),
     ("mv", "all mv db $k jobs/new; boltfs cat db jobs/new | cmp - <(boltfs cat first $k)"),
     ("put", "echo '{\"Status\": \"new\"}' | all put db $k; go_reads $k new"),
     ("rm", "all rm db $k; not boltfs cat db $k"),

@@ -62,6 +62,7 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("put", "echo x | boltfs put d cluster/x --output out {}", CopiesIfExact),
     ("mv", "boltfs mv d cluster/clusterVersion cluster/x {}", Refuses),
     ("rm", "boltfs rm d cluster/clusterVersion {}", Refuses),
+    ("mkdir", "boltfs mkdir d notes {}", Refuses),
     ("sequence", "boltfs sequence d cluster 7 {}", Refuses),
     ("export", "boltfs export --etcd d files; ls files", Shows("k15")),
     (
@@ -105,6 +106,7 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("etcd decode", "", Other),
     ("etcd encode", "", Other),
     ("generate", "", Other),
+    ("create", "", Other),
     ("name", "", Other),
     ("key", "", Other),
     ("value", "", Other),
