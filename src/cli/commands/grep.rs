@@ -169,7 +169,11 @@ impl GrepArgs {
 
 /// Returns the lines of `file`, without a byte order mark and carriage returns.
 fn read_patterns(file: &Path) -> Result<Vec<String>> {
-    let text = if file == "-" { io::read_to_string(io::stdin()) } else { fs::read_to_string(file) };
+    let text = if file == Path::new("-") {
+        io::read_to_string(io::stdin())
+    } else {
+        fs::read_to_string(file)
+    };
     let text = text.map_err(|e| {
         let what = format!("cannot read {}: {e}", file.maybe_quote());
         Failure::new(what, "give -f a UTF-8 file with one pattern on each line")
