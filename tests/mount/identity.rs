@@ -53,7 +53,8 @@ fn reuse_device_number(mount: &str, ending: &str) -> ReusedDevice {
             }
         }
         signal("CONT", &a.id().to_string());
-        signal("KILL", &a.id().to_string());
+        // The command of the mount ends too.
+        a.signal_group("KILL");
     }
     panic!("no mount got the device number of the one before it");
 }

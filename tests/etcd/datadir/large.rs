@@ -44,7 +44,8 @@ fn a_failed_sync_of_a_large_copy_changes_nothing() {
     // Without writes to replay, the copy has the first sync.
     dirs.start("d").stop();
     let failing = "strace -f -o trace -e inject=fdatasync:error=EIO:when=1";
-    dirs.sh("cp d/member/snap/db before.db");
+    // A sparse copy would be too short for a sync of its parts.
+    dirs.sh("cp --sparse=never d/member/snap/db before.db");
     let report = dirs.refused(&format!("{failing} {PUT} --ignore-wal"));
     assert_contains(&report, "nothing was changed");
     // A backup is synced with fsync, so only the thread that syncs its parts sees this error.
