@@ -55,6 +55,8 @@ pub(super) fn stage(store: &Store, spool: &mut Spool) -> Result<()> {
             collect(record, &mut keys)?;
         }
     }
+    // The keys below a key come first: a file with a name of full length cannot make way for them.
+    keys.sort_unstable_by(|a, b| b.key.cmp(&a.key));
     let vfs = store.vfs();
     let mut lines = HashMap::new();
     let mut lost_leases = Vec::new();
@@ -75,7 +77,7 @@ pub(super) fn stage(store: &Store, spool: &mut Spool) -> Result<()> {
         (Lease::Missing, format!("would never expire: {database} lacks the lease")),
         (Lease::Unchanged, format!("would keep the expiry that {database} has, not the input's")),
     ] {
-        let mut affected = lost_leases.iter().filter(|(other, _)| *other == fate);
+        let mut affected = lost_leases.iter().rev().filter(|(other, _)| *other == fate);
         if let Some((_, first)) = affected.next() {
             let keys = match affected.count() as u64 {
                 0 => first.clone(),

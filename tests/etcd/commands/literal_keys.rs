@@ -172,3 +172,12 @@ fn a_write_to_another_key_than_was_spelled_names_that_key() {
     let lines = "printf new | boltfs put db .etcd/p/50%25; boltfs cat db /p/50%";
     assert_eq!(case.sh_ok(lines).text(), "new");
 }
+
+// Proves U105.
+#[test]
+fn a_long_key_loads_with_the_keys_below_it() {
+    let lines = r#"key=/$(printf 'l%.0s' {1..300})
+        printf '{"path":".etcd%s","text":"%s"}\n' $key/%key above $key/% below | boltfs load db
+        boltfs cat db $key $key/"#;
+    assert_eq!(Case::cluster().sh_ok(lines).text(), "abovebelow");
+}
