@@ -4,11 +4,12 @@ use super::ordinary_user::FUSE_FOR_EVERYONE;
 use crate::common::case::{Case, assert_failed};
 use crate::common::process::{Output, needs_root};
 
-/// Mounts in the foreground, as the process `$daemon`.
+/// Mounts in the foreground, as the process `$daemon`. Files appear before the daemon is ready, but
+/// an answer on its socket does not.
 const MOUNT: &str = "
     ${user-} ./boltfs -f --strict db mnt &
     daemon=$!
-    until ${user-} test -e mnt/b; do sleep 0.02; done
+    until ${user-} ./boltfs status mnt &>/dev/null; do sleep 0.02; done
 ";
 
 fn new_case() -> Case {
