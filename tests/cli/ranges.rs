@@ -108,16 +108,12 @@ fn a_range_is_longer_than_one_seek_and_reads_no_other_leaf() {
           done
           not boltfs ls db bucket-000000 --to key-00006000 >/dev/null",
     );
-    for flags in ["", "--snapshot"] {
-        let line = format!("boltfs ls db bucket-000000 --reverse --limit 2 {flags}");
-        let last = while_in_use_if(&case, !flags.is_empty(), &line);
-        assert_eq!(last, "bucket-000000/key-00029999\nbucket-000000/key-00029998\n");
-    }
-}
-
-fn while_in_use_if(case: &Case, is_in_use: bool, line: &str) -> String {
-    let run = || case.sh_ok(line).text();
-    if is_in_use { while_in_use(&case.db(), run) } else { run() }
+    let list = |flags: &str| {
+        case.sh_ok(&format!("boltfs ls db bucket-000000 --reverse --limit 2 {flags}")).text()
+    };
+    let last = "bucket-000000/key-00029999\nbucket-000000/key-00029998\n";
+    assert_eq!(list(""), last);
+    assert_eq!(while_in_use(&case.db(), || list("--snapshot")), last);
 }
 
 #[test]

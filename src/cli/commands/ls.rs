@@ -321,16 +321,15 @@ fn as_json(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<String> {
         return Ok(object.to_string());
     };
     let shows_fields = vfs.options().view.values == Values::All;
-    let (mut object, fields) = match shows_fields.then(|| editable::shown(&value, Values::All)) {
-        Some(Some(shown)) => (json!({ "path": entry.path }), Some(Cow::Owned(shown))),
-        _ => {
-            let object = match str::from_utf8(&value) {
-                Ok(text) => json!({ "path": entry.path, "text": text }),
-                Err(_) => json!({ "path": entry.path, "base64": STANDARD.encode(&value) }),
-            };
-            (object, (shows_fields && has_json_fields(&value)).then_some(Cow::Borrowed(&value[..])))
+    let mut fields = shows_fields.then(|| editable::shown(&value, Values::All)).flatten();
+    let mut object = json!({ "path": entry.path });
+    if fields.is_none() {
+        match str::from_utf8(&value) {
+            Ok(text) => object["text"] = text.into(),
+            Err(_) => object["base64"] = STANDARD.encode(&value).into(),
         }
-    };
+        fields = (shows_fields && has_json_fields(&value)).then_some(value);
+    }
     if let Some(lease) = vfs.lease(entry.attr.ino) {
         // In hex, as etcdctl prints it. jq would round a number.
         object["lease"] = format!("{lease:016x}").into();

@@ -1,8 +1,8 @@
 //! Pauses other processes for `--freeze`, and always resumes them.
 //!
 //! The processes are stopped with ptrace(2), as by a debugger, from a thread that does nothing else.
-//! That thread ends at the time limit, whatever the others wait for. The kernel resumes the
-//! processes when their tracer ends, even if this process is killed.
+//! The tracer thread ends at the time limit, even if the other threads of boltfs are blocked. The
+//! kernel resumes the processes when their tracer ends, also if boltfs is killed.
 
 use std::sync::mpsc::{self, Sender};
 use std::thread::JoinHandle;

@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::ffi::{OsStr, OsString};
 use std::sync::Arc;
 
-use super::etcd_key::{self, Operand, Takes};
+use super::etcd_key::{self, Takes};
 use super::path::{
     PathEntry, creation_failure, encoded_name_advice, ends_in_dot, find_exact, find_literal,
     find_to_edit, list_advice, lookup_child, not_found_failure, path_components, requires_bucket,
@@ -47,9 +47,9 @@ pub struct RemoveOptions {
 /// A bucket is missing or damaged, or `path` cannot be the path of a key.
 pub fn put(store: &Store, path: &OsStr, value: Vec<u8>, if_missing: MissingBucket) -> Result<()> {
     let vfs = store.vfs();
-    let Operand { path: typed, ambiguity } = etcd_key::operand(store, path, Takes::Keys);
-    store.add_unsafe(Vec::from_iter(ambiguity));
-    etcd_key::warn_of_escapes(store, &typed);
+    let operand = etcd_key::operand(store, path, Takes::Keys);
+    operand.warn_of_edit(store);
+    let typed = operand.path;
     let path = resolve_etcd_key(store, &typed);
     let shown = path.to_string_lossy();
     if let Some(key) = etcd_key::new_key_without_path(store, &typed) {
@@ -175,21 +175,20 @@ fn select(
     is_optional: bool,
     find: impl FnOnce(&OsStr) -> Result<Vec<PathEntry>>,
 ) -> Result<Vec<PathEntry>> {
-    let Operand { path, ambiguity } = etcd_key::operand(store, typed, takes);
-    let matches = find(&path)?;
+    let operand = etcd_key::operand(store, typed, takes);
+    let matches = find(&operand.path)?;
+    // A key that is also a prefix exists, even if its path leads nowhere.
+    let is_live_key = || etcd_key::operand(store, typed, Takes::Keys).path != typed;
     match matches.first() {
-        None if is_optional && etcd_key::operand(store, typed, Takes::Keys).path == typed => {
-            Ok(matches)
-        }
-        None => Err(not_found_failure(store, typed).with_all(ambiguity.map(Note::fact))),
+        None if is_optional && !is_live_key() => Ok(matches),
+        None => Err(not_found_failure(store, typed).with_all(operand.ambiguity.map(Note::fact))),
         // The root has messages of its own.
-        Some(entry) if ends_in_dot(&path) && !entry.name.is_empty() => Err(Failure::new(
+        Some(entry) if ends_in_dot(&operand.path) && !entry.name.is_empty() => Err(Failure::new(
             format!("{} ends in a dot", line(&typed.to_string_lossy())),
             "give BUCKET for the bucket itself, or 'BUCKET/*' for its contents",
         )),
         Some(_) => {
-            store.add_unsafe(Vec::from_iter(ambiguity));
-            etcd_key::warn_of_escapes(store, &path);
+            operand.warn_of_edit(store);
             Ok(matches)
         }
     }
@@ -225,14 +224,16 @@ pub fn rename(store: &Store, from: &[OsString], to: &OsStr) -> Result<()> {
 /// Returns the path for `typed`, the destination of `sources`.
 fn destination_path(store: &Store, typed: &OsStr, sources: &mut [PathEntry]) -> Result<OsString> {
     let vfs = store.vfs();
-    let Operand { path, ambiguity } = etcd_key::operand(store, typed, Takes::KeysAndPrefixes);
+    let operand = etcd_key::operand(store, typed, Takes::KeysAndPrefixes);
+    // A final slash always means a prefix.
     if requires_bucket(typed) {
-        let has_empty_segment = typed.as_encoded_bytes().windows(2).any(|two| two == b"//");
-        store.add_unsafe(Vec::from_iter(ambiguity.filter(|_| has_empty_segment)));
+        if etcd_key::has_empty_segment(typed.as_encoded_bytes()) {
+            operand.warn_of_edit(store);
+        }
         return Ok(typed.to_owned());
     }
-    store.add_unsafe(Vec::from_iter(ambiguity));
-    etcd_key::warn_of_escapes(store, &path);
+    operand.warn_of_edit(store);
+    let path = operand.path;
     let (Some(key), [source]) = (etcd_key::new_key_without_path(store, &path), sources) else {
         return Ok(path);
     };

@@ -19,7 +19,7 @@ use nix::sys::signal::Signal;
 
 use super::commit::finish_with_progress;
 use super::edit::{MissingBucket, put};
-use super::etcd_key::{self, Operand, Takes};
+use super::etcd_key::{self, Takes};
 use super::path::{
     PathEntry, find_exact, find_existing, not_found_failure, path_components, requires_bucket,
     resolve_etcd_key,
@@ -374,10 +374,9 @@ pub fn resolve_dot_dot(
 /// Returns the requested entry and its text, which is `None` for a new key and for a bucket.
 fn find_entry(store: &Store, request: &EditRequest<'_>) -> Result<(PathEntry, Option<Vec<u8>>)> {
     let (vfs, typed) = (store.vfs(), request.path);
-    let Operand { path, ambiguity } = etcd_key::operand(store, typed, Takes::Keys);
-    store.add_unsafe(Vec::from_iter(ambiguity));
-    etcd_key::warn_of_escapes(store, &path);
-    let path = resolve_dot_dot(&resolve_etcd_key(store, &path), |bucket| {
+    let operand = etcd_key::operand(store, typed, Takes::Keys);
+    operand.warn_of_edit(store);
+    let path = resolve_dot_dot(&resolve_etcd_key(store, &operand.path), |bucket| {
         find_exact(store, bucket)?.map(drop).ok_or_else(|| not_found_failure(store, bucket))
     })?;
     if let Some(entry) = find_exact(store, &path)? {

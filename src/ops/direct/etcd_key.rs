@@ -62,8 +62,7 @@ pub fn operand(store: &Store, typed: &OsStr, takes: Takes) -> Operand {
         )
     };
     let Some(entry) = find_live(&vfs, key) else {
-        let has_empty_segment = key.starts_with(b"/") && key.windows(2).any(|two| two == b"//");
-        return as_path(has_empty_segment.then(|| {
+        return as_path(has_empty_segment(key).then(|| {
             differs_from("has two slashes in a row", &path_of(&vfs, key, KeyKind::Leaf))
         }));
     };
@@ -73,24 +72,31 @@ pub fn operand(store: &Store, typed: &OsStr, takes: Takes) -> Operand {
     Operand { path: entry.path.into(), ambiguity: None }
 }
 
-/// Warns if a write to `typed` goes to another key than it spells, because `typed` is no live key
-/// and has the escapes of a path.
-pub fn warn_of_escapes(store: &Store, typed: &OsStr) {
-    let spelled = typed.as_encoded_bytes();
-    if let Some(path) = spelled.strip_prefix(b"/")
-        && let Ok(key) = names::key(path)
-        && key != spelled
-        && may_be_key(store, typed)
-    {
+impl Operand {
+    /// Reports that an edit of this operand may reach another key than the user has meant.
+    pub fn warn_of_edit(&self, store: &Store) {
+        store.add_unsafe(Vec::from_iter(self.ambiguity.clone()));
+        // The path of a live key is in `.etcd/`, and has no leading slash.
+        let spelled = self.path.as_encoded_bytes();
+        let decoded = spelled.strip_prefix(b"/").and_then(|path| names::key(path).ok());
+        let Some(key) = decoded.filter(|key| key != spelled && may_be_key(store, &self.path))
+        else {
+            return;
+        };
         let literal = path_of(&store.vfs(), spelled, KeyKind::Leaf);
         let warning = Message::warning(format!(
-            "{} is no live key, and as a path it means the key {}",
+            "{} is not a live key, and as a path it means the key {}",
             visible::key(spelled),
             visible::key(&key)
         ));
         let hint = format!("for a new key with this spelling, give {}", literal.maybe_quote());
         logging::log(&warning.with(Note::hint(hint)));
     }
+}
+
+/// Returns true if `key` has two slashes in a row, which a path would take for one.
+pub fn has_empty_segment(key: &[u8]) -> bool {
+    key.starts_with(b"/") && key.windows(2).any(|two| two == b"//")
 }
 
 /// Returns false if `typed` leads to a raw bucket, to the key tree by its name, or to `.boltfs`.

@@ -347,13 +347,15 @@ fn warn_of_hidden_matches(store: &Store) -> impl FnMut(Wildcard<'_>) {
         {
             has_warned = true;
             let warning = Message::warning(format!(
-                "{} exists, so it is no pattern, and does not select keys such as {}",
+                "{} exists, so it is not taken as a pattern, and does not select keys such as {}",
                 entry.path.maybe_quote(),
                 other.maybe_quote()
             ));
             let ls = CommandLine::on("ls", store.path()).arg(parent.display_path());
-            let hint = "name the others, or write a wildcard as [*] to mean only that key; see all";
-            logging::log(&warning.with(Note::hint(hint).run(ls)));
+            logging::log(&warning.with_all([
+                Note::hint("to select only this key, put the wildcard in brackets, as in [*]"),
+                Note::hint("to select the others, give their names from this list").run(ls),
+            ]));
         }
     }
 }

@@ -30,7 +30,8 @@ pub fn parse_bound(typed: &OsStr, operands: &[OsString]) -> Result<Vec<u8>> {
     let Ok(text) = str::from_utf8(name) else {
         return Ok(name.to_vec());
     };
-    let refuse = |next| Err(Failure::new(format!("{} is no key", typed.maybe_quote()), next));
+    let refuse =
+        |next| Err(Failure::new(format!("{} is not the name of a key", typed.maybe_quote()), next));
     match decode_name(text, Parent::Other) {
         Ok(key) => Ok(key),
         Err(PathError::EmptyName) => refuse("is a variable empty?"),

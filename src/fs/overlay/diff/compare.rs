@@ -73,7 +73,7 @@ pub fn compare(
         path.truncate(*depth);
         path.push(entries.key.to_vec());
         let is_deletion = entries.new == Some(Entry::Whiteout);
-        let library = pair.library_use.affected_by(&entries.key);
+        let library = pair.usage.affected_by(&entries.key);
         if is_deletion
             && library.is_none()
             && selection == Selection::WithoutDeletions
@@ -256,7 +256,7 @@ pub(super) struct DirPair<'a> {
     format: OnceCell<Option<Format>>,
     /// True if all values have that format. Read for the first new value that this makes unsafe.
     is_uniform: OnceCell<bool>,
-    library_use: LibraryUse<'a>,
+    usage: LibraryUse<'a>,
     pub entries: Peekable<Box<dyn Iterator<Item = EntryPair<'a>> + 'a>>,
 }
 
@@ -281,7 +281,7 @@ impl<'a> DirPair<'a> {
             neighbors: OnceCell::new(),
             format: OnceCell::new(),
             is_uniform: OnceCell::new(),
-            library_use: LibraryUse::of(new.base, dir),
+            usage: LibraryUse::of(new.base, dir),
             entries: entries.peekable(),
         })
     }

@@ -17,7 +17,7 @@ const SAMPLED_KEYS: usize = 8;
 /// The library that uses one bucket of the base, and the indexes for the buckets inside.
 #[derive(Default)]
 pub(super) struct LibraryUse<'a> {
-    library: Option<Library>,
+    owner: Option<Library>,
     /// The bucket, if it contains an index of bolthold.
     with_indexes: Option<Bucket<'a>>,
 }
@@ -30,7 +30,7 @@ impl<'a> LibraryUse<'a> {
             return LibraryUse::default();
         };
         let with_indexes = has_bucket_with_prefix(bucket, BOLTHOLD_INDEX).then_some(bucket);
-        let library = base.origin(dir).and_then(|(parent, name)| {
+        let owner = base.origin(dir).and_then(|(parent, name)| {
             if has_bucket_with_prefix(bucket, STORM_METADATA) {
                 return Some(Library::Storm);
             }
@@ -38,13 +38,13 @@ impl<'a> LibraryUse<'a> {
             let has_records = !name.starts_with(BOLTHOLD_INDEX) && has_gob_keys(bucket);
             (is_indexed || has_records).then_some(Library::Bolthold)
         });
-        LibraryUse { library, with_indexes }
+        LibraryUse { owner, with_indexes }
     }
 
     /// Returns the library whose data a change of the entry `key` leaves stale.
     pub fn affected_by(&self, key: &[u8]) -> Option<Library> {
         let is_indexed_bucket = self.with_indexes.is_some_and(|bucket| has_index(bucket, key));
-        self.library.or(is_indexed_bucket.then_some(Library::Bolthold))
+        self.owner.or(is_indexed_bucket.then_some(Library::Bolthold))
     }
 }
 
