@@ -223,7 +223,9 @@ impl NewDatabase {
             if let Placement::OverSource { force } = model.placement {
                 match unnamed.verify_same_owner(model.file) {
                     Ok(()) => {}
-                    Err(e) if force => log::warn!("{place} loses its owner: {e}"),
+                    Err(e) if force => log::warn!(
+                        "{place} loses its owner, and may need chown before its application starts: {e}"
+                    ),
                     Err(e) => return Err(cannot("replace the database")(e)),
                 }
                 for (name, e) in xattr::copy_others(model.file, unnamed.file()) {

@@ -71,5 +71,14 @@ fn the_database_of_a_data_directory_keeps_its_owner_as_root() {
     }
     etcd.stop();
     case.sh_ok("cp d/member/snap/db original; chown -R 1234:1234 d");
+    // A new `member` is never written with another owner.
+    case.sh_ok("cp -a d bad; dd if=/dev/zero of=bad/member/snap/db bs=4K count=2 conv=notrunc");
+    for command in ["rm d .etcd/%noslash/key", "etcd restore d d", "repair bad"] {
+        let refused = case.sh(&format!("{WITHOUT_CHOWN} {command}")).expect_failure();
+        for words in ["it belongs to 1234:1234", "hint: run boltfs as that user"] {
+            assert!(refused.stderr.contains(words), "{refused}");
+        }
+        case.sh_ok("cmp original d/member/snap/db");
+    }
     assert_keeps_owner(&case, "d/member/snap/db", "etcd compact d");
 }

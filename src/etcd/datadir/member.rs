@@ -42,7 +42,7 @@ use crate::fs::copy::{self, NewDatabase};
 use crate::fs::database::directory::verify_writable;
 use crate::fs::journal;
 use crate::host::failure::{Failure, Result};
-use crate::host::file::new_file::{self, PutError, Replace};
+use crate::host::file::new_file::{self, OwnerLost, PutError, Replace};
 use crate::host::file::resolve;
 use crate::host::file::side_file::backup_name;
 use crate::host::terminal::logging;
@@ -369,7 +369,12 @@ fn inherit_owner_and_mode(file: &File, model: Option<&Path>, owner: &Owner) -> i
     };
     let current = file.metadata()?;
     if (current.uid(), current.gid()) != (user, group) {
-        fchown(file, Some(user), Some(group))?;
+        fchown(file, Some(user), Some(group)).map_err(|e| match e.kind() {
+            kind @ io::ErrorKind::PermissionDenied => {
+                io::Error::new(kind, OwnerLost { uid: user, gid: group })
+            }
+            _ => e,
+        })?;
     }
     if let Some(model) = metadata {
         // etcd must be able to write, whatever protected the damaged file.

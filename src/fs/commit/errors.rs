@@ -179,9 +179,7 @@ pub fn write_advice(e: &io::Error) -> Option<Note> {
         )));
     }
     if e.get_ref().is_some_and(|cause| cause.is::<OwnerLost>()) {
-        let advice =
-            "run boltfs as that user, or as root with CAP_CHOWN; --force changes the owner";
-        return Some(Note::hint(advice));
+        return Some(Note::hint("run boltfs as that user, or as root with CAP_CHOWN"));
     }
     match e.kind() {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Some(Note::hint(MAKE_ROOM)),

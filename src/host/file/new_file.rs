@@ -54,9 +54,9 @@ pub enum PutError {
 #[derive(Debug, thiserror::Error)]
 #[error("it belongs to {uid}:{gid}, and this process may not give a new file that owner")]
 pub struct OwnerLost {
-    /// The user ID.
+    /// The user ID of the old file.
     pub uid: u32,
-    /// The group ID.
+    /// The group ID of the old file.
     pub gid: u32,
 }
 
