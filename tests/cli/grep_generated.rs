@@ -18,6 +18,15 @@ enum Verdict {
     OnlyGnuRefuses,
 }
 
+/// Returns true if `pattern` has brackets that boltfs takes as 0.4.0 did, although glibc refuses
+/// them: a range beyond ASCII, or a dash after a range or a class.
+fn has_released_meaning(pattern: &str) -> bool {
+    let chars: Vec<_> = pattern.chars().collect();
+    pattern.contains(":]-")
+        || chars.windows(2).any(|two| two[0] == '-' && !two[1].is_ascii())
+        || chars.windows(3).any(|three| three[0] == '-' && three[2] == '-')
+}
+
 /// The same values as keys of the bucket `b`, and as files of the directory `b`.
 struct Twins {
     case: Case,
@@ -38,10 +47,10 @@ impl Twins {
         Twins { case, paths }
     }
 
-    /// Like [`judge`](Self::judge). Returns false if only boltfs refuses.
+    /// Like [`judge`](Self::judge). Returns false if only one of the two refuses.
     #[track_caller]
     fn compare(&self, args: &[&str]) -> bool {
-        self.judge(args) != Verdict::OnlyBoltfsRefuses
+        matches!(self.judge(args), Verdict::BothMatch | Verdict::NeitherMatches)
     }
 
     /// Asserts that boltfs refuses the pattern, or does what GNU grep does.
@@ -58,8 +67,9 @@ impl Twins {
                 _ => Verdict::OnlyBoltfsRefuses,
             };
         }
-        // boltfs takes `[а-я]` and `[0-9-_]`, as 0.4.0 did.
-        if ["Invalid range end", "Invalid collation"].iter().any(|e| expected.stderr.contains(e)) {
+        let is_bad_range =
+            ["Invalid range end", "Invalid collation"].iter().any(|e| expected.stderr.contains(e));
+        if is_bad_range && args.last().is_some_and(|pattern| has_released_meaning(pattern)) {
             return Verdict::OnlyGnuRefuses;
         }
         let binary = |stderr: &str| -> Vec<String> {
@@ -190,7 +200,8 @@ fn arbitrary_patterns_match_as_in_gnu_grep_or_are_refused() {
             let inner: String = (0..rng.range(1, 5)).map(|_| word(rng, words)).collect();
             let flags = word(rng, "-an -anE -anE -ani -anx -anEw -anF -anFiw");
             let verdict = twins.judge(&[flags, "-e", &[open, &inner, close].concat()]);
-            compared += usize::from(verdict != Verdict::OnlyBoltfsRefuses);
+            compared +=
+                usize::from(matches!(verdict, Verdict::BothMatch | Verdict::NeitherMatches));
             matches += usize::from(verdict == Verdict::BothMatch);
         }
     });
