@@ -1,5 +1,6 @@
 //! Commands print and select exactly the keys that were named.
 
+use crate::common::Oracle;
 use crate::common::case::{Case, assert_failed};
 
 // Proves U102.
@@ -49,7 +50,7 @@ fn a_name_that_hides_matches_gets_one_warning() {
     for command in ["ls db", "cat db", "grep db deny", "dump db", "rm -n db"] {
         let warnings = |path: &str| {
             let output = case.sh_ok(&format!("boltfs {command} '{path}'"));
-            output.stderr.matches("so it is no pattern").count()
+            output.stderr.matches("not taken as a pattern").count()
         };
         assert_eq!(["b/*", "b/?z", "b/[x]", "b/[*]"].map(warnings), [1, 0, 0, 0], "{command}");
     }
@@ -70,17 +71,23 @@ fn check_of_a_directory_reads_compressed_files() {
 // Proves U103.
 #[test]
 fn a_pipeline_whose_source_gives_up_changes_nothing() {
-    let case = Case::new();
-    case.sh_ok(
-        r#"exec 9<db
-           for sink in 'put db b/k' 'rm db --files-from -'; do
-               flock 9
-               { boltfs cat --wait 2 db b/k || true; } | not boltfs $sink --wait 2 2>said
-               grep 'the input may be incomplete' said
-               flock -u 9
-           done"#,
-    );
-    assert_eq!(case.value("b", "k").as_deref(), Some("value"));
+    let case = Case::cluster();
+    case.sh_ok("cp db before");
+    // The first part of the input arrives, and the part from the database does not.
+    for (start, sink) in [
+        ("", "put db cluster/clusterVersion"),
+        ("cluster/clusterVersion", "rm db --files-from -"),
+        (r#"{"path":"cluster/note","text":""}"#, "load db"),
+        ("{apiVersion: v1, kind: Namespace, metadata: {name: a}}", "etcd put db -"),
+    ] {
+        let lines = format!(
+            "exec 9<db; flock 9
+             {{ printf %s '{start}'; not boltfs cat --wait 2 db cluster/clusterVersion; }} |
+                 boltfs {sink} --wait 2"
+        );
+        assert_failed(&case.sh(&lines), 1, "the input may be incomplete");
+    }
+    case.sh_ok("cmp db before");
 }
 
 // Proves U104.
@@ -130,5 +137,19 @@ fn create_and_mkdir_make_a_database_that_bbolt_accepts() {
     }
     assert_eq!(case.content().count(), (0, 5));
     assert_failed(&Case::cluster().sh("boltfs mkdir db /registry/new"), 1, "boltfs put");
-    assert_failed(&case.sh("boltfs compact db"), 2, "boltfs compact db --in-place");
+}
+
+#[test]
+fn both_hints_for_compact_without_an_output_keep_the_content() {
+    let case = Case::rich();
+    let before = case.content();
+    let refused = case.boltfs(&["compact", "db"]);
+    assert_failed(&refused, 2, "--in-place");
+    let len = |file: &str| case.join(file).metadata().unwrap().len();
+    let old_len = len("db");
+    for (hint, file) in [("to write a smaller copy", "smaller.db"), ("to shrink the file", "db")] {
+        case.sh_ok(refused.advice(hint));
+        assert!(len(file) < old_len, "{hint}");
+        before.assert_same(&Oracle::shared().dump(&case.join(file)).unwrap(), hint);
+    }
 }

@@ -258,9 +258,9 @@ impl LockArgs {
         let what = format!("{} is in use by pid {pid}", database.maybe_quote());
         Err(Failure::of(what)
             .with_kind(FailureKind::InUse)
-            .with(Note::fact("it had the lock all the time, so the input may be incomplete"))
+            .with(Note::fact("that process has held the lock since before this command read its input, so the input may be incomplete"))
             .with(Note::fact("nothing was changed"))
-            .with(Note::hint("run the whole pipeline again later, or add --force to wait")))
+            .with(Note::hint("when that process has ended, run the whole pipeline again")))
     }
 }
 
