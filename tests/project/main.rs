@@ -1,6 +1,7 @@
 //! Checks the repository itself: its layers, and that the docs agree with the tests.
 
 mod architecture;
+mod contents;
 mod environment;
 mod messages;
 mod paths;

@@ -99,22 +99,6 @@ fn no_statement_has_more_than_five_lines() {
 }
 
 #[test]
-fn the_table_of_contents_lists_every_section_in_order() {
-    for page in PAGES {
-        let text = read_page(page);
-        let listed: Vec<_> = text
-            .lines()
-            .filter_map(|line| Some(line.trim_start().strip_prefix("- [")?.split_once("](#")?.0))
-            .collect();
-        let headings: Vec<_> = text
-            .lines()
-            .filter_map(|line| line.strip_prefix("## ").or(line.strip_prefix("### ")))
-            .collect();
-        assert_eq!(listed, headings, "{page}");
-    }
-}
-
-#[test]
 fn the_readme_links_to_the_semantics() {
     let readme = read_page("README.md");
     for page in PAGES {
