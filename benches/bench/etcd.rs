@@ -1,7 +1,7 @@
 //! Benchmarks of etcd's keys and Kubernetes objects.
 
 use super::data::{Place, open_writable};
-use super::measure::{sh, time, time_and_watch};
+use super::measure::{anonymous, sh, time, time_and_watch};
 use super::micro::snapshot;
 use super::mount::{BOLTFS, Mount, run};
 use super::runner::{Metric, Runner, text, thousand};
@@ -11,7 +11,6 @@ use boltfs::etcd::mvcc::index::Index;
 use boltfs::k8s::display::{ObjectForm, Saved, ShownValue, save};
 use std::collections::BTreeMap;
 use std::fs;
-use std::hint::black_box;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
@@ -26,14 +25,14 @@ pub fn indexing(place: &Place, runner: &mut Runner<'_>) {
         return;
     }
     let database = place.etcd(keys, records, 1000);
-    let snapshot = snapshot(&database);
+    // Each round has a new process: the allocator of this one would reuse memory of earlier rows.
     let measure = || {
-        let before = super::measure::anonymous(std::process::id());
-        let mut sample = time_and_watch(std::process::id(), || {
-            let index = Index::latest(&snapshot).unwrap();
-            assert_eq!(black_box(index).len(), keys as usize);
-        });
+        let mount = Mount::new(&database, &["-r"]);
+        let before = anonymous(mount.pid);
+        let line = format!("ls {} || exit 2", text(&mount.path().join(".etcd")));
+        let mut sample = time_and_watch(mount.pid, || sh(&line));
         sample.memory = sample.memory.saturating_sub(before);
+        assert!(sample.memory > 0, "the first access to .etcd/ builds the index");
         sample
     };
     let samples: Vec<_> = (0..runner.rounds).map(|_| measure()).collect();
