@@ -32,6 +32,7 @@ use clap::{ArgMatches, FromArgMatches};
 use crate::bolt::survive_lost_bytes;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind};
+use crate::host::invocation::Reader;
 use crate::host::process::command::{self, EXECUTE};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
@@ -104,6 +105,8 @@ fn run_with(args: &[OsString], process: Process) -> u8 {
         }
     };
     invocation::record(args, &matches, is_valid);
+    // Until a mount is served, its messages are for the user who started it.
+    let _user = cli.command.is_none().then(|| Reader::Here.address());
     logging::start(cli.verbose);
     dispatch(cli, args, process).unwrap_or_else(|Failed { failure, status }| {
         say(match suggestions::after_failure(args) {

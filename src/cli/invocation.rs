@@ -54,12 +54,22 @@ pub fn record(args: &[OsString], matches: &ArgMatches, is_valid: fn(&[OsString])
     let point = paths(matches, "point").next().filter(|_| name.is_empty());
     let paths = matches.ids().flat_map(|id| paths(matches, id.as_str())).cloned().collect();
     let args = args.to_vec();
-    let mut typed = Invocation { args, directory, paths, databases, mount_point: None, is_valid };
+    let output = self::paths(matches, "output").next().map(|typed| name_output(typed));
+    // The threads of a mount write for its clients, for syslog and for `.boltfs/`.
+    let is_for_others = name.is_empty() || is_given(matches, "json");
+    let reader = if is_for_others { Reader::Elsewhere } else { Reader::Here };
+    let mut typed = Invocation {
+        args,
+        directory,
+        paths,
+        databases,
+        output,
+        mount_point: None,
+        reader,
+        is_valid,
+    };
     typed.mount_point = point.and_then(|point| typed.absolute(point));
     invocation::record(typed);
-    if is_given(matches, "json") {
-        invocation::set_reader(Reader::Elsewhere);
-    }
 }
 
 /// Returns true if the source of `etcd restore` is its target.
@@ -104,4 +114,15 @@ fn name_database(typed: &Path, options: Vec<OpeningOption>) -> NamedDatabase {
         data_dir.iter().flat_map(|dir| [dir.root().into(), dir.member().into(), dir.database()]);
     let other_paths = parts.chain([absolute]).collect();
     NamedDatabase { typed: typed.to_owned(), resolved, other_paths, options }
+}
+
+/// Like [`name_database`], for a file that does not exist yet.
+fn name_output(typed: &Path) -> NamedDatabase {
+    let absolute = resolve::absolute(typed).unwrap_or_else(|_| typed.to_owned());
+    let resolved = match (absolute.parent(), absolute.file_name()) {
+        (Some(parent), Some(name)) => resolve::canonical_or_same(parent).join(name),
+        _ => absolute.clone(),
+    };
+    let other_paths = vec![absolute];
+    NamedDatabase { typed: typed.to_owned(), resolved, other_paths, options: Vec::new() }
 }

@@ -1,7 +1,8 @@
 //! A `boltfs` command that a message advises.
 //!
 //! Every such command is built here. A database that the user has named is printed as it was
-//! typed, with each of its opening options that the advised command takes.
+//! typed, with each of its opening options that the advised command takes. After the user has given
+//! `--output`, an advised command gets that option too, so that it spares the original.
 
 use std::ffi::{OsStr, OsString};
 use std::fmt;
@@ -13,6 +14,8 @@ use super::text::quote::Quotable;
 /// The tests set this variable, so that advice which the argument parser refuses is a panic.
 const CHECK_VARIABLE: &str = "BOLTFS_CHECK_ADVICE";
 
+const OUTPUT: &str = "--output";
+
 /// A `boltfs` command. `Display` gives the line for a shell.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[must_use]
@@ -20,7 +23,7 @@ pub struct CommandLine {
     /// The subcommand, such as `etcd get`; empty for a mount.
     name: &'static str,
     args: Vec<Argument>,
-    /// The opening options that the command must not get.
+    /// The user's options that the command must not get.
     left_out: Vec<&'static str>,
 }
 
@@ -37,6 +40,14 @@ enum Argument {
 }
 
 impl Argument {
+    /// Returns the path of an operand that names a file or a directory.
+    fn path(&self) -> Option<&Path> {
+        match self {
+            Argument::Database(path) | Argument::Operand(Word::Path(path)) => Some(path),
+            _ => None,
+        }
+    }
+
     /// Returns true for an operand such as the key `-x`. A lone `-` is no option.
     fn looks_like_option(&self) -> bool {
         let Argument::Operand(Word::Text(text)) = self else { return false };
@@ -125,7 +136,7 @@ impl CommandLine {
         self.with(Argument::Option { flag, value: Some(Word::Placeholder(name)) })
     }
 
-    /// Leaves out an opening option that the user has given.
+    /// Leaves out an opening option, or the `--output`, that the user has given.
     pub fn without(mut self, flag: &'static str) -> Self {
         self.left_out.push(flag);
         self
@@ -173,8 +184,9 @@ impl CommandLine {
         self.args.iter().any(|arg| matches!(arg, Argument::Option { flag, .. } if *flag == wanted))
     }
 
-    /// Returns the command with the typed name and the opening options of its databases. The
-    /// argument parser decides which options fit, so that no list has to be kept up to date.
+    /// Returns the command with the typed name and the opening options of its databases, and with
+    /// the user's destination. The argument parser decides which options fit, so that no list has
+    /// to be kept up to date.
     fn completed(&self, invocation: &Invocation, reader: Reader) -> CommandLine {
         let mut command = self.clone();
         let mut named = Vec::new();
@@ -193,19 +205,31 @@ impl CommandLine {
         {
             *path = "./etcd".into();
         }
-        // The options of one database may be wrong for another.
-        let [database] = named[..] else { return command };
-        for option in &database.options {
-            if self.has_flag(option.flag) || self.left_out.contains(&option.flag) {
+        let opening = match named[..] {
+            [database] => &database.options[..],
+            // The options of one database may be wrong for another.
+            _ => &[],
+        };
+        let opening = opening.iter().map(|option| (option.flag, option.value.clone()));
+        let output = self.destination(invocation).map(|file| (OUTPUT, Some(Word::Path(file))));
+        for (flag, value) in opening.chain(output) {
+            if self.has_flag(flag) || self.left_out.contains(&flag) {
                 continue;
             }
-            let value = option.value.clone();
-            let longer = command.clone().with(Argument::Option { flag: option.flag, value });
+            let longer = command.clone().with(Argument::Option { flag, value });
             if longer.is_valid_for(invocation) {
                 command = longer;
             }
         }
         command
+    }
+
+    /// Returns the user's `--output`, unless this command works on that file or on no file.
+    fn destination(&self, invocation: &Invocation) -> Option<PathBuf> {
+        let output = invocation.output.as_ref()?;
+        let operand = self.args.iter().find_map(Argument::path)?;
+        let is_on_output = output.is_at(operand) || operand.starts_with(&output.resolved);
+        (!is_on_output).then(|| output.resolved.clone())
     }
 
     /// Returns the words after `boltfs`. If an operand looks like an option, all follow a `--`.
@@ -258,6 +282,11 @@ mod tests {
 
     /// Returns `command` after the user has named /d with two options, of which `rm` takes one.
     fn completed(command: &CommandLine) -> String {
+        completed_with_output(command, None)
+    }
+
+    /// Like [`completed`], after `--output`, which `ls` does not take.
+    fn completed_with_output(command: &CommandLine, output: Option<&str>) -> String {
         let options = vec![
             OpeningOption { flag: "--wal-dir", value: Some(Word::Path("/my wal".into())) },
             OpeningOption { flag: "--snapshot", value: None },
@@ -272,8 +301,18 @@ mod tests {
                 other_paths: vec!["/d/file".into()],
                 options,
             }],
+            output: output.map(|path| NamedDatabase {
+                typed: path.into(),
+                resolved: path.into(),
+                other_paths: Vec::new(),
+                options: Vec::new(),
+            }),
             mount_point: None,
-            is_valid: |args| args[0] != "rm" || !args.contains(&"--snapshot".into()),
+            reader: Reader::Here,
+            is_valid: |args| {
+                let refused = if args[0] == "ls" { OUTPUT } else { "--snapshot" };
+                !args.contains(&refused.into())
+            },
         };
         command.completed(&invocation, Reader::Here).to_string()
     }
@@ -289,6 +328,22 @@ mod tests {
         );
         assert_eq!(completed(&CommandLine::on("rm", "/d")), "boltfs rm /d --wal-dir '/my wal'");
         assert_eq!(completed(&CommandLine::on("ls", "/other")), "boltfs ls /other");
+    }
+
+    #[test]
+    fn a_command_that_could_write_the_original_gets_the_output() {
+        for (command, expected) in [
+            (CommandLine::on("rm", "/d"), "rm /d --wal-dir '/my wal' --output /o"),
+            (CommandLine::new("apply").path("/x"), "apply /x --output /o"),
+            (CommandLine::new("apply").path("/x").without(OUTPUT), "apply /x"),
+            (CommandLine::on("rm", "/x").path_option(OUTPUT, "/p"), "rm /x --output /p"),
+            (CommandLine::on("rm", "/o"), "rm /o"),
+            (CommandLine::on("rm", "/o/member"), "rm /o/member"),
+            (CommandLine::on("ls", "/x"), "ls /x"),
+            (CommandLine::new("rm").flag("--help"), "rm --help"),
+        ] {
+            assert_eq!(completed_with_output(&command, Some("/o")), format!("boltfs {expected}"));
+        }
     }
 
     #[test]

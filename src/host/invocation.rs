@@ -1,19 +1,22 @@
 //! The command line of this process, as far as messages repeat it: the paths as the user typed
-//! them, and the options that open the database.
+//! them, the options that open the database, and the file of `--output`.
 //!
 //! The modules that raise a message know only resolved paths. [`Reader::path`] and
 //! [`CommandLine`](super::command_line::CommandLine) look the rest up here, so that no message can
 //! forget an option.
 
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::ffi::OsString;
 use std::path::{Component, Path, PathBuf};
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 static INVOCATION: OnceLock<Invocation> = OnceLock::new();
 
-static IS_READ_ELSEWHERE: AtomicBool = AtomicBool::new(false);
+thread_local! {
+    /// The reader that this thread addresses in place of [`Invocation::reader`].
+    static ADDRESSED: Cell<Option<Reader>> = const { Cell::new(None) };
+}
 
 /// The command line of this process.
 #[derive(Debug)]
@@ -26,8 +29,12 @@ pub struct Invocation {
     pub paths: Vec<PathBuf>,
     /// The databases among them.
     pub databases: Vec<NamedDatabase>,
+    /// The file or directory of `--output`, which is written in place of the database.
+    pub output: Option<NamedDatabase>,
     /// The absolute path of the directory to mount on, if the command is a mount and names one.
     pub mount_point: Option<PathBuf>,
+    /// The reader of the messages, unless a thread [addresses](Reader::address) another.
+    pub reader: Reader,
     /// Returns true if the argument parser accepts these arguments.
     pub is_valid: fn(&[OsString]) -> bool,
 }
@@ -91,17 +98,29 @@ pub fn current() -> Option<&'static Invocation> {
     INVOCATION.get()
 }
 
-/// Sets the reader of the messages that are formatted from now on.
-pub fn set_reader(reader: Reader) {
-    IS_READ_ELSEWHERE.store(reader == Reader::Elsewhere, Ordering::Relaxed);
+/// Returns the reader for whom this thread formats paths.
+pub fn reader() -> Reader {
+    ADDRESSED.get().or(current().map(|typed| typed.reader)).unwrap_or(Reader::Here)
 }
 
-/// Returns the reader of the messages.
-pub fn reader() -> Reader {
-    if IS_READ_ELSEWHERE.load(Ordering::Relaxed) { Reader::Elsewhere } else { Reader::Here }
+/// The guard of [`Reader::address`]. It holds the reader to return to.
+#[derive(Debug)]
+#[must_use]
+pub struct Addressed(Option<Reader>);
+
+impl Drop for Addressed {
+    fn drop(&mut self) {
+        ADDRESSED.set(self.0);
+    }
 }
 
 impl Reader {
+    /// Makes this thread format paths for this reader, until the guard is dropped. Only a mount has
+    /// both kinds of reader: the user who started it, and its clients.
+    pub fn address(self) -> Addressed {
+        Addressed(ADDRESSED.replace(Some(self)))
+    }
+
     /// Returns `path` as the user typed it, or would type it, if that form is valid for this reader.
     pub fn path(self, path: &Path) -> Cow<'_, Path> {
         let typed = current().filter(|_| self == Reader::Here).and_then(|it| it.typed(path));
@@ -169,7 +188,9 @@ mod tests {
                 other_paths: Vec::new(),
                 options: Vec::new(),
             }],
+            output: None,
             mount_point: None,
+            reader: Reader::Here,
             is_valid: |_| true,
         };
         invocation.typed(Path::new(path)).map_or(path.to_owned(), |p| p.display().to_string())
@@ -188,6 +209,15 @@ mod tests {
         ] {
             assert_eq!(shown(typed, resolved, path), expected);
         }
+    }
+
+    #[test]
+    fn a_reader_is_addressed_by_one_thread_for_one_scope() {
+        let clients = Reader::Elsewhere.address();
+        assert_eq!(reader(), Reader::Elsewhere);
+        assert_eq!(std::thread::spawn(reader).join().unwrap(), Reader::Here);
+        drop(clients);
+        assert_eq!(reader(), Reader::Here);
     }
 
     #[test]

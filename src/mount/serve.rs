@@ -21,7 +21,7 @@ use crate::fs::damage;
 use crate::fs::store::Store;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
-use crate::host::invocation::{self, Reader};
+use crate::host::invocation::Reader;
 use crate::host::mount::mountpoint;
 use crate::host::mount::own_mount::OwnMount;
 use crate::host::mount::syscall::MountPlan;
@@ -85,6 +85,8 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
     let (mount, session) = session::begin(plan, store, in_background)?;
     let undo = Undo { mount: &mount, in_background };
     let mut live = announce_and_start(mode, plan, store, session, blocked_signals, &undo)?;
+    // From now on, texts go to clients in other directories, to syslog and to `.boltfs/`.
+    let _clients = Reader::Elsewhere.address();
     let background_check = damage::check_in_background(store);
 
     let watch = Watch {
@@ -98,9 +100,7 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
     let exit = end.exit;
     drop(background_check);
     // The report on a command is for the user who typed it. Any other may go to a client or a log.
-    if exit.is_some() {
-        invocation::set_reader(Reader::Here);
-    }
+    let _user = exit.map(|_| Reader::Here.address());
     // A shell whose terminal was closed can exit as if the user had typed `exit`.
     let terminal_closed = command_has_terminal && !io::stdin().is_terminal();
     let exit = exit.map(|exit| Exit { hung_up: exit.hung_up || terminal_closed, ..exit });
@@ -153,8 +153,6 @@ fn announce_and_start(
         events: events.clone(),
     };
     let greeting = greeting(mode, plan, store);
-    // From now on, texts go to clients in other directories, to syslog and to `.boltfs/`.
-    invocation::set_reader(Reader::Elsewhere);
     let server = listen(plan, socket, handler).map_err(undo.on_error("cannot serve the mount"))?;
     forward_signals(blocked_signals, events.clone())
         .map_err(undo.on_error("cannot start a thread"))?;
@@ -166,6 +164,7 @@ fn announce_and_start(
             logging::start_syslog();
             background::detach_and_report()
                 .map_err(undo.on_error("the parent process has exited"))?;
+            let _syslog = Reader::Elsewhere.address();
             logging::record_event(&mounted_message(plan));
             None
         }

@@ -16,7 +16,6 @@ use super::fuse::{BusyPoll, EVENT_LOOPS, Fuse, Guarded, MAX_TRANSFER, Prefetch, 
 use super::ready;
 use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
-use crate::host::invocation::{self, Reader};
 use crate::host::mount::mountinfo::Mount;
 use crate::host::mount::own_mount::OwnMount;
 use crate::host::mount::stuck;
@@ -54,7 +53,6 @@ impl Undo<'_> {
     /// names the step that failed.
     pub fn on_error(&self, what: &str) -> impl Fn(io::Error) -> Failure {
         move |e| {
-            invocation::set_reader(Reader::Here);
             let what = format!("{what}: {}", ready::describe_error(&e));
             Failure::of(what).with_all(ready::undo_mount(self.mount, self.in_background))
         }

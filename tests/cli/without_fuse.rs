@@ -191,6 +191,18 @@ fn the_command_does_not_run_if_the_mount_point_has_other_files() {
 
 // Proves U6.
 #[test]
+fn kept_edits_are_committed_to_the_output() {
+    let case = Case::rich();
+    let before = fs::read(case.join("db")).unwrap();
+    let output = run_unmounted(&case, "--output copy", "echo x > top");
+    assert_failed(&output, 125, "can hold only buckets");
+    case.sh_ok(&format!("mv tmp/*/db/top tmp/*/db/b; {}", output.advice("to commit them")));
+    assert!(fs::read(case.join("db")).unwrap() == before);
+    case.sh_ok("test $(boltfs cat copy b/top) = x");
+}
+
+// Proves U6.
+#[test]
 fn a_hangup_keeps_the_files_even_if_the_command_succeeds() {
     let case = Case::rich();
     let output = case.sh(&format!(

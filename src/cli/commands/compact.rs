@@ -34,11 +34,11 @@ pub struct CompactArgs {
     database: PathBuf,
 
     /// The new file (must not exist)
-    #[arg(value_name = "OUT", required_unless_present = "in_place")]
+    #[arg(id = "new_file", value_name = "OUT", required_unless_present = "in_place")]
     output: Option<PathBuf>,
 
     /// Compact DB in place (needs disk space for a second copy)
-    #[arg(long, conflicts_with = "output")]
+    #[arg(long, conflicts_with = "new_file")]
     in_place: bool,
 
     /// How full to pack pages; a lower value leaves space for inserts

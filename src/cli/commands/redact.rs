@@ -43,7 +43,7 @@ pub struct RedactArgs {
     database: PathBuf,
 
     /// The new file (must not exist)
-    #[arg(value_name = "OUT")]
+    #[arg(id = "new_file", value_name = "OUT")]
     output: PathBuf,
 
     /// Also redact these values: a bucket, BUCKET/KEY, or a prefix of etcd keys such as

@@ -47,7 +47,7 @@ pub struct SalvageArgs {
     database: PathBuf,
 
     /// The new file (must not exist)
-    #[arg(value_name = "OUT")]
+    #[arg(id = "new_file", value_name = "OUT")]
     output: PathBuf,
 
     /// Also write the list of losses to a new FILE, as JSON

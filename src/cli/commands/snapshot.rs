@@ -36,7 +36,7 @@ pub struct SnapshotArgs {
     database: PathBuf,
 
     /// The new file (must not exist)
-    #[arg(value_name = "OUT")]
+    #[arg(id = "new_file", value_name = "OUT")]
     output: PathBuf,
 
     /// Give up if commits still come too fast after SECONDS; with --freeze, the longest pause

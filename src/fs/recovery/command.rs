@@ -34,7 +34,9 @@ pub fn recover_command_for(
     origin: Option<Origin>,
     point: Option<&Path>,
 ) -> CommandLine {
-    let mut command = CommandLine::mount().flag(how).database(database).mount_point(point);
+    let mount = CommandLine::mount().flag(how).database(database).mount_point(point);
+    // `--output` selects another journal, so only the caller knows whether that option belongs here.
+    let mut command = mount.without("--output");
     let Some(origin) = origin else {
         return command;
     };

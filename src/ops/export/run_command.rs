@@ -22,6 +22,7 @@ use super::status::is_exported;
 use super::write::{Exported, export_to};
 use crate::fs::commit::finish::list_pending;
 use crate::fs::program::wal::WalOptions;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::resolve;
 use crate::host::process::command::{Exit, Running};
@@ -200,7 +201,8 @@ impl TempExport {
         })?;
         let place = Place::MountPoint(lock.metadata().map_err(to_failure)?.permissions());
         if is_exported(&directory) {
-            let next = commit_or_drop(&directory, &place, &request.apply.wal);
+            let apply = apply_command(&directory, &request.apply.wal).without("--output");
+            let next = commit_or_drop(&directory, &place, apply);
             return Err(refusal("it has the files of an earlier export".to_owned()).with_all(next));
         }
         if fs::read_dir(&directory).map_err(to_failure)?.next().is_some() {
@@ -285,7 +287,8 @@ impl TempExport {
     /// Keeps the directory, and prints its path. `wal` is for the database.
     fn keep(self, wal: &WalOptions) {
         let kept = format!("the command's edits are in {}", self.directory.maybe_quote());
-        say(Message::outcome(kept).with_all(commit_or_drop(&self.directory, &self.place, wal)));
+        let apply = apply_command(&self.directory, wal);
+        say(Message::outcome(kept).with_all(commit_or_drop(&self.directory, &self.place, apply)));
         std::mem::forget(self);
     }
 }
@@ -306,8 +309,8 @@ impl Drop for TempExport {
     }
 }
 
-/// Returns the hints for the edits in `directory`, which is at `place`.
-fn commit_or_drop(directory: &Path, place: &Place, wal: &WalOptions) -> [Note; 2] {
+/// Returns the hints for the edits in `directory`, which is at `place`, and which `apply` commits.
+fn commit_or_drop(directory: &Path, place: &Place, apply: CommandLine) -> [Note; 2] {
     let remove = match place {
         Place::Private(private_dir) => format!("rm -r {}", private_dir.maybe_quote()),
         // If a database is mounted there by then, `rm` fails, and no key is deleted.
@@ -317,10 +320,7 @@ fn commit_or_drop(directory: &Path, place: &Place, wal: &WalOptions) -> [Note; 2
             directory.as_os_str().maybe_quote()
         ),
     };
-    [
-        Note::hint("to commit them").run(apply_command(directory, wal)),
-        Note::hint("to drop them").run(remove),
-    ]
+    [Note::hint("to commit them").run(apply), Note::hint("to drop them").run(remove)]
 }
 
 /// Returns the edited paths of an exported directory for a message; empty if there are none.
@@ -386,12 +386,9 @@ fn clean_up_stale(temp_dir: &Path, opener: Opener) {
                     directory.maybe_quote()
                 ));
                 // The options of that command are unknown.
-                let wal = WalOptions::default();
-                say(warning.with_all(commit_or_drop(
-                    &directory,
-                    &Place::Private(private_dir),
-                    &wal,
-                )));
+                let apply = apply_command(&directory, &WalOptions::default()).without("--output");
+                let next = commit_or_drop(&directory, &Place::Private(private_dir), apply);
+                say(warning.with_all(next));
             }
             None => remove_directory(&private_dir),
         }

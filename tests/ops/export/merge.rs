@@ -94,3 +94,13 @@ fn a_merge_does_not_depend_on_how_messages_show_a_path() {
     );
     assert_eq!(case.value("…more", "k").as_deref(), Some("new"));
 }
+
+// Proves T14.
+#[test]
+fn the_advised_merge_keeps_the_output() {
+    let case = Case::rich();
+    case.sh_ok("boltfs export db out; printf mine > out/b/text; boltfs rm -r db c; cp db before");
+    let refusal = case.sh("boltfs apply --output copy out");
+    case.sh_ok(refusal.advice("to merge your changes with these"));
+    case.sh_ok("cmp db before; test $(boltfs cat copy b/text) = mine");
+}
