@@ -13,7 +13,7 @@
 //! - [`editable`]: a binary value as JSON, and back.
 //! - [`gob`]: Go's `encoding/gob` as a tree, for both.
 //! - [`object`]: the tree of values that JSON and YAML describe.
-//! - [`pattern`]: the patterns of grep(1).
+//! - [`regex`]: the regular expressions of grep(1).
 //! - [`codec`]: hex, varints and the protobuf wire format.
 
 pub mod binary_number;
@@ -35,7 +35,7 @@ pub mod name;
 pub mod number;
 pub mod object;
 pub mod path_list;
-pub mod pattern;
+pub mod regex;
 pub mod retyped;
 pub mod text;
 pub mod warning;

@@ -44,15 +44,15 @@ pub fn listing(words: &[OsString], boltfs: &Command) -> Option<Vec<OsString>> {
         return None;
     }
 
-    let mut pattern = match current.as_encoded_bytes() {
+    let mut glob = match current.as_encoded_bytes() {
         [b'/', ..] => OsString::from(TREE),
         [] if is_etcd => format!("{TREE}/").into(),
         _ if is_etcd => return None,
         _ => OsString::new(),
     };
-    pattern.push(current);
-    pattern.push("*");
-    Some(vec!["ls".into(), "-d".into(), "--".into(), args.get(database)?.clone(), pattern])
+    glob.push(current);
+    glob.push("*");
+    Some(vec!["ls".into(), "-d".into(), "--".into(), args.get(database)?.clone(), glob])
 }
 
 /// Returns true if `ls` would have to wait for the lock on `database`, which would block the shell.
@@ -79,7 +79,7 @@ fn takes_path(command: &Command, args: &[OsString], position: usize) -> bool {
         return false;
     };
     if is_named(operand, "PATTERN") {
-        // An option can give the pattern instead.
+        // An option can give the regex instead.
         let lenient = command.clone().no_binary_name(true).ignore_errors(true);
         let option = command.get_arguments().find(|arg| arg.get_short() == Some('e'));
         let typed = lenient.try_get_matches_from(args).ok();

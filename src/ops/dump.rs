@@ -68,7 +68,7 @@ pub fn damage_failure(path: &Path, why: &str) -> Failure {
 /// of a dump.
 pub type Selected = BTreeSet<Vec<Vec<u8>>>;
 
-/// Resolves the paths and patterns `paths`.
+/// Resolves the paths and globs `paths`.
 ///
 /// # Errors
 /// A path matches nothing, or something that is not stored as a bucket or key.

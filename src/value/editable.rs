@@ -1,18 +1,18 @@
 //! Binary values as editable JSON (`--values`): gob, protobuf, MessagePack, Go times, and JSON
 //! after a prefix.
 //!
-//! The JSON has no type marks. A saved text is laid over a stored value, its *pattern*: an
+//! The JSON has no type marks. A saved text is laid over a stored value, its *template*: an
 //! unchanged part keeps its bytes, and a changed part keeps its encoding.
 //!
 //! Invariant: a value is shown as JSON only if encoding that JSON over it gives the same bytes.
 //! A changed gob value is instead encoded as a whole, by its own type definitions.
 //!
 //! - `part`: a value as a tree of byte ranges; `read` builds it
-//! - `encode`: lays JSON over that tree; `align` finds the patterns of new items and members;
+//! - `encode`: lays JSON over that tree; `align` finds the templates of new items and members;
 //!   `time` converts times
 //! - `usage`: the proof that a stored message gives of its fields' types; the rest is a guess
-//! - `gob`: encodes JSON as gob; `pattern` is a gob value or a tree of parts
-//! - `save`: the rule that chooses the pattern; `neighbors` has those of a bucket, and `catalog`
+//! - `gob`: encodes JSON as gob; `template` is a gob value or a tree of parts
+//! - `save`: the rule that chooses the template; `neighbors` has those of a bucket, and `catalog`
 //!   finds the original of a copy
 //! - `fields`: the tree as one line for each field, for `boltfs diff`
 
@@ -23,9 +23,9 @@ pub(crate) mod fields;
 mod gob;
 mod neighbors;
 pub(super) mod part;
-mod pattern;
 mod read;
 mod save;
+mod template;
 pub(super) mod time;
 mod usage;
 
@@ -33,13 +33,13 @@ use std::collections::HashMap;
 
 use super::object::json;
 use super::retyped::{self, Retyped};
-pub use catalog::{Address, Catalog, Lookup, PatternQuery};
+pub use catalog::{Address, Catalog, Lookup, TemplateQuery};
 pub use fields::{FieldLine, fields};
 pub use gob::why_not_shown;
 pub use neighbors::Neighbors;
 use part::{Encoding, Part, View};
-pub use pattern::Values;
 pub use save::{NoSearch, SaveOutcome, Search, save};
+pub use template::Values;
 
 /// Renders a binary `value` as indented JSON. Returns `None` for any other value, and past 4 MiB
 /// or 250,000 fields.

@@ -1,11 +1,9 @@
-//! Matches a glob pattern against an entry: against the bytes of its key, or against its name.
+//! Matches a glob against an entry: against the bytes of its key, or against its name.
 //!
 //! The name alone is not enough. In a series of keys with a text prefix and a binary suffix, the
 //! suffix decides by chance whether a key is named as text or in hex. A character class must not be
 //! tried on both: `[!a]*` would match the name `0x616c…` of the key `alice…`. The form of the
-//! pattern and the start of the key then decide which of the two is matched.
-
-use glob::Pattern;
+//! glob and the start of the key then decide which of the two is matched.
 
 use super::codec::hex;
 use super::name::{NameStyle, Parent};
@@ -13,22 +11,22 @@ use crate::bolt::text::is_text;
 use crate::host::failure::{Failure, Result};
 use crate::host::text::visible::line;
 
-/// The characters that make a name a pattern.
+/// The characters that make a name a glob.
 pub const WILDCARDS: [char; 3] = ['*', '?', '['];
 
-/// A pattern for one component of a path.
-pub struct KeyPattern {
-    /// The pattern as typed, for names.
-    name: Pattern,
+/// A glob for one component of a path.
+pub struct KeyGlob {
+    /// The glob as typed, for names.
+    name: glob::Pattern,
     form: Form,
     style: NameStyle,
     /// With `%XX` resolved, for a key that is text: `?` is one character.
-    text: Option<Pattern>,
+    text: Option<glob::Pattern>,
     /// Likewise for any other key: `?` is one byte. Bytes are matched as Latin-1 characters.
-    bytes: Option<Pattern>,
+    bytes: Option<glob::Pattern>,
 }
 
-/// The reason why a pattern has selected a key.
+/// The reason why a glob has selected a key.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum MatchedBy {
     /// The bytes of the key match.
@@ -37,7 +35,7 @@ pub enum MatchedBy {
     HexDigits,
 }
 
-/// The kind of a pattern, by its spelling.
+/// The kind of a glob, by its spelling.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Form {
     /// Matches names only. Examples: `0x*`, and `*%~*`, whose `%` is not an escape.
@@ -73,35 +71,35 @@ impl Form {
     }
 }
 
-impl KeyPattern {
+impl KeyGlob {
     /// Parses `typed`, for names in `style`. Returns `None` if it has no wildcard, or is not UTF-8.
     ///
     /// # Errors
-    /// The pattern has a named class, whose meaning depends on the locale.
-    pub fn new(typed: &[u8], style: NameStyle) -> Result<Option<KeyPattern>> {
+    /// The glob has a named class, whose meaning depends on the locale.
+    pub fn new(typed: &[u8], style: NameStyle) -> Result<Option<KeyGlob>> {
         match str::from_utf8(typed) {
             Ok(typed) if typed.contains(WILDCARDS) => Ok(Self::compile(&translate(typed)?, style)),
             _ => Ok(None),
         }
     }
 
-    fn compile(typed: &str, style: NameStyle) -> Option<KeyPattern> {
+    fn compile(typed: &str, style: NameStyle) -> Option<KeyGlob> {
         let unescaped = unescape(typed.as_bytes());
         let text = str::from_utf8(&unescaped).ok();
         // As bytes, `[é]` would match half of many other characters.
         let is_bytewise =
             typed.split('[').skip(1).all(|s| s.split(']').next().is_some_and(str::is_ascii));
         let bytes = is_bytewise.then(|| as_characters(&unescaped));
-        Some(KeyPattern {
-            name: Pattern::new(typed).ok()?,
+        Some(KeyGlob {
+            name: glob::Pattern::new(typed).ok()?,
             form: Form::of(typed),
             style,
-            text: text.and_then(|text| Pattern::new(text).ok()),
-            bytes: bytes.and_then(|bytes| Pattern::new(&bytes).ok()),
+            text: text.and_then(|text| glob::Pattern::new(text).ok()),
+            bytes: bytes.and_then(|bytes| glob::Pattern::new(&bytes).ok()),
         })
     }
 
-    /// Returns true if the pattern selects the entry `name`. `key` supplies the entry's key,
+    /// Returns true if the glob selects the entry `name`. `key` supplies the entry's key,
     /// and is called only if the name does not decide.
     pub fn matches(&self, name: &[u8], key: impl FnOnce() -> Option<Vec<u8>>) -> bool {
         let typed = self.name.as_str();
@@ -116,7 +114,7 @@ impl KeyPattern {
         key().map_or(by_name, |key| self.selects(name, &key, by_name))
     }
 
-    /// Returns the reason why the pattern has selected `key`. Returns `None` if the pattern can only
+    /// Returns the reason why the glob has selected `key`. Returns `None` if the glob can only
     /// mean a name.
     pub fn matched_by(&self, name: &[u8], key: &[u8]) -> Option<MatchedBy> {
         match self.form {
@@ -151,7 +149,7 @@ impl KeyPattern {
         (literal != "0" && !prefixes.iter().any(Vec::is_empty)).then_some(prefixes)
     }
 
-    /// Returns true if the pattern selects `key`. `by_name` is true if it matches `name`.
+    /// Returns true if the glob selects `key`. `by_name` is true if it matches `name`.
     fn selects(&self, name: &[u8], key: &[u8], by_name: bool) -> bool {
         let matches_hex = || !is_text(key) && self.name.matches(&format!("0x{}", hex::encode(key)));
         let has_negated_class = self.name.as_str().contains("[!");
@@ -187,22 +185,22 @@ impl KeyPattern {
     }
 }
 
-/// Translates the pattern of a shell for the `glob` crate, to which `[^a]` is a class with `a` in it,
+/// Translates the glob of a shell for the `glob` crate, to which `[^a]` is a class with `a` in it,
 /// and `a**` and an unclosed `[` are errors.
 fn translate(typed: &str) -> Result<String> {
-    let mut pattern = String::new();
+    let mut glob = String::new();
     let mut rest = typed;
     while let Some(at) = rest.find(['*', '[']) {
-        pattern.push_str(&rest[..at]);
+        glob.push_str(&rest[..at]);
         let Some(class) = rest[at..].strip_prefix('[') else {
-            pattern.push('*');
+            glob.push('*');
             rest = rest[at..].trim_start_matches('*');
             continue;
         };
         let (opening, members) = class.strip_prefix(['!', '^']).map_or(("[", class), |m| ("[!", m));
         // A `]` in the first place is a member.
         let Some((end, _)) = members.match_indices(']').find(|&(end, _)| end > 0) else {
-            pattern.push_str("[[]");
+            glob.push_str("[[]");
             rest = class;
             continue;
         };
@@ -213,10 +211,10 @@ fn translate(typed: &str) -> Result<String> {
             let what = format!("{}: named classes are not supported in paths", line(typed));
             return Err(Failure::new(what, "use a range such as [0-9]"));
         }
-        pattern.extend([opening, &members[..=end]]);
+        glob.extend([opening, &members[..=end]]);
         rest = &members[end + 1..];
     }
-    Ok(pattern + rest)
+    Ok(glob + rest)
 }
 
 /// Returns the byte of the `%XX` at the start of `typed`, and the text after it.
@@ -250,22 +248,22 @@ fn has_dash_outside_class(typed: &str) -> bool {
     typed.split(']').filter_map(|part| part.split('[').next()).any(|part| part.contains('-'))
 }
 
-/// Replaces each `%XX` in a pattern by its byte, which never becomes a wildcard.
+/// Replaces each `%XX` in a glob by its byte, which never becomes a wildcard.
 fn unescape(mut typed: &[u8]) -> Vec<u8> {
-    let mut pattern = Vec::new();
+    let mut glob = Vec::new();
     while let [first, rest @ ..] = typed {
         if let Some((byte, after)) = split_escape(typed) {
             match byte {
-                b'*' | b'?' | b'[' | b']' => pattern.extend([b'[', byte, b']']),
-                _ => pattern.push(byte),
+                b'*' | b'?' | b'[' | b']' => glob.extend([b'[', byte, b']']),
+                _ => glob.push(byte),
             }
             typed = after;
         } else {
-            pattern.push(*first);
+            glob.push(*first);
             typed = rest;
         }
     }
-    pattern
+    glob
 }
 
 fn as_characters(bytes: &[u8]) -> String {

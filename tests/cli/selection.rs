@@ -50,7 +50,7 @@ fn a_name_that_hides_matches_gets_one_warning() {
     for command in ["ls db", "cat db", "grep db deny", "dump db", "rm -n db"] {
         let warnings = |path: &str| {
             let output = case.sh_ok(&format!("boltfs {command} '{path}'"));
-            output.stderr.matches("not taken as a pattern").count()
+            output.stderr.matches("not taken as a glob").count()
         };
         assert_eq!(["b/*", "b/?z", "b/[x]", "b/[*]"].map(warnings), [1, 0, 0, 0], "{command}");
     }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::ops::ControlFlow;
 
-use boltfs::value::glob::KeyPattern;
+use boltfs::value::glob::KeyGlob;
 use boltfs::value::name::{NameStyle, Parent};
 
 use crate::common::case::Case;
@@ -38,7 +38,7 @@ fn random_patterns_match_as_in_bash() {
         let mut expected = String::new();
         for _ in 0..300 {
             let typed: String = (0..rng.range(1, 5)).map(|_| *rng.pick(&parts)).collect();
-            if let Some(pattern) = KeyPattern::new(typed.as_bytes(), NameStyle::Mostly).unwrap() {
+            if let Some(pattern) = KeyGlob::new(typed.as_bytes(), NameStyle::Mostly).unwrap() {
                 script += &format!("try '{typed}'\n");
                 let matches = names.iter().filter(|name| pattern.matches(name.as_bytes(), || None));
                 expected.extend(matches.map(|name| format!("{typed} {name}\n")));
@@ -84,7 +84,7 @@ fn a_seek_selects_the_keys_of_a_scan_and_reads_few_others() {
             let name = String::from_utf8(rng.pick(&styles).encode(key, Parent::Other)).unwrap();
             let start: String = name.chars().take(rng.range(1, name.len())).collect();
             let typed = start + *rng.pick(&["*", "*", "?*", "[!a]*", "*[0-9]", "[é%]*"]);
-            let pattern = KeyPattern::new(typed.as_bytes(), style).unwrap().unwrap();
+            let pattern = KeyGlob::new(typed.as_bytes(), style).unwrap().unwrap();
             let Some(prefixes) = pattern.key_prefixes() else { continue };
             let mut found = Vec::new();
             let seek = fs.vfs.readdir_prefixes(dir, &prefixes, &mut |entry| {

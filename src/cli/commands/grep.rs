@@ -26,7 +26,7 @@ use crate::ops::direct::value::{EncryptedValues, ValuesHint};
 use crate::ops::direct::vfs_failure;
 use crate::ops::direct::walk::for_each_value;
 use crate::value::path_list::BYTE_ORDER_MARK;
-use crate::value::pattern::Pattern;
+use crate::value::regex::GrepRegex;
 use flags::{MatchArgs, OutputArgs, Report};
 use printer::Printer;
 
@@ -43,8 +43,8 @@ pub struct GrepArgs {
     read: ReadArgs,
 
     /// A basic regular expression, as for grep, without back-references
-    #[arg(value_name = "PATTERN", required_unless_present_any = ["patterns", "files"])]
-    pattern: Option<OsString>,
+    #[arg(value_name = "PATTERN", required_unless_present_any = ["regexes", "files"])]
+    regex: Option<OsString>,
 
     /// Buckets and keys to search (default: all); '*', '?' and '[…]' match names and key bytes
     #[arg(value_name = "PATH")]
@@ -73,10 +73,10 @@ impl GrepArgs {
     /// Searches, and prints the results in key order. Returns the exit status.
     ///
     /// # Errors
-    /// The pattern is invalid, the database cannot be opened, or a write to standard output fails.
+    /// The regex is invalid, the database cannot be opened, or a write to standard output fails.
     pub fn run(mut self) -> Result<u8> {
-        let typed = self.take_pattern()?;
-        let pattern = Pattern::new(&typed, self.matching.options(&self.output)).map_err(|why| {
+        let typed = self.take_regex()?;
+        let regex = GrepRegex::new(&typed, self.matching.options(&self.output)).map_err(|why| {
             let what = match self.matching.files.first() {
                 Some(file) => format!("invalid pattern in {}", file.maybe_quote()),
                 None => format!("invalid pattern '{}'", line(&typed)),
@@ -96,8 +96,8 @@ impl GrepArgs {
         let mut search = Search {
             hint: &hint,
             args: &self,
-            pattern: &pattern,
-            printer: Printer::new(&pattern, &self.matching, &self.output),
+            regex: &regex,
+            printer: Printer::new(&regex, &self.matching, &self.output),
             write_result: Ok(()),
             has_failed: false,
             encrypted: EncryptedValues::default(),
@@ -129,7 +129,7 @@ impl GrepArgs {
     }
 
     /// Returns the hint to search values in another form, if the result of `printer` calls for it.
-    fn hint_on_form(&self, pattern: &str, printer: &Printer<'_>) -> Option<Note> {
+    fn hint_on_form(&self, regex: &str, printer: &Printer<'_>) -> Option<Note> {
         let is_watched = io::stdout().is_terminal() && self.output.report() != Report::Nothing;
         let has_missed = is_watched && !printer.has_selected;
         let is_default_form = !self.read.decoded && !self.read.is_raw();
@@ -137,26 +137,26 @@ impl GrepArgs {
             None
         } else if printer.has_binary_match {
             Some(Note::hint("to see the fields, add --decoded"))
-        } else if has_missed && is_compact_json(pattern) {
+        } else if has_missed && is_compact_json(regex) {
             Some(Note::hint("JSON is searched indented; for the stored text, add --raw"))
         } else {
             None
         }
     }
 
-    /// Returns the patterns, one on each line. With `-e` or `-f`, the first operand becomes a path.
-    fn take_pattern(&mut self) -> Result<String> {
-        let operand = self.pattern.take();
-        if !self.matching.patterns.is_empty() || !self.matching.files.is_empty() {
+    /// Returns the regexes, one on each line. With `-e` or `-f`, the first operand becomes a path.
+    fn take_regex(&mut self) -> Result<String> {
+        let operand = self.regex.take();
+        if !self.matching.regexes.is_empty() || !self.matching.files.is_empty() {
             self.paths.splice(..0, operand);
-            let mut patterns = self.matching.patterns.clone();
+            let mut regexes = self.matching.regexes.clone();
             for file in &self.matching.files {
-                patterns.extend(read_patterns(file)?);
+                regexes.extend(read_regexes(file)?);
             }
-            if patterns.is_empty() {
+            if regexes.is_empty() {
                 self.matching.match_no_line();
             }
-            return Ok(patterns.join("\n"));
+            return Ok(regexes.join("\n"));
         }
         operand.unwrap_or_default().into_string().map_err(|_| {
             Failure::new(
@@ -168,7 +168,7 @@ impl GrepArgs {
 }
 
 /// Returns the lines of `file`, without a byte order mark and carriage returns.
-fn read_patterns(file: &Path) -> Result<Vec<String>> {
+fn read_regexes(file: &Path) -> Result<Vec<String>> {
     let text = if file == Path::new("-") {
         io::read_to_string(io::stdin())
     } else {
@@ -184,7 +184,7 @@ fn read_patterns(file: &Path) -> Result<Vec<String>> {
 /// The state of one search.
 struct Search<'a> {
     args: &'a GrepArgs,
-    pattern: &'a Pattern,
+    regex: &'a GrepRegex,
     printer: Printer<'a>,
     hint: &'a ValuesHint,
     /// The first write error, which ends the search.
@@ -215,7 +215,7 @@ impl Search<'_> {
 
     fn search_tree(&mut self, store: &Store, entry: &PathEntry) -> ControlFlow<()> {
         let vfs = store.vfs();
-        let Search { args, pattern, hint, .. } = *self;
+        let Search { args, regex, hint, .. } = *self;
         let wants_all = args.matching.invert_match
             || matches!(args.output.report(), Report::Count | Report::PathUnlessSelected);
         // Encrypted values are counted. Their first byte rules out most others without a call.
@@ -225,7 +225,7 @@ impl Search<'_> {
         };
         let is_wanted = |value: &[u8]| {
             hint.meet(value);
-            wants_all || pattern.may_match(value) || is_encrypted(value)
+            wants_all || regex.may_match(value) || is_encrypted(value)
         };
         for_each_value(&vfs, entry, is_wanted, &mut |path, value| match value {
             Ok(value) => {
@@ -261,11 +261,11 @@ impl Search<'_> {
     }
 }
 
-/// Returns true if `pattern` has two tokens of JSON that indentation would separate.
-fn is_compact_json(pattern: &str) -> bool {
+/// Returns true if `regex` has two tokens of JSON that indentation would separate.
+fn is_compact_json(regex: &str) -> bool {
     let starts_value = |c: char| c.is_ascii_digit() || "\"{-tfn".contains(c);
-    ["{\"", ",\"", "\"}"].iter().any(|tokens| pattern.contains(tokens))
-        || pattern.split("\":").skip(1).any(|rest| rest.starts_with(starts_value))
+    ["{\"", ",\"", "\"}"].iter().any(|tokens| regex.contains(tokens))
+        || regex.split("\":").skip(1).any(|rest| rest.starts_with(starts_value))
 }
 
 #[cfg(test)]
@@ -274,11 +274,11 @@ mod tests {
 
     #[test]
     fn only_tokens_without_space_are_compact_json() {
-        for pattern in [r#""status":"paid""#, r#"age":30"#, r#"{"id"#, r#"1,"b""#] {
-            assert!(is_compact_json(pattern), "{pattern}");
+        for regex in [r#""status":"paid""#, r#"age":30"#, r#"{"id"#, r#"1,"b""#] {
+            assert!(is_compact_json(regex), "{regex}");
         }
-        for pattern in [r#""status": "paid""#, r#""status":.*paid"#, r#""status":"#, "a:1"] {
-            assert!(!is_compact_json(pattern), "{pattern}");
+        for regex in [r#""status": "paid""#, r#""status":.*paid"#, r#""status":"#, "a:1"] {
+            assert!(!is_compact_json(regex), "{regex}");
         }
     }
 }

@@ -3,5 +3,5 @@
 pub mod changes;
 mod encoded;
 pub mod last_commit;
-mod patterns;
 pub mod stored_value;
+mod templates;

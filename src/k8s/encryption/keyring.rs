@@ -340,10 +340,10 @@ pub(super) fn find_entry<'a>(
         }
     };
     // The most specific match wins, regardless of the order in the file.
-    let patterns = [full_name(name, &group), format!("*.{group}"), "*.*".to_owned()];
-    patterns.iter().find_map(|pattern| {
-        let lists_pattern = |entry: &&ResourceConfig| entry.resources.contains(pattern);
-        entries.iter().find(lists_pattern)
+    let selectors = [full_name(name, &group), format!("*.{group}"), "*.*".to_owned()];
+    selectors.iter().find_map(|selector| {
+        let lists_selector = |entry: &&ResourceConfig| entry.resources.contains(selector);
+        entries.iter().find(lists_selector)
     })
 }
 

@@ -1,4 +1,4 @@
-//! Resolves the paths and glob patterns that commands take. Every command uses this module.
+//! Resolves the paths and globs that commands take. Every command uses this module.
 //!
 //! A path has the names that `ls` or `dump` prints. Empty components and `.` are skipped, but a path
 //! that ends in one names only buckets. `..` is refused. [`resolve_etcd_key`] gives a leading slash
@@ -25,7 +25,7 @@ use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::value::codec::hex;
 use crate::value::dump::path::printed_key;
-use crate::value::glob::{KeyPattern, MatchedBy, WILDCARDS};
+use crate::value::glob::{KeyGlob, MatchedBy, WILDCARDS};
 use crate::value::ids;
 use crate::value::name::{NameStyle, Parent, is_shortened};
 
@@ -218,7 +218,7 @@ pub fn stored_keys(vfs: &Vfs, entry: &PathEntry) -> Option<Vec<Vec<u8>>> {
         .collect()
 }
 
-/// Returns the entry at `path`, if it exists. Patterns are not expanded.
+/// Returns the entry at `path`, if it exists. Globs are not expanded.
 ///
 /// # Errors
 /// A bucket on the path is damaged.
@@ -275,7 +275,7 @@ pub fn find_matches(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
     collect_matches(store, typed, &mut |_| {})
 }
 
-/// Like [`find_matches`], for entries that will be edited. The edit is unsafe if a pattern selects
+/// Like [`find_matches`], for entries that will be edited. The edit is unsafe if a glob selects
 /// some keys by their bytes and others only by hex digits: the user has meant one of the two.
 ///
 /// # Errors
@@ -296,11 +296,11 @@ pub fn find_to_edit(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
     let mut tallies = BTreeMap::<usize, Tally>::new();
     let mut warn = warn_of_hidden_matches(store);
     let matches = collect_matches(store, typed, &mut |wildcard| {
-        let Wildcard::Matched { depth, pattern, entry } = wildcard else {
+        let Wildcard::Matched { depth, glob, entry } = wildcard else {
             return warn(wildcard);
         };
         let tally = tallies.entry(depth).or_default();
-        match vfs.key_of(entry.attr.ino).and_then(|key| pattern.matched_by(&entry.name, &key)) {
+        match vfs.key_of(entry.attr.ino).and_then(|key| glob.matched_by(&entry.name, &key)) {
             Some(MatchedBy::Bytes) => tally.by_bytes += 1,
             Some(MatchedBy::HexDigits) => {
                 tally.by_digits += 1;
@@ -325,8 +325,8 @@ pub fn find_to_edit(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
 /// The effect of a component that has a wildcard.
 #[derive(Clone, Copy)]
 enum Wildcard<'a> {
-    /// The component with the index `depth` has selected `entry` as a pattern.
-    Matched { depth: usize, pattern: &'a KeyPattern, entry: &'a PathEntry },
+    /// The component with the index `depth` has selected `entry` as a glob.
+    Matched { depth: usize, glob: &'a KeyGlob, entry: &'a PathEntry },
     /// The component is the name of `entry` in `parent`, and so selects nothing else.
     Named { parent: &'a PathEntry, entry: &'a PathEntry },
 }
@@ -337,7 +337,7 @@ type OnWildcard<'a> = &'a mut dyn FnMut(Wildcard<'_>);
 /// a limit, naming each key of a bucket of such keys would take quadratic time.
 static COMPARISONS_LEFT: AtomicU64 = AtomicU64::new(1_000_000);
 
-/// Returns a callback that warns, once, of a name that hides other matches of its pattern.
+/// Returns a callback that warns, once, of a name that hides other matches of its glob.
 fn warn_of_hidden_matches(store: &Store) -> impl FnMut(Wildcard<'_>) {
     let mut has_warned = false;
     move |wildcard| {
@@ -347,7 +347,7 @@ fn warn_of_hidden_matches(store: &Store) -> impl FnMut(Wildcard<'_>) {
         {
             has_warned = true;
             let warning = Message::warning(format!(
-                "{} exists, so it is not taken as a pattern, and does not select keys such as {}",
+                "{} exists, so it is not taken as a glob, and does not select keys such as {}",
                 entry.path.maybe_quote(),
                 other.maybe_quote()
             ));
@@ -360,19 +360,19 @@ fn warn_of_hidden_matches(store: &Store) -> impl FnMut(Wildcard<'_>) {
     }
 }
 
-/// Returns the path of another entry of `parent` that the name of `entry` matches as a pattern.
+/// Returns the path of another entry of `parent` that the name of `entry` matches as a glob.
 fn find_hidden_match(store: &Store, parent: &PathEntry, entry: &PathEntry) -> Option<String> {
     let vfs = store.vfs();
-    let pattern = KeyPattern::new(&entry.name, vfs.options().view.names).ok()??;
+    let glob = KeyGlob::new(&entry.name, vfs.options().view.names).ok()??;
     let mut hidden = None;
     // The entry itself is readable, so damage next to it is no reason to fail.
-    let _ = list_candidates(store, parent, &pattern, &mut |DirEntry { name, attr, .. }| {
+    let _ = list_candidates(store, parent, &glob, &mut |DirEntry { name, attr, .. }| {
         if COMPARISONS_LEFT.load(Ordering::Relaxed) == 0 {
             return ControlFlow::Break(());
         }
         COMPARISONS_LEFT.fetch_sub(1, Ordering::Relaxed);
         let is_other = !matches!(name, b"." | b"..") && name != entry.name;
-        if is_other && pattern.matches(name, || vfs.key_of(attr.ino)) {
+        if is_other && glob.matches(name, || vfs.key_of(attr.ino)) {
             hidden = Some(parent.path_of(name));
             return ControlFlow::Break(());
         }
@@ -448,14 +448,12 @@ fn for_each_match(
         let is_last_component = depth + 1 == names.len();
         let accepts_keys = is_last_component && !requires_bucket(&path);
         for parent in std::mem::take(&mut buckets) {
-            result = result.and(match_component(store, &parent, name, &mut |entry, pattern| {
+            result = result.and(match_component(store, &parent, name, &mut |entry, glob| {
                 if !accepts_keys && !entry.is_bucket() {
                     return flow;
                 }
-                match pattern {
-                    Some(pattern) => {
-                        on_wildcard(Wildcard::Matched { depth, pattern, entry: &entry })
-                    }
+                match glob {
+                    Some(glob) => on_wildcard(Wildcard::Matched { depth, glob, entry: &entry }),
                     None if name.iter().any(|&byte| WILDCARDS.contains(&byte.into())) => {
                         on_wildcard(Wildcard::Named { parent: &parent, entry: &entry });
                     }
@@ -492,12 +490,12 @@ pub fn find_one(store: &Store, typed: &OsStr) -> Result<PathEntry> {
 }
 
 /// Calls `each` with the entries of `parent` that `name` matches, until it breaks. `each` also gets
-/// the pattern, unless the entry has exactly this name.
+/// the glob, unless the entry has exactly this name.
 fn match_component(
     store: &Store,
     parent: &PathEntry,
     name: &[u8],
-    each: &mut dyn FnMut(PathEntry, Option<&KeyPattern>) -> ControlFlow<()>,
+    each: &mut dyn FnMut(PathEntry, Option<&KeyGlob>) -> ControlFlow<()>,
 ) -> Result<()> {
     let vfs = store.vfs();
     let to_failure = |e| vfs_failure(store, &parent.display_path(), &e);
@@ -509,27 +507,27 @@ fn match_component(
         Err(Error::NotFound) => {}
         Err(e) => return Err(to_failure(e)),
     }
-    let Some(pattern) = KeyPattern::new(name, vfs.options().view.names)? else {
+    let Some(glob) = KeyGlob::new(name, vfs.options().view.names)? else {
         return Ok(());
     };
     let mut select = |DirEntry { name, attr, .. }: DirEntry<'_>| {
-        if matches!(name, b"." | b"..") || !pattern.matches(name, || vfs.key_of(attr.ino)) {
+        if matches!(name, b"." | b"..") || !glob.matches(name, || vfs.key_of(attr.ino)) {
             return ControlFlow::Continue(());
         }
-        each(parent.child(name, attr), Some(&pattern))
+        each(parent.child(name, attr), Some(&glob))
     };
-    list_candidates(store, parent, &pattern, &mut select).map_err(to_failure)
+    list_candidates(store, parent, &glob, &mut select).map_err(to_failure)
 }
 
-/// Calls `each` with the entries of `parent` that `pattern` can match, and possibly with others.
+/// Calls `each` with the entries of `parent` that `glob` can match, and possibly with others.
 fn list_candidates(
     store: &Store,
     parent: &PathEntry,
-    pattern: &KeyPattern,
+    glob: &KeyGlob,
     each: &mut dyn FnMut(DirEntry<'_>) -> ControlFlow<()>,
 ) -> vfs::Result<()> {
     // Corruption can put a key where a seek misses it.
-    match pattern.key_prefixes().filter(|_| !store.has_failed_check()) {
+    match glob.key_prefixes().filter(|_| !store.has_failed_check()) {
         Some(prefixes) => store.vfs().readdir_prefixes(parent.attr.ino, &prefixes, each),
         None => store.vfs().readdir(parent.attr.ino, 0, each),
     }

@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use super::path::{candidate_names, path_components};
 use crate::bolt::live::{Below, KeyRange, Selection, Step};
 use crate::value::dump::path::printed_key;
-use crate::value::glob::KeyPattern;
+use crate::value::glob::KeyGlob;
 use crate::value::name::{Decoded, NameStyle, Parent};
 
 /// The number of components of a path up to which it gets a selection of its own.
@@ -68,8 +68,8 @@ fn step(names: &[&[u8]], depth: usize, style: NameStyle) -> Step {
             }
         }
     }
-    if let Ok(Some(pattern)) = KeyPattern::new(name, style) {
-        step.prefixes.extend(pattern.key_prefixes().unwrap_or(vec![Vec::new()]));
+    if let Ok(Some(glob)) = KeyGlob::new(name, style) {
+        step.prefixes.extend(glob.key_prefixes().unwrap_or(vec![Vec::new()]));
     }
     step
 }

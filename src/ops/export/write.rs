@@ -152,12 +152,12 @@ struct WantedBucket {
     keys: Vec<Vec<u8>>,
 }
 
-/// Resolves the paths and patterns `buckets`.
+/// Resolves the paths and globs `buckets`.
 fn resolve_buckets(store: &Store, buckets: &[OsString]) -> Result<Vec<WantedBucket>> {
     let vfs = store.vfs();
     let mut wanted = Vec::new();
-    for pattern in buckets {
-        for entry in find(store, pattern)? {
+    for glob in buckets {
+        for entry in find(store, glob)? {
             let is_bucket = entry.is_bucket() && !entry.path.is_empty();
             let Some(keys) = stored_keys(&vfs, &entry).filter(|_| is_bucket) else {
                 return Err(Failure::new(

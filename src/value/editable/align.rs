@@ -131,7 +131,7 @@ fn indexes_near(index: usize, len: usize) -> impl Iterator<Item = usize> {
     (start..len).take(WINDOW)
 }
 
-/// Returns the pattern of each `new` item: an equal stored item, or else the most similar one,
+/// Returns the template of each `new` item: an equal stored item, or else the most similar one,
 /// preferably one that was removed. There is none only if `old` is empty.
 pub fn match_items<'p, 'a>(old: &'p [Part<'a>], new: &[Node]) -> Vec<Option<&'p Part<'a>>> {
     let nodes: Vec<Node> = old.iter().map(Part::node).collect();
@@ -159,7 +159,7 @@ pub fn match_nodes(old: &[Node], new: &[Node]) -> Vec<Option<usize>> {
         exact_matches.push(exact_match);
     }
 
-    let mut patterns = Vec::new();
+    let mut templates = Vec::new();
     for (position, (node, exact_match)) in new.iter().zip(exact_matches).enumerate() {
         let index = exact_match.or_else(|| {
             let candidates = unmatched_indexes.iter().copied().take(WINDOW);
@@ -169,9 +169,9 @@ pub fn match_nodes(old: &[Node], new: &[Node]) -> Vec<Option<usize>> {
         if let Some(index) = index {
             unmatched_indexes.remove(&index);
         }
-        patterns.push(index);
+        templates.push(index);
     }
-    patterns
+    templates
 }
 
 /// A member of an edited map.
@@ -180,7 +180,7 @@ pub struct Aligned<'p, 'a, 'n> {
     /// The stored bytes of the name, if the map had this member.
     pub key: Option<&'a [u8]>,
     /// The stored value of this member or, for a new name, of a member like it.
-    pub pattern: Option<&'p Part<'a>>,
+    pub template: Option<&'p Part<'a>>,
 }
 
 /// Pairs the `new` members with the stored ones. If the names are the same, the result has the
@@ -192,7 +192,7 @@ pub fn match_members<'p, 'a, 'n>(
     let positions: HashMap<&str, usize> = old.iter().map(|old| &*old.name).zip(0..).collect();
     let position = |member: &MapMember| positions.get(&*member.name).copied();
     let mut ordered: Vec<&MapMember> = new.iter().collect();
-    // The stored values as JSON, which are needed only to find the pattern of a new name.
+    // The stored values as JSON, which are needed only to find the template of a new name.
     let mut nodes = Vec::new();
     if new.iter().all(|member| position(member).is_some()) {
         ordered.sort_by_key(|member| position(member));
@@ -219,7 +219,7 @@ pub fn match_members<'p, 'a, 'n>(
         aligned.push(Aligned {
             member,
             key: stored_entry.map(|entry| entry.key),
-            pattern: stored_entry.or_else(find_similar).map(|entry| &entry.part),
+            template: stored_entry.or_else(find_similar).map(|entry| &entry.part),
         });
     }
     aligned

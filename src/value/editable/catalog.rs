@@ -3,7 +3,7 @@
 //! `cp` reads a binary value as JSON and writes JSON, so the copy has to be recognized by its
 //! content, and an edited copy by its fields.
 //!
-//! The index holds hashes. A collision can only yield an unsuitable pattern, never other content:
+//! The index holds hashes. A collision can only yield an unsuitable template, never other content:
 //! the JSON is always encoded over the value that was found.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -11,13 +11,13 @@ use std::mem::discriminant;
 
 use super::align::{JsonType, digest, hash, names, shape};
 use super::gob::parse_bytes;
-use super::pattern::{Pattern, Values};
+use super::template::{Template, Values};
 use crate::value::decoded::out::MAX_INPUT;
 use crate::value::object::{Node, Value, json};
 
-/// Saved JSON whose pattern is wanted.
+/// Saved JSON whose template is wanted.
 #[derive(Clone, Copy)]
-pub struct PatternQuery<'a> {
+pub struct TemplateQuery<'a> {
     pub(super) node: &'a Node,
     pub(super) scope: Scope,
 }
@@ -70,8 +70,8 @@ enum Signature {
 impl<P> Catalog<P> {
     /// Returns the signatures of `node` at `address`, the strongest first. The key tells equal
     /// values apart when a bucket is copied.
-    fn signatures(&self, address: Address<'_>, query: PatternQuery<'_>) -> Vec<Signature> {
-        let PatternQuery { node, scope } = query;
+    fn signatures(&self, address: Address<'_>, query: TemplateQuery<'_>) -> Vec<Signature> {
+        let TemplateQuery { node, scope } = query;
         let Address { bucket, key } = address;
         let content = digest(node);
         let shape = shape(node);
@@ -156,22 +156,22 @@ impl<P: Clone> Catalog<P> {
 
     /// Adds the `value` at `address`, which can be read again at `place`.
     pub fn add(&mut self, address: Address<'_>, value: &[u8], place: P) {
-        if let Some(pattern) = Pattern::read(value, self.values) {
-            let node = pattern.node();
+        if let Some(template) = Template::read(value, self.values) {
+            let node = template.node();
             self.binary_names.extend(names(&node).map(hash));
             let binary = |identity| Holders::Binary { first: place.clone(), identity };
             let bytes_hash = hash(value);
-            let encodings_hash = pattern.hash_encodings();
-            if let Pattern::Gob(gob) = &pattern {
+            let encodings_hash = template.hash_encodings();
+            if let Template::Gob(gob) = &template {
                 self.opaque_values.extend(gob.hash_opaque_values());
             }
             for signature in
-                self.signatures(address, PatternQuery { node: &node, scope: Scope::Database })
+                self.signatures(address, TemplateQuery { node: &node, scope: Scope::Database })
             {
-                let holders = match (signature, &pattern) {
+                let holders = match (signature, &template) {
                     (Signature::Content(_), _) => binary(bytes_hash),
-                    (Signature::Shape(_), Pattern::Gob(_)) => continue,
-                    (Signature::Fields(_), Pattern::Part(_)) => Holders::NotGob,
+                    (Signature::Shape(_), Template::Gob(_)) => continue,
+                    (Signature::Fields(_), Template::Part(_)) => Holders::NotGob,
                     _ => binary(encodings_hash),
                 };
                 self.insert(signature, holders);
@@ -179,7 +179,7 @@ impl<P: Clone> Catalog<P> {
         } else if let Some(node) = parse_plain_json(value, self.values) {
             self.plain_names.extend(names(&node).map(hash));
             for signature in
-                self.signatures(address, PatternQuery { node: &node, scope: Scope::Database })
+                self.signatures(address, TemplateQuery { node: &node, scope: Scope::Database })
             {
                 let is_fields = matches!(signature, Signature::Fields(_));
                 self.insert(signature, if is_fields { Holders::NotGob } else { Holders::Plain });
@@ -201,7 +201,7 @@ impl<P: Clone> Catalog<P> {
     pub fn lookup<V>(
         &self,
         address: Address<'_>,
-        query: PatternQuery<'_>,
+        query: TemplateQuery<'_>,
         fetch: impl Fn(&P) -> Option<V>,
     ) -> Lookup<V> {
         let strongest = self

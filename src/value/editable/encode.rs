@@ -1,7 +1,7 @@
-//! Encodes edited JSON over its pattern, the stored value.
+//! Encodes edited JSON over its template, the stored value.
 //!
-//! Each function first compares its JSON with the pattern, and copies the stored bytes if they are
-//! the same. A changed part keeps the encoding of its pattern. A part without a pattern gets the
+//! Each function first compares its JSON with the template, and copies the stored bytes if they are
+//! the same. A changed part keeps the encoding of its template. A part without a template gets the
 //! obvious encoding of its JSON type, and is refused if there is none. In protobuf, [`Usage`]
 //! then decides whether the encoding of a changed field was only a guess.
 
@@ -27,12 +27,12 @@ pub type Result<T> = std::result::Result<T, ValidationError>;
 pub const TIME: &str = "a time such as \"2026-01-31T12:00:00Z\"";
 pub const HEX: &str = "bytes such as \"0x00ff\"";
 
-/// The relation of encoded JSON to its pattern.
+/// The relation of encoded JSON to its template.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// The JSON is the next state of the pattern.
+    /// The JSON is the next state of the template.
     Edit,
-    /// The JSON is another value, for which the pattern is only an example.
+    /// The JSON is another value, for which the template is only an example.
     NewValue,
 }
 
@@ -43,13 +43,13 @@ pub struct Encoded {
     pub doubt: Option<ValidationError>,
 }
 
-/// Encodes `node` over the stored value `pattern`.
+/// Encodes `node` over the stored value `template`.
 ///
 /// # Errors
 /// A field has a value that its encoding cannot hold, or a new field has no obvious encoding.
-pub fn value(pattern: &Part<'_>, node: &Node) -> Result<Encoded> {
+pub fn value(template: &Part<'_>, node: &Node) -> Result<Encoded> {
     let doubt = OnceCell::new();
-    let bytes = encode_content(pattern, Edited::root(node, &doubt))?;
+    let bytes = encode_content(template, Edited::root(node, &doubt))?;
     Ok(Encoded { bytes, doubt: doubt.into_inner() })
 }
 
@@ -122,7 +122,7 @@ impl<'a> Edited<'a> {
         self.node.as_text().and_then(parse_binary).is_some_and(|spelled| spelled == bytes)
     }
 
-    /// Returns a string that has no pattern. Its form must not be that of a binary field.
+    /// Returns a string that has no template. Its form must not be that of a binary field.
     fn new_text(self) -> Result<&'a str> {
         if JsonType::of(self.node) != JsonType::Text {
             return Err(self.refuse(Reason::Form(
@@ -160,17 +160,17 @@ impl<'a> Edited<'a> {
         number.ok_or_else(|| self.expected("a number that fits the stored float"))
     }
 
-    /// Calls `each` with each of `items` and its pattern among `stored`.
+    /// Calls `each` with each of `items` and its template among `stored`.
     fn for_each_item(
         self,
         stored: &[Part<'_>],
         items: &[Node],
         mut each: impl FnMut(Option<&Part<'_>>, Edited<'_>) -> Result<()>,
     ) -> Result<()> {
-        let patterns = align::match_items(stored, items);
-        for (index, (node, pattern)) in items.iter().zip(patterns).enumerate() {
+        let templates = align::match_items(stored, items);
+        for (index, (node, template)) in items.iter().zip(templates).enumerate() {
             let path = &FieldPath::Item(self.path, index);
-            each(pattern, Edited { node, path, ..self })?;
+            each(template, Edited { node, path, ..self })?;
         }
         Ok(())
     }
@@ -191,30 +191,30 @@ impl<'a> Edited<'a> {
     }
 }
 
-fn stored_items<'p, 'a>(pattern: Option<&'p Part<'a>>) -> &'p [Part<'a>] {
-    match pattern.map(|pattern| &pattern.view) {
+fn stored_items<'p, 'a>(template: Option<&'p Part<'a>>) -> &'p [Part<'a>] {
+    match template.map(|template| &template.view) {
         Some(View::List(items)) => items,
         _ => &[],
     }
 }
 
-fn stored_entries<'p, 'a>(pattern: Option<&'p Part<'a>>) -> &'p [MapEntry<'a>] {
-    match pattern.map(|pattern| &pattern.view) {
+fn stored_entries<'p, 'a>(template: Option<&'p Part<'a>>) -> &'p [MapEntry<'a>] {
+    match template.map(|template| &template.view) {
         Some(View::Map(entries)) => entries,
         _ => &[],
     }
 }
 
 /// Encodes a whole value, or the content of a string.
-fn encode_content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
-    if pattern.is_same(at.node) {
-        return Ok(pattern.raw.to_vec());
+fn encode_content(template: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
+    if template.is_same(at.node) {
+        return Ok(template.raw.to_vec());
     }
     let mut out = Vec::new();
-    match (pattern.encoding, &pattern.view) {
-        (Encoding::GoTime, _) if at.is_hex_of(pattern.raw) => out.extend(pattern.raw),
+    match (template.encoding, &template.view) {
+        (Encoding::GoTime, _) if at.is_hex_of(template.raw) => out.extend(template.raw),
         (Encoding::Prefixed, View::Inner(rest)) => {
-            let prefix = pattern.prefix().unwrap_or_default();
+            let prefix = template.prefix().unwrap_or_default();
             let bytes = encode_content(rest, at)?;
             if bytes.len() != rest.raw.len() && may_hold_length(prefix, rest.raw.len()) {
                 return Err(at.refuse(Reason::Form(
@@ -225,7 +225,7 @@ fn encode_content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
         }
         (Encoding::Json, View::Inner(root)) => {
             require_type_of(root, at)?;
-            let style = inspect(pattern.raw).map(|shown| shown.style);
+            let style = inspect(template.raw).map(|shown| shown.style);
             let separators = style.map_or(Separators::Compact, |style| style.separators);
             put_json_item(&mut out, Some(root), at, separators)?;
             if style.is_some_and(|style| style.newline) {
@@ -240,11 +240,11 @@ fn encode_content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
             put_message(&mut out, entries, at)?;
         }
         (Encoding::Message, View::Map(entries)) => {
-            let usage = Some(&Usage::of(pattern));
+            let usage = Some(&Usage::of(template));
             put_message(&mut out, entries, Edited { usage, ..at })?;
         }
         (Encoding::GoTime, _) => {
-            out = at.parse_text(TIME, |text| time::encode_go(text, pattern.raw))?
+            out = at.parse_text(TIME, |text| time::encode_go(text, template.raw))?
         }
         (Encoding::Binary, _) => out = at.parse_text(HEX, parse_binary)?,
         _ => out.extend(at.parse_text("a string", Some)?.as_bytes()),
@@ -261,8 +261,8 @@ fn may_hold_length(prefix: &[u8], len: usize) -> bool {
 }
 
 /// Verifies that an array stays an array, and an object an object.
-fn require_type_of(pattern: &Part<'_>, at: Edited<'_>) -> Result<()> {
-    match (&pattern.view, &at.node.value) {
+fn require_type_of(template: &Part<'_>, at: Edited<'_>) -> Result<()> {
+    match (&template.view, &at.node.value) {
         (View::List(_), Value::List(_)) | (View::Map(_), Value::Map(_)) => Ok(()),
         (View::List(_), _) => Err(at.expected("an array")),
         _ => Err(at.expected("an object")),
@@ -270,21 +270,21 @@ fn require_type_of(pattern: &Part<'_>, at: Edited<'_>) -> Result<()> {
 }
 
 /// Encodes the content of a string inside a value, whose format is only a guess.
-fn encode_string_content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
-    let is_structure = !matches!(pattern.view, View::Scalar(_));
+fn encode_string_content(template: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
+    let is_structure = !matches!(template.view, View::Scalar(_));
     match &at.node.value {
         // Text that was JSON, or a message by chance, can become other text.
-        Value::Text(text) if is_structure && is_text(pattern.raw) => Ok(text.clone().into_bytes()),
+        Value::Text(text) if is_structure && is_text(template.raw) => Ok(text.clone().into_bytes()),
         // An empty string says nothing about the type of its field.
-        Value::Text(text) if pattern.raw.is_empty() && !text.is_empty() => {
+        Value::Text(text) if template.raw.is_empty() && !text.is_empty() => {
             Ok(at.new_text()?.into())
         }
         // Protobuf is detected by its strings, and an earlier commit may have removed them all.
-        Value::Map(_) if pattern.encoding == Encoding::Binary => {
-            let message = read::message(pattern.raw);
-            encode_content(message.as_ref().unwrap_or(pattern), at.without_usage())
+        Value::Map(_) if template.encoding == Encoding::Binary => {
+            let message = read::message(template.raw);
+            encode_content(message.as_ref().unwrap_or(template), at.without_usage())
         }
-        _ => encode_content(pattern, at),
+        _ => encode_content(template, at),
     }
 }
 
@@ -307,8 +307,10 @@ fn put_message(out: &mut Vec<u8>, stored: &[MapEntry<'_>], at: Edited<'_>) -> Re
         fields.sort_by_key(|&(_, position, _)| position.unwrap_or(usize::MAX));
     }
     for (number, position, member) in fields {
-        let pattern = position.and_then(|position| stored.get(position));
-        at.with_member(member, |at| put_fields(out, number, pattern.map(|entry| &entry.part), at))?;
+        let template = position.and_then(|position| stored.get(position));
+        at.with_member(member, |at| {
+            put_fields(out, number, template.map(|entry| &entry.part), at)
+        })?;
     }
     Ok(())
 }
@@ -323,21 +325,21 @@ fn field_number(name: &str) -> Option<u32> {
 fn put_fields(
     out: &mut Vec<u8>,
     number: u32,
-    pattern: Option<&Part<'_>>,
+    template: Option<&Part<'_>>,
     at: Edited<'_>,
 ) -> Result<()> {
-    let stored = match pattern {
+    let stored = match template {
         Some(single) if single.encoding != Encoding::Repeated => std::slice::from_ref(single),
-        _ => stored_items(pattern),
+        _ => stored_items(template),
     };
     let holds_array = matches!(stored, [single] if JsonType::of(&single.node()) == JsonType::List);
     match &at.node.value {
         Value::List(items) if !holds_array => {
-            at.for_each_item(stored, items, |pattern, at| put_field(out, number, pattern, at))
+            at.for_each_item(stored, items, |template, at| put_field(out, number, template, at))
         }
         _ if stored.len() > 1 => {
-            let patterns = align::match_items(stored, std::slice::from_ref(at.node));
-            put_field(out, number, patterns.first().copied().flatten(), at)
+            let templates = align::match_items(stored, std::slice::from_ref(at.node));
+            put_field(out, number, templates.first().copied().flatten(), at)
         }
         _ => put_field(out, number, stored.first(), at),
     }
@@ -347,19 +349,19 @@ fn put_fields(
 fn put_field(
     out: &mut Vec<u8>,
     number: u32,
-    pattern: Option<&Part<'_>>,
+    template: Option<&Part<'_>>,
     at: Edited<'_>,
 ) -> Result<()> {
-    if let Some(same) = pattern.filter(|pattern| pattern.is_same(at.node)) {
+    if let Some(same) = template.filter(|template| template.is_same(at.node)) {
         out.extend(same.raw);
         return Ok(());
     }
-    let inner = pattern.and_then(|pattern| match &pattern.view {
+    let inner = template.and_then(|template| match &template.view {
         View::Inner(inner) => Some(&**inner),
         _ => None,
     });
     let start = out.len();
-    match (pattern.map(|pattern| pattern.encoding), &at.node.value) {
+    match (template.map(|template| template.encoding), &at.node.value) {
         (_, Value::Null) => {
             let why = "protobuf has no null: delete the field instead";
             return Err(at.refuse(Reason::Form(why)));
@@ -401,7 +403,7 @@ fn put_field(
     Ok(())
 }
 
-/// Returns the encoding of an item of MessagePack that has no pattern.
+/// Returns the encoding of an item of MessagePack that has no template.
 fn obvious_encoding(node: &Node) -> Encoding {
     match &node.value {
         Value::Null => Encoding::Nil,
@@ -417,20 +419,20 @@ fn obvious_encoding(node: &Node) -> Encoding {
 /// Appends one item of MessagePack.
 fn put_msgpack_item(
     out: &mut Vec<u8>,
-    pattern: Option<&Part<'_>>,
+    template: Option<&Part<'_>>,
     at: Edited<'_>,
     dialect: Dialect,
 ) -> Result<()> {
-    if let Some(same) = pattern.filter(|pattern| pattern.is_same(at.node)) {
+    if let Some(same) = template.filter(|template| template.is_same(at.node)) {
         out.extend(same.raw);
         return Ok(());
     }
     // Nil stands for a missing value of any type.
     let value = &at.node.value;
-    let pattern = pattern.filter(|old| old.encoding != Encoding::Nil && *value != Value::Null);
-    let encoding = pattern.map_or_else(|| obvious_encoding(at.node), |old| old.encoding);
-    let mut stored = pattern.map_or(&[][..], |pattern| pattern.raw);
-    let encode_bytes = || match pattern.map(|pattern| &pattern.view) {
+    let template = template.filter(|old| old.encoding != Encoding::Nil && *value != Value::Null);
+    let encoding = template.map_or_else(|| obvious_encoding(at.node), |old| old.encoding);
+    let mut stored = template.map_or(&[][..], |template| template.raw);
+    let encode_bytes = || match template.map(|template| &template.view) {
         Some(View::Inner(inner)) => encode_string_content(inner, at),
         _ => at.new_text().map(Vec::from),
     };
@@ -456,7 +458,7 @@ fn put_msgpack_item(
             put_extension(out, msgpack::TIMESTAMP, &data);
         }
         (Encoding::Extension, _) => {
-            // The pattern was parsed as an extension, so this always matches.
+            // The template was parsed as an extension, so this always matches.
             let Some(Item::Extension { kind, .. }) = msgpack::read_item(&mut stored) else {
                 return Err(at.expected(HEX));
             };
@@ -464,13 +466,13 @@ fn put_msgpack_item(
         }
         (Encoding::Array, Value::List(items)) => {
             put_array_header(out, items.len());
-            let each = |pattern: Option<&Part<'_>>, at: Edited<'_>| {
-                put_msgpack_item(out, pattern, at, dialect)
+            let each = |template: Option<&Part<'_>>, at: Edited<'_>| {
+                put_msgpack_item(out, template, at, dialect)
             };
-            at.for_each_item(stored_items(pattern), items, each)?;
+            at.for_each_item(stored_items(template), items, each)?;
         }
         (Encoding::Array, _) => return Err(at.expected("an array")),
-        (Encoding::Map, _) => put_msgpack_map(out, stored_entries(pattern), at, dialect)?,
+        (Encoding::Map, _) => put_msgpack_map(out, stored_entries(template), at, dialect)?,
         (Encoding::Bin, _) => put_bin(out, &encode_bytes()?),
         _ => put_string(out, &encode_bytes()?, dialect),
     }
@@ -500,7 +502,7 @@ fn put_msgpack_map(
                 }
                 None => put_string(out, name.as_bytes(), dialect),
             }
-            put_msgpack_item(out, aligned.pattern, at, dialect)
+            put_msgpack_item(out, aligned.template, at, dialect)
         })?;
     }
     Ok(())
@@ -509,11 +511,11 @@ fn put_msgpack_map(
 /// Appends one value of JSON. Unchanged strings keep their escapes, and numbers their spelling.
 fn put_json_item(
     out: &mut Vec<u8>,
-    pattern: Option<&Part<'_>>,
+    template: Option<&Part<'_>>,
     at: Edited<'_>,
     separators: Separators,
 ) -> Result<()> {
-    if let Some(same) = pattern.filter(|pattern| pattern.is_same(at.node)) {
+    if let Some(same) = template.filter(|template| template.is_same(at.node)) {
         out.extend(same.raw);
         return Ok(());
     }
@@ -529,15 +531,15 @@ fn put_json_item(
     match &at.node.value {
         Value::List(items) => {
             out.push(b'[');
-            at.for_each_item(stored_items(pattern), items, |pattern, at| {
+            at.for_each_item(stored_items(template), items, |template, at| {
                 separate(out);
-                put_json_item(out, pattern, at, separators)
+                put_json_item(out, template, at, separators)
             })?;
             out.push(b']');
         }
         Value::Map(members) => {
             out.push(b'{');
-            for aligned in align::match_members(stored_entries(pattern), members) {
+            for aligned in align::match_members(stored_entries(template), members) {
                 separate(out);
                 match aligned.key {
                     Some(key) => out.extend(key),
@@ -546,7 +548,7 @@ fn put_json_item(
                 out.push(b':');
                 out.extend(space);
                 at.with_member(aligned.member, |at| {
-                    put_json_item(out, aligned.pattern, at, separators)
+                    put_json_item(out, aligned.template, at, separators)
                 })?;
             }
             out.push(b'}');

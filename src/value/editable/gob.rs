@@ -41,18 +41,18 @@ fn indented(compact: &str) -> Option<Vec<u8>> {
 }
 
 /// A stored gob value, and the JSON as which it is shown.
-pub struct GobPattern<'a> {
+pub struct GobTemplate<'a> {
     raw: &'a [u8],
     gob: Gob<'a>,
     pub node: Node,
 }
 
-impl<'a> GobPattern<'a> {
+impl<'a> GobTemplate<'a> {
     /// Parses a value that [`shown`] renders.
-    pub fn read(raw: &'a [u8]) -> Option<GobPattern<'a>> {
+    pub fn read(raw: &'a [u8]) -> Option<GobTemplate<'a>> {
         let (gob, text) = gob::json::compact(raw)?;
         indented(&text)?;
-        Some(GobPattern { raw, gob, node: json::read(&text).ok()? })
+        Some(GobTemplate { raw, gob, node: json::read(&text).ok()? })
     }
 
     /// Encodes `node`. The stored bytes stay if the result would be shown as they are.
@@ -68,7 +68,7 @@ impl<'a> GobPattern<'a> {
         let at = Edited::root(node, &doubt);
         let encoder = Encoder::new(&self.gob, purpose);
         let bytes = encoder.encode_stream(at, &self.node)?;
-        let Some(result) = GobPattern::read(&bytes) else {
+        let Some(result) = GobTemplate::read(&bytes) else {
             return Err(at.refuse(Reason::Gob(format!("the limits of a gob value are {LIMITS}"))));
         };
         // A stored zero is shown like an omitted field, but is longer.

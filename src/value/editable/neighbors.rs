@@ -6,8 +6,8 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::mem::{Discriminant, discriminant};
 
 use super::align::{digest, hash, names, shape};
-use super::gob::GobPattern;
-use super::pattern::{Pattern, Values};
+use super::gob::GobTemplate;
+use super::template::{Template, Values};
 use crate::value::decoded::out::MAX_INPUT;
 use crate::value::object::{Node, Value};
 use crate::value::text::is_text;
@@ -24,15 +24,15 @@ const MAX_TRIES: usize = 8;
 pub(super) enum ValueType {
     /// Text, which includes JSON.
     Text,
-    /// A binary value with this [hash](Pattern::hash_type).
+    /// A binary value with this [hash](Template::hash_type).
     Binary(u64),
 }
 
 impl ValueType {
     /// Returns `None` for a value that is empty, or binary and not shown as JSON.
     pub fn of(value: &[u8], values: Values) -> Option<ValueType> {
-        match Pattern::read(value, values) {
-            Some(pattern) => Some(ValueType::Binary(pattern.hash_type())),
+        match Template::read(value, values) {
+            Some(template) => Some(ValueType::Binary(template.hash_type())),
             None => (!value.is_empty() && is_text(value)).then_some(ValueType::Text),
         }
     }
@@ -63,7 +63,7 @@ struct Group {
     shape: u64,
     /// See [`filled_paths`].
     paths: BTreeSet<u64>,
-    /// The [hash](Pattern::hash_encodings) of the encodings in the first value.
+    /// The [hash](Template::hash_encodings) of the encodings in the first value.
     encodings: u64,
     is_ambiguous: bool,
 }
@@ -109,22 +109,22 @@ impl Neighbors {
     }
 
     fn add(&mut self, value: &[u8]) {
-        let Some(pattern) = Pattern::read(value, self.values) else {
+        let Some(template) = Template::read(value, self.values) else {
             if !value.is_empty() && is_text(value) {
                 self.count += 1;
                 self.types.insert(ValueType::Text);
             }
             return;
         };
-        let node = pattern.node();
+        let node = template.node();
         self.count += 1;
-        self.types.insert(ValueType::Binary(pattern.hash_type()));
+        self.types.insert(ValueType::Binary(template.hash_type()));
         self.outlines.insert(Outline::of(&node));
         let first = self.binary_values.len();
         self.binary_values.push(value.to_vec());
         self.by_digest.entry(digest(&node)).or_insert(first);
         let (shape, paths) = (shape(&node), filled_paths(&node));
-        let encodings = pattern.hash_encodings();
+        let encodings = template.hash_encodings();
         match self.groups.iter_mut().find(|group| group.shape == shape && group.paths == paths) {
             Some(group) => group.is_ambiguous |= group.encodings != encodings,
             None => self.groups.push(Group { first, shape, paths, encodings, is_ambiguous: false }),
@@ -155,7 +155,7 @@ impl Neighbors {
     /// Returns the binary value that is shown as `node`.
     pub(super) fn original(&self, node: &Node) -> Option<&[u8]> {
         let value = self.binary_values.get(*self.by_digest.get(&digest(node))?)?;
-        Pattern::read(value, self.values)?.is_same(node).then_some(value)
+        Template::read(value, self.values)?.is_same(node).then_some(value)
     }
 
     /// Returns the binary values that show the encoding of most fields of `node`, the most similar
@@ -179,7 +179,7 @@ impl Neighbors {
     pub(super) fn describe_mismatch(&self, node: &Node) -> Option<String> {
         let given = Outline::of(node).names;
         let values = self.groups.iter().filter_map(|group| self.binary_values.get(group.first));
-        let structs = values.filter_map(|value| GobPattern::read(value));
+        let structs = values.filter_map(|value| GobTemplate::read(value));
         let (_, nearest) = structs
             .filter(|gob| gob.struct_fields().is_some())
             .map(|gob| (Outline::of(&gob.node).names, gob))

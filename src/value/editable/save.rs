@@ -12,13 +12,13 @@
 
 use std::sync::Arc;
 
-use super::catalog::{self, Lookup, PatternQuery, Scope};
+use super::catalog::{self, Lookup, Scope, TemplateQuery};
 use super::encode::{self, Encoded, Purpose};
 use super::gob::why_not_shown;
 use super::neighbors::{Neighbors, ValueType};
 use super::part::MAX_TEXT;
-use super::pattern::{Pattern, Values};
 use super::read;
+use super::template::{Template, Values};
 use crate::value::codec::go_json;
 use crate::value::decoded::is_gob;
 use crate::value::object::{
@@ -26,8 +26,8 @@ use crate::value::object::{
 };
 use crate::value::text::is_text;
 
-/// The refusal of JSON that stands for a binary value, but has no pattern.
-const NO_PATTERN: &str =
+/// The refusal of JSON that stands for a binary value, but has no template.
+const NO_TEMPLATE: &str =
     "no stored value shows how to encode it: edit a copy of one (plain JSON needs no --values)";
 
 /// The meaning of saved content.
@@ -66,8 +66,8 @@ impl SaveOutcome {
         matches!(self, SaveOutcome::Encoded(_) | SaveOutcome::EncodedAlike(_))
     }
 
-    fn no_pattern() -> SaveOutcome {
-        SaveOutcome::Refused(NO_PATTERN.to_owned())
+    fn no_template() -> SaveOutcome {
+        SaveOutcome::Refused(NO_TEMPLATE.to_owned())
     }
 }
 
@@ -81,7 +81,7 @@ pub trait Search {
     fn nearest(&self) -> Option<Vec<u8>>;
 
     /// Searches the [catalog](super::Catalog) of the database. The first search reads every value.
-    fn lookup(&self, query: PatternQuery<'_>) -> Lookup<Vec<u8>>;
+    fn lookup(&self, query: TemplateQuery<'_>) -> Lookup<Vec<u8>>;
 }
 
 /// A [`Search`] that finds nothing.
@@ -96,7 +96,7 @@ impl Search for NoSearch {
         None
     }
 
-    fn lookup(&self, _: PatternQuery<'_>) -> Lookup<Vec<u8>> {
+    fn lookup(&self, _: TemplateQuery<'_>) -> Lookup<Vec<u8>> {
         Lookup::Unknown
     }
 }
@@ -105,7 +105,7 @@ impl Search for NoSearch {
 /// file was moved, as far as they exist.
 pub fn save(content: &[u8], earlier: &[&[u8]], values: Values, search: &dyn Search) -> SaveOutcome {
     // A binary value was copied from outside of the mount.
-    if earlier.first() == Some(&content) || Pattern::read(content, values).is_some() {
+    if earlier.first() == Some(&content) || Template::read(content, values).is_some() {
         return SaveOutcome::Other;
     }
     let file = SavedFile { content, values, search };
@@ -142,8 +142,8 @@ struct SavedFile<'a> {
 impl SavedFile<'_> {
     /// Steps 1 and 2. Returns `None` if the `earlier` value shows no encoding.
     fn save_over(&self, earlier: &[u8]) -> Option<SaveOutcome> {
-        let pattern = Pattern::read(earlier, self.values);
-        if pattern.is_none() {
+        let template = Template::read(earlier, self.values);
+        if template.is_none() {
             let is_plain = (!earlier.is_empty() && is_text(earlier)) || parse(earlier).is_ok();
             let is_binary_gob = self.values != Values::All && is_gob(earlier);
             if is_plain || is_binary_gob {
@@ -153,14 +153,14 @@ impl SavedFile<'_> {
         let node = match parse(self.content) {
             Ok(node) => node,
             Err(_) if is_binary(self.content) => return Some(SaveOutcome::Other),
-            Err(e) => return pattern.map(|_| SaveOutcome::Refused(e.to_string())),
+            Err(e) => return template.map(|_| SaveOutcome::Refused(e.to_string())),
         };
-        let pattern = pattern.or_else(|| read_unconfirmed(earlier, &node))?;
-        let outcome = SaveOutcome::of(pattern.encode(&node, Purpose::Edit), SaveOutcome::Encoded);
+        let template = template.or_else(|| read_unconfirmed(earlier, &node))?;
+        let outcome = SaveOutcome::of(template.encode(&node, Purpose::Edit), SaveOutcome::Encoded);
         if outcome.is_certain() {
             return Some(outcome);
         }
-        let proven = self.prove_by_other_value(&pattern, &node);
+        let proven = self.prove_by_other_value(&template, &node);
         Some(proven.filter(|proven| matches!(proven, SaveOutcome::Encoded(_))).unwrap_or(outcome))
     }
 
@@ -177,20 +177,20 @@ impl SavedFile<'_> {
         }
         let mut first_failure = None;
         for example in neighbors.examples_for(node) {
-            let Some(pattern) = Pattern::read(example.value, self.values) else {
+            let Some(template) = Template::read(example.value, self.values) else {
                 continue;
             };
             let outcome = if example.is_ambiguous {
-                SaveOutcome::no_pattern()
+                SaveOutcome::no_template()
             } else {
-                SaveOutcome::of(pattern.encode(node, Purpose::NewValue), SaveOutcome::EncodedAlike)
+                SaveOutcome::of(template.encode(node, Purpose::NewValue), SaveOutcome::EncodedAlike)
             };
             if outcome.is_certain() {
                 return Some(outcome);
             }
-            first_failure.get_or_insert((pattern, outcome));
+            first_failure.get_or_insert((template, outcome));
         }
-        let (pattern, failure) = first_failure?;
+        let (template, failure) = first_failure?;
         if !neighbors.resemble(node) {
             if !neighbors.are_several() {
                 return None;
@@ -200,23 +200,23 @@ impl SavedFile<'_> {
                 return Some(SaveOutcome::Other);
             }
         }
-        Some(self.prove_by_other_value(&pattern, node).unwrap_or(failure))
+        Some(self.prove_by_other_value(&template, node).unwrap_or(failure))
     }
 
     /// Step 4.
     fn save_as_copy(&self, node: &Node) -> SaveOutcome {
-        let encode_like = |value: &[u8], certain| match Pattern::read(value, self.values) {
-            Some(pattern) => SaveOutcome::of(pattern.encode(node, Purpose::NewValue), certain),
-            None => SaveOutcome::no_pattern(),
+        let encode_like = |value: &[u8], certain| match Template::read(value, self.values) {
+            Some(template) => SaveOutcome::of(template.encode(node, Purpose::NewValue), certain),
+            None => SaveOutcome::no_template(),
         };
-        match self.search.lookup(PatternQuery { node, scope: Scope::Database }) {
+        match self.search.lookup(TemplateQuery { node, scope: Scope::Database }) {
             Lookup::Copy(original) => encode_like(&original, SaveOutcome::Encoded),
             Lookup::Alike(similar) => encode_like(&similar, SaveOutcome::EncodedAlike),
             Lookup::Binary => {
                 let mismatch = self.search.neighbors().describe_mismatch(node);
-                mismatch.map_or_else(SaveOutcome::no_pattern, SaveOutcome::Refused)
+                mismatch.map_or_else(SaveOutcome::no_template, SaveOutcome::Refused)
             }
-            Lookup::Unknown if self.may_be_from_mount(node) => SaveOutcome::no_pattern(),
+            Lookup::Unknown if self.may_be_from_mount(node) => SaveOutcome::no_template(),
             Lookup::Unknown | Lookup::Plain => SaveOutcome::Other,
         }
     }
@@ -229,15 +229,16 @@ impl SavedFile<'_> {
         nearest_type.is_none_or(|nearest| nearest == agreed).then_some(agreed)
     }
 
-    /// Encodes `node` over a value that has the type of `pattern`, and shows more of its fields.
-    fn prove_by_other_value(&self, pattern: &Pattern<'_>, node: &Node) -> Option<SaveOutcome> {
-        let found = self.search.lookup(PatternQuery { node, scope: Scope::Bucket });
+    /// Encodes `node` over a value that has the type of `template`, and shows more of its fields.
+    fn prove_by_other_value(&self, template: &Template<'_>, node: &Node) -> Option<SaveOutcome> {
+        let found = self.search.lookup(TemplateQuery { node, scope: Scope::Bucket });
         let (value, certain): (_, fn(_) -> _) = match &found {
             Lookup::Copy(original) => (original, SaveOutcome::Encoded),
             Lookup::Alike(similar) => (similar, SaveOutcome::EncodedAlike),
             Lookup::Binary | Lookup::Plain | Lookup::Unknown => return None,
         };
-        let other = Pattern::read(value, self.values).filter(|other| pattern.agrees_with(other))?;
+        let other =
+            Template::read(value, self.values).filter(|other| template.agrees_with(other))?;
         Some(SaveOutcome::of(other.encode(node, Purpose::NewValue), certain))
             .filter(SaveOutcome::is_certain)
     }
@@ -254,7 +255,7 @@ impl SavedFile<'_> {
         match self.agreed_type(&neighbors).filter(|_| neighbors.are_several()) {
             Some(value_type) => value_type != ValueType::Text,
             None => {
-                let found = self.search.lookup(PatternQuery { node, scope: Scope::Database });
+                let found = self.search.lookup(TemplateQuery { node, scope: Scope::Database });
                 !matches!(found, Lookup::Plain | Lookup::Unknown)
             }
         }
@@ -274,10 +275,10 @@ impl SavedFile<'_> {
 
 /// Parses a value that is not shown as JSON, in the format for which `node` is meant. Protobuf and
 /// MessagePack are detected by their strings, and an earlier commit may have removed them all.
-fn read_unconfirmed<'a>(value: &'a [u8], node: &Node) -> Option<Pattern<'a>> {
+fn read_unconfirmed<'a>(value: &'a [u8], node: &Node) -> Option<Template<'a>> {
     node.members()?;
     let message = if catalog::is_numbered(node) { read::message(value) } else { None };
-    message.or_else(|| read::msgpack_map(value)).map(Pattern::Part)
+    message.or_else(|| read::msgpack_map(value)).map(Template::Part)
 }
 
 /// Parses a saved file, which may be UTF-16 or have a byte order mark.

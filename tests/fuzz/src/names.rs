@@ -4,7 +4,7 @@
 //! paths. The first byte selects the parent directory, and whether the key is repeated.
 
 use boltfs::bolt::meta::fnv1a;
-use boltfs::value::glob::KeyPattern;
+use boltfs::value::glob::KeyGlob;
 use boltfs::value::name::{Decoded, MAX_NAME, NameError, NameStyle, Parent, decode, encode, path};
 use boltfs::value::path_list;
 
@@ -45,7 +45,7 @@ pub fn run(input: &[u8]) {
 /// Splits `bytes` into a pattern and a key, and verifies that a seek cannot miss the key.
 fn verify_as_pattern(bytes: &[u8], parent: Parent) {
     let (typed, key) = bytes.split_at((bytes.len() / 2).min(16));
-    if let Ok(Some(pattern)) = KeyPattern::new(typed, NameStyle::default())
+    if let Ok(Some(pattern)) = KeyGlob::new(typed, NameStyle::default())
         && let Some(prefixes) = pattern.key_prefixes()
         && pattern.matches(&encode(key, parent), || Some(key.to_vec()))
     {

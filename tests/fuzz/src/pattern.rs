@@ -1,7 +1,7 @@
 //! Any pattern of grep is compiled or refused, and its three searches agree. An input is a byte of
 //! options, the pattern, a zero byte, and a value.
 
-use boltfs::value::pattern::{Extent, Options, Pattern, Syntax};
+use boltfs::value::regex::{Extent, GrepRegex, Options, Syntax};
 
 pub fn run(input: &[u8]) {
     let Some((&flags, rest)) = input.split_first() else {
@@ -17,7 +17,7 @@ pub fn run(input: &[u8]) {
     let mut parts = rest.splitn(2, |&byte| byte == 0);
     let typed = String::from_utf8_lossy(parts.next().unwrap_or_default());
     let value = parts.next().unwrap_or_default();
-    let Ok(pattern) = Pattern::new(&typed, options) else {
+    let Ok(pattern) = GrepRegex::new(&typed, options) else {
         return;
     };
     for line in value.split(|&byte| byte == b'\n' || byte == 0) {

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use boltfs::value::editable::{
-    Address, Catalog, Lookup, Neighbors, PatternQuery, SaveOutcome, Search, Values, fields, save,
+    Address, Catalog, Lookup, Neighbors, SaveOutcome, Search, TemplateQuery, Values, fields, save,
     shown,
 };
 use boltfs::value::text::is_text;
@@ -29,7 +29,7 @@ impl Search for Database<'_> {
         None
     }
 
-    fn lookup(&self, query: PatternQuery<'_>) -> Lookup<Vec<u8>> {
+    fn lookup(&self, query: TemplateQuery<'_>) -> Lookup<Vec<u8>> {
         let address = Address { bucket: None, key: b"copy" };
         self.catalog.lookup(address, query, |()| Some(self.value.to_vec()))
     }
@@ -80,7 +80,7 @@ fn run_in_form(input: &[u8], values: Values) -> bool {
             assert!(!why.is_empty())
         }
         SaveOutcome::Other => assert!(!is_text(&edited) || shown(&edited).is_some()),
-        SaveOutcome::EncodedAlike(_) => panic!("the key has a pattern of its own"),
+        SaveOutcome::EncodedAlike(_) => panic!("the key has a template of its own"),
     }
     true
 }

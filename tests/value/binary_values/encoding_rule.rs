@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use boltfs::value::editable::{Lookup, Neighbors, PatternQuery, SaveOutcome, Search, Values, save};
+use boltfs::value::editable::{
+    Lookup, Neighbors, SaveOutcome, Search, TemplateQuery, Values, save,
+};
 
 use crate::common::case::Case;
 
@@ -100,7 +102,7 @@ impl Search for OnlyBucket {
         None
     }
 
-    fn lookup(&self, _: PatternQuery<'_>) -> Lookup<Vec<u8>> {
+    fn lookup(&self, _: TemplateQuery<'_>) -> Lookup<Vec<u8>> {
         panic!("the whole database is read");
     }
 }

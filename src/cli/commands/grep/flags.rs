@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, ColorChoice};
 
 use crate::cli::commands::args::RESERVE_HELP;
-use crate::value::pattern::{Extent, Options, Syntax};
+use crate::value::regex::{Extent, Options, Syntax};
 
 const MATCH: &str = "Match options";
 const OUTPUT: &str = "Output options";
@@ -17,7 +17,7 @@ pub struct MatchArgs {
     /// Search for PATTERN; may be repeated, and makes all operands after DB paths
     #[arg(short = 'e', long = "regexp", value_name = "PATTERN", allow_hyphen_values = true)]
     #[arg(help_heading = MATCH)]
-    pub patterns: Vec<String>,
+    pub regexes: Vec<String>,
 
     /// Search for each line of FILE (- for standard input); otherwise like -e
     #[arg(short = 'f', long = "file", value_name = "FILE", help_heading = MATCH)]
@@ -64,7 +64,7 @@ pub struct MatchArgs {
 }
 
 impl MatchArgs {
-    /// Returns the options for compiling the pattern.
+    /// Returns the options for compiling the regex.
     pub fn options(&self, output: &OutputArgs) -> Options {
         let syntax = if self.fixed_strings {
             Syntax::Fixed
@@ -84,16 +84,16 @@ impl MatchArgs {
         Options { syntax, extent, ignore_case: self.ignore_case, only_matching }
     }
 
-    /// Replaces an empty list of patterns, which matches no line, as GNU grep does: by the inverse
-    /// of the empty pattern.
+    /// Replaces an empty list of regexes, which matches no line, as GNU grep does: by the inverse
+    /// of the empty regex.
     pub fn match_no_line(&mut self) {
         self.invert_match ^= true;
         (self.word_regexp, self.line_regexp) = (false, false);
     }
 
     /// Returns true in the two cases in which GNU grep sees that no line can be selected.
-    pub fn select_nothing(&self, pattern: &str) -> bool {
-        let is_empty = pattern.split('\n').all(str::is_empty);
+    pub fn select_nothing(&self, regex: &str) -> bool {
+        let is_empty = regex.split('\n').all(str::is_empty);
         let matches_all = is_empty && !self.line_regexp;
         self.max_count == Some(0) || (self.invert_match && matches_all)
     }

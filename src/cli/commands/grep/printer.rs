@@ -10,7 +10,7 @@ use crate::host::terminal::backlog::{Backlog, QueuedStdout, queued_stdout};
 use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::wants_colours;
 use crate::host::text::visible::visible;
-use crate::value::pattern::Pattern;
+use crate::value::regex::GrepRegex;
 
 // The default colours of GNU grep, as SGR parameters.
 const PATH_COLOUR: &str = "35";
@@ -85,7 +85,7 @@ impl<'a> Key<'a> {
 
 /// Prints the results of a search on standard output.
 pub struct Printer<'a> {
-    pattern: &'a Pattern,
+    regex: &'a GrepRegex,
     matching: &'a MatchArgs,
     output: &'a OutputArgs,
     out: BufWriter<QueuedStdout>,
@@ -100,12 +100,12 @@ pub struct Printer<'a> {
 }
 
 impl<'a> Printer<'a> {
-    /// Creates a printer for the lines that `pattern` and `matching` select.
-    pub fn new(pattern: &'a Pattern, matching: &'a MatchArgs, output: &'a OutputArgs) -> Self {
+    /// Creates a printer for the lines that `regex` and `matching` select.
+    pub fn new(regex: &'a GrepRegex, matching: &'a MatchArgs, output: &'a OutputArgs) -> Self {
         let backlog =
             if output.report() == Report::Lines { Backlog::Values } else { Backlog::Paths };
         Printer {
-            pattern,
+            regex,
             matching,
             output,
             out: queued_stdout(backlog),
@@ -128,14 +128,14 @@ impl<'a> Printer<'a> {
 
     /// Searches one value, and prints the result.
     pub fn search(&mut self, path: &str, value: &[u8]) -> io::Result<()> {
-        let Printer { pattern, matching, .. } = *self;
+        let Printer { regex, matching, .. } = *self;
         let is_binary = !matching.text && memchr(0, value).is_some();
         let mut key = Key { path, value, is_binary, printed_end: None, has_omitted_line: false };
         let is_skipped = is_binary && matching.skips_binary;
-        let may_select = !is_skipped && (matching.invert_match || pattern.may_match(value));
+        let may_select = !is_skipped && (matching.invert_match || regex.may_match(value));
         let mut selected = key
             .lines_from(Position::default())
-            .filter(|line| pattern.is_match(line.bytes) != matching.invert_match)
+            .filter(|line| regex.is_match(line.bytes) != matching.invert_match)
             .take(if may_select { matching.max_count.unwrap_or(usize::MAX) } else { 0 })
             .peekable();
         let is_selected = selected.peek().is_some();
@@ -223,7 +223,7 @@ impl<'a> Printer<'a> {
     }
 
     fn print_line(&mut self, key: &mut Key<'_>, line: Line<'_>, role: Role) -> io::Result<()> {
-        let Printer { pattern, matching, output, .. } = *self;
+        let Printer { regex, matching, output, .. } = *self;
         if !matching.text && !output.only_matching && str::from_utf8(line.bytes).is_err() {
             key.has_omitted_line = true;
             return Ok(());
@@ -231,7 +231,7 @@ impl<'a> Printer<'a> {
         key.printed_end = Some(line.end());
         let has_matches = (role == Role::Selected) != matching.invert_match;
         let shows_matches = has_matches && (output.only_matching || self.has_colours);
-        let matches = shows_matches.then(|| pattern.find_all(line.bytes)).into_iter().flatten();
+        let matches = shows_matches.then(|| regex.find_all(line.bytes)).into_iter().flatten();
         if output.only_matching {
             for found in matches {
                 self.print_prefix(key, line, role)?;

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::encoded::EncodedFiles;
-use super::patterns::{Patterns, nearest_value};
+use super::templates::{Templates, nearest_value};
 use crate::bolt::writer::Committed;
 use crate::bolt::{BucketRef, Disk, Error, OpenOptions, PageSet, Result, Snapshot};
 use crate::fs::overlay::base::Base;
@@ -25,7 +25,7 @@ use crate::fs::overlay::staged::content::Content;
 use crate::fs::overlay::staged::{Entry, NodeKind, Staged};
 use crate::fs::program::TREE;
 use crate::fs::program::tree::{Appended, Tree};
-use crate::value::editable::{Lookup, Neighbors, PatternQuery, Search};
+use crate::value::editable::{Lookup, Neighbors, Search, TemplateQuery};
 use crate::value::text::{Stored, is_text};
 
 /// The last commit of a mount. Before the first one it is empty.
@@ -39,7 +39,7 @@ pub struct LastCommit {
     /// Where the directories that were looked up are in the committed state; `None` if it does not
     /// have the directory.
     buckets: Mutex<HashMap<Ino, Option<BucketRef>>>,
-    patterns: Patterns,
+    templates: Templates,
     encoded: EncodedFiles,
     /// During a recovery, the state that the killed mount had mounted before it committed the base.
     earlier: Option<Base>,
@@ -323,14 +323,14 @@ impl<'a> SearchAt<'a> {
 impl Search for SearchAt<'_> {
     fn neighbors(&self) -> Arc<Neighbors> {
         let SearchAt { last_commit, tree: Merged { base, .. }, .. } = *self;
-        let (patterns, values) = (&last_commit.patterns, base.view().values);
+        let (templates, values) = (&last_commit.templates, base.view().values);
         let found = if self.dir.is_in_key_tree() {
             self.in_key_tree().map(|(tree, snapshot, key)| {
-                patterns.neighbors_in_key_tree(tree, snapshot, &key, values)
+                templates.neighbors_in_key_tree(tree, snapshot, &key, values)
             })
         } else {
             let bucket = self.path().and_then(|path| last_commit.bucket_at(base, &path));
-            bucket.map(|at| patterns.neighbors_in_bucket(last_commit.snapshot(base), at, values))
+            bucket.map(|at| templates.neighbors_in_bucket(last_commit.snapshot(base), at, values))
         };
         found.unwrap_or_default()
     }
@@ -345,19 +345,19 @@ impl Search for SearchAt<'_> {
 
     /// An unedited file still shows its mounted value after a commit. So the search covers both the
     /// mounted and the committed state.
-    fn lookup(&self, query: PatternQuery<'_>) -> Lookup<Vec<u8>> {
+    fn lookup(&self, query: TemplateQuery<'_>) -> Lookup<Vec<u8>> {
         let SearchAt { last_commit, tree: Merged { base, .. }, .. } = *self;
-        let (patterns, values) = (&last_commit.patterns, base.view().values);
+        let (templates, values) = (&last_commit.templates, base.view().values);
         if self.dir.is_in_key_tree() {
             return self.in_key_tree().map_or(Lookup::Unknown, |(tree, snapshot, key)| {
-                patterns.in_key_tree(tree, snapshot, &key, values, query)
+                templates.in_key_tree(tree, snapshot, &key, values, query)
             });
         }
         let states: &[&Snapshot] = match last_commit.superseded(base) {
             Some(mounted) => &[mounted.snapshot(), last_commit.snapshot(base)],
             None => &[base.snapshot()],
         };
-        patterns.in_buckets(states, self.path().as_deref(), self.key, values, query)
+        templates.in_buckets(states, self.path().as_deref(), self.key, values, query)
     }
 }
 

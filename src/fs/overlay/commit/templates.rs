@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use crate::bolt::{BucketRef, Element, Snapshot};
 use crate::fs::program::tree::Tree;
 use crate::value::decoded::out::MAX_INPUT;
-use crate::value::editable::{Address, Catalog, Lookup, Neighbors, PatternQuery, Values};
+use crate::value::editable::{Address, Catalog, Lookup, Neighbors, TemplateQuery, Values};
 
 /// The number of entries of a directory among which its first values are sought.
 const MAX_ENTRIES: usize = 1024;
@@ -23,7 +23,7 @@ const MAX_CACHED_DIRECTORIES: usize = 32;
 
 /// The values of the mounted state and of the last commit, by their JSON.
 #[derive(Default)]
-pub(in crate::fs::overlay) struct Patterns {
+pub(in crate::fs::overlay) struct Templates {
     buckets: OnceLock<Catalog<Place>>,
     /// The values of the key tree, each located by its key.
     key_tree: OnceLock<Catalog<Arc<[u8]>>>,
@@ -48,7 +48,7 @@ struct Place {
     offset: u64,
 }
 
-impl Patterns {
+impl Templates {
     /// Returns the first values of `bucket`. Every call must pass the same snapshot.
     pub fn neighbors_in_bucket(
         &self,
@@ -105,7 +105,7 @@ impl Patterns {
         path: Option<&[Cow<'_, [u8]>]>,
         key: &[u8],
         values: Values,
-        query: PatternQuery<'_>,
+        query: TemplateQuery<'_>,
     ) -> Lookup<Vec<u8>> {
         let catalog = self.buckets.get_or_init(|| {
             let mut catalog = Catalog::new(values);
@@ -135,7 +135,7 @@ impl Patterns {
         snapshot: &Snapshot,
         key: &[u8],
         values: Values,
-        query: PatternQuery<'_>,
+        query: TemplateQuery<'_>,
     ) -> Lookup<Vec<u8>> {
         let catalog = self.key_tree.get_or_init(|| {
             let mut catalog = Catalog::new(values);
@@ -191,7 +191,7 @@ fn address_in_tree(key: &[u8]) -> Address<'_> {
 }
 
 /// Calls `each` with every readable value and the hash of its bucket's path. Unreadable values are
-/// skipped. At worst an edit then finds no pattern, and is refused.
+/// skipped. At worst an edit then finds no template, and is refused.
 fn for_each_value(snapshot: &Snapshot, mut each: impl FnMut(u64, &Element<'_>)) {
     let mut todo = vec![(snapshot.root(), ROOT_PATH_HASH)];
     let mut seen_offsets = HashSet::new();

@@ -1,4 +1,4 @@
-//! The patterns of grep(1). A pattern matches as in GNU grep with the locale `C.UTF-8`, or is
+//! The regular expressions of grep(1). Each matches as in GNU grep with the locale `C.UTF-8`, or is
 //! refused.
 
 mod longest;
@@ -13,25 +13,25 @@ use longest::{LongestMatcher, MAX_NFA_SIZE};
 pub use translate::{Extent, Invalid, Options, Syntax};
 use translate::{Translation, translate};
 
-/// A compiled pattern.
-pub struct Pattern {
-    /// Matches wherever the pattern does, but ignores word boundaries.
-    regex: Regex,
+/// A compiled regex.
+pub struct GrepRegex {
+    /// Matches wherever the regex does, but ignores word boundaries.
+    relaxed: Regex,
     longest: LongestMatcher,
     has_anchors: bool,
     has_word_boundaries: bool,
 }
 
-impl Pattern {
-    /// Compiles `pattern`, each line of which is an alternative.
+impl GrepRegex {
+    /// Compiles `regex`, each line of which is an alternative.
     ///
     /// # Errors
-    /// GNU grep refuses the pattern, or may match it in another way.
-    pub fn new(pattern: &str, options: Options) -> Result<Pattern, Invalid> {
+    /// GNU grep refuses the regex, or may match it in another way.
+    pub fn new(regex: &str, options: Options) -> Result<GrepRegex, Invalid> {
         const TOO_LARGE: Invalid = "it is too large or too deeply nested";
-        let Translation { exact, relaxed } = translate(pattern, options)?;
+        let Translation { exact, relaxed } = translate(regex, options)?;
         // This comes first, because it limits the size.
-        let regex =
+        let relaxed =
             RegexBuilder::new(&relaxed).size_limit(MAX_NFA_SIZE).build().map_err(|_| TOO_LARGE)?;
         let hir = regex_syntax::parse(&exact).map_err(|_| TOO_LARGE)?;
         let properties = hir.properties();
@@ -39,8 +39,8 @@ impl Pattern {
         if options.extent == Extent::Word && may_be_empty {
             return Err("with -w it must not match the empty string");
         }
-        Ok(Pattern {
-            regex,
+        Ok(GrepRegex {
+            relaxed,
             longest: LongestMatcher::new(&hir).ok_or(TOO_LARGE)?,
             has_anchors: properties.look_set().contains_anchor(),
             has_word_boundaries: properties.look_set().contains_word(),
@@ -50,15 +50,15 @@ impl Pattern {
     /// Returns false if no line of `value` matches, whether or not zero bytes end lines.
     #[inline]
     pub fn may_match(&self, value: &[u8]) -> bool {
-        self.regex.is_match(value) || (self.has_anchors && memchr(0, value).is_some())
+        self.relaxed.is_match(value) || (self.has_anchors && memchr(0, value).is_some())
     }
 
-    /// Returns true if the pattern matches in `line`, which has no newline.
+    /// Returns true if the regex matches in `line`, which has no newline.
     pub fn is_match(&self, line: &[u8]) -> bool {
         if self.has_word_boundaries {
             self.find_at(line, 0).is_some()
         } else {
-            self.regex.is_match(line)
+            self.relaxed.is_match(line)
         }
     }
 
@@ -73,6 +73,6 @@ impl Pattern {
     }
 
     fn find_at(&self, line: &[u8], from: usize) -> Option<Range<usize>> {
-        self.longest.find_at(line, self.regex.find_at(line, from)?.start())
+        self.longest.find_at(line, self.relaxed.find_at(line, from)?.start())
     }
 }

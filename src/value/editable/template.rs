@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use super::align::hash;
 use super::encode::{self, Encoded, Purpose};
-use super::gob::GobPattern;
+use super::gob::GobTemplate;
 use super::part::{Encoding, Part, View, is_same_json};
 use super::read;
 use crate::value::object::Node;
@@ -43,24 +43,24 @@ impl Values {
 }
 
 /// A stored value over which JSON can be encoded.
-pub enum Pattern<'a> {
+pub enum Template<'a> {
     Part(Part<'a>),
-    Gob(GobPattern<'a>),
+    Gob(GobTemplate<'a>),
 }
 
-impl<'a> Pattern<'a> {
+impl<'a> Template<'a> {
     /// Parses a value that the form `values` shows as JSON. gob comes first: it is the stricter
     /// test, and a gob value can parse as protobuf by chance.
-    pub fn read(value: &'a [u8], values: Values) -> Option<Pattern<'a>> {
-        let gob = if values == Values::All { GobPattern::read(value) } else { None };
-        gob.map(Pattern::Gob).or_else(|| read::value(value).map(Pattern::Part))
+    pub fn read(value: &'a [u8], values: Values) -> Option<Template<'a>> {
+        let gob = if values == Values::All { GobTemplate::read(value) } else { None };
+        gob.map(Template::Gob).or_else(|| read::value(value).map(Template::Part))
     }
 
     /// Returns the value as JSON.
     pub fn node(&self) -> Cow<'_, Node> {
         match self {
-            Pattern::Part(part) => Cow::Owned(part.node()),
-            Pattern::Gob(gob) => Cow::Borrowed(&gob.node),
+            Template::Part(part) => Cow::Owned(part.node()),
+            Template::Gob(gob) => Cow::Borrowed(&gob.node),
         }
     }
 
@@ -75,8 +75,8 @@ impl<'a> Pattern<'a> {
     /// A field cannot be encoded.
     pub fn encode(&self, node: &Node, purpose: Purpose) -> encode::Result<Encoded> {
         match self {
-            Pattern::Part(part) => encode::value(part, node),
-            Pattern::Gob(gob) => gob.encode(node, purpose),
+            Template::Part(part) => encode::value(part, node),
+            Template::Gob(gob) => gob.encode(node, purpose),
         }
     }
 
@@ -84,8 +84,8 @@ impl<'a> Pattern<'a> {
     /// and the prefixes.
     pub fn hash_type(&self) -> u64 {
         match self {
-            Pattern::Gob(gob) => gob.hash_types(),
-            Pattern::Part(part) => {
+            Template::Gob(gob) => gob.hash_types(),
+            Template::Part(part) => {
                 let mut prefixes = BTreeSet::new();
                 collect_prefixes(part, &mut prefixes);
                 hash((part.encoding, prefixes))
@@ -96,15 +96,15 @@ impl<'a> Pattern<'a> {
     /// Hashes everything about the value that its JSON does not show.
     pub fn hash_encodings(&self) -> u64 {
         match self {
-            Pattern::Gob(gob) => gob.hash_types(),
-            Pattern::Part(part) => hash_encodings(part),
+            Template::Gob(gob) => gob.hash_types(),
+            Template::Part(part) => hash_encodings(part),
         }
     }
 
     /// Returns true if both values have one type, and no common field has two encodings.
-    pub fn agrees_with(&self, other: &Pattern<'_>) -> bool {
+    pub fn agrees_with(&self, other: &Template<'_>) -> bool {
         match (self, other) {
-            (Pattern::Part(a), Pattern::Part(b)) => parts_agree(a, b),
+            (Template::Part(a), Template::Part(b)) => parts_agree(a, b),
             _ => self.hash_type() == other.hash_type(),
         }
     }

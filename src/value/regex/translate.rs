@@ -1,11 +1,11 @@
-//! Translates the patterns of grep(1) into the syntax of the `regex` crate.
+//! Translates the regexes of grep(1) into the syntax of the `regex` crate.
 //!
-//! GNU grep has two matchers, its own and glibc's. They disagree on some patterns that POSIX leaves
-//! undefined, such as a repetition of nothing. These patterns are refused.
+//! GNU grep has two matchers, its own and glibc's. They disagree on some regexes that POSIX leaves
+//! undefined, such as a repetition of nothing. These regexes are refused.
 
 use regex_syntax::hir::{ClassUnicode, ClassUnicodeRange};
 
-/// A syntax of patterns, as in POSIX with GNU's extensions.
+/// A syntax of regexes, as in POSIX with GNU's extensions.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Syntax {
     /// `( ) { } | + ?` are operators only after a backslash.
@@ -27,7 +27,7 @@ pub enum Extent {
     Line,
 }
 
-/// The options of grep(1) that change the meaning of a pattern.
+/// The options of grep(1) that change the meaning of a regex.
 #[derive(Clone, Copy)]
 pub struct Options {
     /// `-E` and `-F`.
@@ -40,7 +40,7 @@ pub struct Options {
     pub only_matching: bool,
 }
 
-/// The reason why a pattern is refused.
+/// The reason why a regex is refused.
 pub type Invalid = &'static str;
 
 /// glibc's word characters.
@@ -59,17 +59,17 @@ const BAD_INTERVAL: Invalid = "the braces hold no valid repetition such as 2,5";
 const BARE_BRACE: Invalid = r"a { has nothing to repeat; the character is \{";
 const OPEN_BRACKET: Invalid = "a [ is not closed";
 
-/// A pattern in the syntax of the `regex` crate.
+/// A regex in the syntax of the `regex` crate.
 #[derive(Default)]
 pub struct Translation {
-    /// The whole pattern.
+    /// The whole regex.
     pub exact: String,
-    /// The pattern without its word boundaries.
+    /// The regex without its word boundaries.
     pub relaxed: String,
 }
 
-/// Translates `pattern`, each line of which is an alternative.
-pub fn translate(pattern: &str, options: Options) -> Result<Translation, Invalid> {
+/// Translates `regex`, each line of which is an alternative.
+pub fn translate(regex: &str, options: Options) -> Result<Translation, Invalid> {
     let mut translator = Translator {
         options,
         rest: "",
@@ -77,7 +77,7 @@ pub fn translate(pattern: &str, options: Options) -> Result<Translation, Invalid
         has_bare_brace: false,
         may_use_glibc: options.only_matching || options.extent == Extent::Word,
     };
-    for (index, line) in pattern.split('\n').enumerate() {
+    for (index, line) in regex.split('\n').enumerate() {
         if index > 0 {
             translator.push("|");
         }
@@ -113,7 +113,7 @@ struct Translator<'a> {
     out: Translation,
     /// A `{` follows no operand. GNU's own matcher takes it literally, and glibc's drops it.
     has_bare_brace: bool,
-    /// The pattern or an option may make GNU grep use glibc's matcher.
+    /// The regex or an option may make GNU grep use glibc's matcher.
     may_use_glibc: bool,
 }
 
@@ -204,7 +204,7 @@ impl<'a> Translator<'a> {
             .collect()
     }
 
-    /// Returns true if the `$` of a basic pattern, which was just taken, is an anchor.
+    /// Returns true if the `$` of a basic regex, which was just taken, is an anchor.
     fn is_at_end_of_alternative(&self) -> Result<bool, Invalid> {
         if self.rest.starts_with([')', '|']) {
             return Err(r"a $ before ) or | is ambiguous without -E; the character is \$");
@@ -338,7 +338,7 @@ impl<'a> Translator<'a> {
             };
             return Ok(class.iter().map(escaped).collect());
         }
-        // With `-i`, glibc converts the pattern and the line to upper case.
+        // With `-i`, glibc converts the regex and the line to upper case.
         let fold = |c: char| if self.options.ignore_case { c.to_ascii_uppercase() } else { c };
         let range = fold(first)..=fold(last);
         if range.is_empty() {
