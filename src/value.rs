@@ -7,8 +7,9 @@
 //! - [`text`]: the value to store for saved content, in any [encoding](encoding).
 //! - [`warning`]: warnings on an edit: [leftover files](leftover), [rounded numbers](number),
 //!   [rewritten escapes](escapes), [broken JSON](broken), [binary numbers](binary_number),
-//!   [IDs](ids), [changed types](retyped) and [formats](mod@format).
+//!   [IDs](ids) and [changed types](retyped).
 //! - [`dump`]: keys and values as JSON Lines, and back.
+//! - [`format`](mod@format): the format of a value, for the next two.
 //! - [`decoded`]: a best guess at a binary value, as read-only text.
 //! - [`editable`]: a binary value as JSON, and back.
 //! - [`gob`]: Go's `encoding/gob` as a tree, for both.

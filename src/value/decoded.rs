@@ -22,7 +22,8 @@ pub(crate) mod protobuf;
 use std::borrow::Cow;
 
 use super::binary_number::ByteOrder;
-use super::{json, text};
+use super::format::{Format, Reading, readings};
+use super::text;
 pub use broken::{Broken, broken, is_structure};
 pub(crate) use gob::is_structure as is_gob;
 use out::{MAX_DEPTH, MAX_INPUT, Out, hex};
@@ -81,10 +82,28 @@ pub fn is_passed_through(value: &[u8]) -> bool {
     value.len() > MAX_INPUT || text::is_text(value)
 }
 
-/// Writes all readings of `value`, the likeliest first.
+/// Writes all readings of `value`: first the confirmed ones, in their order, and then the guesses.
 fn write_readings(out: &mut Out, value: &[u8], depth: usize) {
+    /// A gob value up to this length, such as a 64-bit integer, also gets its other readings.
+    const MAX_AMBIGUOUS_LEN: usize = 8;
     if depth > MAX_DEPTH {
         return;
+    }
+    let mut may_guess_protobuf = true;
+    for Reading { format, prefix_len } in readings(value, &Format::ALL) {
+        match format {
+            Format::Gob => gob::write_reading(out, value, depth, write_field),
+            Format::GoTime => write_go_time(out, "can be a time, as Go stores it", value),
+            Format::Json => write_prefixed_json(out, value, prefix_len),
+            Format::MessagePack => msgpack::write_reading(out, value, depth, write_field),
+            Format::Protobuf => {
+                protobuf::write_reading(out, value, depth, write_field);
+                may_guess_protobuf = false;
+            }
+        }
+        if format == Format::Gob && value.len() > MAX_AMBIGUOUS_LEN {
+            return;
+        }
     }
     if let Some((kind, content)) = packed::decompress(value) {
         out.line(format_args!("can be {kind}, {} bytes uncompressed:", content.len()));
@@ -97,74 +116,70 @@ fn write_readings(out: &mut Out, value: &[u8], depth: usize) {
         });
         return;
     }
-    if let Some(time) = numbers::parse_go_time(value) {
-        out.line(format_args!("can be a time, as Go stores it: {time}"));
-    }
     if let Some(key) = packed::vault_key(value) {
         out.line(format_args!("can be encrypted by Vault, with key {key} of its keyring"));
     }
-    write_prefixed_json(out, value);
-    if gob::write_reading(out, value, depth, write_field) {
-        return;
-    }
-    msgpack::write_reading(out, value, depth, write_field);
     if let Some(uuid) = numbers::format_uuid(value) {
         out.line(format_args!("can be a UUID: {uuid}"));
     }
     // A short integer can parse as protobuf by chance.
     let has_integer_len = matches!(value.len(), 1..=4 | 8);
     let is_likely_protobuf = protobuf::is_likely(value);
-    if is_likely_protobuf {
+    if may_guess_protobuf && is_likely_protobuf {
         protobuf::write_reading(out, value, depth, write_field);
     }
     if has_integer_len {
         numbers::write_fixed_width(out, value);
     }
-    if !is_likely_protobuf {
+    if may_guess_protobuf && !is_likely_protobuf {
         protobuf::write_reading(out, value, depth, write_field);
     }
     numbers::write_varint(out, value);
 }
 
-/// Writes JSON that follows an 8-byte index, as libkv stores it, or a 1-byte type tag.
-fn write_prefixed_json(out: &mut Out, value: &[u8]) {
-    for len in [8, 1] {
-        let Some((prefix, rest)) = value.split_at_checked(len) else {
-            continue;
-        };
-        let mut shown = Vec::new();
-        if json::render(rest, &mut shown).is_some() {
-            let number = ByteOrder::LittleEndian.read(prefix);
-            out.line(format_args!("can be JSON after the prefix {number}:"));
-            out.indented(|out| out.text(&shown));
-            return;
-        }
+fn write_go_time(out: &mut Out, name: &str, value: &[u8]) {
+    if let Some(time) = numbers::parse_go_time(value) {
+        out.value(name, format_args!("{time}"));
     }
 }
 
-/// Writes a nested value: the field `name` of a structure.
+/// Writes the JSON that follows a number of `prefix_len` bytes.
+fn write_prefixed_json(out: &mut Out, value: &[u8], prefix_len: usize) {
+    if let Some((prefix @ [_, ..], rest)) = value.split_at_checked(prefix_len) {
+        let number = ByteOrder::LittleEndian.read(prefix);
+        out.line(format_args!("can be JSON after the prefix {number}:"));
+        out.indented(|out| out.text(&text::shown(rest)));
+    }
+}
+
+/// Writes a nested value, the field `name` of a structure, in its likeliest reading.
 fn write_field(out: &mut Out, name: &str, value: &[u8], depth: usize) {
     if !out.enter_field(name, value) {
         return;
     }
-    let mut shown = Vec::new();
+    // A field has no line that could give the prefix of JSON.
+    let can_show = |reading: &Reading| reading.format != Format::Json || reading.prefix_len == 0;
+    let format = readings(value, &Format::ALL).find(can_show).map(|reading| reading.format);
+    let can_nest = depth < MAX_DEPTH;
     // A message can pass for text: the tag of a string in field 1 is a newline.
     let starts_with_control = value.first().is_some_and(u8::is_ascii_control);
-    if json::render(value, &mut shown).is_some() {
-        out.block(name, |out| out.text(&shown));
-    } else if text::is_text(value) && !(starts_with_control && protobuf::is_message(value)) {
-        let quoted = serde_json::Value::from(String::from_utf8_lossy(value));
-        out.value(name, format_args!("{quoted}"));
-    } else if let Some(time) = numbers::parse_go_time(value) {
-        out.value(name, format_args!("{time}"));
-    } else if depth < MAX_DEPTH && gob::is_structure(value) {
-        out.block(name, |out| gob::write_structure(out, value, depth + 1, write_field));
-    } else if depth < MAX_DEPTH && msgpack::is_structure(value) {
-        out.block(name, |out| msgpack::write_reading(out, value, depth + 1, write_field));
-    } else if depth < MAX_DEPTH && protobuf::is_message(value) {
-        out.block(name, |out| protobuf::write_fields(out, value, depth + 1, write_field));
-    } else {
-        out.value(name, format_args!("{}", hex(value)));
+    match format {
+        Some(Format::Json) => out.block(name, |out| out.text(&text::shown(value))),
+        Some(Format::GoTime) => write_go_time(out, name, value),
+        Some(Format::Gob) if can_nest && value.len() > gob::MAX_CHANCE_LEN => {
+            out.block(name, |out| gob::write_structure(out, value, depth + 1, write_field));
+        }
+        Some(Format::MessagePack) if can_nest => {
+            out.block(name, |out| msgpack::write_reading(out, value, depth + 1, write_field));
+        }
+        _ if text::is_text(value) && !(starts_with_control && protobuf::is_message(value)) => {
+            let quoted = serde_json::Value::from(String::from_utf8_lossy(value));
+            out.value(name, format_args!("{quoted}"));
+        }
+        _ if can_nest && protobuf::is_message(value) => {
+            out.block(name, |out| protobuf::write_fields(out, value, depth + 1, write_field));
+        }
+        _ => out.value(name, format_args!("{}", hex(value))),
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod commands;
 mod databases;
+mod detection;
 mod encoding_rule;
 // Quick tier.
 mod formats;

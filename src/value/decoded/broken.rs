@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use super::out::{NestedField, Out};
 use super::{MAX_INPUT, gob, msgpack, protobuf, write_field};
+use crate::value::format::{Format, readings};
 use crate::value::gob::Gob;
 use crate::value::text::is_text;
 use crate::value::warning::Lengths;
@@ -22,73 +23,54 @@ pub struct Broken {
     pub lengths: Option<Lengths>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Format {
-    Gob,
-    MessagePack,
-    Protobuf,
+/// Returns the format of `value`, if it is a structure.
+fn structure_format(value: &[u8]) -> Option<Format> {
+    if value.len() > MAX_INPUT || may_be_gob_or_number(value) {
+        return None;
+    }
+    Some(readings(value, &Format::STRUCTURES).next()?.format)
 }
 
-impl Format {
-    /// Detects the format of `value`, conservatively: short data can parse as protobuf by chance.
-    fn detect(value: &[u8]) -> Option<Format> {
-        if Gob::parse(value).is_some() && !may_be_gob_or_number(value) {
-            Some(Format::Gob)
-        } else if msgpack::is_structure(value) {
-            Some(Format::MessagePack)
-        } else {
-            protobuf::has_text(value).then_some(Format::Protobuf)
-        }
+/// Returns true if `value` is valid in `format`. A message needs no text for that.
+fn can_parse(format: Format, value: &[u8]) -> bool {
+    match format {
+        Format::Protobuf => protobuf::is_message(value),
+        _ => readings(value, &[format]).next().is_some(),
     }
+}
 
-    fn name(self) -> &'static str {
-        match self {
-            Format::Gob => "gob",
-            Format::MessagePack => "MessagePack",
-            Format::Protobuf => "protobuf",
-        }
-    }
-
-    fn can_parse(self, value: &[u8]) -> bool {
-        match self {
-            Format::Gob => Gob::parse(value).is_some(),
-            Format::MessagePack => msgpack::is_structure(value),
-            Format::Protobuf => protobuf::is_message(value),
-        }
-    }
-
-    /// Returns the string field of `value` that contains offset `at` or ends there.
-    fn field_at(self, value: &[u8], at: usize) -> Option<NestedField> {
-        Out::locate_field(value, at, |out| match self {
-            Format::Gob => gob::write_structure(out, value, 0, write_field),
-            Format::MessagePack => msgpack::write_reading(out, value, 0, write_field),
-            Format::Protobuf => protobuf::write_fields(out, value, 0, write_field),
-        })
-    }
+/// Returns the string field of `value` that contains offset `at` or ends there.
+fn field_at(format: Format, value: &[u8], at: usize) -> Option<NestedField> {
+    Out::locate_field(value, at, |out| match format {
+        Format::Gob => gob::write_structure(out, value, 0, write_field),
+        Format::MessagePack => msgpack::write_reading(out, value, 0, write_field),
+        Format::Protobuf => protobuf::write_fields(out, value, 0, write_field),
+        Format::GoTime | Format::Json => {}
+    })
 }
 
 /// Describes the corruption that the edit from `old` to `new` caused. Returns `None` if `old` was
 /// not a structured value, or if `new` is still valid.
 pub fn broken(old: &[u8], new: &[u8]) -> Option<Broken> {
-    if old.len() > MAX_INPUT || old == new {
+    if old == new {
         return None;
     }
-    let format = Format::detect(old)?;
+    let format = structure_format(old)?;
     let changed = changed_range(old, new);
     // The length prefix is unchanged, but the string is longer or shorter.
-    let resized_field = format.field_at(old, changed.start).filter(|field| {
+    let resized_field = field_at(format, old, changed.start).filter(|field| {
         let is_inside = field.bytes.start <= changed.start && changed.end <= field.bytes.end;
         is_inside && old.len() != new.len()
     });
     let is_valid = match (&resized_field, format) {
         // Shifted bytes can parse as other fields by chance.
         (Some(_), Format::Protobuf) => {
-            format.can_parse(new) && differ_by_fields(old, new, &changed)
+            can_parse(format, new) && differ_by_fields(old, new, &changed)
         }
         // gob and MessagePack store a count or length before their items. That has not changed,
         // so the edit cannot have added or removed whole items.
         (Some(_), _) => false,
-        (None, _) => format.can_parse(new),
+        (None, _) => can_parse(format, new),
     };
     (!is_valid).then(|| Broken {
         format: format.name(),
@@ -110,7 +92,7 @@ pub fn may_be_gob_or_number(value: &[u8]) -> bool {
 
 /// Returns the name of the format of a structured value.
 pub fn format_name(value: &[u8]) -> Option<&'static str> {
-    (value.len() <= MAX_INPUT).then(|| Format::detect(value))?.map(Format::name)
+    structure_format(value).map(Format::name)
 }
 
 /// Returns the offset at which a text inside the binary value `old` has changed, if the value has
@@ -135,8 +117,7 @@ pub fn resized_text(old: &[u8], new: &[u8]) -> Option<usize> {
 
 /// Returns true if `value` is valid gob, MessagePack or protobuf.
 pub fn is_structure(value: &[u8]) -> bool {
-    let formats = [Format::Gob, Format::MessagePack, Format::Protobuf];
-    value.len() <= MAX_INPUT && formats.iter().any(|format| format.can_parse(value))
+    value.len() <= MAX_INPUT && Format::STRUCTURES.iter().any(|&format| can_parse(format, value))
 }
 
 /// Returns true if one message is the other with whole fields inserted at `changed`. The insertion

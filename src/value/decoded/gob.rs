@@ -5,24 +5,24 @@ use super::out::{FieldWriter, MAX_DEPTH, Out};
 use crate::value::gob::json::key_name;
 use crate::value::gob::{Gob, Item, Type};
 
-/// Values up to this length, such as 64-bit integers, also get their other readings.
-const MAX_AMBIGUOUS_LEN: usize = 8;
+/// A value up to this length is gob by chance: the little-endian uint32 1027 is also the gob of the
+/// number 0.
+pub(super) const MAX_CHANCE_LEN: usize = size_of::<u32>();
 
-/// Returns true if all of `value` is gob, and not by chance: the little-endian uint32 1027 is also
-/// the gob of the number 0.
+/// Returns true if all of `value` is gob, and not by chance.
 pub(crate) fn is_structure(value: &[u8]) -> bool {
-    value.len() > size_of::<u32>() && Gob::parse(value).is_some()
+    value.len() > MAX_CHANCE_LEN && Gob::parse(value).is_some()
 }
 
-/// Writes `value` as gob, if it parses. Returns true if that rules out other readings.
+/// Writes `value` as gob, if it parses.
 pub(in crate::value) fn write_reading(
     out: &mut Out,
     value: &[u8],
     depth: usize,
     write_field: FieldWriter,
-) -> bool {
+) {
     let Some(gob) = Gob::parse(value) else {
-        return false;
+        return;
     };
     let only_type = if let [(id, _)] = gob.values[..] { gob.types.get(&id) } else { None };
     match only_type {
@@ -32,7 +32,6 @@ pub(in crate::value) fn write_reading(
         _ => out.line(format_args!("can be gob:")),
     }
     out.indented(|out| Printer { gob: &gob, write_field }.write_values(out, depth));
-    value.len() > MAX_AMBIGUOUS_LEN
 }
 
 /// Writes the content of the gob `value`.

@@ -1,4 +1,4 @@
-//! Recognizes the format of a value, and parses it into [`Part`]s.
+//! Parses a value into [`Part`]s.
 //!
 //! The format of each byte string is chosen once, without backtracking, and nesting is limited. So
 //! the time is linear in the length of the value.
@@ -15,21 +15,17 @@ use crate::value::codec::varint;
 use crate::value::decoded::msgpack::{self, Item};
 use crate::value::decoded::out::MAX_INPUT;
 use crate::value::decoded::{numbers, protobuf};
-use crate::value::json;
+use crate::value::format::{Format, Reading, TYPE_TAG_LEN, readings};
 use crate::value::object::Value;
 use crate::value::text::is_text;
 
 /// The deepest nesting of lists, maps and messages. Anything deeper is shown as one string.
 const MAX_DEPTH: usize = 40;
-/// The length of a prefix that names the type of the value.
-const TYPE_TAG_LEN: usize = 1;
-/// The length of the index that libkv stores before each value.
-const LIBKV_INDEX_LEN: usize = 8;
 
 /// Parses a binary value that can be shown as JSON.
 pub fn value(value: &[u8]) -> Option<Part<'_>> {
-    let format = Format::detect(value, Place::Value).filter(|format| *format != Format::Json)?;
-    parse_value(value, format)
+    let is_binary = |reading: &Reading| reading.format != Format::Json || reading.prefix_len > 0;
+    parse_value(value, detect(value, Place::Value).filter(is_binary)?)
 }
 
 /// Parses a binary value as a protobuf message, even if it has no text to confirm that.
@@ -38,7 +34,7 @@ pub fn message(value: &[u8]) -> Option<Part<'_>> {
     if !is_message {
         return None;
     }
-    parse_value(value, Format::Message)
+    parse_value(value, Reading::whole(Format::Protobuf))
 }
 
 /// Parses a binary value as a MessagePack map, even if it has no name to confirm that.
@@ -47,12 +43,12 @@ pub fn msgpack_map(value: &[u8]) -> Option<Part<'_>> {
     if !is_map || value.len() > MAX_INPUT || !msgpack::is_item(value) {
         return None;
     }
-    parse_value(value, Format::MessagePack)
+    parse_value(value, Reading::whole(Format::MessagePack))
 }
 
-fn parse_value(value: &[u8], format: Format) -> Option<Part<'_>> {
+fn parse_value(value: &[u8], reading: Reading) -> Option<Part<'_>> {
     let mut reader = Reader { parts_left: MAX_PARTS };
-    let part = reader.read_structure(value, format, 0)?;
+    let part = reader.read_structure(value, reading, 0)?;
     (reader.parts_left > 0).then_some(part)
 }
 
@@ -67,58 +63,25 @@ enum Place {
     Item,
 }
 
-/// The format of a byte string that is more than text or opaque bytes.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Format {
-    GoTime,
-    Json,
-    MessagePack,
-    Message,
-    /// JSON after a prefix of this length.
-    PrefixedJson(usize),
-    /// MessagePack after a type byte.
-    TypedMessagePack,
-    /// A protobuf message after a type byte.
-    TypedMessage,
-}
-
-impl Format {
-    fn detect(bytes: &[u8], place: Place) -> Option<Format> {
-        if bytes.len() > MAX_INPUT {
-            return None;
-        }
-        if json::inspect(bytes).is_some() {
-            return Some(Format::Json);
-        }
-        // Test for protobuf before prefixed JSON. In a message that ends with a JSON string, the
-        // apparent prefix holds the length of that string, which an edit must update.
-        if protobuf::has_text(bytes) {
-            return Some(Format::Message);
-        }
-        if is_text(bytes) {
-            return None;
-        }
-        if time::format_go(bytes).is_some() {
-            return Some(Format::GoTime);
-        }
-        match msgpack::structure_offset(bytes) {
-            Some(0) => return Some(Format::MessagePack),
-            Some(_) => return Some(Format::TypedMessagePack),
-            None => {}
-        }
-        let after = |len: usize| bytes.get(len..);
-        let has_json = |len: &usize| after(*len).and_then(json::inspect).is_some();
-        if let Some(len) = [TYPE_TAG_LEN, LIBKV_INDEX_LEN].into_iter().find(has_json) {
-            return Some(Format::PrefixedJson(len));
-        }
-        match place {
-            Place::Field if protobuf::is_likely(bytes) => Some(Format::Message),
-            Place::Item if after(TYPE_TAG_LEN).is_some_and(protobuf::has_text) => {
-                Some(Format::TypedMessage)
-            }
-            _ => None,
-        }
+/// Returns the likeliest reading of `bytes` that a tree of parts can hold, or else the guess that
+/// their `place` supports.
+fn detect(bytes: &[u8], place: Place) -> Option<Reading> {
+    const FORMATS: [Format; 4] =
+        [Format::GoTime, Format::Json, Format::MessagePack, Format::Protobuf];
+    if bytes.len() > MAX_INPUT {
+        return None;
     }
+    readings(bytes, &FORMATS).next().or_else(|| {
+        let prefix_len = match place {
+            _ if is_text(bytes) => return None,
+            Place::Field if protobuf::is_likely(bytes) => 0,
+            Place::Item if bytes.get(TYPE_TAG_LEN..).is_some_and(protobuf::has_text) => {
+                TYPE_TAG_LEN
+            }
+            _ => return None,
+        };
+        Some(Reading { format: Format::Protobuf, prefix_len })
+    })
 }
 
 struct Reader {
@@ -135,8 +98,8 @@ impl Reader {
 
     /// Parses the content of a string or bytes field.
     fn read_content<'a>(&mut self, bytes: &'a [u8], place: Place, depth: usize) -> Part<'a> {
-        let format = Format::detect(bytes, place);
-        let structure = format.and_then(|format| self.read_structure(bytes, format, depth));
+        let reading = detect(bytes, place);
+        let structure = reading.and_then(|reading| self.read_structure(bytes, reading, depth));
         structure.unwrap_or_else(|| {
             if is_text(bytes) {
                 let text = String::from_utf8_lossy(bytes).into_owned();
@@ -150,17 +113,17 @@ impl Reader {
     fn read_structure<'a>(
         &mut self,
         raw: &'a [u8],
-        format: Format,
+        Reading { format, prefix_len }: Reading,
         depth: usize,
     ) -> Option<Part<'a>> {
-        let mut read_prefixed = |len: usize, format| {
-            let rest = self.read_structure(raw.get(len..)?, format, depth)?;
-            Some(Part::wrapping(raw, Encoding::Prefixed, rest))
-        };
+        if prefix_len > 0 {
+            let rest =
+                self.read_structure(raw.get(prefix_len..)?, Reading::whole(format), depth)?;
+            return Some(Part::wrapping(raw, Encoding::Prefixed, rest));
+        }
         match format {
-            Format::PrefixedJson(len) => read_prefixed(len, Format::Json),
-            Format::TypedMessagePack => read_prefixed(TYPE_TAG_LEN, Format::MessagePack),
-            Format::TypedMessage => read_prefixed(TYPE_TAG_LEN, Format::Message),
+            // gob has a tree of its own.
+            Format::Gob => None,
             Format::GoTime => {
                 let time = Value::Text(time::format_go(raw)?);
                 Some(Part::scalar(raw, Encoding::GoTime, time))
@@ -173,7 +136,7 @@ impl Reader {
                 let root = self.read_msgpack_item(&mut &raw[..], depth)?;
                 Some(Part::wrapping(raw, Encoding::MessagePack, root))
             }
-            Format::Message => self.read_message(raw, depth),
+            Format::Protobuf => self.read_message(raw, depth),
         }
     }
 

@@ -49,8 +49,8 @@ pub enum Template<'a> {
 }
 
 impl<'a> Template<'a> {
-    /// Parses a value that the form `values` shows as JSON. gob comes first: it is the stricter
-    /// test, and a gob value can parse as protobuf by chance.
+    /// Parses a value that the form `values` shows as JSON. gob comes first, as in
+    /// [`readings`](crate::value::format::readings), whose test would parse the value twice.
     pub fn read(value: &'a [u8], values: Values) -> Option<Template<'a>> {
         let gob = if values == Values::All { GobTemplate::read(value) } else { None };
         gob.map(Template::Gob).or_else(|| read::value(value).map(Template::Part))

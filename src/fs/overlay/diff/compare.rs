@@ -479,13 +479,12 @@ impl<'b> KeyPair<'_, 'b> {
         }
         let found = if new.bytes.is_empty() {
             Misfit::Empty
-        } else if format != Format::JsonObject && (is_text(&new.bytes) || json::is_json(&new.bytes))
-        {
+        } else if format != Format::Json && (is_text(&new.bytes) || json::is_json(&new.bytes)) {
             Misfit::TextAmongBinary
         } else {
             Misfit::Other
         };
-        let warning = Warning::OtherFormat { format: format.plural_name(), found };
+        let warning = Warning::OtherFormat { format: format.name(), found };
         // Only a warning that can stop a commit is worth reading the whole bucket.
         let is_confirmed = || *is_uniform.get_or_init(|| self.sources.has_only(*dir, format));
         (!warning.is_unsafe() || is_confirmed()).then_some(warning)

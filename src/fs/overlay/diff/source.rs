@@ -234,8 +234,8 @@ impl<'a> SourceSearch<'a> {
         // A protobuf message need not have the text by which the format is detected.
         let is_possible = |value: &Cow<'_, [u8]>| Format::Protobuf.fits(value);
         let mut values =
-            first_values().skip_while(|it| is_possible(it) && Format::detect(it).is_none());
-        let format = Format::detect(&values.next()?)?;
+            first_values().skip_while(|it| is_possible(it) && Format::of_record(it).is_none());
+        let format = Format::of_record(&values.next()?)?;
         (first_values().nth(1).is_some() && first_values().all(|value| format.fits(&value)))
             .then_some(format)
     }
