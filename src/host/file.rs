@@ -5,6 +5,7 @@ pub mod lock;
 pub mod new_file;
 pub mod openers;
 pub mod permissions;
+pub mod private_dir;
 pub mod resolve;
 pub mod side_file;
 pub mod space;

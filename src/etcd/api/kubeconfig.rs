@@ -6,17 +6,17 @@
 //! it ignores that part of the URL, and sends the token of the kubeconfig. So the secret is
 //! also the token.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use sha2::{Digest, Sha256};
 
-use crate::host::file::resolve;
+use crate::host::file::private_dir;
 use crate::host::text::quote::Quotable;
 use crate::value::codec::hex;
 
@@ -32,7 +32,9 @@ impl Password {
     /// # Errors
     /// `/dev/urandom` cannot be read.
     pub fn new() -> io::Result<Password> {
-        random_hex::<32>().map(Password)
+        let mut bytes = [0; 32];
+        File::open("/dev/urandom")?.read_exact(&mut bytes)?;
+        Ok(Password(hex::encode(&bytes)))
     }
 
     /// Returns true if the value of an `Authorization` header has the secret.
@@ -51,13 +53,6 @@ impl Password {
     }
 }
 
-/// Returns `N` random bytes in hex.
-fn random_hex<const N: usize>() -> io::Result<String> {
-    let mut bytes = [0; N];
-    File::open("/dev/urandom")?.read_exact(&mut bytes)?;
-    Ok(hex::encode(&bytes))
-}
-
 /// A temporary directory with mode 0700, removed with its content on drop.
 pub struct PrivateDirectory(PathBuf);
 
@@ -67,10 +62,7 @@ impl PrivateDirectory {
     /// # Errors
     /// Any I/O error.
     pub fn create(parent: &Path) -> io::Result<PrivateDirectory> {
-        // The command may change its working directory.
-        let path = resolve::absolute(parent)?.join(format!("boltfs-shell-{}", random_hex::<8>()?));
-        DirBuilder::new().mode(0o700).create(&path)?;
-        Ok(PrivateDirectory(path))
+        private_dir::create(parent, "boltfs-shell-").map(PrivateDirectory)
     }
 
     /// Returns the path of the directory.

@@ -12,6 +12,7 @@ use rustix::io::Errno;
 use super::{mountinfo, stuck};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::file::private_dir;
 use crate::host::process::procfs::{self, path_of_descriptor};
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
@@ -160,11 +161,10 @@ impl TempMountPoint {
     /// # Errors
     /// The directory cannot be created.
     pub fn new() -> Result<TempMountPoint> {
-        let template = std::env::temp_dir().join("boltfs-XXXXXX");
-        // mkdtemp(3) is a function of the C library, so rustix does not have it.
-        nix::unistd::mkdtemp(&template).map(TempMountPoint).map_err(|e| {
+        let parent = std::env::temp_dir();
+        private_dir::create(&parent, "boltfs-").map(TempMountPoint).map_err(|e| {
             Failure::new(
-                format!("cannot make a mount point {}: {}", template.maybe_quote(), e.desc()),
+                format!("cannot make a mount point in {}: {e}", parent.maybe_quote()),
                 "give a directory to mount on, between the database and `--`",
             )
         })

@@ -11,7 +11,7 @@ use std::sync::{Arc, mpsc};
 
 use nix::sys::signal::Signal;
 use rustix::fs::{FlockOperation, Mode, OFlags, flock};
-use rustix::io::{FdFlags, fcntl_setfd};
+use rustix::io::{Errno, FdFlags, fcntl_setfd};
 
 use super::advice::apply_command;
 use super::apply::{ApplyRequest, run_apply};
@@ -24,7 +24,7 @@ use crate::fs::commit::finish::list_pending;
 use crate::fs::program::wal::WalOptions;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
-use crate::host::file::resolve;
+use crate::host::file::{private_dir, resolve};
 use crate::host::process::command::{Exit, Running};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
@@ -260,7 +260,7 @@ impl TempExport {
         let temp_dir = std::env::temp_dir();
         clean_up_stale(&temp_dir, opener);
         let (private_dir, lock) = create_private_directory(&temp_dir).map_err(|e| {
-            let what = format!("cannot create a temporary directory: {}", e.desc());
+            let what = format!("cannot create a temporary directory: {e}");
             Failure::new(what, "choose another location with TMPDIR=DIRECTORY")
         })?;
         Ok(TempExport {
@@ -331,25 +331,23 @@ fn describe_edits(directory: &Path, opener: Opener) -> Result<String> {
 }
 
 /// Creates a directory in `temp_dir`. Returns its path and its lock.
-fn create_private_directory(temp_dir: &Path) -> nix::Result<(PathBuf, File)> {
+fn create_private_directory(temp_dir: &Path) -> io::Result<(PathBuf, File)> {
     /// After so many failures, the cause is the file system and not a race.
     const LOCK_ATTEMPTS: usize = 20;
-    let template = temp_dir.join(format!("{DIRECTORY_PREFIX}XXXXXX"));
     // Until the directory is locked, another boltfs may take it for stale, and lock and remove it.
     // Each attempt uses a new name.
     for _ in 0..LOCK_ATTEMPTS {
-        let private_dir = nix::unistd::mkdtemp(&template)?;
+        let private_dir = private_dir::create(temp_dir, DIRECTORY_PREFIX)?;
         if let Some(lock) = try_lock_directory(&private_dir)
             && private_dir.exists()
         {
-            // Clear close-on-exec, so that the command inherits the lock. Only an invalid
-            // descriptor makes this call fail.
-            fcntl_setfd(&lock, FdFlags::empty()).map_err(|_| nix::errno::Errno::EBADF)?;
+            // Clear close-on-exec, so that the command inherits the lock.
+            fcntl_setfd(&lock, FdFlags::empty())?;
             return Ok((private_dir, lock));
         }
         let _ = fs::remove_dir(&private_dir);
     }
-    Err(nix::errno::Errno::ENOLCK)
+    Err(Errno::NOLCK.into())
 }
 
 /// Locks a directory, if this user owns it and no other process holds its lock.

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::{fs, io};
 
 use crate::host::failure::{Failure, Result};
+use crate::host::file::private_dir;
 use crate::host::text::quote::Quotable;
 
 /// A directory in memory, for the plaintext of an encrypted object.
@@ -35,8 +36,7 @@ impl Draft {
         let failure = |e: io::Error| {
             Failure::new(format!("cannot create a file in {}: {e}", parent.maybe_quote()), next)
         };
-        let directory = nix::unistd::mkdtemp(&parent.join("boltfs-edit-XXXXXX"))
-            .map_err(|e| failure(e.into()))?;
+        let directory = private_dir::create(&parent, "boltfs-edit-").map_err(failure)?;
         let draft = Draft { file: directory.join(name), directory, original };
         if let Some(text) = &draft.original
             && let Err(e) = fs::write(&draft.file, text)
