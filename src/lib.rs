@@ -46,3 +46,8 @@ pub mod etcd;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod cli;
+
+#[cfg(test)]
+#[allow(dead_code)]
+#[path = "../tests/common/splitmix.rs"]
+mod splitmix;

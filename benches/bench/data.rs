@@ -1,6 +1,7 @@
 //! The databases, made from a seed by the real bbolt, and the same files in a tmpfs directory.
 
 use super::mount::{Mount, run};
+use super::splitmix::Rng;
 use boltfs::bolt::page::{FREELIST, HEADER, Header};
 use boltfs::bolt::{DbFile, Disk, Meta, Snapshot};
 use std::fs::{self, File};
@@ -147,21 +148,13 @@ impl Place {
 
     /// Returns a file of `len` pseudo-random bytes in the tmpfs directory.
     pub fn blob(&self, len: u64) -> PathBuf {
+        const CHUNK_LEN: usize = 1 << 20;
         let path = self.shm.join("blob");
         if !path.exists() {
             let mut file = File::create(&path).unwrap();
-            let mut state = u64::from(SEED);
-            let mut chunk = vec![0u8; 1 << 20];
-            let mut rest = len;
-            while rest > 0 {
-                for word in chunk.chunks_exact_mut(8) {
-                    state =
-                        state.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
-                    word.copy_from_slice(&state.to_le_bytes());
-                }
-                let n = rest.min(chunk.len() as u64);
-                file.write_all(&chunk[..n as usize]).unwrap();
-                rest -= n;
+            let mut rng = Rng::new(SEED.into());
+            for start in (0..len).step_by(CHUNK_LEN) {
+                file.write_all(&rng.bytes(CHUNK_LEN.min((len - start) as usize))).unwrap();
             }
         }
         path

@@ -19,6 +19,9 @@ mod mount;
 mod mounts;
 mod report;
 mod runner;
+#[allow(dead_code)]
+#[path = "../../tests/common/splitmix.rs"]
+mod splitmix;
 
 use std::num::NonZeroU16;
 use std::path::PathBuf;

@@ -67,6 +67,7 @@ impl Allocator {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::splitmix::Rng;
 
     #[test]
     fn the_lowest_fit_is_used_before_the_file_grows() {
@@ -90,11 +91,8 @@ mod tests {
 
     #[test]
     fn every_allocation_is_the_lowest_fit() {
-        let mut state = 7u64;
-        let mut random = move |n: u64| {
-            state = state.wrapping_mul(6364136223846793005).wrapping_add(1);
-            (state >> 33) % n
-        };
+        let mut rng = Rng::new(7);
+        let mut random = |n: u64| rng.next() % n;
         for _ in 0..50 {
             let mut model: PageSet = (0..300).map(|_| 2 + random(500)).collect();
             let mut a = Allocator::new(model.clone(), 600, PageSet::new());

@@ -215,16 +215,14 @@ impl Eq for PageSet {}
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::splitmix::Rng;
     use std::collections::BTreeSet;
 
     #[test]
     fn agrees_with_a_plain_set() {
         // Pages close together, across words and blocks, and far apart.
-        let mut state = 1u64;
-        let mut random = move |n: u64| {
-            state = state.wrapping_mul(6364136223846793005).wrapping_add(1);
-            (state >> 33) % n
-        };
+        let mut rng = Rng::new(1);
+        let mut random = |n: u64| rng.next() % n;
         for span in [70, 200, 70_000, 10_000_000] {
             let mut set = PageSet::new();
             let mut model = BTreeSet::new();

@@ -21,6 +21,7 @@ pub mod process;
 pub mod read;
 pub mod rng;
 pub mod round_trip;
+mod splitmix;
 pub mod staged;
 pub mod steps;
 pub mod temp;

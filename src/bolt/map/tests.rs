@@ -1,4 +1,5 @@
 use super::*;
+use crate::splitmix::Rng;
 use std::os::unix::fs::FileExt;
 use std::os::unix::process::ExitStatusExt;
 use std::process::Command;
@@ -134,12 +135,10 @@ fn many_readers_while_the_file_shrinks() {
                 let map = &map;
                 let stop = &stop;
                 scope.spawn(move || {
-                    let mut state = reader;
+                    let mut rng = Rng::new(reader);
                     while !stop.load(Ordering::Relaxed) {
-                        state = state.wrapping_mul(6364136223846793005).wrapping_add(1);
-                        let start = (state >> 33) as usize % (LEN - 8192) / 8 * 8;
-                        if let Some(bytes) = read_words(map, start, 1 + (state >> 60) as usize * 60)
-                        {
+                        let start = rng.below(LEN - 8192) / 8 * 8;
+                        if let Some(bytes) = read_words(map, start, 1 + rng.below(16) * 60) {
                             assert!(has_expected_words(start, &bytes), "{start}");
                         }
                     }

@@ -305,6 +305,7 @@ impl<'a> OldChild<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::splitmix::Rng;
 
     /// An element of a page that has at least `MIN_COUNT` of them.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -358,11 +359,8 @@ mod tests {
     }
 
     fn sizes(seed: u64, most: usize) -> impl Iterator<Item = usize> {
-        let mut state = seed;
-        std::iter::repeat_with(move || {
-            state = state.wrapping_mul(6364136223846793005).wrapping_add(1);
-            17 + (state >> 33) as usize % most
-        })
+        let mut rng = Rng::new(seed);
+        std::iter::repeat_with(move || 17 + rng.below(most))
     }
 
     #[test]

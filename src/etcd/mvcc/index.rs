@@ -433,19 +433,16 @@ fn piece_at(key: &[u8], start: usize) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::splitmix::Rng;
 
     #[test]
     fn keys_are_in_the_order_of_their_bytes() {
-        let mut state = 1u64;
-        let mut random = |below: u64| {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            (state >> 33) % below
-        };
+        let mut rng = Rng::new(1);
         let starts = ["", "/registry/pods/", &"x".repeat(MAX_PREFIX_LEN - 3), &"y".repeat(1000)];
         let keys: Vec<Vec<u8>> = (0..5000)
             .map(|_| {
-                let start = starts[random(4) as usize].as_bytes().to_vec();
-                let end = (0..random(20)).map(|_| [0, 1, b'/', b'a', 255][random(5) as usize]);
+                let start = rng.pick(&starts).as_bytes().to_vec();
+                let end = (0..rng.below(20)).map(|_| *rng.pick(b"\0\x01/a\xff"));
                 start.into_iter().chain(end).collect()
             })
             .collect();

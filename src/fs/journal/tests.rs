@@ -10,6 +10,7 @@ use super::record::{HEADER, PayloadReader};
 use super::writer::MAX_INLINE;
 use super::*;
 use crate::bolt::{DbFile, Disk, Map};
+use crate::splitmix::Rng;
 
 /// A disk in memory that refuses to grow past a limit.
 #[derive(Clone)]
@@ -254,15 +255,8 @@ fn an_unknown_operation_is_damage() {
 #[ignore = "slow: scripts/test --all"]
 fn random_content_does_not_hide_later_records() {
     let place = || DirKey { dir: 0, key: Cow::Borrowed(b"k") };
-    let mut state = 1u64;
-    let mut random = |len: usize| -> Vec<u8> {
-        let mut next = || {
-            state = state.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(1);
-            (state >> 33) as u8
-        };
-        (0..len).map(|_| next()).collect()
-    };
-    let mut write = |len| Op::Write { at: place(), offset: 0, data: random(len).into() };
+    let mut rng = Rng::new(1);
+    let mut write = |len| Op::Write { at: place(), offset: 0, data: rng.bytes(len).into() };
     let first = write(1 << 20);
     for later in [(0..40).map(|_| write(1 << 20)).collect(), vec![write(USUAL_PAYLOAD + 1)]] {
         let memory = Memory::with_limit(usize::MAX);

@@ -3,7 +3,7 @@
 mod random;
 
 use super::*;
-use crate::value::testing::Rng;
+use crate::splitmix::Rng;
 
 const COMPACT: JsonStyle = JsonStyle { separators: Separators::Compact, newline: false };
 const SPACED: JsonStyle = JsonStyle { separators: Separators::Spaced, newline: false };

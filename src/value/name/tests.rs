@@ -4,7 +4,7 @@ mod derived;
 mod round_trip;
 
 use super::*;
-use crate::value::testing::Rng;
+use crate::splitmix::Rng;
 
 fn name(key: impl AsRef<[u8]>) -> String {
     String::from_utf8(encode(key.as_ref(), Parent::Other)).expect("names are UTF-8")
@@ -225,7 +225,7 @@ fn hashed_names_of_a_wrong_form() {
 #[test]
 fn binary_keys_list_in_key_order() {
     let mut rng = Rng::new(3);
-    let mut keys: Vec<[u8; 8]> = (0..1000).map(|_| (rng.next() << 11).to_be_bytes()).collect();
+    let mut keys: Vec<[u8; 8]> = (0..1000).map(|_| rng.next().to_be_bytes()).collect();
     keys.sort_unstable();
     let hex = |k: &[u8; 8]| {
         let mut n = Vec::new();

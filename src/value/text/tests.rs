@@ -3,7 +3,7 @@
 
 use super::Note::*;
 use super::*;
-use crate::value::testing::Rng;
+use crate::splitmix::Rng;
 
 const INDENTED: &[u8] = b"{\n  \"id\": 10501334649042878790,\n  \"isLearner\": true\n}\n";
 const COMPACT: &[u8] = b"{\"id\":10501334649042878790,\"isLearner\":true}";

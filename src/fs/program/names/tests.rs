@@ -1,5 +1,5 @@
 use super::*;
-use crate::value::testing::Rng;
+use crate::splitmix::Rng;
 
 // Proves K8.
 #[test]
@@ -69,7 +69,7 @@ fn random_keys_round_trip_through_their_paths() {
     let mut rng = Rng::new(1);
     for _ in 0..200_000 {
         let len = 1 + rng.below(12);
-        let bytes: Vec<u8> = (0..len).map(|_| rng.pick(b"/%/a0x.\xff\0k")).collect();
+        let bytes: Vec<u8> = (0..len).map(|_| *rng.pick(b"/%/a0x.\xff\0k")).collect();
         for kind in [KeyKind::Leaf, KeyKind::Prefix] {
             let path = path(&bytes, kind);
             let found = key(&path);
@@ -84,7 +84,7 @@ fn random_paths_stand_for_one_key_or_none() {
     let mut keys = 0;
     for _ in 0..200_000 {
         let len = 1 + rng.below(8);
-        let name: Vec<u8> = (0..len).map(|_| rng.pick(b"/%/%a2F5x")).collect();
+        let name: Vec<u8> = (0..len).map(|_| *rng.pick(b"/%/%a2F5x")).collect();
         if let Ok(key) = key(&name) {
             keys += 1;
             let names = [path(&key, KeyKind::Leaf), path(&key, KeyKind::Prefix)];

@@ -1,8 +1,8 @@
 //! Changes the length of a string in values of each format: correctly, and as `sed` does.
 
 use super::*;
+use crate::splitmix::Rng;
 use crate::value::codec::varint;
-use crate::value::testing::Rng;
 
 /// The names and values of the fields of a struct.
 type Fields = Vec<(String, Item)>;

@@ -43,18 +43,18 @@ impl Tree {
             "💩",
             "\u{7f}",
         ];
-        let text: String = (0..rng.below(4)).map(|_| rng.pick(&pieces)).collect();
+        let text: String = (0..rng.below(4)).map(|_| *rng.pick(&pieces)).collect();
         format!("\"{text}\"")
     }
 
     fn scalar(rng: &mut Rng) -> String {
         match rng.below(4) {
-            0 => rng.pick(&["true", "false", "null"]).to_owned(),
+            0 => rng.pick(&["true", "false", "null"]).to_string(),
             1 => Self::string(rng),
-            2 => (rng.next() as i64 - (1 << 40)).to_string(),
+            2 => ((rng.next() >> 11) as i64 - (1 << 40)).to_string(),
             _ => rng
                 .pick(&["0", "-0", "1.5", "1e5", "-1.25E-3", "18446744073709551615", "0.1e+1"])
-                .to_owned(),
+                .to_string(),
         }
     }
 
@@ -212,8 +212,8 @@ fn mutated_documents_are_judged_as_serde_json_does() {
             let at = rng.below(text.len());
             match rng.below(5) {
                 0 => text[at] = rng.next() as u8,
-                1 => text[at] = rng.pick(b"{}[],:\"\\0123456789-+.eEutrfn/ \n\t\x80"),
-                2 => text.insert(at, rng.pick(b"{}[],:\"\\0123456789-+.eEutrfn/ \n\t\x80")),
+                1 => text[at] = *rng.pick(b"{}[],:\"\\0123456789-+.eEutrfn/ \n\t\x80"),
+                2 => text.insert(at, *rng.pick(b"{}[],:\"\\0123456789-+.eEutrfn/ \n\t\x80")),
                 3 => text.truncate(at),
                 _ => {
                     text.remove(at);

@@ -1,7 +1,7 @@
 //! Tests that each key has one name, and each name one key or none, on generated keys and names.
 
+use crate::splitmix::Rng;
 use crate::value::name::*;
-use crate::value::testing::Rng;
 
 /// Asserts that the name of `key` is a valid file name and decodes back to the key.
 fn check_round_trip(key: &[u8], parent: Parent) -> Vec<u8> {
@@ -127,7 +127,7 @@ fn random_key(rng: &mut Rng) -> Vec<u8> {
     ];
     // The last five pieces are binary. Most keys omit them, or hardly any key would be text.
     let usable_pieces = if rng.below(3) == 0 { pieces.len() } else { pieces.len() - 5 };
-    let len = rng.pick(&[1, 2, 3, 8, 84, 117, 126, 127, 234, 237, 254, 255, 256, 300, 1000]);
+    let len = *rng.pick(&[1, 2, 3, 8, 84, 117, 126, 127, 234, 237, 254, 255, 256, 300, 1000]);
     let mut key = Vec::new();
     let is_repetitive = rng.below(2) == 0;
     let repeated_piece = rng.below(usable_pieces);
@@ -172,11 +172,11 @@ fn mutated_names_are_canonical_or_refused() {
         // of its key.
         let at = rng.below(name.len());
         match rng.below(4) {
-            0 => name[at] = rng.pick(b"%0123456789abcdefABCDEF~x./\0\xc3"),
+            0 => name[at] = *rng.pick(b"%0123456789abcdefABCDEF~x./\0\xc3"),
             1 => {
                 name.remove(at);
             }
-            2 => name.insert(at, rng.pick(b"%0123456789abcdef~x./")),
+            2 => name.insert(at, *rng.pick(b"%0123456789abcdef~x./")),
             _ => {}
         }
         match decode(&name, Parent::Other) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::value::testing::Rng;
+use crate::splitmix::Rng;
 
 impl Whiteouts {
     /// Asserts the invariants of the blocks and returns their size in bytes.
