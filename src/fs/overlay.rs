@@ -48,4 +48,4 @@ pub use options::{Owner, ViewOptions};
 
 pub use crate::value::editable::Values;
 pub use staged::content::Content;
-pub use staged::{Attrs, Entry, Key, NodeKind, Staged, StagedNode};
+pub use staged::{Attrs, Entry, Key, NodeKind, Staged, StagedNode, StagedNumber};

@@ -81,7 +81,7 @@ pub fn repair(
         output: output.map(Path::to_owned),
         is_dry_run: request.dry_run,
         trust: repair.trust,
-        doubt: job.source.doubts.of_copy(false),
+        doubt: job.source.doubts.of_exact_copy(),
         has_warnings: findings.count(Severity::Warning) > 0,
         may_need_freelist: lacks_freelist && job.source.program.is_none(),
         has_program: job.source.program.is_some(),

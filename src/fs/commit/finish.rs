@@ -66,7 +66,7 @@ pub fn finish(store: &Store, action: FinalAction) -> CommitReport {
     };
     if store.destination().output().is_some()
         && store.target().exists()
-        && let Some(doubt) = store.doubts().of_copy(false)
+        && let Some(doubt) = store.doubts().of_exact_copy()
     {
         report.is_doubtful_copy = true;
         report.message.notes.push(Note::error(doubt.describe_copy()));

@@ -144,7 +144,7 @@ pub fn salvage(
     let mut job = Job {
         place,
         is_verified: !has_lost_root
-            && doubts.of_copy(false).is_none()
+            && doubts.of_exact_copy().is_none()
             && examination.as_ref().is_some_and(Examination::is_verified),
         examination: examination.as_ref(),
         progress,

@@ -112,9 +112,11 @@ impl Doubts {
     ///
     /// A copy has no SHA-256 and no WAL, so a later check of the copy cannot find these two doubts.
     pub fn of_copy(&self, is_inexact: bool) -> Option<Doubt> {
-        if is_inexact {
-            return Some(Doubt::DamagedDirectory);
-        }
+        if is_inexact { Some(Doubt::DamagedDirectory) } else { self.of_exact_copy() }
+    }
+
+    /// Returns [`Doubts::of_copy`] for a state that lacks no write.
+    pub fn of_exact_copy(&self) -> Option<Doubt> {
         self.found.lock().iter().copied().find(|&doubt| doubt == Doubt::WrongHash)
     }
 

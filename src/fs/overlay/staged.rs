@@ -59,15 +59,31 @@ pub struct StagedNode {
     pub attrs: Option<Box<Attrs>>,
     /// The node's directory and key, if they differ from the base.
     pub place: Option<(Ino, Key)>,
-    /// For a bucket, its new sequence number. For a file in a key tree, which has no sequence, the
-    /// lease ID that it was given.
-    pub sequence: Option<u64>,
+    /// The sequence or the lease; `None` means the base's.
+    pub number: Option<StagedNumber>,
+}
+
+/// The number that a node can be given. A journal records both kinds as a sequence.
+#[derive(Debug, Clone, Copy)]
+pub enum StagedNumber {
+    /// The sequence number of a bucket.
+    Sequence(u64),
+    /// The lease ID of a file in a key tree; 0 for none.
+    Lease(i64),
 }
 
 impl StagedNode {
     /// Creates a node without staged state.
     pub fn new(kind: NodeKind) -> StagedNode {
-        StagedNode { kind, content: None, attrs: None, place: None, sequence: None }
+        StagedNode { kind, content: None, attrs: None, place: None, number: None }
+    }
+
+    /// Returns the staged sequence number of a bucket.
+    pub fn sequence(&self) -> Option<u64> {
+        match self.number? {
+            StagedNumber::Sequence(sequence) => Some(sequence),
+            StagedNumber::Lease(_) => None,
+        }
     }
 }
 

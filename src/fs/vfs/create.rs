@@ -7,7 +7,7 @@ use super::attr::SET_GROUP_ID;
 use super::dir::EntryRef;
 use super::{Attr, Error, Result, SetAttr, Vfs};
 use crate::fs::journal::Op;
-use crate::fs::overlay::{Attrs, Content, Ino, Key, NodeKind, Staged, StagedNode};
+use crate::fs::overlay::{Attrs, Content, Ino, Key, NodeKind, Staged, StagedNode, StagedNumber};
 use crate::value::name::{Decoded, Parent};
 
 /// The mode and the owner that the creator of a node asks for.
@@ -99,8 +99,7 @@ impl Vfs {
             content: (kind == NodeKind::File).then(Arc::default),
             attrs: Some(Box::new(attrs)),
             place: Some((dir, key.clone())),
-            // A file in a key tree keeps its lease ID in `sequence`. The ID 0 means no lease.
-            sequence: inherited_lease.map(i64::cast_unsigned).filter(|&id| id != 0),
+            number: inherited_lease.filter(|&id| id != 0).map(StagedNumber::Lease),
         };
         let ino = edit.add(dir, node);
         edit.set(dir, key, ino, in_base);

@@ -6,7 +6,7 @@ use super::journaling::append::Names;
 use super::key_tree::Alias;
 use super::{Error, Result, Vfs};
 use crate::fs::journal::Op;
-use crate::fs::overlay::{Ino, Key, NodeKind, Staged};
+use crate::fs::overlay::{Ino, Key, NodeKind, Staged, StagedNumber};
 
 /// The behavior of a rename whose target exists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -123,7 +123,7 @@ impl Vfs {
         if let Some((ino, kind)) = source.node {
             place_node(&mut edit, &target, ino, kind);
             if let Some(lease) = lease {
-                edit.node_mut(ino, kind).sequence = Some(lease.cast_unsigned());
+                edit.node_mut(ino, kind).number = Some(StagedNumber::Lease(lease));
             }
             self.touch_attrs(&mut edit, ino, kind);
         }

@@ -3,7 +3,7 @@
 
 use super::{Error, Result, Vfs, control_nodes};
 use crate::fs::journal::Op;
-use crate::fs::overlay::{Ino, NodeKind};
+use crate::fs::overlay::{Ino, NodeKind, StagedNumber};
 use crate::value::codec::hex;
 
 /// The key's bytes in lower-case hex, on every node but the root. It cannot be changed. Setting it
@@ -85,7 +85,7 @@ impl Vfs {
         if found.kind != NodeKind::Directory {
             return Ok(None);
         }
-        let staged_sequence = staged.node(found.ino).and_then(|node| node.sequence);
+        let staged_sequence = staged.node(found.ino).and_then(|node| node.sequence());
         Ok(Some(match (staged_sequence, self.base.dir(found.ino)?) {
             (Some(sequence), _) => sequence,
             (None, Some(dir)) => dir.bucket.sequence(),
@@ -205,8 +205,12 @@ impl Vfs {
         let mut edit =
             plan.record(|names| Some(Op::Sequence { at: names.node(ino)?, sequence }))?;
         edit.copy_up(copy_ups);
-        let kind = if ino.is_in_key_tree() { NodeKind::File } else { NodeKind::Directory };
-        edit.node_mut(ino, kind).sequence = Some(sequence);
+        let (kind, number) = if ino.is_in_key_tree() {
+            (NodeKind::File, StagedNumber::Lease(sequence.cast_signed()))
+        } else {
+            (NodeKind::Directory, StagedNumber::Sequence(sequence))
+        };
+        edit.node_mut(ino, kind).number = Some(number);
         Ok(())
     }
 

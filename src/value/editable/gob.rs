@@ -371,7 +371,7 @@ impl<'g> Encoder<'g> {
                         self.put(out, item, site, at, counterpart(index))
                     })?;
                 }
-                Some(&Type::Map { key, item }) => self.put_map(out, id, [item, key], at, stored)?,
+                Some(&Type::Map { key, item }) => self.put_map(out, id, key, item, at, stored)?,
                 Some(Type::Opaque { name, .. }) => {
                     put_bytes(out, &self.opaque(id, name, at, stored)?)
                 }
@@ -421,23 +421,24 @@ impl<'g> Encoder<'g> {
         Ok(())
     }
 
-    /// Appends a map, which is an object or an array of entries. `types` are those of the items and
-    /// of the keys, in the order of their sites.
+    /// Appends a map, which is an object or an array of entries.
     fn put_map(
         &self,
         out: &mut Vec<u8>,
         owner: TypeId,
-        types: [TypeId; 2],
+        key_type: TypeId,
+        value_type: TypeId,
         at: Edited<'_>,
         stored: Option<Counterpart<'_>>,
     ) -> Result<()> {
         let members_of_object = at
             .node
             .members()
-            .filter(|members| matches!(types[1], INT | UINT | STRING) || members.is_empty());
+            .filter(|members| matches!(key_type, INT | UINT | STRING) || members.is_empty());
         put_unsigned(out, members_of_object.map_or(at.node.items_at(&[]).len(), <[_]>::len) as u64);
         let mut keys = HashSet::new();
-        let stored = stored.filter(|_| types.into_iter().any(needs_counterpart));
+        let stored =
+            stored.filter(|_| needs_counterpart(key_type) || needs_counterpart(value_type));
         let matches = match (stored, members_of_object) {
             (None, _) => Vec::new(),
             (_, Some(members)) => match_object(stored, members),
@@ -446,11 +447,11 @@ impl<'g> Encoder<'g> {
         let mut put_entry = |index: usize, key: Edited<'_>, value: Edited<'_>| {
             let counterpart = |is_key| stored?.entry((*matches.get(index)?)?, is_key);
             let start = out.len();
-            self.put(out, types[1], Site { owner, index: 1 }, key, counterpart(true))?;
+            self.put(out, key_type, Site { owner, index: 1 }, key, counterpart(true))?;
             if !keys.insert(out[start..].to_vec()) {
                 return Err(key.refuse(Reason::Form("the map has this key twice")));
             }
-            self.put(out, types[0], Site { owner, index: 0 }, value, counterpart(false))
+            self.put(out, value_type, Site { owner, index: 0 }, value, counterpart(false))
         };
         match (members_of_object, &at.node.value) {
             (Some(members), _) => members.iter().enumerate().try_for_each(|(index, member)| {
@@ -462,7 +463,7 @@ impl<'g> Encoder<'g> {
                 let paths = ["key", "value"].map(|name| FieldPath::Field(at.path, name));
                 put_entry(index, at.at(key, &paths[0]), at.at(value, &paths[1]))
             }),
-            (None, _) if matches!(types[1], INT | UINT | STRING) => Err(at.expected("an object")),
+            (None, _) if matches!(key_type, INT | UINT | STRING) => Err(at.expected("an object")),
             (None, _) => Err(at.expected(r#"[{"key": …, "value": …}]"#)),
         }
     }

@@ -111,6 +111,10 @@ impl FileCheck {
         u64::from(line.is_some_and(|line| line.severity == severity))
     }
 
+    fn is_corrupted_in_transit(&self) -> bool {
+        self.altered(Severity::Error) > 0
+    }
+
     /// Returns the finding about the file's alteration.
     pub fn alteration_line(&self) -> Option<Line> {
         let alteration = self.alteration?;
@@ -139,7 +143,7 @@ impl FileCheck {
             });
         }
         // If a TTY altered the file in transit, report only that.
-        if self.altered(Severity::Error) > 0 {
+        if self.is_corrupted_in_transit() {
             findings.truncate(1);
         }
         Message::outcome(self.first_line(path))
@@ -173,7 +177,7 @@ impl FileCheck {
             return format!("{shown}: {verdict} ({content})");
         }
         // The alteration of a file in transit can be undone.
-        let has_loss = !matches!(self.cure, Cure::Keep) && self.altered(Severity::Error) == 0;
+        let has_loss = !matches!(self.cure, Cure::Keep) && !self.is_corrupted_in_transit();
         let loss = if has_loss { "; keys may be lost" } else { "" };
         format!("{shown} is damaged: {verdict}{loss} ({content})")
     }

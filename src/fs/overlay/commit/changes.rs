@@ -123,7 +123,7 @@ fn moved_bucket_offsets(tree: Merged<'_>) -> HashSet<u64> {
 
 /// Returns the staged sequence number of a bucket, if it differs from the base's.
 pub(in crate::fs::overlay) fn new_sequence(tree: Merged<'_>, ino: Ino) -> Result<Option<u64>> {
-    let staged = tree.staged.node(ino).and_then(|node| node.sequence);
+    let staged = tree.staged.node(ino).and_then(|node| node.sequence());
     let base = tree.base.dir(ino)?.map(|dir| dir.bucket.sequence());
     Ok(staged.filter(|&sequence| sequence != base.unwrap_or(0)))
 }
@@ -132,7 +132,7 @@ pub(in crate::fs::overlay) fn new_sequence(tree: Merged<'_>, ino: Ino) -> Result
 fn find_changed_dirs(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<HashSet<Ino>> {
     let mut changed_dirs = HashSet::new();
     let dirs_with_sequence =
-        tree.staged.nodes().filter(|(_, node)| node.sequence.is_some()).map(|(ino, _)| ino);
+        tree.staged.nodes().filter(|(_, node)| node.sequence().is_some()).map(|(ino, _)| ino);
     let dirs = tree.staged.dirs().chain(dirs_with_sequence);
     for dir in dirs.filter(|dir| !dir.is_in_key_tree()) {
         let mut at = dir;

@@ -93,7 +93,7 @@ pub(super) fn check_change(
 
 /// Returns true if the user has set the sequence of the bucket `ino`.
 fn is_sequence_set(tree: Merged<'_>, ino: Ino) -> bool {
-    tree.staged.node(ino).is_some_and(|node| node.sequence.is_some())
+    tree.staged.node(ino).is_some_and(|node| node.sequence().is_some())
 }
 
 fn is_empty(tree: Merged<'_>, ino: Ino) -> bool {

@@ -6,7 +6,7 @@ use crate::bolt::Result;
 use crate::fs::overlay::ino::Ino;
 use crate::fs::overlay::merged::Merged;
 use crate::fs::overlay::naming::Naming;
-use crate::fs::overlay::staged::{Entry, NodeKind};
+use crate::fs::overlay::staged::{Entry, NodeKind, StagedNumber};
 use crate::fs::program::names::{self, Beside};
 use crate::fs::program::step::{self, Level};
 
@@ -40,11 +40,11 @@ impl Merged<'_> {
 
     /// Returns the lease ID of the file `ino` in a key tree; 0 for none.
     pub fn lease(&self, ino: Ino) -> i64 {
-        let staged = self.staged.node(ino).and_then(|node| node.sequence);
+        let staged = self.staged.node(ino).and_then(|node| node.number);
         match (staged, ino.element()) {
-            (Some(lease), _) => lease.cast_signed(),
-            (None, Some(_)) => self.base.lease(ino),
-            (None, None) => 0,
+            (Some(StagedNumber::Lease(lease)), _) => lease,
+            (_, Some(_)) => self.base.lease(ino),
+            (_, None) => 0,
         }
     }
 

@@ -17,7 +17,7 @@ use rustix::io::Errno;
 use super::journal_file::{ActiveJournal, JournalFile};
 use crate::bolt::{self, Meta, Snapshot};
 use crate::fs::journal::{self, Journal, Need, Op, Origin};
-use crate::fs::overlay::{Base, Entry, LastCommit, NodeKind, Staged, stored_file};
+use crate::fs::overlay::{Base, Entry, LastCommit, NodeKind, Staged, StagedNumber, stored_file};
 use crate::fs::program::tree::Appended;
 use crate::fs::vfs::{Error, Invalidations, JournalStorage, Result, Resumed, Vfs};
 use crate::host::text::quote::Quotable;
@@ -367,7 +367,7 @@ impl Vfs {
                 && lease != tree.lease(ino)
             {
                 let node = Arc::make_mut(&mut aligned).node_mut(ino, NodeKind::File);
-                node.sequence = Some(lease.cast_unsigned());
+                node.number = Some(StagedNumber::Lease(lease));
             }
         }
         if !Arc::ptr_eq(&aligned, staged) {
