@@ -1,8 +1,9 @@
-//! A program that uses the library as it was first released: every public item, every field, every
-//! variant. It must compile with each later version, and get the same results.
+//! A program that uses the library as it was released up to 0.5.0: every public item, every field,
+//! every variant. It must compile with each later version, and get the same results.
 
 mod errors;
 mod formats;
+mod inference;
 mod reading;
 mod salvaging;
 mod writing;

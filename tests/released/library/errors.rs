@@ -17,6 +17,7 @@ fn every_error_can_be_told_apart() {
     assert_eq!(error_kind(&OpenError::Empty.into()), "open");
     let error = CommitError::from(Error::Limit(Limit::FileSize));
     assert_eq!(commit_error_kind(&error), "limit");
+    assert!(!error.is_committed());
 }
 
 fn commit_error_kind(error: &CommitError) -> &'static str {

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 use std::fs;
 
-use boltfs::bolt::check::{self, check, is_quick, other_meta};
-use boltfs::bolt::compact::{compact, compact_some};
+use boltfs::bolt::check::{self, check, check_changed, check_changed_since, is_quick, other_meta};
+use boltfs::bolt::compact::{compact, compact_in_place, compact_some};
 use boltfs::bolt::repair::Plan;
 use boltfs::bolt::stats::{Large, Row, Stats, Totals, stats};
 use boltfs::bolt::wipe::{Unused, overwrite, renew};
@@ -115,6 +115,24 @@ fn a_database_is_repaired_and_wiped() {
     let done = renew(&file, &state, &report).unwrap();
     assert!(overwrite(&file, &state, &report, &done, &mut |_| ()).unwrap() > 0);
     assert_eq!(run_check(&open_snapshot(&path)).counts.keys, 3);
+}
+
+#[test]
+fn a_commit_is_checked_and_compacted_in_place() {
+    let (_directory, path) = create_database();
+    let file = open_writable(&path);
+    let base = open_snapshot(&path);
+    let report = run_check(&base);
+    let edits = Box::new(std::iter::once(Ok((Cow::Borrowed(&b"b"[..]), Edit::Delete))));
+    let changes = Changes { edits, moved: HashSet::new() };
+    let done = commit(&file, &base, None, changes, &CommitOptions::proven_by(&report)).unwrap();
+    let now = open_snapshot(&path);
+    let written = done.stats.pages_written;
+    let reachable: Result<PageSet, String> = check_changed(&now, &base, &report.reachable, written);
+    assert_eq!(reachable, Ok(run_check(&now).reachable));
+    assert_eq!(reachable, check_changed_since(&now, &base, &report, written));
+    let meta: Meta = compact_in_place(&file, &now, 100, &mut || ()).unwrap();
+    assert!(meta.hwm < now.meta().hwm);
 }
 
 #[test]
