@@ -6,18 +6,14 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let [path, member] = &args[..] else {
         return Err("usage: delete_member COPY ID".into());
     };
-    let found = Db::open(path)?.update(|tx| {
-        let Some(mut members) = tx.bucket(b"members")? else {
-            return Ok(false);
-        };
-        let found = members.value(member.as_bytes())?.is_some();
-        members.delete(member.as_bytes())?;
-        Ok(found)
-    })?;
-    if found {
-        println!("deleted");
-    } else {
-        println!("there is no such member");
+    let mut db = Db::open(path)?;
+    let tx = db.begin_write()?;
+    let members = tx.open_bucket("members")?;
+    if members.get(member)?.is_none() {
+        return Err("there is no such member".into());
     }
+    members.delete(member)?;
+    tx.commit()?;
+    println!("deleted");
     Ok(())
 }

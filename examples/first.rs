@@ -1,27 +1,21 @@
-//! Creates a database, stores three keys, and reads them back.
-use boltfs::bolt::{Db, Error};
+//! Creates a database, stores two keys, and reads them back.
+use boltfs::bolt::Db;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let path = std::env::temp_dir().join(format!("first-{}.db", std::process::id()));
     let mut db = Db::create(&path)?;
 
-    db.update(|root| {
-        let mut users = root.create_bucket(b"users")?;
-        users.put(b"alice", b"admin")?;
-        users.put(b"bob", b"editor")?;
-        users.put(b"carol", b"guest")
-    })?;
+    let tx = db.begin_write()?;
+    let users = tx.create_bucket("users")?;
+    users.put("alice", "admin")?;
+    users.put("bob", "editor")?;
+    tx.commit()?;
 
-    db.view(|root| {
-        let users = root.bucket(b"users")?;
-        let users = users.ok_or_else(|| Error::other("there is no bucket users"))?;
-        assert_eq!(users.value(b"alice")?, Some("admin".as_bytes()));
-        // Prints carol, then bob.
-        for user in users.range("b".as_bytes()..).rev() {
-            println!("{}", String::from_utf8_lossy(user?.key));
-        }
-        Ok(())
-    })?;
-
+    let users = db.begin_read()?.open_bucket("users")?;
+    assert_eq!(users.get("alice")?, Some("admin".as_bytes()));
+    for item in users.iter() {
+        let (name, _role) = item?;
+        println!("{}", str::from_utf8(name)?);
+    }
     Ok(std::fs::remove_file(path)?)
 }

@@ -6,13 +6,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let [path, bucket, key] = &args[..] else {
         return Err("usage: read_key DB BUCKET KEY".into());
     };
-    Db::open_read_only(path)?.view(|root| {
-        let value = match root.bucket(bucket.as_bytes())? {
-            Some(bucket) => bucket.value(key.as_bytes())?,
-            None => None,
-        };
-        println!("{:?}", value.map(String::from_utf8_lossy));
-        Ok(())
-    })?;
+    let db = Db::open_read_only(path)?;
+    let value = db.begin_read()?.open_bucket(bucket)?.get(key)?;
+    println!("{:?}", value.map(String::from_utf8_lossy));
     Ok(())
 }

@@ -7,6 +7,19 @@
 #![doc = include_str!("../examples/first.rs")]
 //! ```
 //!
+//! # Where to start
+//!
+//! | task | method | result |
+//! | --- | --- | --- |
+//! | open a file | [`Db::open`], [`Db::open_read_only`], [`Db::create`] | [`Db`] |
+//! | read | [`Db::begin_read`] | [`ReadTransaction`], [`ReadBucket`] |
+//! | write | [`Db::begin_write`] | [`WriteTransaction`], [`WriteBucket`] |
+//! | find corruption | [`Db::check`] | [`check::Report`] |
+//!
+//! Keys, values and the names of buckets are bytes; pass a string, an array, a slice or a vector.
+//! A program needs only one error type, [`Error`]. [`Db::view`] and [`Db::update`] run a short
+//! transaction as a closure, with a [`Bucket`] or a [`BucketMut`].
+//!
 //! # Guarantees
 //!
 //! - No file makes this library panic, loop forever, or read out of bounds. Corruption is reported
@@ -14,25 +27,33 @@
 //! - Transactions are atomic and durable. bbolt can read everything that this library writes.
 //! - bbolt's file lock is held while a [`Db`] is open, which excludes every program that respects
 //!   the lock.
-//! - If another program truncates the file during a read, the read returns an error, never zeros.
-//!   The process survives the SIGBUS only if [`survive_lost_bytes`] was called.
+//! - If another program truncates the file during a transaction, [`ReadTransaction::finish`],
+//!   [`WriteTransaction::commit`], [`Db::view`] and [`Db::update`] return an error. The process
+//!   survives the SIGBUS only if [`survive_lost_bytes`] was called.
 //!
-//! # Components
+//! # The lower-level API
 //!
-//! [`Db`] is enough for most programs. Its components can also be used directly. A [`Snapshot`] is
-//! a committed state, read from a [`Map`]. [`commit`] applies a stream of [`Changes`] and writes
-//! the next state to a [`Disk`]. [`check`](mod@check) finds corruption, [`repair`] fixes the
-//! freelist, meta pages and B+tree shape, [`salvage`] recovers data from a corrupted file, and
-//! [`stats`] reports disk usage. `docs/format.md` in the repository describes the file format.
+//! These pages leave out the components from which `boltfs` builds its commands: `Snapshot`,
+//! `commit`, and modules such as `repair`, `salvage`, `compact` and `stats`. They are documented in
+//! the source, and those of earlier releases remain public. `docs/format.md` in the repository
+//! describes the file format.
+
+#![warn(missing_debug_implementations)]
+
+mod example;
 
 // The file format.
 pub(crate) mod bucket;
-pub(crate) mod error;
+pub mod error;
 pub(crate) mod freelist;
+#[doc(hidden)]
 pub mod limits;
+#[doc(hidden)]
 pub mod meta;
+#[doc(hidden)]
 pub mod page;
 pub(crate) mod pageset;
+#[doc(hidden)]
 pub mod text;
 
 // Reading a committed state.
@@ -55,6 +76,7 @@ pub(crate) mod snapshot;
 // Writing, checking and maintenance.
 pub(crate) mod allocator;
 pub mod check;
+#[doc(hidden)]
 pub mod compact;
 pub(crate) mod create;
 pub(crate) mod db;
@@ -62,26 +84,44 @@ pub(crate) mod edit;
 pub(crate) mod free;
 #[cfg(feature = "cli")]
 pub(crate) mod lost_writes;
+#[doc(hidden)]
 pub mod repair;
+#[doc(hidden)]
 pub mod salvage;
+#[doc(hidden)]
 pub mod stats;
+#[doc(hidden)]
 pub mod wipe;
+#[doc(hidden)]
 pub mod writer;
 
-pub use bucket::BucketRef;
-pub use create::empty_database;
-pub use cursor::Cursor;
-pub use db::{BucketMut, Db};
-pub use edit::{BucketEdit, Changes, Edit, Edits, Source};
-pub use error::{Damage, EditError, Error, Limit, OpenError, Result};
-pub use file::{DbFile, Disk};
-pub use free::FreePages;
-#[doc(hidden)]
-pub use layered::Layered;
-pub use map::{Map, survive_lost_bytes};
-pub use meta::{Meta, Metas};
+pub use db::{
+    BucketMut, Db, KeyBounds, ReadBucket, ReadTransaction, WriteBucket, WriteTransaction,
+};
+#[doc(inline)]
+pub use error::{Error, Result};
+pub use map::survive_lost_bytes;
+#[doc(inline)]
 pub use page::Element;
-pub use pageset::PageSet;
-pub use range::Range;
-pub use snapshot::{Bucket, OpenOptions, Snapshot};
-pub use writer::{CommitError, CommitOptions, Committed, commit};
+pub use snapshot::Bucket;
+#[doc(inline)]
+pub use writer::CommitError;
+
+// The lower-level API, and the details of errors, whose pages are in `error`.
+#[doc(hidden)]
+pub use self::{
+    bucket::BucketRef,
+    create::empty_database,
+    cursor::Cursor,
+    edit::{BucketEdit, Changes, Edit, Edits, Source},
+    error::{Damage, EditError, Limit, OpenError},
+    file::{DbFile, Disk},
+    free::FreePages,
+    layered::Layered,
+    map::Map,
+    meta::{Meta, Metas},
+    pageset::PageSet,
+    range::Range,
+    snapshot::{OpenOptions, Snapshot},
+    writer::{CommitOptions, Committed, commit},
+};

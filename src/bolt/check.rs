@@ -1,4 +1,4 @@
-//! The consistency check. Finds all corruption that `bbolt check` finds, and more.
+//! The consistency check, [`Db::check`](super::Db::check), and its [`Report`].
 //!
 //! A check reads every page reachable from a meta page once, and classifies each page of the file
 //! as used, freelist, free or leaked. It trusts nothing and terminates on any file. It needs a few
@@ -8,7 +8,7 @@
 //! on a single thread. That walk tracks its path, so the report is deterministic and names the
 //! bucket of each finding.
 //!
-//! Invariant: [`Report::free`] is set only if the walk has reached every page that the state uses.
+//! Invariant: `Report::free` is set only if the walk has reached every page that the state uses.
 //! Any finding that could hide a page in use withholds it ([`Kind::hides_pages`]). The set is the
 //! complement of the reached pages, and takes no ID from the stored freelist, so a wrong freelist
 //! cannot make a writer overwrite data. Threads claim pages in one atomic set: a page with two
@@ -31,6 +31,7 @@ use super::meta::{MetaError, NO_FREELIST, other_slot};
 use super::page::FIRST_DATA_PAGE;
 use super::pageset::PageSet;
 use super::snapshot::Snapshot;
+#[doc(hidden)]
 pub use changed::{check_changed, check_changed_since};
 use preflight::{StoredFreelist, WalkContext};
 pub use report::{
@@ -49,6 +50,7 @@ const TASKS_PER_THREAD: usize = 32;
 
 /// Options for [`check`].
 #[derive(Debug, Clone, Copy, Default)]
+#[doc(hidden)]
 pub struct Options {
     /// Number of threads for the parallel walk. 0 chooses automatically, at most one per CPU.
     pub threads: usize,
@@ -61,6 +63,7 @@ pub struct Options {
 
 /// The progress of a check.
 #[derive(Debug, Clone, Copy)]
+#[doc(hidden)]
 pub struct Progress {
     /// Number of runs checked so far.
     pub done: u64,
@@ -76,14 +79,18 @@ pub struct Report {
     /// Page, bucket and key counts.
     pub counts: Counts,
     /// The reachable pages, including overflow pages and excluding the freelist's own pages.
+    #[doc(hidden)]
     pub reachable: PageSet,
     /// The pages proven to be free: unreachable, and not holding the freelist itself. `None` if
     /// corruption makes it uncertain which pages are in use.
+    #[doc(hidden)]
     pub free: Option<FreePages>,
     /// Pages past the high-water mark that a corrupted page refers to or claims as overflow. A
     /// writer must avoid them, or the dangling reference would point to new content.
+    #[doc(hidden)]
     pub dangling: PageSet,
     /// True if the walk followed every reference and reached no readable page twice.
+    #[doc(hidden)]
     pub unshared: bool,
     /// True if the stored freelist is correct, or none is stored. Leaked pages do not count.
     pub freelist_ok: bool,
@@ -155,12 +162,14 @@ impl OtherMeta {
 }
 
 /// Returns true if checking `snapshot` is expected to be unnoticeably fast (about 0.1 s).
+#[doc(hidden)]
 pub fn is_quick(snapshot: &Snapshot) -> bool {
     const MAX_QUICK_BYTES: u64 = 128 << 20;
     snapshot.meta().bytes_in_use().is_some_and(|bytes| bytes <= MAX_QUICK_BYTES)
 }
 
 /// Checks the state of `snapshot`, which may have been opened with `allow_truncated`.
+#[doc(hidden)]
 pub fn check(snapshot: &Snapshot, options: Options, progress: &mut dyn FnMut(Progress)) -> Report {
     // If the check is repeated, unreadable bytes are already known to be lost.
     snapshot.map().steady(|| check_once(snapshot, options, progress))
@@ -230,6 +239,7 @@ fn cpu_count() -> usize {
 }
 
 /// Walks the state of the meta that `snapshot` does not use.
+#[doc(hidden)]
 pub fn other_meta(snapshot: &Snapshot, progress: &mut dyn FnMut(Progress)) -> OtherMeta {
     let slot = other_slot(snapshot.slot());
     let mut walk = || -> Result<OtherState> {

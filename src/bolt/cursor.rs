@@ -12,8 +12,10 @@
 //! out of range for one of them.
 
 use std::collections::HashSet;
+use std::fmt;
 
 use super::error::{Damage, Error, Result};
+use super::example::example;
 use super::page::{Element, Page};
 use super::snapshot::{Bucket, MAX_LEVELS};
 
@@ -47,17 +49,30 @@ pub struct Cursor<'a> {
 }
 
 impl<'a> Bucket<'a> {
-    /// Iterates over all elements in key order.
+    /// Iterates over all elements in key order. Each item is a `Result<Element>`: an error where a
+    /// page is corrupted. Iteration continues after it.
+    ///
+    #[doc = example!(view)]
+    /// for element in users.iter() {
+    ///     println!("{}", element?.key.escape_ascii());
+    /// }
+    #[doc = example!(end_closure)]
     pub fn iter(&self) -> Cursor<'a> {
         Cursor::first(*self)
     }
 
     /// Iterates from the first element whose key is not less than `key`.
+    ///
+    #[doc = example!(view)]
+    /// let first = users.iter_from(b"b").next().unwrap()?;
+    /// assert_eq!(first.key, b"bob");
+    #[doc = example!(end_closure)]
     pub fn iter_from(&self, key: &[u8]) -> Cursor<'a> {
         Cursor::seek(*self, key)
     }
 
     /// Iterates from the element after `element`, which a cursor over this bucket has returned.
+    #[doc(hidden)]
     pub fn iter_after(&self, element: &Element<'a>) -> Cursor<'a> {
         Cursor::after(*self, element)
     }
@@ -293,5 +308,11 @@ impl<'a> Iterator for Cursor<'a> {
             return Some(Ok(element));
         }
         self.next_unique()
+    }
+}
+
+impl fmt::Debug for Cursor<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Cursor").field("bucket", &self.bucket).finish_non_exhaustive()
     }
 }

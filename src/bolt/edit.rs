@@ -4,6 +4,7 @@ use super::error::Result;
 use super::page::Element;
 use std::borrow::Cow;
 use std::collections::HashSet;
+use std::fmt;
 
 /// The edits of one bucket, with strictly ascending keys. The commit consumes them lazily, so their
 /// values need not be copied in advance.
@@ -46,4 +47,39 @@ pub struct Changes<'a> {
     /// The [offsets](Element::offset) of the bucket elements that [`Source::Moved`] refers to.
     /// Removing them from their old location does not free their pages.
     pub moved: HashSet<u64>,
+}
+
+impl fmt::Debug for Edit<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Edit::Delete => f.write_str("Delete"),
+            Edit::Put(value) => write!(f, "Put({} bytes)", value.len()),
+            Edit::Bucket(edit) => f.debug_tuple("Bucket").field(edit).finish(),
+        }
+    }
+}
+
+impl fmt::Debug for Source<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Source::Existing => f.write_str("Existing"),
+            Source::New => f.write_str("New"),
+            Source::Moved(element) => write!(f, "Moved(from offset {})", element.offset),
+        }
+    }
+}
+
+impl fmt::Debug for BucketEdit<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("BucketEdit")
+            .field("source", &self.source)
+            .field("sequence", &self.sequence)
+            .finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for Changes<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Changes").field("moved", &self.moved).finish_non_exhaustive()
+    }
 }

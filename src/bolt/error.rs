@@ -1,4 +1,4 @@
-//! The library's error types. Errors about corruption name the affected page or meta page.
+//! The details of an [`Error`]. Errors about corruption name the affected page or meta page.
 
 use std::{fmt, io};
 
@@ -24,7 +24,8 @@ pub enum Error {
         /// The kind of corruption.
         damage: Damage,
     },
-    /// An edit exceeds a limit of the format, or conflicts with the existing content.
+    /// An edit exceeds a limit of the format or conflicts with the existing content, or a bucket
+    /// that must exist is missing.
     Edit {
         /// The key, or the name of the bucket.
         key: Vec<u8>,
@@ -44,7 +45,8 @@ pub enum Error {
     /// The edits of a transaction contradict each other or their base snapshot. This is a bug in
     /// the caller.
     Contradiction(String),
-    /// An error that the caller returned to abort a transaction.
+    /// An error that the caller returned to abort a transaction, or the outcome of a failed commit
+    /// ([`Error::as_commit_error`]).
     Other(Box<dyn std::error::Error + Send + Sync>),
 }
 
@@ -53,7 +55,7 @@ pub enum Error {
 pub enum EditError {
     /// The key or bucket name is empty.
     EmptyKey,
-    /// The key is longer than [`MAX_KEY`](super::limits::MAX_KEY).
+    /// The key is longer than 32,768 bytes.
     KeyTooLong {
         /// The key's length in bytes.
         len: usize,
@@ -387,17 +389,20 @@ impl Error {
     }
 
     /// Creates the error for a refused edit of `key`.
+    #[doc(hidden)]
     pub fn edit(key: &[u8], why: EditError) -> Self {
         Error::Edit { key: key.to_vec(), why }
     }
 
     /// Creates the error for a file that was truncated or became unreadable while in use.
+    #[doc(hidden)]
     pub fn lost() -> Self {
         let why = "it was cut short by another program, or its disk fails";
         Error::io("rely on what the file holds", io::Error::other(why))
     }
 
     /// Creates the error for corruption on page `pgid`.
+    #[doc(hidden)]
     pub fn page(pgid: u64, damage: Damage) -> Self {
         Error::Page { pgid, damage }
     }

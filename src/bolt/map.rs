@@ -24,7 +24,7 @@ use std::ops::{Deref, Range};
 use std::os::fd::{AsRawFd, BorrowedFd};
 use std::sync::atomic::{AtomicI32, AtomicUsize, Ordering, fence};
 use std::sync::{Arc, Once, OnceLock};
-use std::{io, ptr};
+use std::{fmt, io, ptr};
 
 #[cfg(not(target_vendor = "apple"))]
 use libc::__errno_location as errno_location;
@@ -190,6 +190,12 @@ impl From<Vec<u8>> for Map {
     }
 }
 
+impl fmt::Debug for Map {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Map").field("len", &self.len()).finish_non_exhaustive()
+    }
+}
+
 impl Deref for Map {
     type Target = [u8];
 
@@ -296,9 +302,11 @@ impl Drop for Mapped {
 /// The previous SIGBUS action.
 static PREVIOUS_ACTION: OnceLock<libc::sigaction> = OnceLock::new();
 
-/// Installs a SIGBUS handler that keeps the process alive when a mapped file loses bytes. A fault
-/// in a [`Map`] replaces the lost bytes with zeros, and the reader gets an error. Any other SIGBUS
-/// goes to the previous handler if that was installed with `SA_SIGINFO`, or else ends the process.
+/// Installs a SIGBUS handler that keeps the process alive when a mapped file loses bytes.
+///
+/// A fault in a file that this library has mapped replaces the lost bytes with zeros, and the
+/// reader gets an error. Any other SIGBUS goes to the previous handler if that was installed with
+/// `SA_SIGINFO`, or else ends the process.
 ///
 /// The library never installs the handler by itself. Without this call, the process is killed if
 /// the file is truncated or its disk fails during a read, as with any mapped file.

@@ -104,7 +104,7 @@ impl Header {
     }
 }
 
-/// One entry of a leaf page: a key with its value, or a bucket.
+/// One entry of a [`Bucket`](super::Bucket): a key with its value, or a sub-bucket.
 #[derive(Debug, Clone, Copy)]
 pub struct Element<'a> {
     /// Flags as stored. bbolt uses only bit 0 and ignores the others.

@@ -1,9 +1,10 @@
 //! Iteration over a range of keys, in both directions.
 
-use std::cmp::Ordering;
+use std::fmt;
 use std::ops::{Bound, RangeBounds};
 
 use super::error::{Damage, Error, Result};
+use super::example::example;
 use super::page::{Element, Page};
 use super::snapshot::{Bucket, MAX_LEVELS};
 
@@ -15,13 +16,10 @@ impl<'a> Bucket<'a> {
     /// An item is an error where a page is corrupted or a key is out of order. Iteration continues
     /// after it.
     ///
-    /// ```
-    /// # fn newest(log: boltfs::bolt::Bucket<'_>) -> boltfs::bolt::Result<()> {
-    /// for element in log.range("2024-01".as_bytes().."2024-02".as_bytes()).rev() {
-    ///     println!("{:?}", element?.key);
-    /// }
-    /// # Ok(()) }
-    /// ```
+    #[doc = example!(view)]
+    /// let last = users.range("a".as_bytes().."c".as_bytes()).next_back().unwrap()?;
+    /// assert_eq!(last.key, b"bob");
+    #[doc = example!(end_closure)]
     pub fn range<'k>(&self, keys: impl RangeBounds<&'k [u8]>) -> Range<'a> {
         let end = |direction, bound: Bound<&&[u8]>| End {
             bucket: *self,
@@ -44,6 +42,22 @@ pub struct Range<'a> {
     back: End<'a>,
 }
 
+impl<'a> Range<'a> {
+    /// Returns the next element from the end that moves in `direction`.
+    pub(super) fn step(&mut self, direction: Direction) -> Option<Result<Element<'a>>> {
+        match direction {
+            Direction::Ascending => self.next(),
+            Direction::Descending => self.next_back(),
+        }
+    }
+}
+
+impl fmt::Debug for Range<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Range").field("bucket", &self.front.bucket).finish_non_exhaustive()
+    }
+}
+
 impl<'a> Iterator for Range<'a> {
     type Item = Result<Element<'a>>;
 
@@ -59,9 +73,19 @@ impl DoubleEndedIterator for Range<'_> {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Direction {
+pub(super) enum Direction {
     Ascending,
     Descending,
+}
+
+impl Direction {
+    /// Returns true if an iteration in this direction reaches `key` before `other`.
+    pub fn is_before(self, key: &[u8], other: &[u8]) -> bool {
+        match self {
+            Direction::Ascending => key < other,
+            Direction::Descending => key > other,
+        }
+    }
 }
 
 /// One end of a [`Range`], which moves towards the other.
@@ -83,15 +107,11 @@ struct End<'a> {
 impl<'a> End<'a> {
     /// Returns true if `key` is within the bound, and beyond all keys that this end has returned.
     fn is_ahead(&self, key: &[u8]) -> bool {
-        let forward = match self.direction {
-            Direction::Ascending => Ordering::Greater,
-            Direction::Descending => Ordering::Less,
-        };
         match (self.last_key, &self.bound) {
-            (Some(last_key), _) => key.cmp(last_key) == forward,
+            (Some(last_key), _) => self.direction.is_before(last_key, key),
             (None, Bound::Unbounded) => true,
-            (None, Bound::Included(bound)) => key.cmp(bound) != forward.reverse(),
-            (None, Bound::Excluded(bound)) => key.cmp(bound) == forward,
+            (None, Bound::Included(bound)) => !self.direction.is_before(key, bound),
+            (None, Bound::Excluded(bound)) => self.direction.is_before(bound, key),
         }
     }
 

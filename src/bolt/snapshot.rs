@@ -4,8 +4,11 @@
 //! lies below the high-water mark and inside the file), and each element when it is read. An error
 //! affects only the subtree in which it was found.
 
+use std::fmt;
+
 use super::bucket::{BucketRef, inline_page};
 use super::error::{Damage, Error, OpenError, Result};
+use super::example::example;
 use super::freelist;
 use super::map::Map;
 use super::meta::{Meta, MetaError, Metas, NO_FREELIST, other_slot};
@@ -317,7 +320,18 @@ impl Snapshot {
     }
 }
 
-/// One bucket of a snapshot.
+impl fmt::Debug for Snapshot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Snapshot")
+            .field("slot", &self.slot)
+            .field("meta", &self.meta)
+            .finish_non_exhaustive()
+    }
+}
+
+/// A bucket in the closure of [`Db::view`](super::Db::view).
+///
+/// Its methods take bytes. Those of a [`ReadBucket`](super::ReadBucket) also take strings.
 #[derive(Clone, Copy)]
 pub struct Bucket<'a> {
     snapshot: &'a Snapshot,
@@ -326,16 +340,22 @@ pub struct Bucket<'a> {
 
 impl<'a> Bucket<'a> {
     /// Returns the location of the bucket's content.
+    #[doc(hidden)]
     pub fn at(&self) -> BucketRef {
         self.at
     }
 
     /// Returns the snapshot that the bucket belongs to.
+    #[doc(hidden)]
     pub fn snapshot(&self) -> &'a Snapshot {
         self.snapshot
     }
 
     /// Returns the bucket's sequence number.
+    ///
+    #[doc = example!(view)]
+    /// assert_eq!(users.sequence(), 0);
+    #[doc = example!(end_closure)]
     pub fn sequence(&self) -> u64 {
         self.at.sequence
     }
@@ -344,6 +364,7 @@ impl<'a> Bucket<'a> {
     ///
     /// # Errors
     /// [`Error::Page`] if the page is corrupted.
+    #[doc(hidden)]
     pub fn root_page(&self) -> Result<Page<'a>> {
         if self.at.root != 0 {
             return self.snapshot.page(self.at.root);
@@ -361,6 +382,10 @@ impl<'a> Bucket<'a> {
 
     /// Returns the value of a key, or `None` if the key is missing or is a bucket.
     ///
+    #[doc = example!(view)]
+    /// assert_eq!(users.value(b"alice")?, Some("admin".as_bytes()));
+    #[doc = example!(end_closure)]
+    ///
     /// # Errors
     /// [`Error::Page`] if a page on the path to the key is corrupted.
     pub fn value(&self, key: &[u8]) -> Result<Option<&'a [u8]>> {
@@ -369,6 +394,11 @@ impl<'a> Bucket<'a> {
     }
 
     /// Returns the sub-bucket with this name, if it exists.
+    ///
+    #[doc = example!(view)]
+    /// assert!(root.bucket(b"users")?.is_some());
+    /// assert!(root.bucket(b"orders")?.is_none());
+    #[doc = example!(end_closure)]
     ///
     /// # Errors
     /// [`Error::Page`] if a page on the path to the bucket, or its header, is corrupted.
@@ -381,6 +411,10 @@ impl<'a> Bucket<'a> {
     /// Returns `None` only if the keys on the way there are in order. If they are not, or one
     /// cannot be read, the whole leaf is searched.
     ///
+    #[doc = example!(view)]
+    /// assert!(teams.get(b"red")?.is_some_and(|element| element.is_bucket()));
+    #[doc = example!(end_closure)]
+    ///
     /// # Errors
     /// [`Error::Page`] if a page on the path to the key is corrupted.
     pub fn get(&self, key: &[u8]) -> Result<Option<Element<'a>>> {
@@ -392,6 +426,7 @@ impl<'a> Bucket<'a> {
     ///
     /// # Errors
     /// As [`get`](Self::get).
+    #[doc(hidden)]
     pub fn get_knowing(
         &self,
         key: &[u8],
@@ -424,6 +459,7 @@ impl<'a> Bucket<'a> {
     ///
     /// # Errors
     /// [`Error::Page`] for the first corrupted page on the path.
+    #[doc(hidden)]
     pub fn verify_path(&self, key: &[u8], mut known: impl FnMut(u64) -> bool) -> Result<()> {
         let mut page = self.root_page()?;
         for _ in 0..MAX_LEVELS {
@@ -440,9 +476,27 @@ impl<'a> Bucket<'a> {
 
     /// Opens the sub-bucket stored in `element`, an element of this bucket.
     ///
+    #[doc = example!(view)]
+    /// for element in teams.iter() {
+    ///     let element = element?;
+    ///     if element.is_bucket() {
+    ///         println!("{} members", teams.sub_bucket(&element)?.iter().count());
+    ///     }
+    /// }
+    #[doc = example!(end_closure)]
+    ///
     /// # Errors
     /// [`Damage::BucketValue`] if the value is too short.
     pub fn sub_bucket(&self, element: &Element<'_>) -> Result<Bucket<'a>> {
         Ok(self.snapshot.bucket(self.snapshot.bucket_ref(element)?))
+    }
+}
+
+impl fmt::Debug for Bucket<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Bucket")
+            .field("root_page", &self.at.root)
+            .field("sequence", &self.at.sequence)
+            .finish_non_exhaustive()
     }
 }

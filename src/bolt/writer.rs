@@ -4,7 +4,7 @@
 //! edits of each bucket with the affected pages (`merge`), and builds the new tree bottom-up from
 //! left to right, so that every page is written once (`build`, `level`). Unchanged pages are kept
 //! by reference. No page reachable from the committed state is overwritten, so a single write, that
-//! of the meta page, makes the new state visible ([`commit`]).
+//! of the meta page, makes the new state visible (`commit`).
 
 mod build;
 mod commit;
@@ -22,6 +22,7 @@ use std::{fmt, io};
 
 use super::check::Report;
 use super::error::Error;
+use super::example::example;
 use super::free::FreePages;
 use super::meta::Meta;
 use super::pageset::PageSet;
@@ -32,7 +33,7 @@ pub(super) use whole::write_from;
 #[doc(hidden)]
 pub use whole::{Shape, write_whole};
 
-/// Options for [`commit`].
+/// Options for `commit`.
 #[derive(Clone, Copy, Default)]
 pub struct CommitOptions<'o> {
     /// The pages of the base that a [check](super::check::check) has proved to be free. Only these
@@ -72,6 +73,17 @@ impl<'o> CommitOptions<'o> {
             renew_freelist: !report.freelist_ok && report.free.is_some(),
             before_meta: None,
         }
+    }
+}
+
+impl fmt::Debug for CommitOptions<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("CommitOptions")
+            .field("damaged", &self.damaged)
+            .field("unshared", &self.unshared)
+            .field("abandon_freelist", &self.abandon_freelist)
+            .field("renew_freelist", &self.renew_freelist)
+            .finish_non_exhaustive()
     }
 }
 
@@ -139,7 +151,7 @@ impl Committed {
     }
 }
 
-/// The reason why a transaction is not, or may not be, durable.
+/// The reason why a transaction is not, or may not be, durable. `?` converts it to an [`Error`].
 #[derive(Debug)]
 pub enum CommitError {
     /// Nothing was committed. The previous state is current, and none of its pages was changed.
@@ -245,7 +257,47 @@ impl std::error::Error for CommitError {
 }
 
 impl From<Error> for CommitError {
+    /// Restores the error of a failed commit. Any other error means that nothing was committed.
     fn from(why: Error) -> Self {
-        CommitError::NotCommitted(why)
+        match why {
+            Error::Other(e) => match e.downcast() {
+                Ok(commit_error) => *commit_error,
+                Err(e) => CommitError::NotCommitted(Error::Other(e)),
+            },
+            why => CommitError::NotCommitted(why),
+        }
+    }
+}
+
+impl From<CommitError> for Error {
+    /// Returns the cause of [`CommitError::NotCommitted`]. The other outcomes are kept whole, for
+    /// [`Error::as_commit_error`].
+    fn from(e: CommitError) -> Self {
+        match e {
+            // A cause that is the outcome of another commit must not pass for that of this one.
+            CommitError::NotCommitted(why) if why.as_commit_error().is_none() => why,
+            e => Error::other(e),
+        }
+    }
+}
+
+impl Error {
+    /// Returns the details of a commit that found the file changed by another program, or whose
+    /// outcome is unknown. If the error of a commit has no such details, nothing was committed.
+    ///
+    #[doc = example!(write)]
+    /// # use boltfs::bolt::CommitError;
+    /// if let Err(e) = tx.commit() {
+    ///     match e.as_commit_error() {
+    ///         Some(CommitError::Unknown { .. }) => eprintln!("open the database again: {e}"),
+    ///         _ => eprintln!("nothing was committed: {e}"),
+    ///     }
+    /// }
+    #[doc = example!(end)]
+    pub fn as_commit_error(&self) -> Option<&CommitError> {
+        match self {
+            Error::Other(e) => e.downcast_ref(),
+            _ => None,
+        }
     }
 }

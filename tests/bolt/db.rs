@@ -1,5 +1,7 @@
 //! The library's `Db` and the real bbolt take turns writing to one file.
 
+mod handles;
+
 use std::fs::{self, File};
 use std::path::Path;
 
@@ -8,7 +10,7 @@ use rustix::process::{Resource, Rlimit, setrlimit};
 
 use crate::common::environment::new_command;
 use crate::common::process::run;
-use crate::common::rng::{Rng, seeded};
+use crate::common::rng::{Floor, Rng, assert_floor, seeded};
 use crate::common::tree::{Edit, Node, Tree};
 use crate::common::{Options, Oracle, TempDir};
 
@@ -51,6 +53,7 @@ fn with_bucket_at<T>(
 fn read_uncommitted(bucket: &mut BucketMut<'_, '_>) -> Tree {
     let mut tree = Tree { seq: bucket.sequence(), ..Tree::default() };
     let mut names = Vec::new();
+    assert!(bucket.range(..).map(Result::unwrap).eq(bucket.iter().map(Result::unwrap)));
     for item in bucket.iter() {
         let (key, value) = item.expect("nothing is damaged");
         match value {
@@ -82,9 +85,12 @@ fn read(bucket: Bucket<'_>) -> Result<Tree, Error> {
     Ok(tree)
 }
 
+fn random_name(rng: &mut Rng) -> Vec<u8> {
+    format!("n{:02}", rng.below(40)).into_bytes()
+}
+
 fn random_edit(rng: &mut Rng, model: &Tree) -> Edit {
     let paths: Vec<_> = model.bucket_paths().into_iter().filter(|p| !p.is_empty()).collect();
-    let random_name = |rng: &mut Rng| format!("n{:02}", rng.below(40)).into_bytes();
     if paths.is_empty() || rng.one_in(12) {
         let mut path =
             if paths.is_empty() || rng.one_in(3) { Vec::new() } else { rng.pick(&paths).clone() };
@@ -109,20 +115,37 @@ fn random_edit(rng: &mut Rng, model: &Tree) -> Edit {
     }
 }
 
-/// Returns the edits that create a bucket with one long value.
+/// Returns the edits that create a bucket of several pages, with one long value.
 fn first_edits() -> Vec<Edit> {
     let path = vec![b"first".to_vec()];
     let bucket = Edit::CreateBucket { path: path.clone() };
-    let key = b"k".to_vec();
-    let value = vec![7; 8192];
-    vec![bucket, Edit::Put { path, key, value }]
+    let put =
+        |key: String, len| Edit::Put { path: path.clone(), key: key.into(), value: vec![7; len] };
+    let short = (0..40).step_by(2).map(|n| put(format!("n{n:02}"), 300));
+    [bucket, put("k".into(), 8192)].into_iter().chain(short).collect()
+}
+
+/// Makes the same random edits with `Db::update` and in `model`.
+fn edit_in_closure(db: &mut Db, model: &mut Tree, rng: &mut Rng, rolls_back: bool) {
+    let result = db.update(|root| {
+        for _ in 0..rng.range(1, 60) {
+            let edit = random_edit(rng, model);
+            let ours = apply(root, &edit);
+            let expected = model.apply(&edit);
+            assert_eq!(ours.is_ok(), expected.is_ok(), "{edit:?}: {ours:?} {expected:?}");
+        }
+        model.assert_same(&read_uncommitted(root), "update");
+        if rolls_back { Err(Error::other("roll back")) } else { Ok(()) }
+    });
+    assert_eq!(result.is_err(), rolls_back, "{result:?}");
 }
 
 // Quick tier: needs bbolt.
 #[test]
 fn db_and_bbolt_edit_the_same_file_in_turn() {
     let oracle = Oracle::shared();
-    seeded(0xbf56_ff5f_ed3f, 12, |_, rng| {
+    let mut counts = handles::Counts::default();
+    seeded(0xbf56_ff5f_ed3f, 30, |_, rng| {
         let dir = TempDir::new("db");
         let path = dir.join("db");
         let options = Options {
@@ -143,25 +166,21 @@ fn db_and_bbolt_edit_the_same_file_in_turn() {
             for _ in 0..rng.range(1, 4) {
                 let rolls_back = rng.one_in(4);
                 let mut next = model.clone();
-                let result = db.update(|root| {
-                    for _ in 0..rng.range(1, 60) {
-                        let edit = random_edit(rng, &next);
-                        let ours = apply(root, &edit);
-                        let expected = next.apply(&edit);
-                        assert_eq!(
-                            ours.is_ok(),
-                            expected.is_ok(),
-                            "{edit:?}: {ours:?} {expected:?}"
-                        );
+                if rng.one_in(3) {
+                    edit_in_closure(&mut db, &mut next, rng, rolls_back);
+                } else {
+                    let tx = db.begin_write().unwrap();
+                    handles::edit(&tx, &mut next, rng, &mut counts);
+                    if !rolls_back {
+                        tx.commit().unwrap();
                     }
-                    next.assert_same(&read_uncommitted(root), "the write transaction");
-                    if rolls_back { Err(Error::other("roll back")) } else { Ok(()) }
-                });
-                assert_eq!(result.is_err(), rolls_back, "{result:?}");
+                }
                 if !rolls_back {
                     model = next;
                 }
-                model.assert_same(&db.view(read).unwrap(), "the read transaction");
+                let tx = db.begin_read().unwrap();
+                model.assert_same(&handles::read(tx.root()), "begin_read");
+                model.assert_same(&db.view(read).unwrap(), "view");
                 // The set of free pages is carried over from one transaction to the next.
                 let report = db.check();
                 assert!(report.is_sound(), "{:?}", report.findings);
@@ -169,6 +188,7 @@ fn db_and_bbolt_edit_the_same_file_in_turn() {
             drop(db);
             oracle.assert_sound(&path);
             model.assert_same(&oracle.dump(&path).unwrap(), "bbolt's dump");
+            handles::compare_ranges(oracle, &path, &model, rng);
             let mut edits = Vec::new();
             for _ in 0..rng.range(1, 40) {
                 let edit = random_edit(rng, &model);
@@ -179,6 +199,9 @@ fn db_and_bbolt_edit_the_same_file_in_turn() {
             oracle.edit(&path, &[edits], options).unwrap();
         }
     });
+    assert_floor("edits through a kept handle", counts.kept, Floor { quick: 100, full: 1000 });
+    assert_floor("uses of a deleted bucket", counts.deleted, Floor { quick: 20, full: 200 });
+    assert_floor("keys from open iterators", counts.steps, Floor { quick: 50, full: 500 });
 }
 
 #[test]
@@ -265,4 +288,6 @@ fn commit_without_address_space(path: &Path) {
     assert!(matches!(e, CommitError::Unknown { txid: 2, .. }));
     let e = db.update(|root| root.create_bucket(b"c").map(drop)).unwrap_err();
     assert!(matches!(e, CommitError::NotCommitted(_)) && !e.is_committed());
+    // The snapshot lacks the bucket `b`.
+    assert!(db.begin_read().is_err() && db.begin_write().is_err());
 }

@@ -1,6 +1,8 @@
 //! The library alone, as `cargo test --no-default-features` builds it.
 
 mod range;
+mod six_uses;
+mod transactions;
 
 use std::io::ErrorKind;
 

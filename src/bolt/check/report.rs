@@ -8,6 +8,7 @@ use crate::bolt::text::{escaped_head, is_mostly_text, is_text, push_escaped};
 
 /// A function that identifies data after the pages in use. Returns the kind of finding and the rest
 /// of a sentence about the file, or `None` if the data is not recognised.
+#[doc(hidden)]
 pub type DescribeTrailing = fn(&Snapshot) -> Option<(Kind, String)>;
 
 /// Maximum number of findings kept per severity. Further findings are only counted.
@@ -215,6 +216,7 @@ fn format_key(key: &[u8]) -> String {
 }
 
 /// Formats the first runs of `pages`: `3, 7 to 9, …`.
+#[doc(hidden)]
 pub fn show_pages(pages: &PageSet) -> String {
     const SHOWN: usize = 8;
     let mut runs = pages.runs();

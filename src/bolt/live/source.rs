@@ -34,6 +34,7 @@ pub trait Source {
 
 /// A database file, read through a map. With a system call for each page, a walk takes four times
 /// as long, and misses more commits. Only pages that were added later are read that way.
+#[derive(Debug)]
 pub struct LiveFile<'a> {
     file: &'a DbFile,
     map: Map,

@@ -44,6 +44,7 @@ pub enum Evidence {
 }
 
 /// A state other than the current one, and the cost of rolling back to it.
+#[derive(Debug)]
 pub struct Rollback {
     /// The state. A commit on it overwrites no page.
     pub state: Snapshot,

@@ -19,6 +19,7 @@ use crate::bolt::pageset::PageSet;
 use crate::bolt::writer::{Shape, write_whole};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::fmt;
 
 /// Number of rounds in which the remaining orphaned pages are assembled into subtrees. In the last
 /// round each page is its own subtree, so that no page is missed, whatever the links.
@@ -69,6 +70,15 @@ pub struct Salvage<'a> {
     pub lost_and_found: Vec<u8>,
     /// Total number of keys and buckets.
     pub elements: u64,
+}
+
+impl fmt::Debug for Salvage<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Salvage")
+            .field("root", &self.root)
+            .field("elements", &self.elements)
+            .finish_non_exhaustive()
+    }
 }
 
 impl<'a> Salvage<'a> {

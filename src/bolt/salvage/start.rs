@@ -109,6 +109,18 @@ pub struct Start {
     other: Option<Snapshot>,
 }
 
+impl fmt::Debug for Start {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Start")
+            .field("page_size", &self.page_size)
+            .field("root", &self.root)
+            .field("txid", &self.txid)
+            .field("slot", &self.slot)
+            .field("doubt", &self.doubt)
+            .finish_non_exhaustive()
+    }
+}
+
 /// An application's guarantees about an append-only bucket, such as etcd's MVCC bucket `key`.
 #[deprecated(note = "pass `None`; `boltfs salvage` recovers etcd's records with its own rules")]
 pub struct Log {
@@ -130,6 +142,21 @@ pub struct About<'a> {
     pub subject: &'a [u8],
     /// True for a tombstone, which compaction does not keep either.
     pub is_end: bool,
+}
+
+impl fmt::Debug for Log {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Log")
+            .field("has_only_grown", &self.has_only_grown)
+            .field("likely", &self.likely)
+            .finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for About<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("About").field("is_end", &self.is_end).finish_non_exhaustive()
+    }
 }
 
 impl Log {

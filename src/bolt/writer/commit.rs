@@ -72,14 +72,14 @@ pub fn commit<'a>(
     // 2. to 4. Build and write the pages, make them durable.
     let prepared = commit
         .prepare(changes, txid, old_len, allocator)
-        .map_err(CommitError::from)
+        .map_err(CommitError::NotCommitted)
         .and_then(|mut prepared| {
             if let Some(probe) = probe {
                 prepared.probes.push(probe);
             }
             commit.verify_not_truncated(&prepared.probes, prepared.len)?;
             if let Some(before_meta) = options.before_meta {
-                before_meta(&prepared.meta)?;
+                before_meta(&prepared.meta).map_err(CommitError::NotCommitted)?;
             }
             Ok(prepared)
         });

@@ -1,0 +1,105 @@
+//! The locked file of a `Db` with its current state, and the commit that leads to the next state.
+
+use std::collections::HashSet;
+use std::io;
+
+use super::staged::{BucketId, Staged};
+use crate::bolt::check::{Report, check};
+use crate::bolt::edit::Changes;
+use crate::bolt::error::{Error, Result};
+use crate::bolt::file::{DbFile, Disk};
+use crate::bolt::free::FreePages;
+use crate::bolt::map::Map;
+use crate::bolt::snapshot::{OpenOptions, Snapshot};
+use crate::bolt::writer::{CommitError, CommitOptions, Committed, commit};
+
+/// A locked database file and its current state.
+///
+/// Invariant: no transaction reads a page that a commit reuses. Transactions borrow the snapshot,
+/// and [`commit`](Self::commit) needs the only reference to the store.
+pub(super) struct Store {
+    file: DbFile,
+    snapshot: Snapshot,
+    proof: Option<Proof>,
+    /// True if the outcome of the last commit is unknown. No further transaction may follow.
+    must_reopen: bool,
+}
+
+/// The source of the proof of which pages are free in the current state.
+enum Proof {
+    /// A check of the current state.
+    Checked(Box<Report>),
+    /// The transaction that wrote the current state, which itself started from a proof.
+    Inherited(FreePages),
+}
+
+impl Store {
+    /// Opens the current state in `map`, the content of the locked `file`.
+    pub fn open(file: DbFile, map: Map) -> Result<Store> {
+        let snapshot = Snapshot::open(map, OpenOptions::default())?;
+        Ok(Store { file, snapshot, proof: None, must_reopen: false })
+    }
+
+    pub fn file(&self) -> &DbFile {
+        &self.file
+    }
+
+    pub fn snapshot(&self) -> &Snapshot {
+        &self.snapshot
+    }
+
+    pub fn check(&self) -> Report {
+        check(&self.snapshot, Default::default(), &mut |_| ())
+    }
+
+    /// Fails if the snapshot may be older than the file. `doing` is the verb phrase for the error.
+    pub fn verify_current(&self, doing: &str) -> Result<()> {
+        if self.must_reopen {
+            let why = io::Error::other("after the last transaction it has to be opened again");
+            return Err(Error::io(doing, why));
+        }
+        Ok(())
+    }
+
+    /// Commits `staged` durably, and switches to the new state.
+    pub fn commit(&mut self, staged: &Staged) -> Result<(), CommitError> {
+        if staged.is_unchanged() {
+            return Ok(());
+        }
+        let proof = self.proof.take().unwrap_or_else(|| Proof::Checked(Box::new(self.check())));
+        let outcome = self.write(staged, &proof);
+        self.must_reopen = matches!(outcome, Err(CommitError::Unknown { .. }));
+        match outcome {
+            Ok(committed) => {
+                let txid = committed.meta.txid;
+                self.switch_to(committed).map_err(|e| CommitError::from(e).after_commit(txid))
+            }
+            Err(e) => {
+                self.proof = Some(proof);
+                Err(e)
+            }
+        }
+    }
+
+    fn write(&self, staged: &Staged, proof: &Proof) -> Result<Committed, CommitError> {
+        let options = match proof {
+            Proof::Checked(report) => CommitOptions::proven_by(report),
+            Proof::Inherited(free) => {
+                CommitOptions { free: Some(free), ..CommitOptions::default() }
+            }
+        };
+        let changes = Changes { edits: staged.edits(BucketId::ROOT), moved: HashSet::new() };
+        commit(&self.file, &self.snapshot, None, changes, &options)
+    }
+
+    /// Switches to the newly committed state.
+    fn switch_to(&mut self, committed: Committed) -> Result<()> {
+        // If a step fails, the snapshot is outdated and no transaction may build on it.
+        self.must_reopen = true;
+        let map = self.file.map().map_err(|e| Error::io("map the file", e))?;
+        self.snapshot = Snapshot::open(map, OpenOptions::default())?;
+        self.must_reopen = false;
+        self.proof = committed.free.map(Proof::Inherited);
+        Ok(())
+    }
+}
