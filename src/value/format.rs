@@ -1,6 +1,6 @@
 //! Detects the format of a value, for `--decoded`, `--values`, `diff` and the warnings on an edit.
 //!
-//! A value does not carry its type, and can parse in several formats. [`READINGS`] ranks them.
+//! A value does not carry its type, and can parse in several formats. [`readings`] ranks them.
 
 use super::decoded::out::MAX_INPUT;
 use super::decoded::{msgpack, numbers, protobuf};
