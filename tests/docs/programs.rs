@@ -1,4 +1,4 @@
-//! Runs the transcript of docs/programs.md.
+//! Runs the transcripts of docs/programs.md.
 
 use super::transcript::transcripts;
 
@@ -6,13 +6,21 @@ transcripts! {
     page: "docs/programs.md",
     // scripts/test-programs runs these on the databases of the real programs.
     not_run: [
+        "boltfs bolt_state.db",
         "boltfs metadata.db -- sh",
         "boltfs rm -r meta.db",
         "boltfs --values all meta.db",
         "boltfs rm vault.db",
         "boltfs rm -r state.db",
         "boltfs cat --decoded raft.db",
+        "nomad operator raft state",
+        "cp -rT DATA_DIR",
+        "boltfs cat --decoded vault.db",
     ],
     #[test]
+    docker: "Docker",
+    #[test]
     vault: "Vault",
+    #[test]
+    raft_logs: "Raft logs",
 }
