@@ -528,7 +528,9 @@ impl<'g> Encoder<'g> {
             return Ok(stored);
         }
         if self.holds_times.get(&id).copied().unwrap_or(type_name == "Time") {
-            return time.ok_or_else(|| at.expected(TIME));
+            // The journals and exports of 0.5.0 have some times in hex.
+            let in_hex = || hex_bytes(at).ok().filter(|bytes| time::format_go(bytes).is_some());
+            return time.or_else(in_hex).ok_or_else(|| at.expected(TIME));
         }
         at.note_doubt(Some(
             "this type has its own encoding, which boltfs cannot verify (--force encodes it)",
