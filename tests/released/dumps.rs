@@ -4,11 +4,13 @@ use super::RELEASED;
 use crate::common::case::Case;
 
 #[test]
-fn a_dump_of_0_3_0_restores_the_database_that_was_dumped() {
-    let directory = format!("{RELEASED}/0.3.0/dumped");
-    let dumped = Case::copy_of(format!("{directory}/db").as_ref());
-    let loaded = Case::new();
-    loaded.sh_ok(&format!("rm db; boltfs load db '{directory}/dump.jsonl'"));
-    dumped.content().assert_same(&loaded.content(), "the loaded dump");
-    assert!(loaded.value("users", "alice").is_some());
+fn a_released_dump_restores_the_database_that_was_dumped() {
+    for version in ["0.3.0", "0.5.0"] {
+        let directory = format!("{RELEASED}/{version}/dumped");
+        let dumped = Case::copy_of(format!("{directory}/db").as_ref());
+        let loaded = Case::new();
+        loaded.sh_ok(&format!("rm db; boltfs load db '{directory}/dump.jsonl'"));
+        dumped.content().assert_same(&loaded.content(), &format!("the dump of {version}"));
+        assert!(loaded.value("users", "alice").is_some());
+    }
 }

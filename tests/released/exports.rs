@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::{RELEASED, assert_commits_the_edits_of_0_4_0};
+use super::{RELEASED, assert_commits_the_edits_of_0_4_0, assert_commits_the_edits_of_0_5_0};
 use crate::common::case::Case;
 use crate::common::steps::at_each_step;
 
@@ -90,5 +90,16 @@ fn an_export_of_0_4_0_keeps_gob_binary() {
     assert_commits_the_edits_of_0_4_0(
         &export_of("0.4.0"),
         r#"jq -e '.values == "json"' out/.boltfs/origin; boltfs apply out"#,
+    );
+}
+
+/// Format 4 records `--values all`. The files that were not edited must keep their values, also the
+/// one whose time is now shown in another form.
+// Proves T37, V22.
+#[test]
+fn an_export_of_0_5_0_encodes_its_json_again() {
+    assert_commits_the_edits_of_0_5_0(
+        &export_of("0.5.0"),
+        r#"jq -e '.format == 4 and .values == "all"' out/.boltfs/origin; boltfs apply out"#,
     );
 }

@@ -4,11 +4,10 @@
 
 use std::fs;
 
-use super::{RELEASED, assert_commits_the_edits_of_0_4_0};
+use super::{RELEASED, assert_commits_the_edits_of_0_4_0, assert_commits_the_edits_of_0_5_0};
 use crate::common::case::Case;
 
-/// Returns a database and its journal, as a killed mount of `version` left them. That mount had
-/// committed `b/committed`, and had then edited buckets and an etcd key.
+/// Returns a database and its journal, as a killed mount of `version` left them.
 fn killed_mount(version: &str) -> Case {
     let directory = format!("{RELEASED}/{version}/killed");
     let case = Case::with(|db| {
@@ -20,7 +19,8 @@ fn killed_mount(version: &str) -> Case {
     case
 }
 
-/// Recovers and commits the edits, and lets bbolt read the result.
+/// Recovers and commits the edits, and lets bbolt read the result. The mount of `version` had
+/// committed `b/committed`, and had then edited buckets and an etcd key.
 fn assert_recovers_all_edits(version: &str, option: &str) {
     let case = killed_mount(version);
     case.boltfs(&[option, "db", "mnt"]).expect_success();
@@ -83,5 +83,19 @@ fn a_partial_write_to_gob_of_0_4_0_is_never_replayed_onto_json() {
              boltfs umount mnt"
         );
         assert_commits_the_edits_of_0_4_0(&killed_mount("0.4.0"), &lines);
+    }
+}
+
+// Proves T37, V22.
+#[test]
+fn a_journal_of_0_5_0_encodes_its_json_again() {
+    for recover in ["--recover", "--recover-partial"] {
+        let lines = format!(
+            "not boltfs {recover} --values json db mnt 2>msgs
+             grep -e '--values all' msgs
+             boltfs {recover} --values all db mnt
+             boltfs umount mnt"
+        );
+        assert_commits_the_edits_of_0_5_0(&killed_mount("0.5.0"), &lines);
     }
 }

@@ -30,3 +30,8 @@ fn the_json_keys_of_0_3_0_are_printed() {
 fn the_json_keys_of_0_4_0_are_printed() {
     assert_keys_are_printed("0.4.0", include_str!("0.4.0/json-keys.txt"));
 }
+
+#[test]
+fn the_json_keys_of_0_5_0_are_printed() {
+    assert_keys_are_printed("0.5.0", include_str!("0.5.0/json-keys.txt"));
+}

@@ -9,6 +9,7 @@
 //! | 41eb179 | 0.2.0 | `0.2.0`: also JSON keys |
 //! | c657931 | 0.3.0 | `0.3.0`: also a dump, and format 3 of exports |
 //! | 63d6d7b | 0.4.0 | `0.4.0`: its journal and export have `--values json` and an edited gob value |
+//! | 341d64d | 0.5.0 | `0.5.0`: also a dump; its journal and export (format 4) have `--values all` |
 
 // Quick tier: needs bbolt.
 mod dumps;
@@ -46,4 +47,22 @@ fn assert_commits_the_edits_of_0_4_0(case: &Case, lines: &str) {
     let go = oracle::program().display();
     let job = case.sh_ok(&format!("boltfs cat db jobs/0x0000000000000002 | '{go}' gob-job"));
     assert!(job.text().contains(r#""Status":"queued""#), "{job}");
+}
+
+/// Runs `lines`, which must commit the edits of `0.5.0/edits.sh`. bbolt must find the same bytes as
+/// after the commit by 0.5.0 itself, except in the value whose `false` that release stored as nil.
+fn assert_commits_the_edits_of_0_5_0(case: &Case, lines: &str) {
+    let mut expected = Case::copy_of(format!("{RELEASED}/0.5.0/committed.db").as_ref()).content();
+    case.sh_ok(lines);
+    let found = case.content();
+
+    let limits = [b"limits".to_vec()];
+    let switch = found.value(&limits, b"switch").unwrap();
+    expected.bucket_mut(&limits).unwrap().nodes.insert(b"switch".to_vec(), value(switch));
+    expected.assert_same(&found, "after the commit");
+    let hex: Vec<_> = switch.iter().map(|byte| format!("{byte:02x}")).collect();
+    let request = serde_json::json!([{"type": "settings", "hex": hex.concat()}]);
+    let go = oracle::program().display();
+    let settings = case.sh_ok(&format!("echo '{request}' | '{go}' gob-convert"));
+    assert!(settings.text().contains(r#""On":false,"Limit":5,"#), "{settings}");
 }
