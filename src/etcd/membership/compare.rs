@@ -131,7 +131,7 @@ impl MemberComparison {
                     comparison.wals.push(divergence);
                 }
                 if let Some(mut divergence) = compare_records(members, pair) {
-                    if !comparison.is_split(pair) && share_request(members, pair) {
+                    if !comparison.is_split(pair) && share_request(members, pair, 0) {
                         divergence.has_own_writes = [false; 2];
                         divergence.inconsistent = only_damaged(members, pair);
                     }
@@ -139,6 +139,7 @@ impl MemberComparison {
                 }
             }
         }
+        comparison.extend_splits(members, &ranking);
         let choose = |side: Vec<usize>| {
             let candidates = comparison.ranking(members, &side);
             let exact = candidates.iter().find(|&&n| members[n].health != Health::Lossy);
@@ -154,6 +155,34 @@ impl MemberComparison {
         let mut ranking = rank(members, &self.positions);
         ranking.retain(|member| side.contains(member));
         ranking
+    }
+
+    /// Adds the splits that only a third member shows. Members that share a request have the same
+    /// raft log up to it, even if one has purged those entries, and so have the same splits there.
+    fn extend_splits(&mut self, members: &[MemberState<'_>], ranking: &[usize]) {
+        let place = |member: usize| ranking.iter().position(|&ranked| ranked == member);
+        // The loop also visits the splits that it adds, at most one for each pair.
+        let mut visited = 0;
+        while let Some(&split) = self.wals.get(visited) {
+            visited += 1;
+            for (at, &third) in (0..2).flat_map(|at| ranking.iter().map(move |n| (at, n))) {
+                let mut found = split;
+                found.members[at] = third;
+                if place(found.members[0]) > place(found.members[1]) {
+                    found.members.reverse();
+                    found.terms.reverse();
+                }
+                if split.is_split
+                    && !split.members.contains(&third)
+                    && self.wals.iter().all(|known| known.members != found.members)
+                    && share_request(members, [split.members[at], third], split.index)
+                {
+                    let has_written = |n: usize| members[n].may_have_written_from(split.index);
+                    found.has_own_writes = found.members.map(has_written);
+                    self.wals.push(found);
+                }
+            }
+        }
     }
 
     fn is_split(&self, pair: [usize; 2]) -> bool {
@@ -253,12 +282,12 @@ impl MemberComparison {
     }
 }
 
-/// Returns true if two members have committed the same request at the same index. Requests have
-/// unique IDs, so the two had one raft log then.
-fn share_request(members: &[MemberState<'_>], pair: [usize; 2]) -> bool {
+/// Returns true if two members have committed the same request at the same index, from the index
+/// `first` on. Requests have unique IDs, so the two had one raft log then.
+fn share_request(members: &[MemberState<'_>], pair: [usize; 2], first: u64) -> bool {
     let [one, other] = pair.map(|n| &members[n]);
     let committed = one.committed().min(other.committed());
-    one.entries_after(0)
+    one.entries_after(first.saturating_sub(1))
         .take_while(|entry| entry.index <= committed)
         .any(|entry| Write::of(entry).is_some() && other.entry(entry.index) == Some(entry))
 }

@@ -15,7 +15,7 @@ pub mod history;
 pub(crate) mod pages;
 pub(crate) mod requests;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use crate::bolt::{Map, Snapshot};
@@ -172,7 +172,7 @@ pub fn last_revision_on_pages(database: &crate::bolt::Map) -> i64 {
 // missing key is lost unless one of the two is found, or both can be gone.
 
 /// An etcd snapshot, or the state of another member.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub struct OtherState<'a> {
     /// The database.
     pub database: &'a Snapshot,
@@ -180,6 +180,8 @@ pub struct OtherState<'a> {
     pub is_true: bool,
     /// The WAL provably has every request since this state.
     pub is_continued: bool,
+    /// The keys that have the guessed outcome of a request.
+    pub guessed: HashSet<&'a [u8]>,
 }
 
 /// The end of a state that leaves out later writes, or that has records beyond the WAL.
@@ -223,13 +225,13 @@ impl<'a> Other<'a> {
     /// Returns this state without the keys that were written after `revision`.
     fn up_to(&self, revision: i64) -> Other<'a> {
         if self.live.revision <= revision {
-            return Other { state: self.state, live: self.live.clone() };
+            return Other { state: self.state.clone(), live: self.live.clone() };
         }
         // A later state has the same record of each key that was not written since. It lacks the
         // other keys of that time, so it is no longer a true state.
         let keys = self.live.keys.values().copied().filter(|kv| kv.mod_revision <= revision);
         Other {
-            state: OtherState { is_true: false, ..self.state },
+            state: OtherState { is_true: false, ..self.state.clone() },
             live: LiveKeys::new(keys, revision),
         }
     }
@@ -258,7 +260,7 @@ impl<'a> AuditEvidence<'a> {
         let requests = WalWrites::read(wal);
         let mut compacted = pages.compacted.max(requests.compacted);
         let mut tombstones = HashMap::new();
-        let others: Vec<_> = others.iter().copied().map(Other::read).collect();
+        let others: Vec<_> = others.iter().cloned().map(Other::read).collect();
         for other in others.iter().filter(|other| other.live.revision > 0) {
             compacted = compacted.max(CompactionState::read(other.state.database).revision());
             let records = bucket(other.state.database, KEY_BUCKET).ok().flatten();
@@ -344,8 +346,7 @@ impl<'a> AuditEvidence<'a> {
         }
         for (at, other) in self.others.iter().enumerate() {
             let is_continued = other.state.is_continued && reaches_state;
-            let state = OtherState { is_continued, ..other.state };
-            comparison.compare_other(Witness::Other(at), &state, &other.live);
+            comparison.compare_other(Witness::Other(at), other, is_continued, applied);
         }
         comparison.audit
     }
@@ -453,19 +454,24 @@ impl Comparison<'_, '_> {
         }
     }
 
-    /// Compares the live keys of a snapshot or of another member with the state.
+    /// Compares the live keys of a snapshot or of another member with the state, whose last entry is
+    /// `applied`.
     fn compare_other(
         &mut self,
         witness: Witness,
-        other: &OtherState<'_>,
-        other_keys: &LiveKeys<'_>,
+        Other { state: other, live: other_keys }: &Other<'_>,
+        is_continued: bool,
+        applied: u64,
     ) {
-        for &kv in other_keys.keys.values() {
+        // A guess at the outcome of a request cannot refute a state that has that request too.
+        let has_requests = Cluster::read(other.database).consistent_index <= Some(applied);
+        let is_evidence = |kv: &&KeyValue<'_>| !(has_requests && other.guessed.contains(kv.key));
+        for &kv in other_keys.keys.values().filter(is_evidence) {
             self.compare_key(WitnessedKey {
                 kv,
                 live_until: other_keys.revision,
                 witness,
-                is_continued: other.is_continued,
+                is_continued,
             });
         }
         if !other.is_true {

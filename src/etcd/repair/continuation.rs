@@ -31,6 +31,21 @@ pub struct RepairCommand {
     pub caveats: Vec<Note>,
 }
 
+/// A repair that was planned on trial.
+struct Trial {
+    result: Recovered,
+    /// The members that are its inputs.
+    from: Vec<usize>,
+    /// The members that no record ties to the repaired one, each with its warning.
+    left_out: Vec<(usize, Note)>,
+}
+
+impl Trial {
+    fn leaves_out(&self, member: usize) -> bool {
+        self.left_out.iter().any(|&(other, _)| other == member)
+    }
+}
+
 /// The directories of the members, in the order of the command line.
 pub struct RepairPlanner<'a> {
     pub paths: &'a [PathBuf],
@@ -41,7 +56,8 @@ pub struct RepairPlanner<'a> {
 
 impl RepairPlanner<'_> {
     /// Returns the member of the side of `choice` whose repair, with the others as inputs, loses
-    /// least. All results are ranked by one audit, in which each of them is a witness.
+    /// least. All results are ranked by one audit, in which each of them is a witness. A member that
+    /// the repair of one further ahead leaves out is neither a candidate nor a witness.
     pub fn best_member(
         &self,
         comparison: &MemberComparison,
@@ -60,23 +76,29 @@ impl RepairPlanner<'_> {
         }
 
         let last_term = candidates.iter().filter_map(|&n| position(n)?.term).max();
-        let recover = |&member: &usize| {
+        let mut trials: Vec<(usize, Trial)> = Vec::new();
+        for &member in &candidates {
+            if trials.iter().any(|(_, ahead)| ahead.leaves_out(member)) {
+                continue;
+            }
             let mut options = self.options.clone();
             // A later leader has overwritten the uncommitted entries of an earlier term.
             let term = position(member).and_then(|position| position.term);
             options.wal.include_uncommitted = term.is_none() || term == last_term;
             let inputs = self.inputs_of(member, comparison, choice);
-            Some((member, self.recover(member, &inputs, &options).ok()??))
-        };
-        let results: Vec<_> = candidates.iter().filter_map(recover).collect();
-        let states: Vec<_> = results.iter().map(|(_, result)| result).collect();
-        let rank = |((_, Recovered { plan, .. }), losses): &(&(usize, Recovered), usize)| {
+            if let Ok(Some(trial)) = self.try_repair(member, &inputs, &options) {
+                trials.push((member, trial));
+            }
+        }
+        let states: Vec<_> = trials.iter().map(|(_, trial)| &trial.result).collect();
+        let rank = |((_, trial), losses): &(&(usize, Trial), usize)| {
+            let plan = &trial.result.plan;
             // A member whose repair only copies another's state adds nothing.
             let is_copy = matches!(plan.source, StateSource::Input(_));
             (plan.refusals.iter().any(needs_backup), *losses, !plan.is_true_state(), is_copy)
         };
         // A tie goes to the member that is furthest ahead.
-        let audited = results.iter().zip(count_losses(&states));
+        let audited = trials.iter().zip(count_losses(&states));
         audited.min_by_key(rank).map_or(choice.member, |((member, _), _)| *member)
     }
 
@@ -127,11 +149,11 @@ impl RepairPlanner<'_> {
             || is_damaged(&choice.member)
             || agreeing_members.iter().any(is_damaged)
         {
-            self.recover(choice.member, &agreeing_members, &options)?
+            self.try_repair(choice.member, &agreeing_members, &options)?
         } else {
             None
         };
-        let Some(Recovered { plan, .. }) = &joint else {
+        let Some(joint) = joint else {
             return Ok((self.repair_of_sound(choice.member, &agreeing_members, &options)?, None));
         };
         let outcome = |plan: &Plan| {
@@ -144,30 +166,32 @@ impl RepairPlanner<'_> {
             let losses = (!plan.is_complete()).then(|| format!("of its own history: {losses}"));
             std::iter::once(size).chain(losses.map(Note::warning)).collect()
         };
-        let repair_from_plan = |member, from: &[usize], plan: &Plan| {
-            let mut repair = self.build_command(member, from, &plan.refusals, &options);
-            repair.caveats.splice(0..0, outcome(plan));
+        let repair_from_trial = |member, Trial { result, from, left_out }: &Trial| {
+            let mut repair = self.build_command(member, from, &result.plan.refusals, &options);
+            repair.caveats.splice(0..0, outcome(&result.plan));
+            repair.caveats.extend(left_out.iter().map(|(_, warning)| warning.clone()));
             repair
         };
+        let plan = &joint.result.plan;
         if !plan.lacks_member_name() {
-            return Ok((repair_from_plan(choice.member, &agreeing_members, plan), joint));
+            return Ok((repair_from_trial(choice.member, &joint), Some(joint.result)));
         }
         // Only the WAL records the member ID, so a member that has its WAL takes over the state.
-        for &host in &agreeing_members {
+        for &host in &joint.from {
             let mut from = vec![choice.member];
             from.extend(agreeing_members.iter().filter(|&&other| other != host));
-            if let Some(hosted) = self.recover(host, &from, &options)?
-                && !hosted.plan.lacks_member_name()
-                && !hosted.plan.is_unproved(&self.paths[choice.member])
-                && joint.as_ref().is_some_and(|joint| count_losses(&[&hosted, joint]).is_sorted())
+            if let Some(hosted) = self.try_repair(host, &from, &options)?
+                && !hosted.result.plan.lacks_member_name()
+                && !hosted.leaves_out(choice.member)
+                && count_losses(&[&hosted.result, &joint.result]).is_sorted()
             {
-                return Ok((repair_from_plan(host, &from, &hosted.plan), Some(hosted)));
+                return Ok((repair_from_trial(host, &hosted), Some(hosted.result)));
             }
         }
-        let mut repair = repair_from_plan(choice.member, &agreeing_members, plan);
+        let mut repair = repair_from_trial(choice.member, &joint);
         repair.command = plan.add_placeholders(repair.command);
         repair.caveats.extend(plan.explain_placeholders(&self.paths[choice.member]));
-        Ok((repair, joint))
+        Ok((repair, Some(joint.result)))
     }
 
     /// Returns the repair of a sound member. Skips planning, which would read all directories
@@ -228,17 +252,54 @@ impl RepairPlanner<'_> {
             .collect()
     }
 
-    /// Recovers `member` with the inputs `from`, as `boltfs repair` would; `None` if it was not
-    /// checked.
-    fn recover(
+    /// Plans the repair of `member` with those of `others` that records tie to it. Returns `None`
+    /// if the member was not checked.
+    fn try_repair(
         &self,
         member: usize,
-        from: &[usize],
+        others: &[usize],
         options: &Options,
-    ) -> Result<Option<Recovered>> {
+    ) -> Result<Option<Trial>> {
         let Some(files) = self.files[member] else {
             return Ok(None);
         };
+        let shown = self.paths[member].maybe_quote();
+        let (mut from, mut left_out) = (others.to_vec(), Vec::new());
+        // Without one input, another can become the base of the result.
+        loop {
+            let result = self.recover(member, files, &from, options)?;
+            let warning = |&other: &usize| {
+                let path = &self.paths[other];
+                let input = path.maybe_quote();
+                let why = if result.plan.is_unproved(path) {
+                    format!(
+                        "no record ties it to {shown}, so it may have been emptied; if it has this \
+                         cluster's data, add --from {input} --force"
+                    )
+                } else if result.plan.is_of_other_history(path) {
+                    format!("its records contradict those of {shown}")
+                } else {
+                    return None;
+                };
+                Some((other, Note::warning(format!("{input} is left out: {why}"))))
+            };
+            let untied: Vec<_> = from.iter().filter_map(warning).collect();
+            if untied.is_empty() {
+                return Ok(Some(Trial { result, from, left_out }));
+            }
+            from.retain(|&other| untied.iter().all(|&(number, _)| number != other));
+            left_out.extend(untied);
+        }
+    }
+
+    /// Recovers `member`, which has `files`, with the inputs `from`, as `boltfs repair` would.
+    fn recover(
+        &self,
+        member: usize,
+        files: &DirectoryFiles,
+        from: &[usize],
+        options: &Options,
+    ) -> Result<Recovered> {
         let from: Vec<_> = from.iter().map(|&other| self.paths[other].clone()).collect();
         let progress = Progress::shown(&self.paths[member]);
         let diagnosis = files.diagnose(&files.read_wal()?, &progress);
@@ -248,7 +309,7 @@ impl RepairPlanner<'_> {
             include_uncommitted: options.wal.include_uncommitted,
             place: Some(&copy::temporary()),
         };
-        recover(files, &diagnosis, recovery, &progress).map(Some)
+        recover(files, &diagnosis, recovery, &progress)
     }
 }
 
@@ -262,6 +323,7 @@ fn count_losses(states: &[&Recovered]) -> Vec<usize> {
         database: &state.snapshot,
         is_true: state.plan.is_true_state(),
         is_continued: false,
+        guessed: state.plan.report.guessed_keys(),
     });
     let witnesses: Vec<_> = witnesses.collect();
     let no_pages = Map::from(Vec::new());
@@ -308,13 +370,13 @@ fn caveat(refusal: &Refusal) -> Option<&'static str> {
             "--force gives up the entries that etcd has cut from the WAL; check that directory \
              alone first: they can often be put back",
         ),
-        Refusal::DivergedInput(_) => Some("--force leaves out a directory of another history"),
-        Refusal::UnprovedInput(_) => {
-            Some("--force uses a directory that no record ties to the chosen one")
-        }
         Refusal::UnknownPermissions => Some("--force may apply writes that etcd has denied"),
         Refusal::MostKeysDropped => Some("--force drops most of the keys that were found"),
         Refusal::V2Keys => Some("--force drops the keys of the v2 store"),
-        Refusal::OtherMembers | Refusal::NoWalDirectory | Refusal::NoMemberName => None,
+        Refusal::DivergedInput(_)
+        | Refusal::UnprovedInput(_)
+        | Refusal::OtherMembers
+        | Refusal::NoWalDirectory
+        | Refusal::NoMemberName => None,
     }
 }

@@ -169,7 +169,7 @@ fn recover_from(
         not_replayed: sources.not_replayed,
         refusals: Vec::new(),
     };
-    plan.refusals = collect_refusals(&plan, files, diagnosis, &related);
+    plan.refusals = collect_refusals(&plan, files, diagnosis, &related, &wal);
     Ok(Recovered { plan, file: best.file, snapshot: best.snapshot, checksum: best.checksum })
 }
 
@@ -237,6 +237,7 @@ fn collect_refusals(
     files: &DirectoryFiles,
     diagnosis: &Diagnosis,
     inputs: &RelatedInputs<'_>,
+    wal: &Wal<'_>,
 ) -> Vec<Refusal> {
     let mut refusals = Vec::new();
     if let Some(discarded) = &diagnosis.discarded
@@ -251,6 +252,7 @@ fn collect_refusals(
         refusals.push(Refusal::LostDatabase);
     }
     refusals.extend(inputs.refusals.iter().cloned());
+    refusals.extend(plan.report.base.as_ref().and_then(|base| inputs.unproved_base(base, wal)));
     let is_unknown = |doubt: &Unproved| matches!(doubt, Unproved::UnknownPermissions { .. });
     if plan.report.unproved.iter().any(is_unknown) {
         refusals.push(Refusal::UnknownPermissions);

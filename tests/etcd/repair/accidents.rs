@@ -285,6 +285,75 @@ fn a_repair_does_not_build_on_an_emptied_member() {
     judge.finish();
 }
 
+// Proves K310.
+#[test]
+fn a_split_that_only_a_third_member_shows_separates_the_sides() {
+    let fates = vec![Fate::EmptiedWritten, Fate::OlderWritten, Fate::LostPages { seed: 495 }];
+    let accident = Accident { is_purged: true, fates, backup: Backup::None, is_moved: false };
+    let Recovery { transcript, state, .. } = Judge::new().judge("", &accident, &[]);
+    for member in ["m0", "m1", "m2"] {
+        assert!(transcript.contains(&format!("only the side of {member}: ")), "{transcript}");
+    }
+    assert!(!has_keys_of_emptied_member(&state.unwrap()), "{transcript}");
+}
+
+fn has_keys_of_emptied_member(state: &State) -> bool {
+    state.keys().any(|key| key.contains("/emptied-written/"))
+}
+
+// Proves K327.
+#[test]
+fn a_member_that_only_the_cluster_id_ties_is_no_base_without_force() {
+    let mut judge = Judge::new();
+    for (fate, has_result) in [(Fate::LostPages { seed: 495 }, true), (Fate::NoDatabase, false)] {
+        let fates = vec![Fate::EmptiedWritten, Fate::Gone, fate];
+        let accident = Accident { is_purged: true, fates, backup: Backup::None, is_moved: false };
+        let Recovery { transcript, state, .. } = judge.judge("", &accident, &[]);
+        assert!(transcript.contains("m0 is left out"), "{transcript}");
+        // Without a result, `check` has asked for a backup.
+        assert_eq!(state.is_some(), has_result, "{transcript}");
+        assert!(!state.iter().any(has_keys_of_emptied_member), "{transcript}");
+
+        let ledger = accident.ledger(judge.recordings.path());
+        let mut operator =
+            Operator::new(&accident, &ledger, judge.recordings.path(), Ending::Files);
+        let repair = "boltfs repair m2 --force-new-cluster --include-uncommitted --from m0";
+        let refusal = operator.run(repair).expect_failure().text();
+        assert!(refusal.contains("not repaired: m0 may not belong to m2"), "{refusal}");
+        let report = operator.run(&format!("{repair} --force")).text();
+        operator.follow_steps(&report, "m2");
+        assert!(has_keys_of_emptied_member(&operator.recovery.state.unwrap()), "{report}");
+    }
+    judge.finish();
+}
+
+// Proves K327.
+#[test]
+fn an_older_member_that_records_tie_is_still_a_base() {
+    let mut judge = Judge::new();
+    let fates = vec![Fate::Older, Fate::Gone, Fate::NoDatabase];
+    let accident = Accident { is_purged: true, fates, backup: Backup::None, is_moved: false };
+    let Recovery { transcript, state, .. } = judge.judge("", &accident, &[]);
+    assert!(state.is_some() && !transcript.contains("is left out"), "{transcript}");
+    judge.finish();
+}
+
+// Proves K325.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_guessed_outcome_of_a_request_does_not_refute_another_member() {
+    let mut judge = Judge::new();
+    let (truncated, lost) = (Fate::Truncated { percent: 69 }, Fate::LostPages { seed: 154 });
+    for (fates, backup) in [
+        ([truncated, Fate::LostPages { seed: 718 }, truncated], Backup::None),
+        ([Fate::OlderWritten, lost, lost], Backup::Own("nightly.db")),
+    ] {
+        let accident = Accident { is_purged: true, fates: fates.to_vec(), backup, is_moved: false };
+        judge.judge("", &accident, &accident.with_less_input());
+    }
+    judge.finish();
+}
+
 // Proves K325.
 #[test]
 fn a_repair_continues_with_the_less_damaged_input() {

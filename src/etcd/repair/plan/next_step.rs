@@ -202,11 +202,7 @@ impl Plan {
     /// A backup is older than the directory. So it has no write that was lost with the end of the
     /// WAL, and nothing that an undamaged database lacks.
     pub fn would_backup_help(&self) -> bool {
-        let is_of_other_history = |input: &PathBuf| {
-            let mut reasons = self.not_replayed.iter();
-            reasons.any(|(path, why)| path == input && matches!(why, NotReplayed::OtherHistory(_)))
-        };
-        self.inputs.iter().all(is_of_other_history)
+        self.inputs.iter().all(|input| self.is_of_other_history(input))
             && self.source != StateSource::Database
             && self.lacks_old_data()
     }
@@ -470,6 +466,11 @@ impl Plan {
     /// Returns true if `input` belongs to another cluster. No printed command names such an input.
     pub fn is_foreign(&self, input: &Path) -> bool {
         self.why_not_replayed(input) == Some(&NotReplayed::OtherHistory(Ownership::Foreign))
+    }
+
+    /// Returns true if records of the directory contradict `input`.
+    pub fn is_of_other_history(&self, input: &Path) -> bool {
+        matches!(self.why_not_replayed(input), Some(NotReplayed::OtherHistory(_)))
     }
 
     /// Returns true if nothing ties `input` to the directory.

@@ -48,6 +48,13 @@ pub struct Related<'a> {
     pub relation: Relation,
 }
 
+impl Related<'_> {
+    /// Returns true if only the cluster ID ties the input to the directory with `wal`.
+    pub fn is_unproved_peer(&self, wal: &Wal<'_>) -> bool {
+        self.relation.ownership == Ownership::Unproved && is_peer(self.input, wal)
+    }
+}
+
 /// The inputs of a recovery. Records, users, names and witnesses all come from `usable` alone.
 #[derive(Default)]
 pub struct RelatedInputs<'a> {
@@ -74,9 +81,14 @@ impl<'a> RelatedInputs<'a> {
         for input in inputs {
             let mut relation = relation(&input.state, &pages, wal);
             relation.fits_pages &= database.is_some();
-            // Members differ in entries that were never committed, and their raft logs show which.
-            if is_peer(input, wal) {
-                relation.ownership = Ownership::Own;
+            let is_peer = is_peer(input, wal);
+            if is_peer {
+                // Members differ in entries that were never committed, and their raft logs show
+                // which. Across a gap between the logs only records count: etcd derives the cluster
+                // ID from names and URLs, so an emptied member has the same one.
+                if !ends_before(input, wal) {
+                    relation.ownership = Ownership::Own;
+                }
                 if let Position::Earlier(mismatch) = relation.position {
                     relation.position = Position::Ahead(mismatch);
                 }
@@ -87,6 +99,8 @@ impl<'a> RelatedInputs<'a> {
             let is_required = goal != Goal::Best;
             related.refusals.extend(match ownership {
                 Ownership::Own => None,
+                // A peer is refused only as the base of the result: see `unproved_base`.
+                _ if is_peer => None,
                 Ownership::Foreign if !is_required => None,
                 Ownership::Unproved => Some(Refusal::UnprovedInput(path.clone())),
                 Ownership::Diverged | Ownership::Foreign => {
@@ -114,6 +128,13 @@ impl<'a> RelatedInputs<'a> {
         inputs
     }
 
+    /// Returns the refusal for a result whose old records come from the peer at `base`, if no record
+    /// ties that peer to the directory.
+    pub fn unproved_base(&self, base: &Path, wal: &Wal<'_>) -> Option<Refusal> {
+        let related = self.usable.iter().find(|related| related.input.path == base)?;
+        related.is_unproved_peer(wal).then(|| Refusal::UnprovedInput(base.to_owned()))
+    }
+
     /// Describes the usable inputs for the audit.
     pub fn witnesses(&self, wal: &Wal<'_>) -> Vec<OtherState<'a>> {
         let witness = |&Related { input, relation }: &Related<'a>| {
@@ -121,12 +142,19 @@ impl<'a> RelatedInputs<'a> {
             OtherState {
                 database: &input.state,
                 is_true: input.is_true_state(),
+                guessed: input.member.iter().flat_map(|it| it.plan.report.guessed_keys()).collect(),
                 is_continued: relation.position == Position::Continued(Continuity::SharesWrites)
                     && !wal.continuing(applied).has_lost_after(applied),
             }
         };
         self.usable.iter().map(witness).collect()
     }
+}
+
+/// Returns true if `input` is a member whose raft log ends before the first entry of `wal`.
+fn ends_before(input: &Input, wal: &Wal<'_>) -> bool {
+    let last = input.member.as_ref().and_then(|member| member.log.last());
+    last.zip(wal.runs().next()).is_some_and(|(last, run)| last.index < run.first.saturating_sub(1))
 }
 
 /// Returns true if `input` is the directory of another member of the cluster of `wal`.

@@ -651,7 +651,8 @@ impl<'a> Sources<'a> {
         gaps.take(MAX_GAPS).collect()
     }
 
-    /// Returns the newest input that the pages or the WAL can go on from.
+    /// Returns the newest input that the pages or the WAL can go on from. A peer that no record ties
+    /// to the directory comes last.
     fn base_input(&self) -> Option<Related<'a>> {
         let is_base = |related: &Related<'_>| match related.relation.position {
             _ if !related.relation.fits_pages => false,
@@ -659,7 +660,8 @@ impl<'a> Sources<'a> {
             // The pages may continue where the WAL ends.
             Position::Ahead(mismatch) => matches!(mismatch, Mismatch::EndsEarlier { .. }),
         };
-        self.inputs.true_states().into_iter().find(is_base)
+        let bases = self.inputs.true_states().into_iter().filter(is_base);
+        bases.min_by_key(|related| related.is_unproved_peer(&self.wal))
     }
 }
 

@@ -1,5 +1,6 @@
 //! The account of a rebuilt state: where its keys come from, and everything that is not proved.
 
+use std::collections::HashSet;
 use std::path::PathBuf;
 
 pub use super::ranges::RevisionRange;
@@ -93,6 +94,12 @@ impl RebuildReport {
     /// Returns true if no branch page shows that the leaves of many keys are in use.
     pub fn has_unlinked_keys(&self) -> bool {
         self.unproved.iter().any(|doubt| matches!(doubt, Unproved::UnlinkedKeys { .. }))
+    }
+
+    /// Returns the keys that have the guessed outcome of a request.
+    pub fn guessed_keys(&self) -> HashSet<&[u8]> {
+        let guessed = self.doubtful.iter().filter(|(_, doubt)| *doubt == KeyDoubt::Outcome);
+        guessed.map(|(key, _)| key.as_slice()).collect()
     }
 
     /// Returns true if the state is provably the one that etcd had.
