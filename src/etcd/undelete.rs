@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use super::cluster::layout::all_roots;
 use super::cluster::selector::join_kind_and_names;
-use super::datadir::history::{HistoryRange, old_member, old_members};
+use super::datadir::history::{HistoryRange, WalHistory, old_member, old_members};
 use super::datadir::key_files::read_keys_for;
 use super::datadir::path::find_file;
 use super::mvcc::index::Index;
@@ -112,17 +112,27 @@ impl StagedUndelete {
 struct Rebuilt {
     snapshot: Snapshot,
     range: Option<Arc<HistoryRange>>,
+    wal: Option<Arc<WalHistory>>,
 }
 
 impl Rebuilt {
     /// Takes the history out of `opened`.
     fn take(opened: &mut Opened) -> Result<Rebuilt> {
-        if let Some(history) = opened.history.take()
+        let wal = opened.history.take();
+        if let Some(history) = &wal
             && let Some((snapshot, range)) = history.read()?
         {
-            return Ok(Rebuilt { snapshot, range: Some(range) });
+            return Ok(Rebuilt { snapshot, range: Some(range), wal });
         }
-        Ok(Rebuilt { snapshot: opened.snapshot.clone(), range: None })
+        Ok(Rebuilt { snapshot: opened.snapshot.clone(), range: None, wal })
+    }
+
+    /// Returns true if at most the commit that has replaced `older` lies between the two histories.
+    fn follows(&self, older: &DatabaseHistory<'_>) -> bool {
+        let past = self.past();
+        past.continues(older)
+            || past.begins_after(older)
+                && self.wal.as_ref().is_some_and(|wal| wal.begins_with_new_member())
     }
 
     fn past(&self) -> DatabaseHistory<'_> {
@@ -319,8 +329,8 @@ impl Undelete<'_> {
         let mut members: Vec<OlderSource> = Vec::new();
         let paths = old_members(&self.source.database).into_iter().rev();
         for path in paths.take(MAX_OLD_MEMBERS) {
-            let newer = members.last().map_or(database, |newer| &newer.rebuilt).past();
-            let has_whole_history = newer.oldest() == 0;
+            let newer = members.last().map_or(database, |newer| &newer.rebuilt);
+            let has_whole_history = newer.past().oldest() == 0;
             if has_whole_history || self.source.view.wal.ignore {
                 break;
             }
@@ -330,7 +340,7 @@ impl Undelete<'_> {
             };
             let past = old.rebuilt.past();
             let beats_backup = backup.is_some_and(|backup| backup.past().latest() < past.latest());
-            if !newer.continues(&past) && !beats_backup {
+            if !newer.follows(&past) && !beats_backup {
                 break;
             }
             members.push(old);

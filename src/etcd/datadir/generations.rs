@@ -4,12 +4,27 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use super::member::{Kept, backups_of};
 use super::wal_files::WalFiles;
 use crate::bolt::{Map, OpenOptions, Snapshot};
 use crate::etcd::directory::DataDir;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::repair::audit::last_revision_on_pages;
 use crate::etcd::repair::plan::ServedRevision;
+
+impl Kept {
+    /// Returns the newest generation of `member` on which etcd has run, if etcd has never run on
+    /// the kept one.
+    pub fn last_served(&self, member: &Path) -> Option<Kept> {
+        let has_run = |path: &PathBuf| DataDir::of_member(path).has_run();
+        self.member.as_ref().filter(|kept| !has_run(kept))?;
+        let is_undone = |path: &PathBuf| path.extension() == Some("undone".as_ref());
+        let served = backups_of(member).into_iter().rfind(|it| !is_undone(it) && has_run(it))?;
+        // A generation links to its WAL, if that lay outside of `member`.
+        let wal = self.wal.as_ref().map(|_| fs::read_link(served.join("wal")));
+        Some(Kept { member: Some(served), wal: wal.transpose().ok()? })
+    }
+}
 
 impl DataDir {
     /// Lists the directories next to `member` whose names are `member` or `member.old-…`.

@@ -210,6 +210,11 @@ impl WalHistory {
         WalHistory { files, replayed, cached: Mutex::new(None) }
     }
 
+    /// Returns true if the WAL still begins with the commit, repair or restore that has created it.
+    pub fn begins_with_new_member(&self) -> bool {
+        self.files.read().is_ok_and(|wal| wal.is_restored())
+    }
+
     /// Rebuilds the history, once. Returns `None` if the WAL begins after the last compaction.
     ///
     /// # Errors

@@ -132,7 +132,7 @@ impl Restore {
             })?;
         installed.message.text = self.outcome(keys, target, &cluster);
         if is_restore {
-            installed.message.notes.extend(notices::after_replacement(layout, &kept));
+            installed.message.notes.extend(notes_on_replacement(layout, &kept));
         }
         let later = later_writes.map(|w| self.notes_on_later_writes(w, kept.member.as_deref()));
         installed.warn(later.into_iter().flatten().map(notices::hint_to_offer));
@@ -243,6 +243,18 @@ fn members_ahead(old: &Cluster, source: &RestoreSource) -> usize {
             old.members.iter().filter(|member| !member.is_learner).count().saturating_sub(1)
         }
     }
+}
+
+/// Returns the notes on the `kept` directories. A restore that repeats an earlier one, for example
+/// to add `--wal`, has the same way back as that one.
+fn notes_on_replacement(layout: &Layout, kept: &Kept) -> Vec<Note> {
+    let served = kept.last_served(&layout.member);
+    let mut notes = notices::after_replacement(layout, served.as_ref().unwrap_or(kept));
+    notes.extend(served.and(kept.member.as_ref()).map(|unused| {
+        let unused = unused.maybe_quote();
+        Note::fact(format!("the replaced member, on which etcd has never run, is kept in {unused}"))
+    }));
+    notes
 }
 
 /// Corrects owners and modes in `target`. The new `member` is in place, so a failure is a warning.

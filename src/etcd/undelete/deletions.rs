@@ -188,6 +188,7 @@ impl<'a> Deletion<'a> {
             }
         };
 
+        let oldest = history.known_since(first.revision.main);
         let mut deletion = Deletion {
             place,
             is_bookkeeping,
@@ -197,7 +198,7 @@ impl<'a> Deletion<'a> {
             begin: first.revision,
             end: next.map_or(NEVER, |next| next.revision),
             undone_at: next.filter(is_back).map(|next| next.revision),
-            is_before_history: first.revision.main < history.oldest && !first.is_inferred,
+            is_before_history: first.revision.main < oldest && !first.is_inferred,
             facts: None,
             cause: None,
             dependents: Vec::new(),
@@ -210,12 +211,13 @@ impl<'a> Deletion<'a> {
             let object = value.and_then(|value| history.object(key, value));
             deletion.facts = object.map(|object| Facts::of(&place, &object));
         }
-        let follows_gap = before
-            .is_none_or(|before| history.is_before_gap(before) && before.source > first.source);
+        let follows_gap = before.is_none_or(|before| {
+            history.is_before_gap(before) && !history.reaches(before, first.revision)
+        });
         if deletion.is_container() && follows_gap && !first.is_inferred {
             let value = history.plaintext(key, first.kv.value);
             // A namespace whose only record is its tombstone has lost its marks in a compaction.
-            deletion.is_before_history |= first.is_tombstone && history.oldest > 0
+            deletion.is_before_history |= first.is_tombstone && oldest > 0
                 || value.is_some_and(|value| has_lost_content(&value));
         }
         Some(deletion)
@@ -234,7 +236,7 @@ impl<'a> Deletion<'a> {
         let mut at = self.begin;
         // The content of a namespace is known from the oldest revision on.
         if self.is_before_history && self.is_container() {
-            at = Revision::first_of(history.oldest).min(self.end);
+            at = Revision::first_of(history.known_since(self.first.revision.main)).min(self.end);
         }
         DeletionStart { at, is_before_history: self.is_before_history }
     }

@@ -9,13 +9,14 @@
 use std::borrow::Cow;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, HashMap};
-use std::ops::Bound;
+use std::ops::{Bound, RangeInclusive};
 
 use super::helm;
 use super::plan::{Databases, HistoryOrigin, ValueLocation};
 use super::target::Target;
 use crate::bolt::Snapshot;
 use crate::etcd::buckets::{LEASE_BUCKET, bucket};
+use crate::etcd::datadir::state::BUMP;
 use crate::etcd::meta::CompactionState;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::mvcc::history::{is_guess, records};
@@ -43,6 +44,8 @@ pub struct History<'a> {
     pub(super) is_damaged: bool,
     /// The sources that were joined, newest first.
     sources: Vec<DatabaseHistory<'a>>,
+    /// The oldest and the last revision of each source.
+    source_ranges: Vec<RangeInclusive<i64>>,
     /// The number of sources at the start that leave no revision out.
     continuous_sources: usize,
     /// The number of continuous sources that are not a backup.
@@ -88,6 +91,7 @@ impl<'a> History<'a> {
             backup_end: sources.backup.as_ref().map(DatabaseHistory::latest),
             is_damaged,
             sources: vec![sources.own],
+            source_ranges: vec![sources.own.oldest()..=sources.own.latest()],
             continuous_sources: 1,
             own_sources: 1,
             puts: Vec::new(),
@@ -121,12 +125,20 @@ impl<'a> History<'a> {
         }
         join_histories(&mut self.keys, changes, older.latest(), uncertainty);
         self.sources.push(older);
+        self.source_ranges.push(older.oldest()..=older.latest());
     }
 
     /// Returns true if the newest `member.old-DATE` is part of the history.
     pub fn has_old_member(&self) -> bool {
         let database_and_backup = if self.backup_end.is_some() { 2 } else { 1 };
         self.sources.len() > database_and_backup
+    }
+
+    /// Returns the revision from which on all changes up to `revision` are known or, if `revision`
+    /// lies in a gap between the sources, the revision at which that gap ends.
+    pub(super) fn known_since(&self, revision: i64) -> i64 {
+        let reaching = self.source_ranges.iter().filter(|range| revision <= *range.end());
+        reaching.map(|range| *range.start()).fold(self.oldest, i64::min)
     }
 
     /// Returns the changes of `key`, oldest first.
@@ -177,10 +189,11 @@ impl<'a> History<'a> {
     /// Returns true if a run of deletions that begins `at` may have begun before the compaction:
     /// no put separates the two, and there is no WAL to show the compacted deletions.
     pub(super) fn touches_compaction(&self, at: Revision) -> bool {
-        self.oldest > 0
+        let oldest = self.known_since(at.main);
+        oldest > 0
             && self.oldest_uncertainty().is_none()
-            && (self.oldest..=self.oldest.saturating_add(1)).contains(&at.main)
-            && self.is_one_run(Revision::first_of(self.oldest), at)
+            && (oldest..=oldest.saturating_add(1)).contains(&at.main)
+            && self.is_one_run(Revision::first_of(oldest), at)
     }
 
     /// Returns true if no key was put between two points, in either order.
@@ -263,9 +276,14 @@ impl<'a> History<'a> {
         lease != 0 && leases().is_none_or(|leases| matches!(leases.get(&id), Ok(None)))
     }
 
-    /// Returns true if only a backup has the change.
-    pub(super) fn is_from_backup(&self, change: &PastChange<'_>) -> bool {
-        change.source >= self.own_sources
+    /// Returns true if only a backup has the change, and that backup ends before `start`.
+    pub(super) fn is_from_backup(&self, change: &PastChange<'_>, start: &DeletionStart) -> bool {
+        change.source >= self.own_sources && !self.reaches(change, start.at)
+    }
+
+    /// Returns true if the source of `change` goes on up to the point `at`.
+    pub(super) fn reaches(&self, change: &PastChange<'_>, at: Revision) -> bool {
+        self.source_ranges.get(change.source).is_some_and(|range| at.main <= *range.end())
     }
 
     /// Returns true if a newer source proves that the key of `change` was written again before
@@ -474,6 +492,12 @@ impl<'a> DatabaseHistory<'a> {
         let first_revision =
             uncertain_run.map_or(oldest, |run| oldest.max(run.end().saturating_sub(1)));
         first_revision <= older.latest().saturating_add(1)
+    }
+
+    /// Returns true if this source begins after the end of `older`, apart from any raise of the
+    /// revision. After the restore of an earlier snapshot it does not.
+    pub fn begins_after(&self, older: &DatabaseHistory<'_>) -> bool {
+        (0..BUMP / 2).contains(&(self.oldest().saturating_sub(older.latest()) % BUMP))
     }
 
     /// Reads all records, as source number `source`. Sets `is_damaged` if some cannot be read.

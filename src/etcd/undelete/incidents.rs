@@ -368,6 +368,7 @@ impl IncidentList {
             if !members.iter().any(is_selected) || !members.iter().any(is_still_deleted) {
                 continue;
             }
+            listing.oldest = listing.oldest.min(history.known_since(first.begin.main));
             // Once an incident is omitted, so are all older ones.
             if listing.omitted > 0 {
                 listing.omitted += 1;

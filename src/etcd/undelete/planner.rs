@@ -113,7 +113,7 @@ impl<'h, 'a> Planner<'h, 'a> {
             }
             if history.is_outdated(&change, start) {
                 self.plan.note(KeyFinding::Outdated, key);
-            } else if history.is_from_backup(&change) {
+            } else if history.is_from_backup(&change, start) {
                 self.plan.note(KeyFinding::FromBackup, key);
             }
             let is_later = matches!(state, State::Later(_));

@@ -83,7 +83,8 @@ impl<'a> Planner<'_, 'a> {
                     .last()
                     .map(|&previous| self.start_of(previous))
                     .map(|start| start.revision());
-                let previous = previous.filter(|&previous| previous >= self.history.oldest);
+                let previous =
+                    previous.filter(|&previous| previous >= self.history.known_since(previous));
                 let subject = Subject::Key(target.key.clone());
                 self.add_outcome(subject, &start, deleted_earlier, previous);
                 Ok(())

@@ -382,9 +382,27 @@ fn check_says_that_etcd_does_not_read_a_renamed_member() {
             Accident { is_purged: false, fates: vec![fate], backup: Backup::None, is_moved: true };
         let recovery = judge.judge("", &accident, &[]);
         assert!(recovery.state.is_some(), "{}", recovery.transcript);
-        assert!(!recovery.transcript.contains("repair m0/member.bak"), "{}", recovery.transcript);
+        for words in ["repair m0/member.bak", "will start from m0/member.bak"] {
+            assert!(!recovery.transcript.contains(words), "{}", recovery.transcript);
+        }
     }
     judge.finish();
+}
+
+// Proves K324.
+#[test]
+fn the_last_hint_for_one_damaged_member_keeps_the_cluster() {
+    let judge = Judge::new();
+    let fates = vec![Fate::NoDatabase, Fate::Sound, Fate::Sound];
+    let accident = Accident { is_purged: false, fates, backup: Backup::None, is_moved: false };
+    let ledger = accident.ledger(judge.recordings.path());
+    let mut operator = Operator::new(&accident, &ledger, judge.recordings.path(), Ending::Files);
+    for command in ["boltfs check m0", "boltfs repair m0", "boltfs check m0 m1 m2"] {
+        let report = operator.run(command).expect_failure().text();
+        let (earlier, last) = report.trim_end().rsplit_once('\n').unwrap();
+        assert!(last.contains("`etcdctl member remove`") && !last.contains("boltfs"), "{report}");
+        assert!(earlier.contains("--force-new-cluster"), "{report}");
+    }
 }
 
 // Proves K311.

@@ -373,3 +373,48 @@ fn the_member_that_a_restore_has_replaced_is_no_part_of_the_history() {
     cluster.run_offline("boltfs etcd restore backup.db d");
     assert_eq!(cluster.incidents(""), [""; 0]);
 }
+
+// Proves K187, K194.
+#[test]
+fn the_printed_undo_still_works_after_a_commit_has_raised_the_revision() {
+    let mut cluster = Cluster::new();
+    cluster.run_online("put /a 1; put /b 2; put /c 3");
+    let before = cluster.values();
+    cluster.run_online(
+        "for key in a b c; do
+             etcdctl del /$key
+             put /tick $key
+         done",
+    );
+    let listed = cluster.run_offline("boltfs etcd undelete d").text();
+    let commands = listed.lines().filter_map(|line| line.strip_prefix("  undo:"));
+    let commands: Vec<_> = commands.collect();
+    assert_eq!(commands.len(), 3, "{listed}");
+    // As on one member of several, this commit raises the revision. etcd then compacts the rest.
+    cluster.run_offline(&format!("{} --ignore-wal", commands[0]));
+    cluster.run_online("compact");
+    let from = cluster.run_offline(&format!("{} --dry-run --from d/member.old-*", commands[1]));
+    for report in [from, cluster.run_offline(commands[1]), cluster.run_offline(commands[2])] {
+        for words in ["began before", "only the backup"] {
+            assert!(!report.stderr.contains(words), "{report}");
+        }
+    }
+    assert_eq!(cluster.values(), before);
+}
+
+// Proves K194.
+#[test]
+fn a_backup_that_has_the_whole_deletion_leaves_no_doubt_about_its_start() {
+    let mut cluster = Cluster::new();
+    cluster.run_online(
+        "put /a 1
+         etcdctl del /a
+         etcdctl snapshot save backup.db
+         put /b 2
+         compact
+         etcdctl snapshot save late.db",
+    );
+    let line = "boltfs etcd undelete late.db --from backup.db --incident 3 --force
+        boltfs etcd get late.db /a";
+    assert_eq!(cluster.run_offline(line).text(), "1");
+}

@@ -271,20 +271,23 @@ impl StartOutlook {
             (Some(only), _) => Some(format!("use release {only}")),
             (None, _) => None,
         };
-        if advice.is_empty() {
+        let has_other_advice = !advice.is_empty();
+        // The user may only be checking a backup, so the move is no hint.
+        let displaced = DataDir::at(&self.path).displaced().map(|it| it.step_into_place());
+        advice.extend(displaced.clone().map(|step| Note { kind: NoteKind::Note, ..step }));
+        if has_other_advice {
+            advice.extend(releases.map(Note::fact));
+        } else {
             let start = if self.outlook.is_read_only {
                 format!("{shown} is on a read-only mount; etcd will start from a writable copy")
+            } else if displaced.is_some() {
+                "after that move, etcd will start".to_owned()
             } else {
                 format!("etcd will start from {shown}")
             };
             let clauses: Vec<_> = std::iter::once(start).chain(releases).collect();
             advice.push(Note::fact(clauses.join("; ")));
-        } else {
-            advice.extend(releases.map(Note::fact));
         }
-        // The user may only be checking a backup, so the move is no hint.
-        let displaced = DataDir::at(&self.path).displaced();
-        advice.extend(displaced.map(|it| Note { kind: NoteKind::Note, ..it.step_into_place() }));
         advice.extend(self.describe_quorum());
         advice.extend(cures);
         advice.extend(self.describe_alarms());

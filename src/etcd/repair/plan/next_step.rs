@@ -103,7 +103,8 @@ pub(super) fn absolute(path: &Path) -> PathBuf {
 }
 
 impl Plan {
-    /// Returns the notes with the next step. The last hint has the command.
+    /// Returns the notes with the next step. The last hint is the ordinary one: the command, or for
+    /// one member of several its replacement.
     pub fn next_step(&self, invocation: &Invocation<'_>) -> Vec<Note> {
         let members = self.other_members + 1;
         let fact = (members > 1).then(|| Note::fact(format!("this is one of {members} members")));
@@ -113,13 +114,10 @@ impl Plan {
     /// Returns the [next step](Self::next_step), without the number of members.
     fn hints(&self, invocation: &Invocation<'_>) -> Vec<Note> {
         let mut notes = Vec::new();
-        if self.other_members > 0 {
+        let may_have_quorum = self.may_have_quorum(invocation);
+        if may_have_quorum {
             let compare = CommandLine::new("check").placeholder("DIR1").placeholder("DIR2");
-            notes.extend([
-                Note::hint(REPLACE_MEMBER),
-                Note::hint("otherwise continue with this one alone, or compare all members")
-                    .run(compare),
-            ]);
+            notes.push(Note::hint("if quorum is lost, compare all members").run(compare));
         }
         if invocation.member.is_none() {
             notes.extend(self.explain_placeholders(invocation.directory));
@@ -127,7 +125,25 @@ impl Plan {
         let database = DataDir::at(invocation.directory).database();
         notes.extend(self.offer_of_whole_state(&database, invocation));
         notes.extend(self.own_step(invocation));
+        notes.extend(may_have_quorum.then(|| Note::hint(REPLACE_MEMBER)));
         notes
+    }
+
+    /// Returns true if there are other members, and the user has not given them up.
+    fn may_have_quorum(&self, invocation: &Invocation<'_>) -> bool {
+        self.other_members > 0 && !invocation.force_new_cluster
+    }
+
+    /// Returns the hint at a `command` that makes a new cluster of this member alone.
+    fn hint_to_repair(
+        &self,
+        purpose: &str,
+        command: CommandLine,
+        invocation: &Invocation<'_>,
+    ) -> Note {
+        let condition =
+            if self.may_have_quorum(invocation) { "if only this member is left, " } else { "" };
+        Note::hint(format!("{condition}{purpose}")).run(command)
     }
 
     /// Offers a state that the cluster had, in place of a mixture. `database` is the path that the
@@ -163,7 +179,8 @@ impl Plan {
                 return vec![self.step_with_backup(invocation)];
             }
             None if self.would_backup_help() => {
-                return vec![self.offer_of_backup(), Note::hint("to repair it").run(command)];
+                let repair = self.hint_to_repair("to repair it", command, invocation);
+                return vec![self.offer_of_backup(), repair];
             }
             Some(Refusal::MostKeysDropped) => format!(
                 "a repair drops {} keys and keeps {}; to accept that",
@@ -185,7 +202,7 @@ impl Plan {
             }
             Some(Refusal::OtherMembers | Refusal::NoMemberName) | None => "to repair it".to_owned(),
         };
-        vec![Note::hint(purpose).run(command)]
+        vec![self.hint_to_repair(&purpose, command, invocation)]
     }
 
     /// Returns the step that asks for a backup, without which the plan is refused.
@@ -194,7 +211,8 @@ impl Plan {
         let command = self.command(invocation, |refusal| {
             !matches!(refusal, Refusal::LostDatabase | Refusal::MostKeysDropped)
         });
-        Note::hint("a backup is needed").run(command.placeholder_option("--from", "SNAPSHOT"))
+        let command = command.placeholder_option("--from", "SNAPSHOT");
+        self.hint_to_repair("a backup is needed", command, invocation)
     }
 
     /// Returns true if a backup can improve the state, and no input of this history was given.

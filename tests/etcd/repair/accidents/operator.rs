@@ -76,7 +76,9 @@ fn hints(report: &str) -> Vec<Hint<'_>> {
         let start = starts.iter().filter_map(|start| text.find(start)).min();
         Hint { text, command: start.map(|at| &text[at + 2..]), is_numbered: step.is_some() }
     };
-    report.lines().filter_map(|line| line.strip_prefix("hint: ")).map(parse).collect()
+    let hints = report.lines().filter_map(|line| line.strip_prefix("hint: "));
+    // The operator checks all members that are left, so no others have quorum.
+    hints.filter(|hint| !hint.starts_with("if the others have quorum")).map(parse).collect()
 }
 
 /// Iterates over the members whose directories `text` names.
@@ -102,6 +104,11 @@ impl<'a> Operator<'a> {
     pub fn recover(mut self) -> Recovery {
         self.check(&format!("boltfs check {}", self.paths.join(" ")));
         self.recovery
+    }
+
+    /// Reads the keys in the database of the data directory `path`.
+    pub fn read_state(&self, path: &str) -> State {
+        read_state(&self.place.join(path))
     }
 
     fn fate(&self, member: &str) -> Fate {
@@ -159,10 +166,15 @@ impl<'a> Operator<'a> {
         });
         self.recovery.is_undecided |= own_side.is_some();
         let steps: Vec<_> = hints.iter().filter(|hint| hint.is_numbered).collect();
+        let last_text = hints.last().map_or("", |hint| hint.text);
         let quorum = self.accident.fates.len() / 2 + 1;
         if !steps.is_empty() {
             let commands: Vec<_> = steps.iter().map(|step| step.command.expect(&report)).collect();
             self.follow(&commands.join(" && "));
+        } else if let Some((_, rest)) = last_text.split_once("quorum: start the members ") {
+            let (sound, _) = rest.split_once(" and replace").expect(&report);
+            self.start_old_members(members_in(sound).collect());
+            self.recovery.claims_no_loss = true;
         } else if let Some(command) = own_side.or(hints.last()).and_then(|hint| hint.command) {
             self.follow(command);
         } else if output.is_success() && paths.len() < quorum {
@@ -184,7 +196,7 @@ impl<'a> Operator<'a> {
         let leader = members[self.accident.fates.len() / 2];
         let started = self.run(&format!("boltfs etcd restore {leader} new --include-uncommitted"));
         assert!(started.is_success(), "{}", self.recovery.transcript);
-        self.recovery.state = Some(read_state(&self.place.join("new")));
+        self.recovery.state = Some(self.read_state("new"));
     }
 
     /// Runs `printed` with the backup. After a refusal, runs the command on its last line.

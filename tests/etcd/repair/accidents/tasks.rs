@@ -105,6 +105,28 @@ fn the_way_back_also_takes_back_the_move_into_place() {
     }
 }
 
+// Proves K19.
+#[test]
+fn the_way_back_of_a_repeated_restore_leads_to_the_member_on_which_etcd_ran() {
+    let judge = Judge::new();
+    let accident = Accident { backup: Backup::Own("fresh.db"), ..stopped_cluster(1, false) };
+    let ledger = accident.ledger(judge.recordings.path());
+    for (set_up, option, wal) in
+        [(":", "", "m0/member/wal"), ("mv m0/member/wal wal", "--wal-dir wal", "wal")]
+    {
+        let mut operator =
+            Operator::new(&accident, &ledger, judge.recordings.path(), Ending::Files);
+        let files = format!("cksum m0/member/snap/db {wal}/*.wal");
+        let before = operator.run(&format!("{set_up}; {files}")).expect_success().text();
+        let report = operator.run(&format!("boltfs etcd restore backup.db m0 {option}")).text();
+        let again = report.lines().find_map(|line| line.split_once("before etcd starts: "));
+        let report = operator.run(again.expect(&report).1).expect_success().text();
+        assert!(operator.read_state("m0") == ledger.state_at(i64::MAX), "{report}");
+        let (_, way_back) = report.split_once("to go back, stop etcd and run: ").expect(&report);
+        assert_eq!(operator.run(&format!("{way_back} {files}")).text(), before, "{report}");
+    }
+}
+
 // Proves K324.
 #[test]
 fn no_hint_after_a_compaction_or_a_wipe_splits_the_cluster() {

@@ -247,11 +247,12 @@ impl MembersReport<'_> {
                 members.iter().map(|&n| self.quoted_path(n)).collect::<Vec<_>>().join(", ")
             });
             notes.extend([
+                Note::hint(format!("only if {healthy} cannot reach each other, stop all and run"))
+                    .run(&repair.command),
                 Note::hint(format!(
-                    "the sound members are a quorum; if they can reach each other, start {healthy}, \
-                     and replace {others} with `etcdctl member remove` and `etcdctl member add`"
+                    "the sound members are a quorum: start the members {healthy}, and replace \
+                     {others} with `etcdctl member remove` and `etcdctl member add`"
                 )),
-                Note::hint("otherwise stop all members, and run").run(&repair.command),
             ]);
         } else {
             notes.push(Note::hint("stop all members, and run").run(&repair.command));
