@@ -301,12 +301,7 @@ impl Undelete<'_> {
             Ownership::Unproved | Ownership::Diverged => {
                 Note::hint("to take values from it all the same, add --force")
             }
-            Ownership::Foreign => {
-                let get = CommandLine::new("etcd get").path(from);
-                let get = self.with_key_files(get.placeholder_option("-n", "NAMESPACE"));
-                Note::hint("to copy objects between clusters")
-                    .run(format!("{get} | kubectl apply --server-side -f -"))
-            }
+            Ownership::Foreign => Note::hint("give a backup of this cluster"),
         };
         let (from, database) = (from.maybe_quote(), self.source.database.maybe_quote());
         let what = format!("{from} is not used for {database}");

@@ -13,6 +13,7 @@ mod grep_generated;
 mod harness;
 #[cfg(feature = "mount")]
 pub mod help;
+mod hints;
 #[cfg(feature = "mount")]
 mod in_use;
 #[cfg(feature = "mount")]

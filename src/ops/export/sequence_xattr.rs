@@ -51,7 +51,7 @@ pub fn read_sequence(directory: &Path) -> Result<Option<u64>> {
             let directory = directory.maybe_quote();
             Err(Failure::new(
                 format!("the attribute {SEQUENCE} of {directory} is not a number"),
-                Note::hint("set it").run(format!("setfattr -n {SEQUENCE} -v 1 {directory}")),
+                Note::hint("set it").run(format!("setfattr -n {SEQUENCE} -v NUMBER {directory}")),
             ))
         }
     }

@@ -1,6 +1,7 @@
 //! Combined accidents on histories that a real etcd has written: a recovery is never worse than its
 //! inputs. See `tests/fixtures/etcd/accidents/README.md`.
 
+mod hints;
 mod history;
 mod operator;
 mod running;

@@ -36,12 +36,14 @@ fn printed_edits_keep_the_last_acknowledged_write() {
         ("etcd undelete m0 /a/1 --dry-run", "to undo those incidents too: "),
         ("etcd undelete m0 /c/1 --revision 4 --dry-run", "to replace the live values: "),
         ("check m0", "to remove one: "),
+        ("check m0", "to move one: "),
     ];
     for (arguments, words) in advice {
         cluster.sh("rm -rf m0; cp -a --sparse=always killed m0");
         assert_contains(&cluster.sh("boltfs etcd status m0"), "not known to be committed");
         let report = cluster.sh(&format!("boltfs {arguments} || test $? = 1"));
         let command = advised_command(&report, words);
+        let command = command.replace("NEW_KEY", ".etcd/moved");
         cluster.sh(&command.replace("KEY", &format!(".etcd{MISPLACED_KEY}")));
         assert_contains(&cluster.sh("ls m0"), "member.old");
         let keys = key_names(&cluster.start(0));

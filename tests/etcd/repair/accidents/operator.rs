@@ -111,6 +111,11 @@ impl<'a> Operator<'a> {
         read_state(&self.place.join(path))
     }
 
+    /// Starts a real etcd on `member`, which must serve `state`. Returns the number of members.
+    pub fn serve(&self, member: &str, state: &State) -> usize {
+        RunningCluster::start(&self.place.join(member), member).verify(state)
+    }
+
     fn fate(&self, member: &str) -> Fate {
         self.accident.fates[member[1..].parse::<usize>().unwrap()]
     }

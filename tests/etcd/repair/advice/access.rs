@@ -182,6 +182,17 @@ fn etcd_starts_from_a_new_directory_after_the_printed_chown_as_root() {
 
 // Proves K54.
 #[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_printed_chown_corrects_a_file_with_hard_links_as_root() {
+    needs_root!();
+    let dirs = debian_layout();
+    dirs.sh("chown -R 65534:65534 lib; ln lib/default/member/snap/db link; chown 0:0 link");
+    dirs.sh(printed_command(&dirs.exits(1, "repair lib/default"), "chown"));
+    assert_eq!(count_keys_served_to_user(&dirs), Some(20));
+}
+
+// Proves K54.
+#[test]
 fn repair_does_not_change_the_owner_of_a_link_target_as_root() {
     needs_root!();
     let dirs = debian_layout();

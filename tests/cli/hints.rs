@@ -1,0 +1,196 @@
+//! Hints whose commands write are run as printed, and bbolt judges the result. These are the hints
+//! that no test of their own subject runs; `etcd::repair::accidents::hints` has those for etcd.
+
+use crate::common::case::Case;
+use crate::common::oracle::Oracle;
+
+const FUNCTIONS: &str = include_str!("hints.sh");
+
+/// Runs each script on a new database. Each must leave the value `new` in `b/k`.
+fn follow_each(scripts: &[&str]) {
+    for script in scripts {
+        let case = Case::new().with_undo_records();
+        let output = case.sh(&format!("{FUNCTIONS}{script}"));
+        assert!(output.is_success(), "{script}\n{output}");
+        assert_eq!(case.value("b", "k").as_deref(), Some("new"), "{script}\n{output}");
+    }
+}
+
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_hints_for_an_export_commit_its_edits() {
+    follow_each(&[
+        "boltfs export db out 2>said; printf new >out/b/k; follow 'commit with'",
+        "boltfs export db out; printf new >out/b/k
+         ask boltfs status out; follow 'to commit'",
+        "boltfs export db out; printf new >out/b/k; mv db moved
+         ask boltfs apply out; follow 'give its path' s/DB/moved/; mv moved db",
+        "boltfs export db out; printf new >out/b/k; boltfs put db b/other /dev/null
+         ask boltfs apply out; follow 'to merge'; boltfs cat db b/other",
+        "boltfs export db out; printf own >out/b/k; put_new
+         ask boltfs apply out; follow 'export it again'; diff NEW/b/k <(printf new)",
+        "boltfs export db out; printf new >out/b/k
+         setfattr -n user.bbolt.sequence -v x out/b
+         ask boltfs apply out; follow 'set it' s/NUMBER/7/; boltfs apply out
+         test $(boltfs sequence db b) = 7",
+        "put_new; add_ids; boltfs export db out; echo x >out/ids/$(boltfs name --int 9)
+         ask boltfs apply out --strict; follow 'exported directory' 's, ids, out/ids,'
+         boltfs apply out --strict; test $(boltfs sequence db ids) = 9",
+    ]);
+}
+
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_hints_of_single_commands_keep_the_data() {
+    follow_each(&[
+        r#"put_new; printf 1 | boltfs put db b/other
+         printf '{"path":"b/%s","text":"2"}\n' k other | boltfs load db
+         printf 3 | boltfs put db b/other
+         ask boltfs undo db 5; follow 'to undo the rest' || test $? = 1
+         test $(boltfs cat db b/other) = 3"#,
+        "put_new; printf 1 | boltfs put db b/k; boltfs put db b/other /dev/null; cp db copy
+         mv copy db
+         ask boltfs undo db 4; follow 'are right'",
+        "head -c 99999 /dev/zero | boltfs put db b/k; put_new
+         ask boltfs stats db; follow 'a compaction saves'
+         test $(wc -c <OUT) -lt $(wc -c <db); mv OUT db",
+        "put_new; gzip db
+         ask boltfs rm db.gz b/k; follow 'a plain copy'; mv copy.db db",
+        "put_new; boltfs put db b/secret <<<hunter2
+         ask boltfs redact db out; follow 'what is secret' s,PATH,b/secret,
+         not grep -q hunter2 out; follow 'all values' 's/ out/ all/'; not grep -q hunter2 all
+         mv out db",
+        "put_new; offset=$(grep -abo knew db | tail -1 | cut -d: -f1)
+         printf hunter2 | dd of=db bs=1 seek=$((offset + 99)) conv=notrunc
+         ask boltfs wipe db; follow 'all pages'; not grep -q hunter2 db",
+        "put_new; exec 9<db; flock 9
+         ask boltfs rm db b/k; follow 'work on a copy'; exec 9<&-; mv COPY db",
+    ]);
+}
+
+#[cfg(feature = "mount")]
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_hints_for_a_journal_recover_its_edits() {
+    follow_each(&[
+        "leave_journal db
+         ask boltfs cat db b/k; follow 'to recover them' s/MOUNTPOINT/mnt/; boltfs umount mnt",
+        "leave_journal db
+         ask boltfs rm db b/k; follow 'mount and unmount' s/MOUNTPOINT/mnt/
+         boltfs umount mnt",
+        "leave_journal db
+         ask boltfs db mnt; follow 'pending again'; boltfs umount mnt",
+        "leave_journal db --raw
+         ask boltfs --recover db mnt; follow 'to recover them'; boltfs umount mnt",
+        "leave_journal db; commit_behind b/other
+         ask boltfs --recover db mnt; follow 'that still fit'; boltfs umount mnt
+         boltfs cat db b/other",
+        "leave_journal db; commit_behind b/other
+         ask boltfs cat db b/k; follow 'that still fit' s/MOUNTPOINT/mnt/; boltfs umount mnt
+         boltfs cat db b/other",
+        "leave_journal db; commit_behind b/other
+         ask boltfs --recover db mnt; follow 'all of them'; boltfs umount mnt
+         not boltfs cat db b/other",
+        "leave_journal db
+         ask boltfs --recover --meta 1 db mnt; follow 'without --meta'; boltfs umount mnt",
+        "leave_journal db --values all
+         ask boltfs journal db.boltfs-journal --save DIR; boltfs discard db
+         follow 'to store one' 's,DB PATH,db b/k,; s,FILE,DIR/b/k,'",
+        "leave_journal db; commit_behind b/k
+         ask boltfs --recover-partial db mnt; boltfs umount mnt; follow 'as files'
+         boltfs put db b/k DIR/b/k",
+    ]);
+}
+
+#[cfg(feature = "mount")]
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_hints_for_the_journal_of_another_file_recover_to_that_file() {
+    follow_each(&[
+        "leave_journal db; mv db moved
+         ask boltfs moved mnt; boltfs umount mnt; follow 'was renamed'; boltfs umount mnt
+         mv moved db",
+        "leave_journal out --output out
+         ask boltfs db mnt; boltfs umount mnt; follow 'for a copy'; boltfs umount mnt
+         test $(boltfs cat db b/k) = value; mv out db",
+        "leave_journal out --output out
+         ask boltfs --recover db mnt; follow 'for a copy' s/MOUNTPOINT/mnt/g
+         boltfs umount mnt; test $(boltfs cat db b/k) = value; mv out db",
+        "leave_journal out --output out
+         ask boltfs --recover --output other db mnt; boltfs umount --discard mnt
+         follow 'to recover them'; boltfs umount mnt; mv out db",
+        "leave_journal out --output out; cp db out
+         ask boltfs --output out db mnt; follow 'as it is' s/MOUNTPOINT/mnt/
+         boltfs umount mnt; mv out db",
+        "leave_journal out --output out; echo other >out
+         ask boltfs --output out db mnt; mv out away; follow 'mount again'; boltfs umount mnt
+         mv out db",
+    ]);
+}
+
+#[cfg(feature = "mount")]
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_hints_for_a_mount_commit_or_drop_its_edits() {
+    follow_each(&[
+        "boltfs export db out; printf new >out/b/k
+         ask boltfs commit out; follow 'to commit it'",
+        "boltfs db mnt; printf new >mnt/b/k
+         ask boltfs status mnt; follow 'to commit'",
+        "put_new; boltfs db mnt; rm mnt/b/k
+         ask boltfs status mnt; follow 'to drop'",
+        "put_new; boltfs db mnt; rm mnt/b/k
+         ask boltfs undo mnt; follow 'to discard'; boltfs umount mnt",
+        "put_new; boltfs --strict db mnt; : >mnt/b/k
+         ask boltfs umount mnt; follow 'to drop the edits'",
+        r#"export -f ask follow
+         boltfs db mnt -- bash -c 'printf new >mnt/b/k; ask boltfs umount mnt; follow "to commit now"; exit 7' || test $? = 7"#,
+        "put_new; add_ids; boltfs db mnt; echo x >mnt/ids/$(boltfs name --int 9)
+         ask boltfs commit mnt; follow 'while mounted'; boltfs umount mnt
+         test $(boltfs sequence db ids) = 9",
+    ]);
+}
+
+#[test]
+fn each_advised_salvage_saves_the_readable_keys() {
+    for (fixture, command, words) in [
+        ("page-zeroed.db", "dump db", "salvage it"),
+        ("page-zeroed.db", "export db out", "salvage it"),
+        ("page-zeroed.db", "compact db out", "can be read"),
+        ("page-zeroed.db", "repair db", "can be read"),
+        ("meta-active-torn.db", "ls db", "recover that commit"),
+    ] {
+        let case = Case::of_fixture(fixture);
+        case.sh_ok(&format!(
+            "{FUNCTIONS}
+             cp db before
+             ask boltfs {command}
+             follow '{words}' 's/[^ ]*$/saved/' || test $? = 1
+             cmp db before
+             {{ boltfs ls -R db || true; }} | sort >readable
+             test -s readable
+             test -z \"$(boltfs ls -R saved | sort | comm -23 readable -)\""
+        ));
+        Oracle::shared().assert_sound(&case.join("saved"));
+    }
+}
+
+#[test]
+fn the_advised_freelist_satisfies_boltdb_and_keeps_the_content() {
+    let case = Case::of_fixture("nofreelistsync.db");
+    let before = case.content();
+    case.sh_ok(&format!("{FUNCTIONS}ask boltfs repair db; follow 'to add one'"));
+    Oracle::shared().assert_sound_for_original(&case.db());
+    assert!(case.content() == before);
+}
+
+#[cfg(feature = "mount")]
+#[test]
+fn the_repair_that_a_mount_advises_keeps_the_content() {
+    let case = Case::of_fixture("freelist-zeroed.db");
+    let before = Oracle::shared().dump(&case.db()).unwrap();
+    case.sh_ok(&format!(
+        "{FUNCTIONS}ask boltfs db mnt -- true; follow 'to repair the file' || test $? = 1"
+    ));
+    assert!(case.content() == before);
+}
