@@ -54,6 +54,8 @@ pub struct MemberComparison {
     pub records: Vec<RecordDivergence>,
     /// The member to continue with, for each side; none if no member has a position.
     pub choices: Vec<Choice>,
+    /// The pairs of members whose divergence only a third member shows.
+    implied: Vec<[usize; 2]>,
 }
 
 /// The member to continue with.
@@ -121,6 +123,7 @@ impl MemberComparison {
             wals: Vec::new(),
             records: Vec::new(),
             choices: Vec::new(),
+            implied: Vec::new(),
         };
         for (place, &ahead) in ranking.iter().enumerate() {
             for &behind in &ranking[place + 1..] {
@@ -139,7 +142,7 @@ impl MemberComparison {
                 }
             }
         }
-        comparison.extend_splits(members, &ranking);
+        comparison.implied = comparison.imply_divergences(members);
         let choose = |side: Vec<usize>| {
             let candidates = comparison.ranking(members, &side);
             let exact = candidates.iter().find(|&&n| members[n].health != Health::Lossy);
@@ -157,32 +160,31 @@ impl MemberComparison {
         ranking
     }
 
-    /// Adds the splits that only a third member shows. Members that share a request have the same
-    /// raft log up to it, even if one has purged those entries, and so have the same splits there.
-    fn extend_splits(&mut self, members: &[MemberState<'_>], ranking: &[usize]) {
-        let place = |member: usize| ranking.iter().position(|&ranked| ranked == member);
-        // The loop also visits the splits that it adds, at most one for each pair.
-        let mut visited = 0;
-        while let Some(&split) = self.wals.get(visited) {
-            visited += 1;
-            for (at, &third) in (0..2).flat_map(|at| ranking.iter().map(move |n| (at, n))) {
-                let mut found = split;
-                found.members[at] = third;
-                if place(found.members[0]) > place(found.members[1]) {
-                    found.members.reverse();
-                    found.terms.reverse();
-                }
-                if split.is_split
-                    && !split.members.contains(&third)
-                    && self.wals.iter().all(|known| known.members != found.members)
-                    && share_request(members, [split.members[at], third], split.index)
-                {
-                    let has_written = |n: usize| members[n].may_have_written_from(split.index);
-                    found.has_own_writes = found.members.map(has_written);
-                    self.wals.push(found);
-                }
+    /// Returns the divergences that only a third member shows. Members that share a request have the
+    /// same raft log up to it, even if one has purged those entries or lost those records.
+    fn imply_divergences(&self, members: &[MemberState<'_>]) -> Vec<[usize; 2]> {
+        // Each entry has a member, one that differs from it, and an index from which on that holds.
+        let mut known = Vec::new();
+        for (at, other) in [(0, 1), (1, 0)] {
+            for found in self.wals.iter().filter(|found| found.is_split) {
+                known.push((found.members[at], found.members[other], found.index));
+            }
+            for found in self.records.iter().filter(|found| found.has_own_writes[other]) {
+                let end = self.positions[found.members[other]].map_or(u64::MAX, |end| end.index);
+                known.push((found.members[at], found.members[other], end));
             }
         }
+        let mut implied = Vec::new();
+        for (member, other, index) in known {
+            let thirds = (0..members.len()).filter(|&third| third != member && third != other);
+            let sharing = thirds.filter(|&third| share_request(members, [member, third], index));
+            implied.extend(sharing.map(|third| [third, other]));
+        }
+        implied
+    }
+
+    fn is_implied(&self, one: usize, other: usize) -> bool {
+        self.implied.contains(&[one, other]) || self.implied.contains(&[other, one])
     }
 
     fn is_split(&self, pair: [usize; 2]) -> bool {
@@ -199,7 +201,8 @@ impl MemberComparison {
             }
             let mut side = vec![first];
             for &next in &members {
-                if side.iter().all(|&member| member != next && !self.differ(member, next)) {
+                let differs = |member| self.differ(member, next) || self.is_implied(member, next);
+                if side.iter().all(|&member| member != next && !differs(member)) {
                     side.push(next);
                 }
             }

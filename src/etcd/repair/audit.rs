@@ -463,10 +463,14 @@ impl Comparison<'_, '_> {
         is_continued: bool,
         applied: u64,
     ) {
-        // A guess at the outcome of a request cannot refute a state that has that request too.
+        // A guess at the outcome of a request cannot refute the value of a state that has that
+        // request too.
         let has_requests = Cluster::read(other.database).consistent_index <= Some(applied);
-        let is_evidence = |kv: &&KeyValue<'_>| !(has_requests && other.guessed.contains(kv.key));
-        for &kv in other_keys.keys.values().filter(is_evidence) {
+        for &kv in other_keys.keys.values() {
+            if has_requests && other.guessed.contains(kv.key) && self.live.keys.contains_key(kv.key)
+            {
+                continue;
+            }
             self.compare_key(WitnessedKey {
                 kv,
                 live_until: other_keys.revision,

@@ -95,7 +95,14 @@ impl RepairPlanner<'_> {
             let plan = &trial.result.plan;
             // A member whose repair only copies another's state adds nothing.
             let is_copy = matches!(plan.source, StateSource::Input(_));
-            (plan.refusals.iter().any(needs_backup), *losses, !plan.is_true_state(), is_copy)
+            let needs_backup = plan.refusals.iter().any(needs_backup);
+            (
+                needs_backup,
+                *losses,
+                !plan.is_true_state(),
+                plan.report.guessed_keys().len(),
+                is_copy,
+            )
         };
         // A tie goes to the member that is furthest ahead.
         let audited = trials.iter().zip(count_losses(&states));

@@ -274,26 +274,30 @@ fn a_sample_of_recoveries_ends_at_real_members_of_one_cluster() {
 #[ignore = "slow: scripts/test --all"]
 fn a_repair_does_not_build_on_an_emptied_member() {
     let mut judge = Judge::new();
-    for fates in [
-        [Fate::LostPages { seed: 3 }, Fate::EmptiedWritten, Fate::NoDatabase],
-        [Fate::NoDatabase, Fate::Emptied, Fate::Truncated { percent: 42 }],
+    for (fates, needs_backup) in [
+        ([Fate::LostPages { seed: 3 }, Fate::EmptiedWritten, Fate::NoDatabase], false),
+        ([Fate::EmptiedWritten, Fate::OlderWritten, Fate::LostPages { seed: 495 }], false),
+        // An empty database is no substitute for the lost one.
+        ([Fate::NoDatabase, Fate::Emptied, Fate::Truncated { percent: 42 }], true),
     ] {
         let fates = fates.to_vec();
         let accident = Accident { is_purged: true, fates, backup: Backup::None, is_moved: false };
-        let recovery = judge.judge("", &accident, &accident.with_less_input());
-        assert!(recovery.state.is_some(), "{}", recovery.transcript);
+        let Recovery { transcript, state, .. } =
+            judge.judge("", &accident, &accident.with_less_input());
+        assert_eq!(state.is_none(), needs_backup, "{transcript}");
+        assert_eq!(transcript.contains("a backup is needed"), needs_backup, "{transcript}");
     }
     judge.finish();
 }
 
 // Proves K310.
 #[test]
-fn a_split_that_only_a_third_member_shows_separates_the_sides() {
-    let fates = vec![Fate::EmptiedWritten, Fate::OlderWritten, Fate::LostPages { seed: 495 }];
+fn a_divergence_that_only_a_third_member_shows_separates_the_sides() {
+    let fates = vec![Fate::EmptiedWritten, Fate::Sound, Fate::LostPages { seed: 495 }];
     let accident = Accident { is_purged: true, fates, backup: Backup::None, is_moved: false };
     let Recovery { transcript, state, .. } = Judge::new().judge("", &accident, &[]);
-    for member in ["m0", "m1", "m2"] {
-        assert!(transcript.contains(&format!("only the side of {member}: ")), "{transcript}");
+    for side in ["m0", "m1, m2"] {
+        assert!(transcript.contains(&format!("only the side of {side}: ")), "{transcript}");
     }
     assert!(!has_keys_of_emptied_member(&state.unwrap()), "{transcript}");
 }
