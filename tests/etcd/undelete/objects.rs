@@ -154,14 +154,19 @@ fn values_that_are_older_than_the_wal_are_named_and_come_from_the_old_member() {
          del configmaps/shop/{old,new} secrets/shop/s namespaces/shop
          compact",
     );
+    assert_contains_all(
+        &cluster.undelete(1, "namespace/shop --dry-run"),
+        &["4 keys to bring back"],
+    );
+    cluster.run_offline("mv d/member.old-* old");
     let report = cluster.undelete(1, "namespace/shop");
     assert_eq!(keys_after(&report, "not found"), ["configmaps/shop/old", "secrets/shop/s"]);
-    assert_contains_all(&report, &["--from", "member.old-"]);
+    assert_contains_all(&report, &["--from"]);
     // The namespace itself is only in the WAL with its mark.
     let shown = cluster.run_offline("boltfs etcd get d ns/shop cm/new").text();
     assert!(shown.contains("phase: Active") && !shown.contains("deletion"), "{shown}");
 
-    cluster.undelete(0, "namespace/shop --from $(ls -d d/member.old-* | head -1)");
+    cluster.undelete(0, "namespace/shop --from old");
     let mut after = cluster.values();
     let namespace = "/registry/namespaces/shop";
     after.insert(namespace.to_owned(), before[namespace].clone());

@@ -65,7 +65,10 @@ fn the_hints_that_make_a_new_member_keep_its_keys() {
     let edit = "boltfs snapshot m0 db; mv db m0/member/snap; rm -r m0/member/wal; boltfs rm m0 x";
     follow(Fate::Sound, (edit, "create a new one"), &[], last);
     let check = "mv m0/member saved; mkdir m0/member; boltfs check saved";
-    follow(Fate::Sound, (check, "put it in place"), &[("DIR", "m0")], last);
+    // etcd 3.4 does not start on the recorded directory itself, which is that of 3.5.
+    let places =
+        [("DIR", "m0"), ("saved m0/member", "saved m0/member && boltfs etcd restore m0 m0")];
+    follow(Fate::Sound, (check, "put it in place"), &places, last);
     let read = "gzip <backup.db >m0/member/snap/db; boltfs ls m0 --ignore-wal; mv m0 old";
     let paths = [("FILE", "file"), ("NEW_DIRECTORY", "m0")];
     let read = format!("{read}; mv old/member/snap/db file");
