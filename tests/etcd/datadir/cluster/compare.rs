@@ -202,7 +202,7 @@ fn assert_different_records_are_found(cluster: &Cluster) {
     assert_eq!(column(&report["differences"], "kind"), json!(["mvcc", "mvcc"]));
     assert_eq!(report["continue_with"]["directory"], "m1");
     assert_contains(&message, "rotten differs from the other members");
-    assert_contains(&message, "start m1, m2, and replace rotten");
+    assert_contains(&message, "start the members m1, m2, and replace rotten");
     assert!(!message.contains("--from rotten"), "{message}");
 }
 
@@ -280,7 +280,7 @@ fn a_member_that_has_skipped_entries_of_the_common_raft_log_is_no_side() {
     assert_ne!(key_names(&second), expected);
     [first, second, third].into_iter().for_each(Etcd::stop);
 
-    assert_contains(&cluster.sh("not boltfs check m0 m1 m2"), "start m0, m2, and replace m1 ");
+    assert_contains(&cluster.sh("not boltfs check m0 m1 m2"), "the members m0, m2, and replace m1 ");
     let report = cluster.sh("not boltfs check m1 m0");
     cluster.sh(&format!("{} || test $? = 1", advised_command(&report, "and run: ")));
     assert_eq!(key_names(&cluster.start(0)), expected);
