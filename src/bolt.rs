@@ -17,8 +17,12 @@
 //! | find corruption | [`Db::check`] | [`check::Report`] |
 //!
 //! Keys, values and the names of buckets are bytes; pass a string, an array, a slice or a vector.
-//! A program needs only one error type, [`Error`]. [`Db::view`] and [`Db::update`] run a short
-//! transaction as a closure, with a [`Bucket`] or a [`BucketMut`].
+//! [`Db::view`] and [`Db::update`] run a short transaction as a closure, with a [`Bucket`] or a
+//! [`BucketMut`].
+//!
+//! The `?` operator converts every error of this library to [`Error`]. If your function has errors
+//! of its own too, return `Box<dyn std::error::Error>`, or convert them with
+//! `.map_err(Error::other)?`.
 //!
 //! # Guarantees
 //!

@@ -120,7 +120,8 @@ impl Db {
         let io_error = |e| Error::io(format!("open {}", path.display()), e);
         let file = DbFile::open(path, access == Access::ReadWrite).map_err(io_error)?;
         if !file.try_lock().map_err(io_error)? {
-            return Err(io_error(io::ErrorKind::WouldBlock.into()));
+            let why = "the file is locked by another program, or by another Db in this one";
+            return Err(io_error(io::Error::new(io::ErrorKind::WouldBlock, why)));
         }
         let map = file.map().map_err(io_error)?;
         Ok(Db { store: Store::open(file, map)? })

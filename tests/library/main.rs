@@ -17,6 +17,7 @@ fn a_database_is_created_updated_and_read() -> Result<(), Box<dyn std::error::Er
         |opened, kind| matches!(opened, Err(Error::Io { source, .. }) if source.kind() == kind);
     assert!(has_kind(Db::create(&path), ErrorKind::AlreadyExists));
     assert!(has_kind(Db::open(&path), ErrorKind::WouldBlock));
+    assert!(Db::open(&path).is_err_and(|e| e.to_string().contains("locked by another program")));
     db.update(|root| {
         let mut bucket = root.create_bucket(b"b")?;
         (0..1000).try_for_each(|n| bucket.put(format!("k{n:04}").as_bytes(), b"value"))
