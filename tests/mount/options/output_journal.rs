@@ -27,6 +27,21 @@ fn a_killed_mount_with_output_is_recovered() {
     assert!(!case.join("out.boltfs-journal").exists());
 }
 
+// Proves T14.
+#[test]
+fn the_advice_recovers_a_killed_mount_that_has_committed_to_its_output() {
+    let case = Case::rich();
+    case.sh_ok("cp db before; boltfs --output out db mnt; echo 1 > mnt/b/new; boltfs commit mnt");
+    case.sh_ok("echo 2 > mnt/b/later");
+    signal("KILL", &case.daemon().to_string());
+    case.sh_ok("flock out true");
+    let dead = case.boltfs(&["umount", "mnt"]);
+    let recover = dead.advice("exists by now, use").replace("FILE", "out");
+    case.sh_ok(&format!("{recover}; boltfs umount mnt; cmp db before"));
+    assert_eq!(value(&case.join("out"), "new").as_deref(), Some("1\n"));
+    assert_eq!(value(&case.join("out"), "later").as_deref(), Some("2\n"));
+}
+
 /// The output is reserved even before it or its journal exists.
 // Proves T14.
 #[test]
