@@ -27,6 +27,7 @@ use crate::host::mount::syscall::{self, Allow, MountPlan, UnmountMode};
 use crate::host::mount::{mountinfo, mountpoint, stuck};
 use crate::host::process::timeout::SlowNotice;
 use crate::host::process::{background, root_fs, signals};
+use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::say;
 use crate::host::text::quote::Quotable;
@@ -228,7 +229,7 @@ fn remove_stale_mount(requested_point: &Path) {
         && syscall::unmount(&point, UnmountMode::Lazy).is_ok()
     {
         let shown = requested_point.maybe_quote();
-        log::warn!("removed a stale mount from {shown}");
+        logging::warn(format!("removed a stale mount from {shown}"));
     }
 }
 

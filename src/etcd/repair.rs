@@ -345,7 +345,7 @@ impl Repair {
         };
         let check = CommandLine::on("check", &self.database);
         let next = Note::hint("a repair does not change that; for the next step").run(check);
-        logging::log(&Message::warning(obstacle).with(next));
+        logging::warn(Message::warning(obstacle).with(next));
         Ok(())
     }
 
@@ -408,7 +408,7 @@ impl Repair {
             _ => None,
         });
         if !differs && diverged.is_none() || self.force || plan.other_members > 0 {
-            log::warn!("{what}");
+            logging::warn(what.as_str());
             return Ok(());
         }
         if let Some(input) = diverged {

@@ -32,6 +32,7 @@ use crate::host::failure::{self, Failure};
 use crate::host::file::new_file::{self, NewFile, PutError, Replace};
 use crate::host::file::space::NoRoom;
 use crate::host::file::xattr;
+use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::text::plural;
@@ -223,15 +224,15 @@ impl NewDatabase {
             if let Placement::OverSource { force } = model.placement {
                 match unnamed.verify_same_owner(model.file) {
                     Ok(()) => {}
-                    Err(e) if force => log::warn!(
+                    Err(e) if force => logging::warn(format!(
                         "{place} loses its owner, and may need chown before its application starts: {e}"
-                    ),
+                    )),
                     Err(e) => return Err(cannot("replace the database")(e)),
                 }
                 for (name, e) in xattr::copy_others(model.file, unnamed.file()) {
-                    log::warn!(
+                    logging::warn(format!(
                         "{place} is a new file, which cannot keep the attribute {name}: {e}"
-                    );
+                    ));
                 }
                 replace = Replace::This(model.file);
             }
@@ -250,8 +251,8 @@ impl NewDatabase {
         if let Replace::This(old) = replace
             && let Err(e) = invalidate_replaced(old, meta.page_size)
         {
-            log::warn!(
-                "stop any process that was waiting for the lock: it would use the old content"
+            logging::warn(
+                "stop any process that was waiting for the lock: it would use the old content",
             );
             return Err(cannot("invalidate the replaced file")(e).after_commit(meta.txid));
         }

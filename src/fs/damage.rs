@@ -94,7 +94,7 @@ pub fn check_before_mount(store: &Store) {
                     .run(salvage_command(path)),
             )
             .with(Note::hint("for the full list").run(CommandLine::on("check", path)));
-        logging::log(&warning);
+        logging::warn(warning);
     }
     // A command without a mount is refused at once. A mount is refused only after the edits.
     if !vfs.options().about.mountpoint.is_empty()
@@ -118,7 +118,7 @@ pub fn report_losses(store: &Store, lost: &SalvageLosses) {
         let shown = store.path().maybe_quote();
         let what = format!("{shown} is damaged, and this mount shows the salvaged data");
         let warning = Message::warning(what).with(Note::detail(lost.verdict()));
-        logging::log(&warning.with(full_list(&store.vfs(), store.path())));
+        logging::warn(warning.with(full_list(&store.vfs(), store.path())));
     }
 }
 
@@ -189,7 +189,7 @@ fn log_damage(vfs: &Vfs, path: &Path, report: &Report, first: &Finding) {
         .with_all(other.map(|other| other_state_hint(path, other.slot)))
         .with(next)
         .with(full_list(vfs, path));
-    logging::log(&warning);
+    logging::warn(warning);
 }
 
 /// A background check, which stops when this guard is dropped.

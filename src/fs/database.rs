@@ -182,10 +182,10 @@ pub fn read(file: &DbFile, options: OpenOptions) -> Result<Snapshot> {
     if let Some(slot) = snapshot.metas().slots.iter().position(|slot| slot.is_err())
         && damaged_newer_meta(&snapshot).is_none()
     {
-        log::warn!(
+        logging::warn(format!(
             "meta page {slot} of {shown} is damaged; using transaction {} of the other meta page",
             snapshot.meta().txid
-        );
+        ));
     }
     Ok(snapshot)
 }
@@ -279,7 +279,7 @@ pub fn warn_of_newer(path: &Path, snapshot: &Snapshot, read_only: bool) {
         warning =
             warning.with(Note::warning(loss)).with(Note::hint("to keep a copy, add --backup FILE"));
     }
-    logging::log(&warning);
+    logging::warn(warning);
 }
 
 /// A database that this process has created. The file was locked before it had a name.

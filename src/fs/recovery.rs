@@ -126,7 +126,7 @@ fn recover_or_drop(
     let is_discard = decision == Some(Decision::Discard);
     match relation {
         JournalRelation::Empty if asks_for_recovery(decision) => {
-            log::warn!("nothing to recover: {} held no edit", path.maybe_quote());
+            logging::warn(format!("nothing to recover: {} held no edit", path.maybe_quote()));
         }
         JournalRelation::Empty => {}
         JournalRelation::Committed(txid) => note_committed(store, leftover, &file, txid, damage)?,
@@ -167,7 +167,7 @@ fn recover_or_drop(
             let what =
                 format!("{shown} has edits of an earlier mount that start from another state");
             let stay = Note::detail("they are not in this mount, and stay there");
-            logging::log(&Message::warning(what).with(stay).with(journal_advice(path)));
+            logging::warn(Message::warning(what).with(stay).with(journal_advice(path)));
             return Ok(None);
         }
         JournalRelation::OtherMeta(origin) => {
@@ -235,7 +235,7 @@ fn note_committed(
         let what = format!("the journal was {damage}, and is kept as {}", kept.maybe_quote());
         let remove = Note::hint("remove it when you have seen that nothing is missing")
             .run(CommandLine::new("journal").path(&kept));
-        logging::log(&Message::warning(what).with(remove));
+        logging::warn(Message::warning(what).with(remove));
     }
     Ok(())
 }
@@ -246,12 +246,12 @@ fn note_discarded(leftover: &LeftoverJournal, damage: Option<&JournalDamage>) {
     if leftover.is_read_only {
         let why = "they stay there: they belong to the database, which this mount does not change";
         let warning = Message::warning(format!("the edits in {path} are left out"));
-        logging::log(&warning.with(Note::detail(why)));
+        logging::warn(warning.with(Note::detail(why)));
     } else if let Some(damage) = damage {
         let warning = Message::warning(format!("dropped the edits in {path}, which was {damage}"));
-        logging::log(&warning.with(damage.rest()));
+        logging::warn(warning.with(damage.rest()));
     } else {
-        log::warn!("dropped the edits in {path}");
+        logging::warn(format!("dropped the edits in {path}"));
     }
 }
 
@@ -268,7 +268,7 @@ fn warn_of_no_journal(store: &Store, own_path: &Path) {
         ))
         .run(recover_command(RECOVER, store.path(), &journal).path_option("--output", output))
     });
-    logging::log(&Message::warning(what).with_all(other));
+    logging::warn(Message::warning(what).with_all(other));
 }
 
 fn warn_if_not_writable(journal: &Path) {
@@ -276,6 +276,6 @@ fn warn_if_not_writable(journal: &Path) {
     if let Err(e) = verify_access(parent, Access::WRITE_OK) {
         let what = format!("no journal can be kept in {}: {e}", parent.maybe_quote());
         let risk = Note::detail("edits are lost if boltfs is killed before the unmount");
-        logging::log(&Message::warning(what).with(risk));
+        logging::warn(Message::warning(what).with(risk));
     }
 }

@@ -274,10 +274,12 @@ impl Store {
         if other_links > 0 {
             let names = plural::count(other_links, "other name");
             let stays = format!("its current content stays under {names} (hard links)");
-            logging::log(&Message::warning(replaced).with(Note::detail(stays)));
+            logging::warn(Message::warning(replaced).with(Note::detail(stays)));
         }
         if let Err(e) = new_file::remove_stale(database) {
-            log::warn!("cannot remove the leftovers of an interrupted commit to {shown}: {e}");
+            logging::warn(format!(
+                "cannot remove the leftovers of an interrupted commit to {shown}: {e}"
+            ));
         }
         // The hash of a huge file is verified by the first commit.
         if check::is_quick(base) && self.trailer() == SnapshotHash::Wrong {
@@ -445,7 +447,10 @@ impl Store {
         let files = [&self.base].into_iter().chain(&self.original).chain(&written.file);
         for file in files {
             if let Err(e) = file.file().unlock() {
-                log::warn!("{}: cannot release the lock: {e}", file.path().maybe_quote());
+                logging::warn(format!(
+                    "{}: cannot release the lock: {e}",
+                    file.path().maybe_quote()
+                ));
             }
         }
     }

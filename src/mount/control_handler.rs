@@ -348,7 +348,7 @@ impl CommitDiscardHandler {
         if report.failed {
             let pending = self.describe_pending_edits(&report.message);
             report.message.notes.extend(pending);
-            logging::log(&report.message);
+            logging::warn(&report.message);
             return Err(RequestFailure { error: Error::NotCommitted, message: report.message });
         }
         logging::record_end(report.failed, &report.message);
@@ -388,7 +388,7 @@ impl Control for CommitDiscardHandler {
                     "unknown command {word:?}: write commit [--strict] [--force], or discard"
                 );
                 self.store.vfs().set_outcome(&outcome);
-                log::warn!("control: {outcome}");
+                logging::warn(format!("control: {outcome}"));
                 Err(Error::Invalid)
             }
         }

@@ -240,7 +240,7 @@ fn listen(
             let what = format!("`boltfs umount` will not work for {}: {e}", point.maybe_quote());
             let other_way =
                 Note::hint("this commits as well").run(mountpoint::unmount_command(point));
-            logging::log(&Message::warning(what).with(other_way));
+            logging::warn(Message::warning(what).with(other_way));
             Ok(None)
         }
     }
@@ -273,7 +273,7 @@ fn conclude(
     in_background: bool,
 ) -> CommitReport {
     if let SessionEnd::Failed(e) = &end.session {
-        log::error!("the FUSE session ended early: {e}");
+        logging::warn(Message::error(format!("the FUSE session ended early: {e}")));
         store.stop_edits();
         live.own_mount.detach_everywhere();
     }

@@ -227,7 +227,9 @@ impl Watch<'_> {
     /// Returns true if a mount point was busy: the session may then continue.
     fn unmount_everywhere(&mut self) -> bool {
         let places = self.own_mount.places().unwrap_or_else(|e| {
-            log::warn!("cannot read /proc/self/mountinfo ({e}): the mount stays where it is");
+            logging::warn(format!(
+                "cannot read /proc/self/mountinfo ({e}): the mount stays where it is"
+            ));
             Vec::new()
         });
         let mut was_busy = false;
@@ -241,7 +243,10 @@ impl Watch<'_> {
             if reason == Refused::Busy {
                 self.name_users(place);
             } else {
-                log::warn!("{} cannot be unmounted: {reason}", place.point.maybe_quote());
+                logging::warn(format!(
+                    "{} cannot be unmounted: {reason}",
+                    place.point.maybe_quote()
+                ));
             }
             if mountinfo::is_there(place) {
                 self.own_mount.detach_or_warn(place);
@@ -255,7 +260,7 @@ impl Watch<'_> {
     fn name_users(&mut self, place: &Mount) {
         let users = users(place);
         for user in &users {
-            log::warn!("{} is in use: {user}", place.point.maybe_quote());
+            logging::warn(format!("{} is in use: {user}", place.point.maybe_quote()));
         }
         let is_inside =
             |other: &Mount| other.point != place.point && other.point.starts_with(&place.point);
@@ -271,7 +276,7 @@ impl Watch<'_> {
 /// Warns that the mount has ended while its command runs.
 fn warn_of_early_unmount(mount: &Mount) {
     let what = format!("{} was unmounted while the command runs", mount.point.maybe_quote());
-    logging::log(&Message::warning(what).with_all([
+    logging::warn(Message::warning(what).with_all([
         Note::detail("its later writes there do not reach the database"),
         Note::detail("its exit status decides about the earlier edits"),
     ]));
@@ -281,5 +286,5 @@ fn warn_of_early_unmount(mount: &Mount) {
 fn warn_of_lingering_mount(mount: &Mount) {
     let point = mount.point.maybe_quote();
     let what = format!("{point} is still used, or mounted in another mount namespace");
-    logging::log(&Message::warning(what).with(Note::fact("no more changes are accepted")));
+    logging::warn(Message::warning(what).with(Note::fact("no more changes are accepted")));
 }

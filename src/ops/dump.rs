@@ -50,7 +50,7 @@ pub fn examine(path: &Path, database: &LockedDatabase) -> Result<()> {
     // The application itself may have caused a hint, so it is only a warning, as in `boltfs check`.
     if let Some(hint) = examination.hints.first() {
         let details = Note::hint("for details").run(CommandLine::on("check", path));
-        logging::log(&Message::warning(format!("{}: {}", hint.place, hint.text)).with(details));
+        logging::warn(Message::warning(format!("{}: {}", hint.place, hint.text)).with(details));
     }
     Ok(())
 }

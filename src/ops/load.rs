@@ -117,7 +117,7 @@ impl Load {
                 let refusal = Note::fact("--strict: nothing was written");
                 return Err(Failure::new(what, next).with(refusal));
             }
-            logging::log(&Message::warning(what).with(next));
+            logging::warn(Message::warning(what).with(next));
         }
         if self.destination != Destination::DryRun {
             create(&self.database, spool)?;
@@ -274,7 +274,7 @@ pub fn stage(opened: &OpenedStore, mut spool: Spool, force: bool) -> Result<Vec<
             count(stager.kept_sequences, "sequence")
         ));
         let help = CommandLine::new("sequence").flag("--help");
-        logging::log(&warning.with(Note::hint("to lower one, see").run(help)));
+        logging::warn(warning.with(Note::hint("to lower one, see").run(help)));
     }
     if streams_new_buckets {
         vfs.set_bulk_content(Box::new(spool));

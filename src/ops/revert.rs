@@ -20,6 +20,7 @@ use crate::fs::undo::history::{History, Staleness};
 use crate::fs::vfs::{MergedJournal, SkipReason, Skipped, SkippedEdit};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
@@ -41,7 +42,7 @@ pub struct Revert {
 pub fn history_of(path: &Path) -> History {
     History::of(path).unwrap_or_else(|e| {
         if path.exists() {
-            log::warn!("cannot list the undo records of {}: {e}", path.maybe_quote());
+            logging::warn(format!("cannot list the undo records of {}: {e}", path.maybe_quote()));
         }
         History::default()
     })
@@ -70,7 +71,10 @@ impl Revert {
                 .then(|| vfs.merge_inverse(&journal, &record.buckets))
         });
         let Some(merged) = merged.filter(|merged| merged.invalid == 0) else {
-            log::warn!("the undo record {} is damaged or unreadable", file.path.maybe_quote());
+            logging::warn(format!(
+                "the undo record {} is damaged or unreadable",
+                file.path.maybe_quote()
+            ));
             return Ok(None);
         };
         // Nothing has changed since the last transaction, so its own record fits exactly.

@@ -15,6 +15,7 @@ use crate::fs::vfs::{self, Vfs};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::backlog::{Backlog, QueuedStdout, queued_stdout};
+use crate::host::terminal::logging;
 use crate::host::terminal::message::{Level, Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::printed;
@@ -128,7 +129,7 @@ impl CatArgs {
             (Level::Warning, "printed as stored")
         };
         if let Some(message) = cat.encrypted.warning_by_name(treated) {
-            say(Message { level, ..message });
+            logging::warn(Message { level, ..message });
         }
         cat.hint.print();
         Ok(if cat.has_failed { FAILURE } else { SUCCESS })

@@ -143,7 +143,7 @@ impl CheckArgs {
         // The advice above is for a database that is not in use.
         if status == ERRORS && self.snapshot.is_given() && open::is_in_use(path) {
             let warning = Message::warning(format!("{} is in use", path.maybe_quote()));
-            logging::log(&warning.with_all(open::advice_for_damage_in_use(path)));
+            logging::warn(warning.with_all(open::advice_for_damage_in_use(path)));
         }
         Ok(status)
     }

@@ -8,6 +8,7 @@ use clap::Args;
 use super::args::{SnapshotArgs, SourceArgs};
 use crate::cli::exit::finish_copy;
 use crate::host::failure::Result;
+use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::text::plural;
@@ -61,7 +62,7 @@ impl ExportArgs {
         ));
         let apply = apply_command(&self.directory, &source.view.wal);
         say(outcome.with(Note::hint("edit it with any tool, and commit with").run(apply)));
-        exported.warning.iter().for_each(say);
+        exported.warning.iter().for_each(logging::warn);
         Ok(finish_copy(exported.doubt))
     }
 }

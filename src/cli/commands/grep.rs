@@ -16,6 +16,7 @@ use crate::bolt::live::Below;
 use crate::cli::exit::{FAILURE, TROUBLE, failure_if};
 use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::{say, say_note};
 use crate::host::terminal::stdout::printed;
@@ -107,7 +108,7 @@ impl GrepArgs {
         printed(search.write_result.and_then(|()| search.printer.flush()))?;
         // Not an error: a mount shows the same ciphertext to grep(1).
         if let Some(warning) = search.encrypted.warning("not searched") {
-            say(warning);
+            logging::warn(warning);
         }
         if self.paths.is_empty()
             && let Some(tree) = tree_name(&store)

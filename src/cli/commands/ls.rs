@@ -19,6 +19,7 @@ use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::backlog::{Backlog, QueuedStdout, queued_stdout};
+use crate::host::terminal::logging;
 use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::{printed, wants_colours};
 use crate::host::text::size::size;
@@ -176,7 +177,7 @@ impl LsArgs {
         };
         let (from, to) = (bound(&self.from)?, bound(&self.to)?);
         if from.as_ref().zip(to.as_ref()).is_some_and(|(from, to)| from > to) {
-            log::warn!("no key is in the range: --from is the lower bound, also with --reverse");
+            logging::warn("no key is in the range: --from is the lower bound, also with --reverse");
         }
         let has_limit = self.limit.is_some() && !self.recursive;
         let is_given = from.is_some() || to.is_some() || self.reverse || has_limit;

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::objects::Objects;
 use crate::etcd::cluster::discovery::Discovery;
+use crate::host::terminal::logging;
 use crate::k8s::api::table::Columns;
 use crate::k8s::convert::{convert, join_api_version, split_api_version, version_priority};
 use crate::k8s::object;
@@ -93,7 +94,7 @@ pub fn read(objects: &Objects) -> Vec<ServedResource> {
     for position in objects.range(&definitions) {
         match objects.read(position) {
             Ok(definition) => entries.extend(custom_entry(objects, &definition)),
-            Err(e) => log::warn!("a CustomResourceDefinition is skipped: {e}"),
+            Err(e) => logging::warn(format!("a CustomResourceDefinition is skipped: {e}")),
         }
     }
     let others = undeclared_entries(objects, &entries);

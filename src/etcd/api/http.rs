@@ -25,6 +25,8 @@ use tokio::time::{Sleep, sleep};
 use super::handler::{Api, ListResponse, Reply};
 use super::kubeconfig::Password;
 use super::request::Status;
+use crate::host::terminal::logging;
+use crate::host::terminal::message::Message;
 
 /// The maximum size in bytes of a request's line and headers, and of a body that is read.
 const MAX_REQUEST: usize = 64 << 10;
@@ -177,8 +179,9 @@ impl Body for Chunks {
         }
         if let Some(listing) = self.later_chunks.as_mut().filter(|listing| !listing.is_finished()) {
             // The status is sent already, so an error can only break the connection.
-            let chunk =
-                listing.next_chunk().inspect_err(|e| log::error!("a list was cut off: {e}"));
+            let chunk = listing
+                .next_chunk()
+                .inspect_err(|e| logging::warn(Message::error(format!("a list was cut off: {e}"))));
             return Poll::Ready(Some(chunk.map(|chunk| Frame::data(chunk.into()))));
         }
         if let Some(idle_timer) = &mut self.idle_timer {

@@ -17,6 +17,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use sha2::{Digest, Sha256};
 
 use crate::host::file::private_dir;
+use crate::host::terminal::logging;
 use crate::host::text::quote::Quotable;
 use crate::value::codec::hex;
 
@@ -88,7 +89,7 @@ impl Drop for PrivateDirectory {
         if let Err(e) = fs::remove_dir_all(&self.0)
             && e.kind() != io::ErrorKind::NotFound
         {
-            log::warn!("cannot remove {}: {e}", self.0.maybe_quote());
+            logging::warn(format!("cannot remove {}: {e}", self.0.maybe_quote()));
         }
     }
 }

@@ -281,7 +281,7 @@ impl program::HistorySource for WalHistory {
         }
         let unknown = range.unknown_keys_warning(revision, |_| true);
         let unnamed = range.unnamed_keys_warning(revision).map(Message::warning);
-        unknown.iter().chain(&unnamed).for_each(logging::log);
+        unknown.iter().chain(&unnamed).for_each(logging::warn);
         Ok(Some(state))
     }
 
@@ -289,7 +289,11 @@ impl program::HistorySource for WalHistory {
         match self.read() {
             Ok(cached) => cached.map(|(_, range)| range.oldest()),
             Err(failure) => {
-                log::warn!("{}: {}", self.replayed.file.path().maybe_quote(), failure.what());
+                logging::warn(format!(
+                    "{}: {}",
+                    self.replayed.file.path().maybe_quote(),
+                    failure.what()
+                ));
                 None
             }
         }

@@ -541,7 +541,7 @@ fn verify_not_shared(
     let risk = Note::warning("a commit replaces that WAL");
     if directory.wal() != member.join("wal") {
         let next = Note::hint("if so, copy the WAL too, and give that copy as --wal-dir");
-        logging::log(&Message::warning(what).with(risk).with(next));
+        logging::warn(Message::warning(what).with(risk).with(next));
         return Ok(());
     }
     Err(Failure::new(what, "copy the data directory with its WAL (cp -aL)")

@@ -32,7 +32,7 @@ pub(super) fn warn_of_split(source: &Path, members: usize, ahead: usize, is_dry_
         "if the others have quorum, use `etcdctl member remove` and `etcdctl member add` instead";
     let comparison = (is_dry_run && ahead > 0).then(|| compare_first(ahead, None));
     let warning = Message::warning(what).with(Note::hint(next));
-    logging::log(&warning.with_all(may_be_ahead(ahead)).with_all(comparison));
+    logging::warn(warning.with_all(may_be_ahead(ahead)).with_all(comparison));
 }
 
 /// Warns that `count` other members may have writes which the new cluster lacks, if there are any.

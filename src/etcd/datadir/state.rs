@@ -227,7 +227,7 @@ pub fn warn_of_damage(wal: &Wal<'_>, applied: u64) {
         Note::fact("no write is lost: the database has applied those entries")
     };
     let warning = Message::warning(format!("the WAL was cut off or damaged{more}"));
-    logging::log(&warning.with(Note::detail(first.to_string())).with(effect));
+    logging::warn(warning.with(Note::detail(first.to_string())).with(effect));
 }
 
 fn describe_gap(wal: &Wal<'_>) -> Option<String> {
@@ -302,7 +302,7 @@ pub fn warn_of_ambiguities(ambiguities: &[Ambiguity]) {
         count => format!("{count} WAL entries with an uncertain outcome were left out, such as"),
     };
     let warning = Message::warning(what).with(Note::detail(first.to_string()));
-    logging::log(&warning.with(Note::fact(first.cause.explanation())));
+    logging::warn(warning.with(Note::fact(first.cause.explanation())));
 }
 
 /// Replays up to the `consistent_index` of the database next to the WAL, and compares revisions.

@@ -329,7 +329,7 @@ impl Diagnosed {
         let what =
             format!("{shown} is damaged; this is the state that `boltfs repair` would write:");
         let state = recovered.plan.describe(SHOWN_KEYS).into_iter().map(Note::detail);
-        logging::log(&Message::warning(what).with_all(state).with(next_step(directory)));
+        logging::warn(Message::warning(what).with_all(state).with(next_step(directory)));
         Some(Opened {
             original: self.files.database.take(),
             plan: Some(recovered.plan),
@@ -409,7 +409,7 @@ pub fn warn_of_damage(plan: &Plan, directory: &DataDir) {
     } else {
         Message::warning(format!("{shown} is damaged, and may have lost writes"))
     };
-    logging::log(&warning.with(next_step(directory)));
+    logging::warn(warning.with(next_step(directory)));
 }
 
 fn first_fault(plan: &Plan) -> Option<Note> {

@@ -46,11 +46,11 @@ pub(super) fn pending_snap_db(path: &Path, options: &WalOptions) -> Option<PathB
     let files = WalFiles::open(directory.wal()).ok()?;
     let wal = files.read().ok()?;
     let received = directory.pending_snap_db(&wal, applied.unwrap_or(0))?;
-    log::warn!(
+    logging::warn(format!(
         "{} is out of date: etcd replaces it by {}, from the leader, which is used here too",
         path.maybe_quote(),
         received.maybe_quote()
-    );
+    ));
     Some(received)
 }
 
@@ -70,9 +70,9 @@ pub(super) fn find_data_dir(
         _ => {
             if options.dir.is_some() {
                 let path = path.maybe_quote();
-                log::warn!(
+                logging::warn(format!(
                     "--wal-dir is not used for {path}, which is not in an etcd data directory"
-                );
+                ));
             }
             return Ok(None);
         }
@@ -94,7 +94,7 @@ pub(super) fn find_data_dir(
         let if_lost = Note::hint("if the WAL is lost, create a new one first").run(restore);
         return Err(Failure::new(what, next).with(if_lost));
     }
-    logging::log(&Message::warning(what).with(Note::hint(next)));
+    logging::warn(Message::warning(what).with(Note::hint(next)));
     Ok(None)
 }
 
@@ -203,7 +203,7 @@ impl<'a> WalRead<'a> {
         if let Some(discarded) = self.directory.discarded_entries(&self.wal, applied_index) {
             let next = Note::hint("they are not replayed; for the next step")
                 .run(self.directory.command("check"));
-            logging::log(&Message::warning(discarded.describe()).with(next));
+            logging::warn(Message::warning(discarded.describe()).with(next));
         }
         // The commit that has left an old member behind has decided the end of its WAL.
         let is_old_history = access == Access::ReadHistory && self.directory.displaced().is_some();
@@ -211,7 +211,7 @@ impl<'a> WalRead<'a> {
             && !(end.is_applied() && access.only_shows())
             && !is_old_history
         {
-            logging::log(&end.warning());
+            logging::warn(end.warning());
         }
         self.warn_of_v2_keys();
         Ok(stored)
@@ -242,7 +242,7 @@ impl<'a> WalRead<'a> {
             let keys = notices::v2_keys(self.directory.member(), self.v2_keys);
             let loss =
                 Note::detail("boltfs does not show them, copy them, or keep them in a commit");
-            logging::log(&Message::warning(keys).with(loss));
+            logging::warn(Message::warning(keys).with(loss));
         }
     }
 }
@@ -259,10 +259,10 @@ pub(super) fn note_on_included_writes(wal: &WalSummary) -> Option<Note> {
 }
 
 pub(super) fn warn_of_unapplied(directory: &DataDir, writes: &str) {
-    log::warn!(
+    logging::warn(format!(
         "this is the database file alone, without {writes} that only the WAL in {} has",
         directory.wal().maybe_quote()
-    );
+    ));
 }
 
 // Finds the data directory for a command that takes no database file.

@@ -60,8 +60,8 @@ pub(super) fn warn_if_untested(database: &Snapshot) {
             let what = format!(
                 "storage version {version} is newer than the tested ones (up to etcd {TESTED})"
             );
-            logging::log(
-                &Message::warning(what).with(Note::detail("boltfs may misread this database")),
+            logging::warn(
+                Message::warning(what).with(Note::detail("boltfs may misread this database")),
             );
         });
     }

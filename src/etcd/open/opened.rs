@@ -197,8 +197,8 @@ impl Opened {
                 return Err(failure);
             }
             let warning = Message::warning("this is the database without its WAL:");
-            logging::log(
-                &warning.with(Note::detail(failure.what())).with_all(failure.notes().to_vec()),
+            logging::warn(
+                warning.with(Note::detail(failure.what())).with_all(failure.notes().to_vec()),
             );
         }
         Ok(self)

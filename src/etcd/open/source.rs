@@ -71,7 +71,7 @@ pub(super) fn is_running(path: &Path) -> bool {
         && let Some(directory) = DataDir::of_database(path)
         && let Err(failure) = directory.refuse_deleted_files()
     {
-        logging::log(&Message::warning(failure.what()).with_all(failure.notes().to_vec()));
+        logging::warn(Message::warning(failure.what()).with_all(failure.notes().to_vec()));
     }
     is_running
 }

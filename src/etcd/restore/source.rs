@@ -186,7 +186,7 @@ impl Restore {
         self.refuse_replay(path, plan, old_wal)?;
 
         if let Some(end) = &plan.unproved_end {
-            logging::log(&end.warning());
+            logging::warn(end.warning());
             source.unproved_end = Some(end.clone());
         }
 

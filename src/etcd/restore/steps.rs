@@ -411,7 +411,7 @@ impl Restore {
             purpose,
             is_inexact: false,
         };
-        plan.unproved_end.iter().for_each(|end| logging::log(&end.warning()));
+        plan.unproved_end.iter().for_each(|end| logging::warn(end.warning()));
         let progress = Progress::shown(&self.source);
         self.install(&self.source, source, &target, replaced_db, &progress)
     }

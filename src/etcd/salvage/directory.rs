@@ -12,6 +12,7 @@ use crate::etcd::repair::state::{Recovered, save};
 use crate::fs::commit::output_lock;
 use crate::fs::database::OpenMode;
 use crate::host::failure::Result;
+use crate::host::terminal::logging;
 use crate::host::terminal::progress::Progress;
 use crate::ops::salvage::report::{self, key_json};
 use crate::ops::salvage::{NewFiles, SalvageRequest};
@@ -60,7 +61,7 @@ pub fn salvage_directory(
         report::write(report_path, &content, model, &target)?;
     }
     if request.state.likely {
-        log::warn!("--likely changes nothing: probable keys are kept, and listed as doubtful");
+        logging::warn("--likely changes nothing: probable keys are kept, and listed as doubtful");
     }
     Ok(Some(SalvagedDirectory {
         directory: source.to_owned(),

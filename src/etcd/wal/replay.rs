@@ -16,6 +16,7 @@ use crate::etcd::membership::members::{self, Membership};
 use crate::etcd::meta::{CONSISTENT_INDEX, Cluster, TERM, applied_index};
 use crate::etcd::mvcc::index::{Index, IndexError};
 use crate::etcd::mvcc::record::{KeyValue, RecordKey};
+use crate::host::terminal::logging;
 
 /// The result of a replay: the changes that the WAL adds to a database.
 pub struct Replayed<'a> {
@@ -218,9 +219,9 @@ pub fn replay_cluster_state(base: &Snapshot, wal: &Wal<'_>, last_index: u64) -> 
     }
     match &errors[..] {
         [] => {}
-        [only] => log::warn!("{only}. The entry was left out"),
+        [only] => logging::warn(format!("{only}. The entry was left out")),
         [first, rest @ ..] => {
-            log::warn!("{first}. The entry and {} more were left out", rest.len())
+            logging::warn(format!("{first}. The entry and {} more were left out", rest.len()))
         }
     }
     members::correct_membership(&mut state.members, wal, last_entry.index, state.minor);

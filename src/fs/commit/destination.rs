@@ -12,6 +12,7 @@ use crate::fs::recovery::journal_state;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::resolve;
+use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
@@ -165,7 +166,9 @@ pub fn resolve_new(
         cannot_create(&e, next)
     })?;
     if option != NewFileOption::Report && has_archive_name(user_path) {
-        log::warn!("despite its name, {shown} will be a plain database: boltfs writes no archives");
+        logging::warn(format!(
+            "despite its name, {shown} will be a plain database: boltfs writes no archives"
+        ));
     }
     Ok(path)
 }

@@ -13,6 +13,7 @@ use crate::fs::store::Store;
 use crate::fs::vfs::JournalState;
 use crate::host::command_line::CommandLine;
 use crate::host::file::side_file;
+use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
@@ -125,13 +126,19 @@ impl Store {
                     if lost_keys.is_empty()
                         && let Err(e) = self.vfs.record_commit(&committed.meta, &[])
                     {
-                        log::warn!("cannot note in the journal that its edits are rescued: {e}");
+                        logging::warn(format!(
+                            "cannot note in the journal that its edits are rescued: {e}"
+                        ));
                     }
                     return Some(Rescued { path, lost_keys });
                 }
                 Err(e) => {
                     let why = self.not_committed(&e);
-                    log::warn!("cannot put the edits into {}: {}", path.maybe_quote(), why.what());
+                    logging::warn(format!(
+                        "cannot put the edits into {}: {}",
+                        path.maybe_quote(),
+                        why.what()
+                    ));
                 }
             }
         }

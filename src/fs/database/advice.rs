@@ -42,7 +42,7 @@ pub fn salvage_command(path: &Path) -> CommandLine {
 /// Warns of a `refusal` that a later commit would meet. `when` says which commit that is.
 pub fn warn_of_refusal(when: &str, refusal: &Failure) {
     let warning = Message::warning(format!("{when}:")).with(Note::detail(refusal.what()));
-    logging::log(&warning.with_all(refusal.notes().to_vec()));
+    logging::warn(warning.with_all(refusal.notes().to_vec()));
 }
 
 /// Warns that only the dry run has spared the command this `refusal`.

@@ -26,6 +26,7 @@ use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::file::new_file::NewFile;
 use crate::host::process::signals;
+use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible;
@@ -592,12 +593,12 @@ fn find_database(archive: &mut Archive<'_>, path: &Path) -> Result<File, Problem
     archive.walk(&mut |member| search.visit(member))?;
     let (name, file) = search.extracted.ok_or(Problem::NoDatabase)?;
     if let Some(nested) = search.nested_archive {
-        log::warn!(
+        logging::warn(format!(
             "reading {} in {}; archives inside it, such as {}, are not searched",
             visible::line(&name),
             path.maybe_quote(),
             visible::line(&nested)
-        );
+        ));
     }
     Ok(file)
 }

@@ -178,7 +178,7 @@ impl Doubts {
         }
         found.push(doubt);
         drop(found);
-        logging::log(&warning.with_all(self.gives_advice.then_some(next)));
+        logging::warn(warning.with_all(self.gives_advice.then_some(next)));
     }
 }
 

@@ -17,7 +17,7 @@ pub struct Undecryptable {
 impl Undecryptable {
     /// Warns that the user sees ciphertext. `subject` precedes the reason, and ends in its verb.
     pub fn warn(&self, subject: &str) {
-        logging::log(&Message::warning(format!("{subject} {self}")).with_all(self.advice.clone()));
+        logging::warn(Message::warning(format!("{subject} {self}")).with_all(self.advice.clone()));
     }
 }
 

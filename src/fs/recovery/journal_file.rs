@@ -50,7 +50,7 @@ impl JournalFile {
             && is_linked()
         {
             let what = format!("cannot record the journal in an extended attribute: {e}");
-            logging::log(&Message::warning(what).with(Note::detail(format!(
+            logging::warn(Message::warning(what).with(Note::detail(format!(
                 "after a crash, a mount through a hard link in another directory will not find {}",
                 self.path.maybe_quote()
             ))));

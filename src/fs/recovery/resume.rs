@@ -24,6 +24,7 @@ use crate::host::file::new_file::{NewFile, PutError};
 use crate::host::file::side_file;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
+use crate::host::terminal::printer::say;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
@@ -127,7 +128,7 @@ pub fn recover_partial(
     let changes = count_pending(store, path)?;
     let outcome = format!("recovered {} of an earlier mount", plural::count(changes, "change"));
     let notes = describe_skipped(store, &merged, &kept_path, damage);
-    logging::log(&Message::outcome(outcome).with_all(notes));
+    say(Message::outcome(outcome).with_all(notes));
     resume_journal(own_path, disk, reader.valid_len(), replayed)
 }
 
@@ -192,7 +193,7 @@ fn adopt_origin(store: &Store, path: &Path, origin: Origin) -> Result<()> {
         let what =
             format!("the commit raises etcd's revision by {bump}, as the earlier mount asked");
         let effect = Note::detail("it marks all older ones as compacted");
-        logging::log(&Message::warning(what).with(effect));
+        logging::warn(Message::warning(what).with(effect));
     }
     Ok(())
 }
@@ -212,7 +213,7 @@ fn replay(store: &Store, path: &Path, reader: &mut Reader<'_>) -> Result<Replaye
 
 /// Reports how much was recovered from the journal at `path`.
 fn report_recovered(store: &Store, path: &Path, replayed: &ReplayedJournal) -> Result<()> {
-    logging::log(&Message::outcome(format!(
+    say(Message::outcome(format!(
         "recovered {} of an earlier mount: {} pending",
         plural::count(replayed.count, "operation"),
         plural::subject(count_pending(store, path)?, "change")
@@ -264,11 +265,11 @@ fn warn_of_lost_end(
             let place = Note::fact(format!("the whole journal is kept as {}", kept.maybe_quote()));
             warning = warning.with(place).with(journal_advice(&kept));
         }
-        logging::log(&warning);
+        logging::warn(warning);
     } else if torn_len > 0 {
-        log::warn!(
+        logging::warn(format!(
             "the last {torn_len} bytes of {journal} were not complete, as after a power cut"
-        );
+        ));
     }
     Ok(())
 }
@@ -327,7 +328,10 @@ pub fn warn_of_moves(paths: &[Vec<Vec<u8>>], view: &ViewOptions) {
     let names: Vec<_> = paths.iter().map(bucket_name).collect();
     if !names.is_empty() {
         let shown = plural::names(&names);
-        log::warn!("a moved bucket takes along what was changed in it meanwhile: {}", line(&shown));
+        logging::warn(format!(
+            "a moved bucket takes along what was changed in it meanwhile: {}",
+            line(&shown)
+        ));
     }
 }
 

@@ -48,7 +48,7 @@ pub fn find(database: &Path) -> Option<Uncommitted> {
     let others = find_other_journals(database);
     if others.has_links_elsewhere {
         let what = format!("{} has hard links in other directories", database.maybe_quote());
-        logging::log(&Message::warning(what).with_all([
+        logging::warn(Message::warning(what).with_all([
             Note::detail("edits that a mount by one of those left behind are not seen here"),
             Note::background("the file system keeps no extended attributes, which would show them"),
         ]));
@@ -121,7 +121,7 @@ pub(super) fn warn_of_orphan(database: &Path, journal: &Path) {
         database.maybe_quote()
     );
     let warning = Message::warning(what).with(journal_advice(journal));
-    logging::log(&warning.with_all(both_recoveries(database, journal)));
+    logging::warn(warning.with_all(both_recoveries(database, journal)));
 }
 
 /// Warns that `--recover` treats an orphaned journal as the journal of `database` itself.
@@ -132,8 +132,8 @@ pub(super) fn warn_of_orphan_recovery(database: &Path, journal: &Path) {
     let (database, journal) = (database.maybe_quote(), journal.maybe_quote());
     let other = other.maybe_quote();
     let what = format!("the edits in {journal} will be committed to {database} itself");
-    logging::log(
-        &Message::warning(what).with_all([
+    logging::warn(
+        Message::warning(what).with_all([
             Note::detail(format!("that is right if {other} was renamed to {database}")),
             Note::hint("if they were meant for a copy")
                 .run(format!("cp {journal} SAVED; {unmount}; mv SAVED {journal}; {to_copy}")),
@@ -161,7 +161,7 @@ pub(super) fn warn_of_hidden(database: &Path, journal: &Path, snapshot: Option<&
         let what =
             format!("{shown} is mounted for editing now; its uncommitted edits are left out here");
         let see = Note::hint("to see them").run(CommandLine::new("status"));
-        return logging::log(&Message::warning(what).with(see));
+        return logging::warn(Message::warning(what).with(see));
     }
     let notes = match needed_recovery(journal, snapshot) {
         Recovery::NotNeeded => return,
@@ -180,7 +180,7 @@ pub(super) fn warn_of_hidden(database: &Path, journal: &Path, snapshot: Option<&
     };
     let path = journal.maybe_quote();
     let what = format!("{path} has uncommitted edits of an earlier mount; they are left out here");
-    logging::log(&Message::warning(what).with_all(notes));
+    logging::warn(Message::warning(what).with_all(notes));
 }
 
 /// Refuses to change a database that has a journal: its edits would no longer fit.

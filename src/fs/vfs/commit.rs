@@ -108,8 +108,8 @@ impl Committing<'_> {
         let new_commit = LastCommit::new(Arc::clone(staged), appended, &committed, disk)
             .unwrap_or_else(|e| {
                 let check = CommandLine::on("check", &vfs.options.about.database);
-                logging::log(
-                    &Message::error(format!("cannot read back the committed data: {e}"))
+                logging::warn(
+                    Message::error(format!("cannot read back the committed data: {e}"))
                         .with(Note::fact("no more edits are accepted"))
                         .with(Note::hint("unmount, and run").run(check)),
                 );

@@ -110,7 +110,7 @@ impl Vfs {
             Error::Lost => self.note_loss(),
             Error::TooManyDirectories if self.mark_reported(DIRECTORY_LIMIT) => {
                 let warning = Message::warning(format!("{e}, and further ones cannot be opened"));
-                logging::log(&warning.with(Note::hint("unmount, and mount again")));
+                logging::warn(warning.with(Note::hint("unmount, and mount again")));
             }
             _ => {}
         }
@@ -166,11 +166,11 @@ impl Vfs {
         let full_list = Note::hint("full list").run(self.check_command());
         let effect = "reading that part gives an input/output error; everything else can be read";
         let warning = Message::warning(format!("damage in {line}"));
-        logging::log(&warning.with(Note::fact(effect)).with(full_list.clone()));
+        logging::warn(warning.with(Note::fact(effect)).with(full_list.clone()));
         let mut findings = self.findings.lock();
         findings.add(Some(page), line);
         if findings.reported_by_requests == MAX_REPORTED {
-            logging::log(&Message::warning("further damage is not logged").with(full_list));
+            logging::warn(Message::warning("further damage is not logged").with(full_list));
         }
     }
 
@@ -189,7 +189,7 @@ impl Vfs {
             ),
         };
         if self.mark_reported(page) {
-            logging::log(&Message::error(line).with(Note::fact(effect)));
+            logging::warn(Message::error(line).with(Note::fact(effect)));
             self.findings.lock().add(Some(page), line.to_owned());
         }
     }
@@ -201,8 +201,8 @@ impl Vfs {
             let what = format!(
                 "records of {title} are damaged: keys may be missing or show an older value"
             );
-            logging::log(
-                &Message::warning(what).with(Note::hint("details").run(self.check_command())),
+            logging::warn(
+                Message::warning(what).with(Note::hint("details").run(self.check_command())),
             );
         }
     }
@@ -228,7 +228,7 @@ impl Vfs {
                 let path = self.shown_path(&path);
                 let what =
                     format!("the data written to {path} cannot be read back from the journal");
-                logging::log(&Message::error(what).with_all([
+                logging::warn(Message::error(what).with_all([
                     Note::detail(why.to_string()),
                     Note::fact(
                         "reading the file gives an input/output error, and nothing is committed",

@@ -158,7 +158,7 @@ impl Vfs {
         };
         if key == records && self.bump().is_some() {
             let title = program.title();
-            log::warn!("{key}/ is read-only in a mount that raises {title}'s revision");
+            logging::warn(format!("{key}/ is read-only in a mount that raises {title}'s revision"));
             return Err(Error::ReadOnly);
         }
         let is_edited = staged.entry(Ino::ROOT, other.as_bytes()).is_some();
@@ -169,7 +169,7 @@ impl Vfs {
             "{key}/ is read-only in this mount because {other}/, another view of its data, \
              was edited"
         );
-        logging::log(&Message::warning(what).with(Note::hint("unmount or discard first")));
+        logging::warn(Message::warning(what).with(Note::hint("unmount or discard first")));
         Err(Error::ReadOnly)
     }
 
@@ -219,7 +219,7 @@ impl Vfs {
             }
             Err(OpenError::None) => Ok(()),
             Err(e) => {
-                log::warn!("{}: {e}", String::from_utf8_lossy(name));
+                logging::warn(format!("{}: {e}", String::from_utf8_lossy(name)));
                 Err(match e {
                     OpenError::Refused { damage: Some(e), .. } => Error::Damaged(e),
                     OpenError::Refused { damage: None, .. } => Error::NoRevision,

@@ -16,6 +16,7 @@ use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::{busy, stuck};
 use crate::host::process::procfs::{self, Holder};
 use crate::host::process::timeout;
+use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
@@ -97,10 +98,10 @@ pub fn take(file: &dyn Lockable, timeout: Duration) -> Result<(), LockError> {
                 && waited >= NOTICE_AFTER
                 && let Some(Work { pid, .. }) = patience.work.first()
             {
-                log::warn!(
+                logging::warn(format!(
                     "waiting for boltfs (pid {pid}) to release {}",
                     file.path().maybe_quote()
-                );
+                ));
                 has_notified = true;
             }
         }

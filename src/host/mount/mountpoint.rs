@@ -14,6 +14,7 @@ use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::private_dir;
 use crate::host::process::procfs::{self, path_of_descriptor};
+use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
@@ -180,7 +181,7 @@ impl Drop for TempMountPoint {
     fn drop(&mut self) {
         // Never recursive: if it is still a mount point, that would delete keys.
         if let Err(e) = fs::remove_dir(&self.0) {
-            log::warn!("cannot remove {}: {e}", self.0.maybe_quote());
+            logging::warn(format!("cannot remove {}: {e}", self.0.maybe_quote()));
         }
     }
 }
@@ -189,10 +190,10 @@ fn warn_if_not_empty(point: &MountPoint) {
     if let Ok(mut entries) = fs::read_dir(point.handle())
         && entries.next().is_some()
     {
-        log::warn!(
+        logging::warn(format!(
             "{} is not empty: what is in it is hidden until you unmount",
             point.path.maybe_quote()
-        );
+        ));
     }
 }
 

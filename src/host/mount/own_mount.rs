@@ -214,7 +214,7 @@ impl OwnMount {
             Err(e) => {
                 let what = format!("{} stays mounted: {e}", place.point.maybe_quote());
                 let next = Note::hint("unmount it").run(mountpoint::unmount_command(&place.point));
-                logging::log(&Message::warning(what).with(next));
+                logging::warn(Message::warning(what).with(next));
             }
         }
     }

@@ -16,8 +16,8 @@ use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::mountpoint;
 use crate::host::mount::syscall::{self, UnmountMode};
+use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
-use crate::host::terminal::printer::say;
 use crate::host::text::quote::Quotable;
 
 const LIVE: &[u8] = b"live\n";
@@ -86,7 +86,7 @@ fn remove_stale_mount(point: Option<&Path>, old_table: &[Mount]) -> Result<(), M
 /// [`remove_stale_mount`].
 fn report_failed_start(status: ExitStatus, cleanup: Result<(), Message>) -> Result<u8> {
     if let Err(warning) = &cleanup {
-        say(warning);
+        logging::warn(warning);
     }
     if let Some(code) = status.code() {
         // Without a live mount the exit status is never 0.

@@ -9,6 +9,7 @@ use nix::sys::signal::{SigSet, Signal};
 use parking_lot::Mutex;
 
 use super::limits;
+use crate::host::terminal::logging;
 
 /// The signals that end a mount.
 const TERMINATING_SIGNALS: [Signal; 4] =
@@ -30,7 +31,7 @@ pub fn block() -> nix::Result<Blocked> {
 /// called before anything is written.
 pub fn survive_limits() {
     if let Err(e) = SigSet::from(Signal::SIGXFSZ).thread_block() {
-        log::warn!("cannot block SIGXFSZ: {}", e.desc());
+        logging::warn(format!("cannot block SIGXFSZ: {}", e.desc()));
     }
     limits::raise_open_files();
 }

@@ -85,15 +85,19 @@ pub fn start_syslog() {
     }));
 }
 
-/// Prints a warning or an error that has notes, and logs it as `log::warn!` would.
-pub fn log(message: &Message) {
-    let level = match message.level {
-        message::Level::Error => Level::Error,
-        message::Level::Warning | message::Level::Outcome => Level::Warn,
+/// Prints a warning, or an error that does not end the command, and sends it to syslog if that has
+/// started. A plain text becomes a warning. `RUST_LOG` can turn both off.
+pub fn warn(message: impl Into<Message>) {
+    let mut message = message.into();
+    let level = if message.level == message::Level::Error {
+        Level::Error
+    } else {
+        message.level = message::Level::Warning;
+        Level::Warn
     };
     if log::log_enabled!(level) {
+        send_lines(level.into(), &message);
         say(message);
-        send_lines(level.into(), message);
     }
 }
 

@@ -27,6 +27,7 @@ use crate::fs::commit::request::{CommitPolicy, ControlRequest};
 use crate::fs::overlay::diff::pending::ChangeValue;
 use crate::host::process::fd_reserve::Reserve;
 use crate::host::process::procfs::is_connected;
+use crate::host::terminal::logging;
 use crate::host::terminal::message::Message;
 use crate::host::terminal::progress::Listener;
 use crate::value::codec::hex;
@@ -212,7 +213,7 @@ fn accept_each(listener: &UnixListener, shared: &Arc<Shared>) {
                     shared.shutdown_state.remove_waiter(number);
                 };
                 if let Err(e) = thread::Builder::new().name("control".to_owned()).spawn(serve) {
-                    log::warn!("cannot answer a command: {e}");
+                    logging::warn(format!("cannot answer a command: {e}"));
                 }
                 reserve_loan = None;
             }
@@ -222,7 +223,7 @@ fn accept_each(listener: &UnixListener, shared: &Arc<Shared>) {
             // Too many files may be open. Free the reserved descriptors, and accept again.
             Err(_) if reserve_loan.is_none() => reserve_loan = Some(shared.reserve.lend()),
             Err(e) => {
-                log::warn!("cannot answer a command: {e}");
+                logging::warn(format!("cannot answer a command: {e}"));
                 thread::sleep(ACCEPT_RETRY_DELAY);
             }
         }

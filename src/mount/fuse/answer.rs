@@ -10,6 +10,7 @@ use rustix::io::Errno as OsErrno;
 
 use crate::fs::overlay::{Ino, NodeKind};
 use crate::fs::vfs::{Attr, Error, Result, SetTime, Vfs};
+use crate::host::terminal::logging;
 
 /// Logs why an operation on `at` failed, and returns the error for the kernel.
 pub(super) fn log_and_convert(vfs: &Vfs, at: INodeNo, e: Error) -> Errno {
@@ -99,7 +100,9 @@ pub(super) fn errno(e: Error) -> Errno {
         // No program sees this one: the edit is repeated on a thread that can wait.
         Error::Busy => Errno::EAGAIN,
         Error::Journal(e) => {
-            log::warn!("an edit was refused, because the journal cannot be written: {e}");
+            logging::warn(format!(
+                "an edit was refused, because the journal cannot be written: {e}"
+            ));
             match OsErrno::from_io_error(&e) {
                 Some(OsErrno::NOSPC) => Errno::ENOSPC,
                 Some(OsErrno::DQUOT) => Errno::EDQUOT,

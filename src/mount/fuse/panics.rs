@@ -20,7 +20,7 @@ pub(super) fn guarded(vfs: &Vfs, answer: impl FnOnce()) {
         let cause = panic_message::of(&*panic);
         let what = format!("boltfs failed in its own code ({cause}); please report this");
         let unmount = CommandLine::new("umount").path(&vfs.options().about.mountpoint);
-        logging::log(&Message::error(what).with_all([
+        logging::warn(Message::error(what).with_all([
             Note::warning(
                 "further edits and commits are refused, because an edit may be half done",
             ),

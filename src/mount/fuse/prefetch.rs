@@ -68,6 +68,8 @@ use crate::bolt::Map;
 use crate::bolt::page::ELEMENT_SIZE;
 use crate::fs::overlay::{Ino, NodeKind};
 use crate::fs::vfs::{Attr, Vfs};
+use crate::host::terminal::logging;
+use crate::host::terminal::message::Message;
 
 /// Longest file that is stored, in bytes: its content must lie in one folio.
 const MAX_FILE_LEN: usize = 4096;
@@ -339,7 +341,7 @@ impl Prefetch {
             state.aborted = true;
             if let Err(e) = memory.truncate() {
                 // A memory file can always be cut.
-                log::error!("a prefetch cannot be stopped: {e}");
+                logging::warn(Message::error(format!("a prefetch cannot be stopped: {e}")));
             }
         }
     }

@@ -27,6 +27,7 @@ use crate::fs::vfs::{
     may_open_tree,
 };
 use crate::host::mount::SECRET_XATTR;
+use crate::host::terminal::logging;
 use crate::value::name::stem_of_hex_temporary;
 
 /// The capabilities that the kernel must have.
@@ -194,7 +195,7 @@ impl Fuse {
         // If no thread can be started the reply is dropped, which answers the request with an
         // error.
         if let Err(e) = std::thread::Builder::new().spawn(run) {
-            log::warn!("cannot carry out a command: {e}");
+            logging::warn(format!("cannot carry out a command: {e}"));
         }
     }
 

@@ -11,8 +11,8 @@ use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
-use crate::host::terminal::printer::say;
 use crate::host::terminal::progress::{self, Phase, Progress};
 use crate::host::text::visible::line;
 use crate::ops::diff::Printer;
@@ -81,7 +81,7 @@ pub fn print_differences(
     // updates of the line, and none follows.
     drop(progress::erase());
     let status = printer.finish()?;
-    encrypted.warning("compared as stored").into_iter().for_each(say);
+    encrypted.warning("compared as stored").into_iter().for_each(logging::warn);
     Ok(status)
 }
 

@@ -38,7 +38,7 @@ pub fn edit_and_commit(
         if policy.strict {
             return Err(Failure::of(warning).with(Note::fact("--strict: nothing was changed")));
         }
-        logging::log(&Message::warning(warning));
+        logging::warn(Message::warning(warning));
     }
     commit(store, policy)
 }
@@ -83,7 +83,7 @@ pub fn write(store: &Store, policy: CommitPolicy) -> CommitReport {
         && let Err(refusal) = store.refuse_overwriting_lost_commit()
     {
         let warning = Message::warning("--force overrides this refusal:");
-        logging::log(&warning.with(Note::detail(refusal.what())));
+        logging::warn(warning.with(Note::detail(refusal.what())));
     }
     finish_with_progress(store, FinalAction::Once(policy))
 }

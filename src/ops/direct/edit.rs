@@ -16,6 +16,7 @@ use crate::fs::program::names::KeyKind;
 use crate::fs::store::Store;
 use crate::fs::vfs::{Error, RenameMode};
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
@@ -80,7 +81,7 @@ pub fn put(store: &Store, path: &OsStr, value: Vec<u8>, if_missing: MissingBucke
     if existing.is_err()
         && let Some(warning) = raw_bucket_warning(store, &path, &bucket)
     {
-        log::warn!("{warning}");
+        logging::warn(warning);
     }
     let name = existing.as_ref().map_or(*name, |entry| &entry.name);
     store_value(&vfs, bucket.attr.ino, name, Arc::new(value.into())).map_err(to_failure)

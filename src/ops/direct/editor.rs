@@ -35,6 +35,7 @@ use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::command::{Exit, Running};
 use crate::host::process::signals;
+use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::terminal::prompt;
@@ -179,7 +180,7 @@ impl<'a> Editor<'a> {
         hint.print();
         let mut encrypted = EncryptedValues::default();
         encrypted.meet(&store.vfs(), &entry.path, text.as_deref().unwrap_or_default());
-        encrypted.warning_by_name("not decrypted").into_iter().for_each(say);
+        encrypted.warning_by_name("not decrypted").into_iter().for_each(logging::warn);
         let is_secret = store.vfs().is_encrypted_in_journal(entry.attr.ino);
         let draft = Draft::create(OsStr::from_bytes(&entry.name), text.clone(), is_secret)?;
         Ok(Editor { store, request, path: entry.path, draft, text, was_killed: false })

@@ -90,7 +90,7 @@ impl Operand {
             visible::key(&key)
         ));
         let hint = format!("for a new key with this spelling, give {}", literal.maybe_quote());
-        logging::log(&warning.with(Note::hint(hint)));
+        logging::warn(warning.with(Note::hint(hint)));
     }
 }
 

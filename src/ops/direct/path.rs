@@ -352,7 +352,7 @@ fn warn_of_hidden_matches(store: &Store) -> impl FnMut(Wildcard<'_>) {
                 other.maybe_quote()
             ));
             let ls = CommandLine::on("ls", store.path()).arg(parent.display_path());
-            logging::log(&warning.with_all([
+            logging::warn(warning.with_all([
                 Note::hint("to select only this key, put the wildcard in brackets, as in [*]"),
                 Note::hint("to select the others, give their names from this list").run(ls),
             ]));

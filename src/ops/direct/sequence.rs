@@ -6,7 +6,7 @@ use super::path::{PathEntry, for_each_child};
 use super::vfs_failure;
 use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::printer::say;
+use crate::host::terminal::logging;
 use crate::host::text::quote::Quotable;
 use crate::value::ids;
 
@@ -34,7 +34,7 @@ pub fn set(store: &Store, bucket: &PathEntry, number: u64, force: bool) -> Resul
     if !force && let Err(reuse) = refuse_reuse(store, bucket, old_sequence, number) {
         // --force overrides both refusals, so the user must see both before adding it.
         if let Err(lost_commit) = store.refuse_overwriting_lost_commit() {
-            say(&reuse);
+            logging::warn(&reuse);
             return Err(lost_commit);
         }
         return Err(reuse);

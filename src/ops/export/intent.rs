@@ -25,8 +25,8 @@ use crate::fs::database::OpenMode;
 use crate::fs::store::Store;
 use crate::fs::vfs;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
-use crate::host::terminal::printer::say;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::compare::{for_each_difference, is_same_entry};
 use crate::ops::direct::path::lookup;
@@ -56,7 +56,7 @@ impl<'a> CommitIntent<'a> {
         let metadata_dir = &exported.metadata_dir;
         // A file that a power cut sets back would look like an edit of the committed value.
         if let Err(e) = metadata_dir.sync_file_system() {
-            log::warn!("cannot sync {}: {e}", exported.directory.maybe_quote());
+            logging::warn(format!("cannot sync {}: {e}", exported.directory.maybe_quote()));
         }
         let old_txid = exported.base.vfs().snapshot().meta().txid;
         if origin.base_txid != Some(old_txid) {
@@ -74,7 +74,7 @@ impl<'a> CommitIntent<'a> {
         } else if let Err(e) =
             write_buckets(buckets, metadata_dir, old_txid, last_base_txid(exported))
         {
-            log::warn!("{}: {e}", metadata_dir.path().maybe_quote());
+            logging::warn(format!("{}: {e}", metadata_dir.path().maybe_quote()));
         }
         Ok(CommitIntent { exported, origin, base_error })
     }
@@ -88,10 +88,10 @@ impl<'a> CommitIntent<'a> {
         let metadata_dir = &self.exported.metadata_dir;
         if self.base_error.is_some() {
             if let Err(e) = self.origin.write(metadata_dir) {
-                log::warn!("{}", e.what());
+                logging::warn(e.what());
             }
         } else if let Err(e) = undo_base_commit(&self.exported.base) {
-            log::warn!("{}: {e}", metadata_dir.path().maybe_quote());
+            logging::warn(format!("{}: {e}", metadata_dir.path().maybe_quote()));
         }
     }
 
@@ -109,7 +109,7 @@ impl<'a> CommitIntent<'a> {
             };
             // If this write fails, the next apply only has to compare more.
             if let Err(e) = origin.write(metadata_dir) {
-                log::warn!("{}", e.what());
+                logging::warn(e.what());
             }
             return;
         };
@@ -127,7 +127,7 @@ impl<'a> CommitIntent<'a> {
             "the changes are committed, but that could not be recorded in {}",
             metadata_dir.path().maybe_quote()
         ));
-        say(warning.with(Note::detail(why.what())).with(Note::hint(next)));
+        logging::warn(warning.with(Note::detail(why.what())).with(Note::hint(next)));
     }
 }
 

@@ -70,7 +70,7 @@ pub fn run_command(request: &CommandRequest, path: &Path) -> Result<CommandOutco
         export.directory.maybe_quote()
     ));
     let Exported { interrupt, warning, .. } = export.fill(&request.source)?;
-    warning.iter().for_each(logging::log);
+    warning.iter().for_each(logging::warn);
     let to_failure =
         |e| Failure::new(format!("cannot run the command: {e}"), Note::fact("nothing was changed"));
     if request.source.view.read_only {
@@ -176,7 +176,10 @@ impl TempExport {
             if export.is_ok() || !request.source.force {
                 return export;
             }
-            log::warn!("the files are only in $BOLTFS_MOUNT, and not in {}", point.maybe_quote());
+            logging::warn(format!(
+                "the files are only in $BOLTFS_MOUNT, and not in {}",
+                point.maybe_quote()
+            ));
         }
         TempExport::new(database, request.source.opener)
     }
@@ -299,10 +302,10 @@ impl Drop for TempExport {
             Place::Private(private_dir) => remove_directory(private_dir),
             Place::MountPoint(permissions) => {
                 if let Err(e) = self.restore_mount_point(permissions.clone()) {
-                    log::warn!(
+                    logging::warn(format!(
                         "cannot remove the files from {}: {e}",
                         self.directory.maybe_quote()
-                    );
+                    ));
                 }
             }
         }
@@ -386,7 +389,7 @@ fn clean_up_stale(temp_dir: &Path, opener: Opener) {
                 // The options of that command are unknown.
                 let apply = apply_command(&directory, &WalOptions::default()).without("--output");
                 let next = commit_or_drop(&directory, &Place::Private(private_dir), apply);
-                say(warning.with_all(next));
+                logging::warn(warning.with_all(next));
             }
             None => remove_directory(&private_dir),
         }
@@ -401,7 +404,7 @@ fn remove_directory(private_dir: &Path) {
     if let Err(e) = removed {
         let shown = private_dir.maybe_quote();
         let next = Note::hint("remove it yourself").run(format!("rm -r {shown}"));
-        logging::log(&Message::warning(format!("cannot remove {shown}: {e}")).with(next));
+        logging::warn(Message::warning(format!("cannot remove {shown}: {e}")).with(next));
     }
 }
 

@@ -27,6 +27,7 @@ use crate::host::file::new_file::create_locked_directory;
 use crate::host::file::side_file;
 use crate::host::file::space::{NoRoom, Room};
 use crate::host::process::signals::Interrupt;
+use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::text::quote::Quotable;
@@ -82,7 +83,7 @@ pub fn export_to(
         let parent = File::open(directory.join(".."));
         if let Err(e) = parent.and_then(|parent| parent.sync_all()) {
             let directory = directory.maybe_quote();
-            log::warn!("a power cut may undo the creation of {directory}: {e}");
+            logging::warn(format!("a power cut may undo the creation of {directory}: {e}"));
         }
         Ok(counts)
     });

@@ -42,7 +42,7 @@ pub(super) fn warn_of_raw_bucket(spool: &Spool) {
     if top_level.any(|record| record.key == TREE.as_bytes() && record.kind == SpoolKind::Implied) {
         let warning = format!("the database is not etcd's, so {TREE} is an ordinary bucket in it");
         let hint = Note::hint("load etcd's keys into an existing etcd snapshot or data directory");
-        logging::log(&Message::warning(warning).with(hint));
+        logging::warn(Message::warning(warning).with(hint));
     }
 }
 

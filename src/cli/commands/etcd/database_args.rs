@@ -13,6 +13,7 @@ use crate::etcd::open::{Access, Opened, Options, WalMode, verify_etcd};
 use crate::fs::recovery::warn_of_edits;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
+use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
 
 // A doc comment here would become the help of the commands.
@@ -122,7 +123,9 @@ pub(super) fn state_at_revision(
     if let Some(failure) = range.refusal(revision) {
         return Err(failure);
     }
-    log::warn!("revision {revision} is compacted in the database: it was rebuilt from the WAL");
+    logging::warn(format!(
+        "revision {revision} is compacted in the database: it was rebuilt from the WAL"
+    ));
     Ok((snapshot, Some(range)))
 }
 

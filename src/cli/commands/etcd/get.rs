@@ -76,7 +76,7 @@ impl GetArgs {
         let has_unknown_values =
             rebuilt_range.is_some_and(|range| warn_of_unknown(&self, &range, index.revision()));
         if index.damaged() > 0 {
-            say(damage_warning(&self.file, index.damaged()));
+            logging::warn(damage_warning(&self.file, index.damaged()));
         }
         report_unmatched(&self, &selection, &snapshot, &index, next);
 
@@ -208,12 +208,12 @@ fn warn_of_unknown(get: &GetArgs, range: &HistoryRange, revision: i64) -> bool {
         get.keys.is_empty() || args.any(|arg| key.starts_with(arg) || !arg.starts_with(b"/"))
     };
     if let Some(warning) = range.unnamed_keys_warning(revision) {
-        log::warn!("{warning}");
+        logging::warn(warning);
     }
     let Some(warning) = range.unknown_keys_warning(revision, is_selected) else {
         return false;
     };
-    logging::log(&warning);
+    logging::warn(warning);
     true
 }
 
@@ -314,8 +314,10 @@ fn print_table(pairs: &[KeyValue<'_>], roots: &Roots, is_one_namespace: bool) ->
     let omitted_keys = pairs.iter().filter(|kv| roots.split(kv.key).is_none()).count() as u64;
     if omitted_keys > 0 {
         let keys = plural::subject(omitted_keys, "key");
-        say(Message::warning(format!("{keys} left out of the table: not Kubernetes objects"))
-            .with(Note::hint("to list all keys, use -o keys")));
+        logging::warn(
+            Message::warning(format!("{keys} left out of the table: not Kubernetes objects"))
+                .with(Note::hint("to list all keys, use -o keys")),
+        );
     }
     Ok(!text.is_empty())
 }
@@ -418,7 +420,7 @@ fn print_all(out: &mut dyn Write, pairs: &[KeyValue<'_>], output: Output) -> io:
         }
     }
     if omitted_values > 0 {
-        log::warn!("{} left out: not JSON", plural::count(omitted_values, "value"));
+        logging::warn(format!("{} left out: not JSON", plural::count(omitted_values, "value")));
     }
     Ok(())
 }

@@ -158,12 +158,12 @@ impl LogArgs {
                 format!("the WAL has {writes} that cannot be replayed, marked \"not applied\"");
             let risk =
                 Note::detail("a request may have failed, and changes before it may be missing");
-            logging::log(&Message::warning(what).with(risk).with(self.file.check_hint()));
+            logging::warn(Message::warning(what).with(risk).with(self.file.check_hint()));
         }
         if changes.damaged > 0 {
             let places = plural::count(changes.damaged, "place");
             let what = format!("{places} of etcd's records cannot be read: changes are missing");
-            logging::log(&Message::warning(what).with(self.file.check_hint()));
+            logging::warn(Message::warning(what).with(self.file.check_hint()));
         }
         Ok(failure_if(is_inexact || changes.damaged > 0 || !unapplied_writes.is_empty()))
     }
@@ -286,10 +286,10 @@ impl<W: Write> Listing<'_, W> {
             say(Message::outcome("no change in the history matches").with_all(hint));
         }
         if self.undated_count > 0 {
-            log::warn!(
+            logging::warn(format!(
                 "--since cannot date {}: they have no timestamp, and may be older",
                 plural::count(self.undated_count, "listed change")
-            );
+            ));
         }
     }
 }

@@ -83,13 +83,13 @@ impl ShellArgs {
         if let Some(range) = &rebuilt
             && let Some(warning) = range.unnamed_keys_warning(index.revision())
         {
-            log::warn!("{warning}");
+            logging::warn(warning);
         }
         let revision = self.revision;
         let objects =
             Objects { snapshot, index, keys, roots, rebuilt, is_inexact, database, revision };
         // Responses repeat these warnings, but Helm and k9s do not show them.
-        objects.warnings("").iter().for_each(logging::log);
+        objects.warnings("").iter().for_each(logging::warn);
         Ok(objects)
     }
 
@@ -145,7 +145,7 @@ impl ShellArgs {
             let risk = format!("kubectl and helm may reach the live cluster instead of {database}");
             let test =
                 Note::hint("this must print \"boltfs\"").run("kubectl config current-context");
-            logging::log(&Message::warning(risk).with(Note::detail(cause)).with(test));
+            logging::warn(Message::warning(risk).with(Note::detail(cause)).with(test));
         }
     }
 }

@@ -210,7 +210,7 @@ impl UndeleteArgs {
             let warning = Message::warning(what)
                 .with(Note::detail(plural::names(&listing.incomplete_ranges)))
                 .with(Note::fact("such keys are not listed"));
-            logging::log(&warning);
+            logging::warn(warning);
         }
         let has_reached_oldest = listing.omitted == 0 && listing.oldest > FIRST_WRITE_REVISION;
         if has_reached_oldest {
@@ -224,7 +224,7 @@ impl UndeleteArgs {
         }
         let is_damaged = listing.is_damaged || opened.exactness().may_lack_writes();
         if is_damaged {
-            logging::log(&Message::warning("damage may hide deletions").with(file.check_hint()));
+            logging::warn(Message::warning("damage may hide deletions").with(file.check_hint()));
         }
         Ok(failure_if(is_damaged))
     }
@@ -301,7 +301,7 @@ fn report_plan(history: &LoadedHistory<Arc<UndeletePlan>>, undelete: &Undelete<'
         }
     }
     say(message);
-    warnings.iter().for_each(logging::log);
+    warnings.iter().for_each(logging::warn);
     if plan.findings.keys().any(needs_older_source) {
         say_note(&history.older_sources);
     }

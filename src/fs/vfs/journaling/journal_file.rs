@@ -152,7 +152,7 @@ impl ActiveJournal {
     pub fn warn_in_memory(&mut self, e: &io::Error) {
         if !std::mem::replace(&mut self.warned_in_memory, true) {
             let what = format!("no journal can be written next to the database: {e}");
-            logging::log(&Message::warning(what).with_all([
+            logging::warn(Message::warning(what).with_all([
                 Note::detail("edits are kept only in memory, and are lost if boltfs is killed"),
                 Note::detail("fsync fails until a journal can be written"),
             ]));
@@ -166,7 +166,7 @@ impl ActiveJournal {
             && let Some(file) = &self.file
         {
             let path = file.path.maybe_quote();
-            log::warn!("the journal can be written again: {path} holds every edit");
+            logging::warn(format!("the journal can be written again: {path} holds every edit"));
         }
     }
 }

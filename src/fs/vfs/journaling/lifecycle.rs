@@ -20,6 +20,7 @@ use crate::fs::journal::{self, Journal, Need, Op, Origin};
 use crate::fs::overlay::{Base, Entry, LastCommit, NodeKind, Staged, StagedNumber, stored_file};
 use crate::fs::program::tree::Appended;
 use crate::fs::vfs::{Error, Invalidations, JournalStorage, Result, Resumed, Vfs};
+use crate::host::terminal::logging;
 use crate::host::text::quote::Quotable;
 
 /// The state in which a later mount would find the journal.
@@ -167,10 +168,10 @@ impl Vfs {
             }
         };
         file.renew(mover)?;
-        log::warn!(
+        logging::warn(format!(
             "the disk failed to sync {}; the journal was rewritten to a new file",
             file.path.maybe_quote()
-        );
+        ));
         Ok(())
     }
 
@@ -227,7 +228,7 @@ impl Vfs {
         if let Some(file) = file
             && let Err(e) = file.storage.lock().remove()
         {
-            log::warn!("the journal cannot be removed ({e}); its edits are done with");
+            logging::warn(format!("the journal cannot be removed ({e}); its edits are done with"));
         }
         journal.finish();
     }

@@ -6,6 +6,7 @@ use std::{fs, io};
 
 use crate::host::failure::{Failure, Result};
 use crate::host::file::private_dir;
+use crate::host::terminal::logging;
 use crate::host::text::quote::Quotable;
 
 /// A directory in memory, for the plaintext of an encrypted object.
@@ -68,7 +69,7 @@ impl Draft {
     /// Removes the directory.
     pub fn remove(self) {
         if let Err(e) = fs::remove_dir_all(&self.directory) {
-            log::warn!("cannot remove {}: {e}", self.directory.maybe_quote());
+            logging::warn(format!("cannot remove {}: {e}", self.directory.maybe_quote()));
         }
     }
 }

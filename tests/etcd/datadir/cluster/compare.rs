@@ -280,7 +280,10 @@ fn a_member_that_has_skipped_entries_of_the_common_raft_log_is_no_side() {
     assert_ne!(key_names(&second), expected);
     [first, second, third].into_iter().for_each(Etcd::stop);
 
-    assert_contains(&cluster.sh("not boltfs check m0 m1 m2"), "the members m0, m2, and replace m1 ");
+    assert_contains(
+        &cluster.sh("not boltfs check m0 m1 m2"),
+        "the members m0, m2, and replace m1 ",
+    );
     let report = cluster.sh("not boltfs check m1 m0");
     cluster.sh(&format!("{} || test $? = 1", advised_command(&report, "and run: ")));
     assert_eq!(key_names(&cluster.start(0)), expected);

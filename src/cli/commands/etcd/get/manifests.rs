@@ -107,12 +107,14 @@ pub(super) fn advise(manifests: &Manifests) {
     if !manifests.running_again.is_empty() {
         let warning =
             Message::warning("these have finished, and will run again if they are applied:");
-        logging::log(&warning.with_all(key_details(&manifests.running_again)));
+        logging::warn(warning.with_all(key_details(&manifests.running_again)));
     }
     if !manifests.too_large.is_empty() {
-        say(Message::warning("client-side apply rejects objects of this size:")
-            .with_all(key_details(&manifests.too_large))
-            .with(Note::hint("use kubectl apply --server-side")));
+        logging::warn(
+            Message::warning("client-side apply rejects objects of this size:")
+                .with_all(key_details(&manifests.too_large))
+                .with(Note::hint("use kubectl apply --server-side")),
+        );
     }
     if manifests.needs_second_pass {
         say_note(&Note::hint(
@@ -125,11 +127,13 @@ pub(super) fn advise(manifests: &Manifests) {
         let patch = format!("kubectl patch pv {} -p '{REBIND}'", volumes.join(" "));
         let missing =
             "if the cluster lacks a volume whose storage exists, print it: --apply pv/NAME";
-        say(Message::warning(
-            "a claim that is created again stays Pending while its volume is Released",
-        )
-        .with(Note::hint("to bind the volumes again").run(patch))
-        .with(Note::hint(missing)));
+        logging::warn(
+            Message::warning(
+                "a claim that is created again stays Pending while its volume is Released",
+            )
+            .with(Note::hint("to bind the volumes again").run(patch))
+            .with(Note::hint(missing)),
+        );
     }
 }
 
@@ -147,7 +151,7 @@ pub(super) fn warn_of_clusters(
         let clusters = line(&clusters.join(", ")).into_owned();
         let warning =
             Message::warning(format!("these are the objects of several clusters: {clusters}"));
-        logging::log(&warning.with(Note::hint("to select one, give its prefix as KEY")));
+        logging::warn(warning.with(Note::hint("to select one, give its prefix as KEY")));
     }
 }
 
