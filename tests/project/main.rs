@@ -7,3 +7,4 @@ mod messages;
 mod paths;
 mod semantics;
 mod sources;
+mod version;
