@@ -153,14 +153,20 @@ fn the_hints_for_a_mount_commit_or_drop_its_edits() {
 
 #[test]
 fn each_advised_salvage_saves_the_readable_keys() {
-    for (fixture, command, words) in [
-        ("page-zeroed.db", "dump db", "salvage it"),
-        ("page-zeroed.db", "export db out", "salvage it"),
-        ("page-zeroed.db", "compact db out", "can be read"),
-        ("page-zeroed.db", "repair db", "can be read"),
-        ("meta-active-torn.db", "ls db", "recover that commit"),
+    let zeroed = || Case::of_fixture("page-zeroed.db");
+    let etcd = Case::cluster();
+    etcd.sh_ok(
+        "offset=$(grep -abo /registry/configmaps/shop/app db | tail -1 | cut -d: -f1)
+         dd if=/dev/zero of=db bs=4096 seek=$((offset / 4096)) count=1 conv=notrunc",
+    );
+    for (case, command, words) in [
+        (zeroed(), "dump db", "salvage it"),
+        (zeroed(), "export db out", "salvage it"),
+        (zeroed(), "compact db out", "can be read"),
+        (zeroed(), "repair db", "can be read"),
+        (Case::of_fixture("meta-active-torn.db"), "ls db", "recover that commit"),
+        (etcd, "etcd get db -o keys", "save the rest"),
     ] {
-        let case = Case::of_fixture(fixture);
         case.sh_ok(&format!(
             "{FUNCTIONS}
              cp db before
@@ -173,6 +179,38 @@ fn each_advised_salvage_saves_the_readable_keys() {
         ));
         Oracle::shared().assert_sound(&case.join("saved"));
     }
+}
+
+#[test]
+fn the_advised_salvage_of_a_file_without_meta_pages_saves_its_keys() {
+    follow_each(&["put_new; boltfs compact --in-place db
+         dd if=/dev/zero of=db bs=$(getconf PAGESIZE) count=2 conv=notrunc
+         ask boltfs ls db; follow 'its data pages' || test $? = 1; mv OUT db"]);
+}
+
+#[cfg(feature = "mount")]
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_hints_after_a_refused_id_raise_the_sequence() {
+    follow_each(&["put_new; add_ids
+         ask boltfs --strict db mnt -- sh -c 'echo x >mnt/ids/0x0000000000000009'
+         follow 'mount again'; follow 'raise the sequence' 's, ids, mnt/ids,'
+         boltfs umount --strict mnt; test $(boltfs sequence db ids) = 9"]);
+}
+
+#[cfg(feature = "mount")]
+#[test]
+fn the_hint_for_an_encrypted_journal_recovers_its_edits() {
+    let case = Case::cluster();
+    let keys = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/encryption.yaml");
+    std::fs::copy(keys, case.join("FILE")).unwrap();
+    case.sh_ok(&format!(
+        "{FUNCTIONS}
+         printf value | boltfs put -p db b/k
+         leave_journal db --encryption-config FILE
+         ask boltfs --recover db mnt; follow 'the same key file'; boltfs umount mnt"
+    ));
+    assert_eq!(case.value("b", "k").as_deref(), Some("new"));
 }
 
 #[test]

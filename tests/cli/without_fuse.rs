@@ -217,3 +217,15 @@ fn a_hangup_keeps_the_files_even_if_the_command_succeeds() {
     assert_eq!(case.value("b", "text").as_deref(), Some("half"));
     case.sh_ok(&format!("{}; rmdir mnt", output.advice("to drop them")));
 }
+
+#[test]
+fn the_steps_for_encrypted_objects_commit_an_edit() {
+    let case = Case::cluster();
+    let keys = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/encryption.yaml");
+    fs::copy(keys, case.join("keys")).unwrap();
+    let refused = run_unmounted(&case, "--etcd --encryption-config keys", "true");
+    case.sh_ok(refused.advice("export them yourself"));
+    case.sh_ok("rm DIR/registry/configmaps/shop/app");
+    case.sh_ok(refused.advice("what you have edited"));
+    case.sh_ok("not boltfs etcd get db cm/app -n shop; boltfs etcd get db ns/shop");
+}

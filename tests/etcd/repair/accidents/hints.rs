@@ -64,6 +64,12 @@ fn the_hints_that_make_a_new_member_keep_its_keys() {
     follow(Fate::Sound, ("boltfs repair m0 --name m0", "to rename"), &[], last);
     let edit = "boltfs snapshot m0 db; mv db m0/member/snap; rm -r m0/member/wal; boltfs rm m0 x";
     follow(Fate::Sound, (edit, "create a new one"), &[], last);
+    let edit = r#"boltfs etcd restore m0 m0; cp m0/member/snap/db db
+        boltfs cat db 'members/*' | sed 's/"m0"/""/' >nameless
+        boltfs put db $(boltfs ls db members) nameless --force; cp db m0/member/snap
+        boltfs put m0 .etcd/x /dev/null"#;
+    let member = [("NAME", "m0"), ("URL", "http://127.0.0.1:2380")];
+    follow(Fate::Sound, (edit, "a name first"), &member, last);
     let check = "mv m0/member saved; mkdir m0/member; boltfs check saved";
     // etcd 3.4 does not start on the recorded directory itself, which is that of 3.5.
     let places =
