@@ -36,7 +36,7 @@ fn the_advice_recovers_a_killed_mount_that_has_committed_to_its_output() {
     signal("KILL", &case.daemon().to_string());
     case.sh_ok("flock out true");
     let dead = case.boltfs(&["umount", "mnt"]);
-    let recover = dead.advice("exists by now, use").replace("FILE", "out");
+    let recover = dead.advice("exists by now, use").replace("FILE MOUNTPOINT", "out mnt");
     case.sh_ok(&format!("{recover}; boltfs umount mnt; cmp db before"));
     assert_eq!(value(&case.join("out"), "new").as_deref(), Some("1\n"));
     assert_eq!(value(&case.join("out"), "later").as_deref(), Some("2\n"));

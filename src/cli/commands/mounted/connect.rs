@@ -166,7 +166,8 @@ pub fn describe_dead_mount(mount: &Mount) -> DeadMount {
     } else {
         let suffix = journal::SUFFIX;
         // After its first commit, such a mount goes on as a mount of the output.
-        let recover = CommandLine::mount().flag(RECOVER).placeholder("FILE").path(&mount.point);
+        let recover =
+            CommandLine::mount().flag(RECOVER).placeholder("FILE").placeholder("MOUNTPOINT");
         [
             Note::fact(format!("a mount with --output FILE keeps its edits in FILE{suffix}")),
             Note::step("mount it again; if that FILE exists by now, use").run(recover),
