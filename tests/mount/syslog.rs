@@ -191,6 +191,12 @@ fn rust_log_overrides_the_verbose_option_as_root() {
 }
 
 #[test]
+fn rust_log_hides_no_warning() {
+    let output = Case::rich().sh_ok("RUST_LOG=boltfs=error boltfs ls db b --from z --to a");
+    assert!(output.stderr.contains("warning: no key is in the range"), "{output}");
+}
+
+#[test]
 fn foreground_mounts_do_not_use_syslog_as_root() {
     needs_root!();
     let syslog = SyslogCase::new();

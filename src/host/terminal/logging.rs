@@ -48,7 +48,7 @@ impl From<Level> for Severity {
 static SYSLOG: OnceLock<Syslog> = OnceLock::new();
 
 /// Starts logging to standard error: warnings and errors; with `verbose` 1 also information, with 2
-/// every request. `RUST_LOG` overrides that.
+/// every request. `RUST_LOG` overrides that, except for [`warn`].
 pub fn start(verbose: u8) {
     let mut builder = env_logger::Builder::new();
     let level = match verbose {
@@ -86,19 +86,18 @@ pub fn start_syslog() {
 }
 
 /// Prints a warning, or an error that does not end the command, and sends it to syslog if that has
-/// started. A plain text becomes a warning. `RUST_LOG` can turn both off.
+/// started. A plain text becomes a warning. No log filter applies: a warning can be the only sign
+/// that data was left out.
 pub fn warn(message: impl Into<Message>) {
     let mut message = message.into();
-    let level = if message.level == message::Level::Error {
-        Level::Error
+    let severity = if message.level == message::Level::Error {
+        Severity::Error
     } else {
         message.level = message::Level::Warning;
-        Level::Warn
+        Severity::Warning
     };
-    if log::log_enabled!(level) {
-        send_lines(level.into(), &message);
-        say(message);
-    }
+    send_lines(severity, &message);
+    say(message);
 }
 
 /// Logs the outcome of a mount to syslog.
