@@ -118,6 +118,9 @@ pub fn path_of(vfs: &Vfs, key: &[u8], kind: KeyKind) -> OsString {
     let style = vfs.options().view.names;
     let steps = step::to_key(key, kind, style);
     let below = step::path(steps.iter().map(Vec::as_slice), style);
+    if vfs.options().view.keys_only {
+        return OsString::from_vec(below);
+    }
     OsString::from_vec([TREE.as_bytes(), b"/", &below].concat())
 }
 
@@ -187,7 +190,11 @@ fn make_directories(vfs: &Vfs, key: &[u8], kind: KeyKind) -> vfs::Result<(Ino, V
     let style = vfs.options().view.names;
     let mut steps = step::to_key(key, kind, style);
     let last = steps.pop().ok_or(Error::Invalid)?;
-    let mut dir = vfs.lookup(Ino::ROOT, TREE.as_bytes())?.ino;
+    let mut dir = if vfs.options().view.keys_only {
+        vfs.bucket_by_key(Ino::ROOT, TREE.as_bytes())?
+    } else {
+        vfs.lookup(Ino::ROOT, TREE.as_bytes())?.ino
+    };
     let mut level = step::Level::Root;
     for step in steps {
         let mut name = Vec::new();
