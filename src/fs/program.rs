@@ -101,6 +101,9 @@ pub trait RawEdits {
     /// Returns the effect on the application's keys of adding, replacing or removing the entry at
     /// `path`; `None` if its clients would see their keys as before.
     fn effect(&self, path: &[Vec<u8>]) -> Option<&'static str>;
+
+    /// Returns true if the top-level bucket `name` is neither stored nor one of the application's.
+    fn is_foreign_bucket(&self, name: &[u8]) -> bool;
 }
 
 /// Programs are compared by their titles.

@@ -24,7 +24,8 @@ use crate::fs::overlay::ino::Ino;
 use crate::fs::overlay::key_tree::key_changes::compare_keys;
 use crate::fs::overlay::merged::{Merged, Position};
 use crate::fs::overlay::staged::{self, Entry, NodeKind, Staged};
-use crate::fs::program::{Program, RawEdits};
+use crate::fs::program::names::{self, KeyKind};
+use crate::fs::program::{Program, RawEdits, TREE};
 use crate::value::format::Format;
 use crate::value::ids::{self, check_new_key};
 use crate::value::text::{Note, Stored, is_text};
@@ -135,7 +136,28 @@ impl ProgramChecks<'_> {
         if let Some(refusal) = startup_refusal(self.program, change, new) {
             return Some(refusal);
         }
-        let pending = &change.pending;
+        self.effect_on_keys(&change.pending).or_else(|| self.unserved_bucket(&change.pending))
+    }
+
+    /// Returns the warning on a new top-level bucket that the application never reads.
+    fn unserved_bucket(&self, pending: &Pending<'_>) -> Option<Warning> {
+        let [name] = &*pending.path else {
+            return None;
+        };
+        let is_new =
+            pending.bucket && matches!(pending.kind, ChangeKind::Added | ChangeKind::Moved);
+        let is_leftover = pending.warnings.iter().any(Warning::is_leftover);
+        (is_new && !is_leftover && self.raw_edits.is_foreign_bucket(name)).then(|| {
+            Warning::Misread(format!(
+                "{} never serves this bucket; keys with this prefix belong in {TREE}/{}/",
+                self.program.title(),
+                String::from_utf8_lossy(&names::path(name, KeyKind::Leaf))
+            ))
+        })
+    }
+
+    /// Returns the warning on a change that the application's clients would notice.
+    fn effect_on_keys(&self, pending: &Pending<'_>) -> Option<Warning> {
         // A sequence has no effect, and the entries of a new bucket are changes of their own.
         if pending.bucket && matches!(pending.kind, ChangeKind::Added | ChangeKind::Changed) {
             return None;
