@@ -18,6 +18,7 @@ mod examine;
 mod hints;
 mod leak;
 mod pages;
+mod vanished;
 
 pub use cure::{Cure, Evidence, Rollback, cure};
 pub use examine::{Examination, examine};

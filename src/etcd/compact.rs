@@ -118,7 +118,7 @@ impl EtcdCompaction {
         } else if destination == Destination::DryRun {
             CompactionEffect::DryRun { size: defrag.size() }
         } else {
-            let written = write_result(&defrag, &job)?;
+            let written = write_result(&defrag, &job, self.options.wal.dir.as_deref())?;
             let size = written.size;
             notes.extend(written.notes);
             match output {
@@ -201,16 +201,24 @@ fn refuse_damaged(path: &Path, report: &Report) -> Result<()> {
 }
 
 /// Writes the backup and the result. On a full disk, says how much room the result needs.
-fn write_result(defrag: &Defragmentation<'_>, job: &Job) -> Result<Written<()>> {
+fn write_result(
+    defrag: &Defragmentation<'_>,
+    job: &Job,
+    wal_dir: Option<&Path>,
+) -> Result<Written<()>> {
     defrag.write(job).map_err(|failure| {
         if failure.kind() != FailureKind::DiskFull {
             return failure;
         }
         let needed = defrag.size().map_or("more".to_owned(), size);
+        let directory = DataDir::of_database(&job.path).map(|it| it.with_wal_dir(wal_dir));
+        let spare_segments =
+            directory.zip(job.target().parent()).map(|(it, full)| it.spare_segment_hints(full));
         Failure::new(
             format!("the compacted database needs {needed} of free room, and the disk is full"),
             Note::fact(format!("{} is unchanged", job.path.maybe_quote())),
         )
+        .with_all(spare_segments.unwrap_or_default())
         .with(Note::hint("make room, or write the result to another disk: --output FILE"))
     })
 }

@@ -17,6 +17,7 @@ pub mod outlook;
 pub mod path;
 pub mod running;
 mod snap_files;
+pub mod spare_segment;
 pub mod state;
 pub mod unproved_end;
 pub mod wal_files;

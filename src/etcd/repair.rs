@@ -128,9 +128,7 @@ impl Repaired {
     pub fn verdict(&self) -> std::result::Result<RepairVerdict, &Failure> {
         match self {
             Repaired::Stopped { failure, .. } => Err(failure),
-            Repaired::Done { plan, .. } if plan.exactness() == Exactness::Exact => {
-                Ok(RepairVerdict::Exact)
-            }
+            Repaired::Done { plan, .. } if plan.is_exact() => Ok(RepairVerdict::Exact),
             Repaired::Done { .. } => Ok(RepairVerdict::WithLosses),
             Repaired::File { file, .. } if file.doubt.is_some() => Ok(RepairVerdict::WithLosses),
             Repaired::File { file, corrected_access } => Ok(match (&file.commit, file.trust) {
@@ -273,11 +271,13 @@ impl Repair {
         drop((file, snapshot));
         let installed = installed.map_err(|e| self.explain_full_disk(e, files, inputs))?;
 
+        let new_member = self.output.as_ref().map(|_| &installed.layout.member);
         let reporter = Reporter {
             plan: &plan,
             installed: &installed,
             invocation: &invocation,
             output: self.output.as_deref(),
+            step_into_place: new_member.and_then(|new| files.directory.step_to_succeed(new)),
         };
         Ok(if self.dry_run { reporter.dry_run_report() } else { reporter.save() })
     }

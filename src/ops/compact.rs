@@ -7,7 +7,6 @@ use super::notes::{nothing_written, quote_finding};
 use crate::bolt::check::Report;
 use crate::bolt::compact::{compact, compact_in_place};
 use crate::bolt::{Error, Snapshot};
-use crate::fs::database::lost_writes;
 use crate::fs::undo::history::History;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -29,10 +28,7 @@ pub fn prepare(job: &Job, force: bool) -> Result<()> {
     if job.report.free.is_none() {
         return Err(damage_refusal(&job.path, &job.report));
     }
-    if force {
-        return Ok(());
-    }
-    lost_writes::refuse_stale(&job.path, job.base(), job.source.program, &job.report)
+    job.guard_unused_pages(force)
 }
 
 /// Writes the compacted database, with pages that are `fill` percent full. The result must have as

@@ -8,7 +8,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::bolt::check::Report;
+use super::notes::quote_finding;
+use crate::bolt::check::{Report, Severity};
 use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Snapshot};
 use crate::fs::commit::destination::{Destination, NewFileOption};
 use crate::fs::commit::disks::DryRunDisk;
@@ -19,14 +20,16 @@ use crate::fs::commit::write::{Target, write};
 use crate::fs::copy::snapshot_hash::{self, SnapshotHash};
 use crate::fs::copy::{self, Model, Placement};
 use crate::fs::database::doubt::Doubts;
+use crate::fs::database::lost_writes::{describe_suspicion, find_stale_pages, search_other_roots};
 use crate::fs::program::Program;
 use crate::fs::recovery::{refuse_if_journal_exists, warn_of_edits};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file;
 use crate::host::process::signals;
-use crate::host::terminal::message::Note;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::Progress;
+use crate::host::terminal::{logging, prompt};
 use crate::host::text::quote::Quotable;
 
 /// The content of the disk that a command writes to.
@@ -149,6 +152,47 @@ impl Job {
     /// process that waits for its lock sees the result.
     pub fn is_in_place(&self) -> bool {
         self.destination.writes_database() && !snapshot_hash::is_snapshot(self.base())
+    }
+
+    /// Guards a job that drops the unused pages. After a lost write, they hold the true content.
+    ///
+    /// A proof of a stale page is refused. A mere sign is not, because a mass deletion looks the
+    /// same: it is a warning, and a question at a terminal. `force` leaves only the warning.
+    ///
+    /// # Errors
+    /// A page is proved to be stale, or the user has declined.
+    pub fn guard_unused_pages(&self, force: bool) -> Result<()> {
+        let (state, program) = (self.base(), self.source.program);
+        let shown = self.path.maybe_quote();
+        let see_check = Note::hint("see what to do").run(CommandLine::on("check", &self.path));
+        let mut examination = find_stale_pages(state, program, self.report.duplicate());
+        if examination.is_tree_damaged() && !force {
+            return Err(Failure::of(format!("{shown} has lost a write"))
+                .with_all(quote_finding(examination.report.findings.iter().next()))
+                .with(Note::fact("nothing was written; --force goes on with the stale content"))
+                .with(see_check));
+        }
+        // The original keeps its pages.
+        if self.destination.output().is_some() {
+            return Ok(());
+        }
+        search_other_roots(&mut examination, state, program, &self.progress);
+        if examination.is_verified() {
+            return Ok(());
+        }
+        let worst = examination.report.findings.iter().find(|it| it.severity() > Severity::Note);
+        let hint = examination.hints.first();
+        logging::warn(
+            Message::warning(format!("{shown}: {}", describe_suspicion(&examination, "")))
+                .with_all(quote_finding(worst))
+                .with_all(hint.map(|hint| Note::detail(format!("{}: {}", hint.place, hint.text))))
+                .with(Note::warning("the unused pages may hold the only copy of those keys")),
+        );
+        let must_ask = self.destination.writes_database() && !force && prompt::is_possible();
+        if must_ask && !prompt::confirm(None, "Erase the unused pages") {
+            return Err(Failure::new("nothing was written", see_check));
+        }
+        Ok(())
     }
 
     /// Copies the database as it is to the new file `place`. Returns a note on the copy.

@@ -1,8 +1,11 @@
 //! The notes that `check`, `repair`, `salvage` and the other operations share.
 
+use std::path::Path;
+
 use crate::bolt::check::Finding;
 use crate::bolt::lost_writes::Rollback;
 use crate::fs::database::lost_writes;
+use crate::host::command_line::CommandLine;
 use crate::host::terminal::message::Note;
 
 /// Returns the note of a refusal that came before any write.
@@ -20,4 +23,10 @@ pub fn cost_of(rollback: &Rollback) -> Vec<Note> {
 /// Returns the details that quote `finding`, if there is one.
 pub fn quote_finding(finding: Option<&Finding>) -> Vec<Note> {
     finding.iter().map(|f| Note::detail(format!("{}: {}", f.place, f.text))).collect()
+}
+
+/// Returns the cure for a page of the database at `path` that is too long for bbolt.
+pub fn split_overlong_page(path: &Path) -> Note {
+    Note::hint("a compaction splits the page; replace the database with the result of")
+        .run(CommandLine::on("compact", path).placeholder("OUT"))
 }

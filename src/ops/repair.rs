@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use super::job::{Job, Start, TransactionRequest, has_all_keys};
-use super::notes::{cost_of, nothing_written, quote_finding};
+use super::notes::{cost_of, nothing_written, quote_finding, split_overlong_page};
 use crate::bolt::check::{Finding, Kind, Severity};
 use crate::bolt::lost_writes::{Cure, Evidence, Examination, Rollback};
 use crate::bolt::repair::Plan;
@@ -16,7 +16,8 @@ use crate::fs::database::lost_writes;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::side_file::backup_name;
-use crate::host::terminal::message::Note;
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
@@ -33,7 +34,7 @@ pub struct RepairedFile {
     pub trust: Trust,
     /// The reason why the values cannot be trusted, although the B+tree can.
     pub doubt: Option<Doubt>,
-    /// True if the check of the state to keep has warnings.
+    /// True if the check of the state to keep has warnings, none of which affects bbolt.
     pub has_warnings: bool,
     /// True if the file had no freelist and is not etcd's, which is known to need none.
     pub may_need_freelist: bool,
@@ -74,6 +75,16 @@ pub fn repair(
         .map_err(|refusal| explain_refusal(&database, &refusal, &salvage_command()))?;
     let job = &repair.job;
     let findings = &job.report.findings;
+    if let Some(overlong) = findings.first_overlong_page() {
+        let what = format!("bbolt cannot read {}, even after a repair", job.path.maybe_quote());
+        let cause = quote_finding(Some(overlong));
+        if repair.rollback.is_none() && !request.force {
+            let cure = split_overlong_page(&job.path);
+            return Err(Failure::of(what).with_all(cause).with(nothing_written()).with(cure));
+        }
+        let cure = split_overlong_page(job.target());
+        logging::warn(Message::warning(what).with_all(cause).with(cure));
+    }
     let lacks_freelist = findings.iter().any(|found| found.kind == Kind::NoFreelist);
     let output = job.destination.output().or(request.output.as_deref());
     let mut repaired = RepairedFile {
@@ -82,7 +93,8 @@ pub fn repair(
         is_dry_run: request.dry_run,
         trust: repair.trust,
         doubt: job.source.doubts.of_exact_copy(),
-        has_warnings: findings.count(Severity::Warning) > 0,
+        has_warnings: findings.count(Severity::Warning) > 0
+            && findings.first_overlong_page().is_none(),
         may_need_freelist: lacks_freelist && job.source.program.is_none(),
         has_program: job.source.program.is_some(),
         commit: None,

@@ -183,9 +183,10 @@ impl<'a> Walker<'_, 'a> {
             });
         }
         if let Some(key) = scan.too_far_key {
+            self.findings.mark_overlong(pgid);
             self.report(Kind::Oversize, pgid, || {
                 let key = show_key(key);
-                format!("page {pgid}: {key} reaches past 2 GiB; bbolt fails when it reads it")
+                format!("page {pgid}: {key} reaches past 2 GiB; bbolt panics when it reads it")
             });
         }
         if let Some(key) = scan.too_long_key {

@@ -275,6 +275,8 @@ pub struct Findings {
     condemns_freelist: bool,
     hides_pages: bool,
     shares_pages: bool,
+    /// The pages with an element that ends too far from its header for bbolt.
+    overlong_pages: PageSet,
 }
 
 impl Findings {
@@ -368,6 +370,24 @@ impl Findings {
     /// See [`Kind::condemns_freelist`].
     pub(super) fn condemns_freelist(&self) -> bool {
         self.condemns_freelist
+    }
+
+    /// Records that bbolt panics when it reads page `pgid`, although all content is intact.
+    pub(super) fn mark_overlong(&mut self, pgid: u64) {
+        self.overlong_pages.insert(pgid);
+    }
+
+    /// Returns true if `finding` is about an intact page on which bbolt panics.
+    #[cfg(feature = "cli")]
+    pub(crate) fn is_overlong_page(&self, finding: &Finding) -> bool {
+        finding.kind == Kind::Oversize
+            && finding.pgid.is_some_and(|pgid| self.overlong_pages.contains(pgid))
+    }
+
+    /// Returns the first finding about an intact page on which bbolt panics.
+    #[cfg(feature = "cli")]
+    pub(crate) fn first_overlong_page(&self) -> Option<&Finding> {
+        self.iter().find(|finding| self.is_overlong_page(finding))
     }
 
     /// Records that a subtree was not followed, so the pages that it reaches are unknown.

@@ -56,6 +56,9 @@ pub struct Rollback {
     pub evidence: Evidence,
     /// The difference from the readable part of the current state.
     pub cost: Difference,
+    /// True if values can become older without showing in `cost`, because their newest version is
+    /// lost.
+    pub has_uncounted_changes: bool,
     /// Number of readable keys in the current state.
     pub keys_now: u64,
     /// True if the current state is damaged, and the rollback loses far more than the damage did.
@@ -87,6 +90,7 @@ impl Rollback {
         Rollback {
             txid: stored_meta.map(|stored| stored.txid),
             evidence: if is_accounted { Evidence::Freelist } else { Evidence::Structure },
+            has_uncounted_changes: !now.is_verified() && meta.root != current.meta().root,
             keys_now: counts.keys,
             is_excessive: errors > 0 && lost_keys > unreadable_keys && lost_keys > tolerated_keys,
             cost,

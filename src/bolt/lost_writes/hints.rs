@@ -1,6 +1,10 @@
 //! Hints of a lost write: things that are unusual, but that a healthy file can show.
 
+use std::cell::LazyCell;
+use std::cmp::Reverse;
+
 use super::compare::{Comparison, Pair};
+use super::vanished::CurrentTree;
 use crate::bolt::check::{self, Finding, Kind, Place, Report, Severity};
 use crate::bolt::meta::{Meta, NO_FREELIST};
 use crate::bolt::page::Page;
@@ -175,9 +179,13 @@ pub(super) fn find_shrinkage(
     }
     let counts = &report.counts;
     let now = counts.keys + counts.buckets + counts.inline_buckets;
-    let roots = all_roots(state, tick).into_iter();
-    let largest = roots.max_by_key(|root| root.elements)?;
-    (largest.elements > limit(now)).then(|| Hint {
+    // The count of a root is an upper bound, because it can include a key several times.
+    let mut roots = all_roots(state, tick);
+    roots.retain(|root| root.elements > limit(now));
+    roots.sort_by_key(|root| Reverse(root.elements));
+    let current = LazyCell::new(|| CurrentTree::of(state));
+    let largest = roots.iter().find(|root| current.lacks_more_than(limit(now) - now, root.page))?;
+    Some(Hint {
         kind: HintKind::Vanished,
         place: Place::File,
         pgid: Some(largest.page),

@@ -217,7 +217,8 @@ fn describe_unchanged(repaired: &RepairedFile) -> Message {
     } else if repaired.has_warnings {
         message.notes.push(Note::hint("its warnings do not affect bbolt; to see them").run(check));
     }
-    if repaired.may_need_freelist {
+    // A compaction erases the keys that a stale page hides.
+    if repaired.may_need_freelist && repaired.trust == Trust::Verified {
         let compact = CommandLine::new("compact").flag("--in-place");
         let compact = compact.database(repaired.output.as_ref().unwrap_or(database));
         message.notes.extend([

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use super::layer::state_of;
 use super::member::{Kept, Layout, NewMember};
-use super::notices;
+use super::notices::{self, LeftOut};
 use super::state::BUMP;
 use super::unproved_end::UnprovedEnd;
 use crate::bolt::{Changes, CommitError, Committed, DbFile, Error, Snapshot, writer};
@@ -127,6 +127,8 @@ pub struct MemberFacts {
     pub id: u64,
     /// Number of keys in the v2 store.
     pub v2_keys: u64,
+    /// etcd has run on this `member`.
+    pub has_run: bool,
     /// Clients may have seen writes that the opened state lacks, because of damage or
     /// `--ignore-wal`.
     pub lacks_writes: bool,
@@ -253,7 +255,6 @@ impl DataDirTarget {
         let Some(Replacement { kept, cluster }) = self.committed.lock().clone() else {
             return Vec::new();
         };
-        let is_split = self.old_members.len() > 1;
         let skipped = self.facts.unproved_end.iter().filter(|end| !end.is_applied());
         let mut notes: Vec<_> = skipped.flat_map(UnprovedEnd::notes).collect();
         notes.extend(notices::identity(&cluster));
@@ -270,9 +271,9 @@ impl DataDirTarget {
             notes.push(Note::warning("the keys of the v2 store are gone"));
         }
         notes.extend(self.alarm.lock().clone());
-        let left_out = notices::left_out(&self.old_members, self.new_cluster.own_name());
-        let left_out = is_split.then_some(&left_out[..]);
-        notes.extend(notices::steps_to_start(&self.layout, "with its usual flags", left_out));
+        let left_out =
+            LeftOut::of(&self.old_members, self.new_cluster.own_name(), self.facts.has_run);
+        notes.extend(notices::steps_to_start(&self.layout, "with its usual flags", &left_out));
         notes.extend(notices::after_replacement(&self.layout, &kept));
         notes
     }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use crate::etcd::directory::DataDir;
 use crate::host::command_line::CommandLine;
+use crate::host::file::resolve;
 use crate::host::file::side_file::backup_name;
 use crate::host::invocation;
 use crate::host::terminal::message::Note;
@@ -49,6 +50,32 @@ impl DataDir {
         let check = CommandLine::new("check").path(displaced.root()?);
         Some(vec![displaced.step_into_place(), Note::step("check it there").run(check)])
     }
+
+    /// Returns the step that puts `repaired`, a new `member` with its own WAL, where etcd read this
+    /// directory before it was moved aside. This directory and its WAL stay as they are. Returns
+    /// `None` if the directory was not moved aside, or if its former place is unknown.
+    pub fn step_to_succeed(&self, repaired: &Path) -> Option<Note> {
+        let Displaced { root, aside, .. } = self.displaced()?;
+        let place = root?.join("member");
+        if place == repaired {
+            return None;
+        }
+        let mut commands = Vec::from_iter(aside.iter().map(|aside| rename(&place, aside)));
+        commands.push(rename(repaired, &place));
+        let own_wal = resolve::canonical_or_same(self.wal());
+        if !own_wal.starts_with(self.member()) {
+            // etcd's usual --wal-dir has the WAL of the `member` that is replaced.
+            let (name, _) = own_wal.file_name()?.to_str()?.rsplit_once(".old-")?;
+            let wal = own_wal.with_file_name(name);
+            if wal.exists() {
+                let kept_wal = backup_name(&wal);
+                commands.push(rename(&wal, &kept_wal));
+                commands.extend(aside.iter().map(|aside| link_wal(&kept_wal, aside)));
+            }
+            commands.extend([rename(&place.join("wal"), &wal), link_wal(&wal, &place)]);
+        }
+        Some(Note::step("stop etcd, and put the result in place").run(commands.join(" && ")))
+    }
 }
 
 impl Displaced {
@@ -88,4 +115,10 @@ impl Displaced {
 /// Returns the `mv` command, with absolute paths: a name that the user has typed may be a link.
 fn rename(from: &Path, to: &Path) -> String {
     format!("mv -T {} {}", from.as_os_str().maybe_quote(), to.as_os_str().maybe_quote())
+}
+
+/// Returns the command that links the directory `member` to its separate `wal`.
+fn link_wal(wal: &Path, member: &Path) -> String {
+    let link = member.join("wal");
+    format!("ln -sfn {} {}", wal.as_os_str().maybe_quote(), link.as_os_str().maybe_quote())
 }

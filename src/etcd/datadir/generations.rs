@@ -26,6 +26,13 @@ impl Kept {
     }
 }
 
+impl WalFiles {
+    /// Returns false if etcd has never run on this WAL, which is in term 1 until the first election.
+    pub fn has_run(&self) -> bool {
+        !self.read().is_ok_and(|wal| wal.hard_state.term == 1)
+    }
+}
+
 impl DataDir {
     /// Lists the directories next to `member` whose names are `member` or `member.old-…`.
     pub fn other_generations(&self) -> Vec<PathBuf> {
@@ -61,12 +68,9 @@ impl DataDir {
         self.served_revision().filter(|served| served.revision > revision)
     }
 
-    /// Returns false if the WAL shows that etcd has never run here: a new WAL is in term 1 until
-    /// the first election.
+    /// Returns false if the WAL shows that etcd has never run here.
     pub fn has_run(&self) -> bool {
-        let files = WalFiles::open(self.wal()).ok();
-        let wal = files.as_ref().and_then(|files| files.read().ok());
-        self.member().exists() && wal.is_none_or(|wal| wal.hard_state.term != 1)
+        self.member().exists() && WalFiles::open(self.wal()).ok().is_none_or(|wal| wal.has_run())
     }
 
     /// Returns the revision of the database or, if its B+tree is unreadable, of its newest page.

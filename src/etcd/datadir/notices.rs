@@ -28,8 +28,7 @@ pub(super) fn warn_of_split(source: &Path, members: usize, ahead: usize, is_dry_
     let what = format!(
         "{shown} is from a cluster of {members} members; a commit makes a new cluster of one"
     );
-    let next =
-        "if the others have quorum, use `etcdctl member remove` and `etcdctl member add` instead";
+    let next = "if the cluster has quorum, a change with etcdctl or kubectl keeps all members";
     let comparison = (is_dry_run && ahead > 0).then(|| compare_first(ahead, None));
     let warning = Message::warning(what).with(Note::hint(next));
     logging::warn(warning.with_all(may_be_ahead(ahead)).with_all(comparison));
@@ -50,20 +49,54 @@ pub fn compare_first(count: usize, own: Option<&Path>) -> Note {
     Note::hint("first compare the data directories of all members").run(check)
 }
 
-/// Returns the members of the `old` cluster, other than `own_name`, that have ever started.
-pub fn left_out(old: &[Member], own_name: &str) -> Vec<Member> {
-    // A member that has never started has no name.
-    let is_other = |member: &&Member| !member.name.is_empty() && member.name != own_name;
-    old.iter().filter(is_other).cloned().collect()
+/// The flags without which a member with an empty data directory starts a cluster of its own.
+const JOIN_FLAGS: &str =
+    "--initial-cluster-state existing and the --initial-cluster that etcdctl has printed";
+
+/// Says how a member that its cluster has removed joins again.
+pub fn how_to_rejoin() -> String {
+    format!(
+        "move its data directory and any --wal-dir away, run `etcdctl member add`, and start it \
+         with {JOIN_FLAGS}"
+    )
+}
+
+/// Says how a cluster with quorum replaces a damaged member. This brings no deleted key back.
+pub fn how_to_replace() -> String {
+    format!("run `etcdctl member remove`, {}", how_to_rejoin())
+}
+
+/// The members of the old cluster that a new one lacks.
+#[derive(Debug, Clone)]
+pub enum LeftOut {
+    /// The new cluster has replaced all members.
+    Nobody,
+    /// etcd has never run on the old `member`, so an earlier command of the same recovery may have
+    /// split it off a larger cluster.
+    Unknown,
+    /// The member is split off a larger cluster. Holds the others that have ever started.
+    Members(Vec<Member>),
+}
+
+impl LeftOut {
+    /// Compares the `old` members with a new cluster of `own_name` alone. `has_run` is false if
+    /// etcd has never run on the old `member`.
+    pub fn of(old: &[Member], own_name: &str, has_run: bool) -> LeftOut {
+        if old.len() <= 1 {
+            return if has_run { LeftOut::Nobody } else { LeftOut::Unknown };
+        }
+        // A member that has never started has no name.
+        let is_other = |member: &&Member| !member.name.is_empty() && member.name != own_name;
+        LeftOut::Members(old.iter().filter(is_other).cloned().collect())
+    }
 }
 
 /// Returns the steps from a new `member` to one running cluster, for every command that writes one.
-/// `flags` completes "start etcd". `left_out` is `Some` if the member was split off a larger
-/// cluster, and has those of the others whose names are known.
+/// `flags` completes "start etcd".
 ///
 /// The old members reject the new cluster ID, so nothing tells them that they were removed. Their
 /// directories must be gone before etcd starts.
-pub fn steps_to_start(layout: &Layout, flags: &str, left_out: Option<&[Member]>) -> Vec<Note> {
+pub fn steps_to_start(layout: &Layout, flags: &str, left_out: &LeftOut) -> Vec<Note> {
     let mut notes: Vec<_> = layout.displaced.iter().map(Displaced::step_into_place).collect();
     let flags = match (&layout.displaced, &layout.separate_wal) {
         // etcd's usual --wal-dir has the WAL of the `member` that was moved aside.
@@ -71,9 +104,13 @@ pub fn steps_to_start(layout: &Layout, flags: &str, left_out: Option<&[Member]>)
         _ => flags.to_owned(),
     };
     let start = Note::step(format!("start etcd {flags}, then restart kube-apiserver"));
-    let Some(others) = left_out else {
-        notes.push(start);
-        return notes;
+    let (condition, others) = match left_out {
+        LeftOut::Nobody => {
+            notes.push(start);
+            return notes;
+        }
+        LeftOut::Unknown => ("if the cluster had other members: ", &[][..]),
+        LeftOut::Members(others) => ("", &others[..]),
     };
     let names: Vec<_> = others.iter().map(|member| line(&member.name)).collect();
     let add = match others.first() {
@@ -89,12 +126,23 @@ pub fn steps_to_start(layout: &Layout, flags: &str, left_out: Option<&[Member]>)
             "old members that boot again can form a second cluster, which serves stale data and \
              accepts writes",
         ),
-        Note::step(
-            "on each other member, stop etcd and move the data directory and any --wal-dir away",
-        ),
+        Note::step(format!(
+            "{condition}on each other member, stop etcd and move the data directory and any \
+             --wal-dir away; keep etcd stopped there"
+        )),
         start,
-        Note::step("add the other members, one at a time").run(format!("etcdctl member add {add}")),
+        Note::step(format!("{condition}add one other member"))
+            .run(format!("etcdctl member add {add}")),
+        Note::step(format!("start the added member with {JOIN_FLAGS}")),
+        Note::detail("the cluster has no quorum until its second member runs"),
+        Note::detail("with their usual flags, the emptied members would form an empty cluster"),
     ]);
+    if others.len() != 1 {
+        notes.push(Note::step(
+            "repeat the last two steps for each further member; after \"unhealthy cluster\", wait \
+             5 seconds and try again",
+        ));
+    }
     notes
 }
 
@@ -123,10 +171,19 @@ pub fn save_v2_keys() -> Note {
         .run("curl 'http://HOST:2379/v2/keys/?recursive=true'")
 }
 
+/// Returns the hint on the way to a new cluster that keeps the keys of the v2 API.
+pub fn keep_v2_keys() -> Note {
+    Note::hint(
+        "if only quorum is lost, copy the data directory, and use `etcd --force-new-cluster` \
+         instead: it keeps the v2 store, but can drop the last acknowledged writes",
+    )
+}
+
 /// Refuses to build a new `member`, whose v2 store is empty, in place of one with v2 keys.
 pub fn refuse_to_drop_v2_keys(member: &Path, count: u64) -> Failure {
     let what = format!("{}, which a new member would lose", v2_keys(member, count));
     Failure::new(what, save_v2_keys())
+        .with(keep_v2_keys())
         .with(Note::hint("to go on without them, add --force (for a mount, to `boltfs umount`)"))
 }
 

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags, StatVfsMountFlags, openat, statvfs};
 
+use super::spare_segment::STAT_BLOCK;
 use crate::bolt::Snapshot;
 use crate::etcd::directory::{DEBIAN_NAME, DataDir};
 use crate::etcd::membership::members;
@@ -29,8 +30,6 @@ use crate::host::text::quote::Quotable;
 
 /// The space for the first commits of a started etcd, in bytes.
 const FIRST_COMMITS: u64 = 1 << 20;
-/// The unit of `st_blocks`, in bytes.
-const STAT_BLOCK: u64 = 512;
 
 /// A disk that lacks the space which etcd allocates at its start.
 #[derive(Debug, Clone)]
@@ -41,6 +40,8 @@ pub struct FullDisk {
     pub needed: u64,
     /// The free space in bytes; `None` if the disk has no free inode.
     pub free: Option<u64>,
+    /// The hints on the spare WAL segments whose deletion makes room for a compaction.
+    pub spare_segments: Vec<Note>,
 }
 
 impl FullDisk {
@@ -58,7 +59,8 @@ impl FullDisk {
         let snap = directory.snap();
         let device = |path: &Path| path.metadata().ok().map(|metadata| metadata.dev());
         if device(&snap) == device(directory.wal()) {
-            return FullDisk::at(directory.member(), for_database + for_wal);
+            let disk = FullDisk::at(directory.member(), for_database + for_wal)?;
+            return Some(FullDisk { spare_segments: directory.spare_segment_hints(&snap), ..disk });
         }
         FullDisk::at(&snap, for_database).or_else(|| FullDisk::at(directory.wal(), for_wal))
     }
@@ -74,6 +76,7 @@ impl FullDisk {
             directory: directory.to_owned(),
             needed,
             free: has_inode.then_some(free),
+            spare_segments: Vec::new(),
         })
     }
 }

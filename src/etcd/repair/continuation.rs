@@ -8,6 +8,7 @@ use super::planner::{PlannerOptions, recover};
 use super::state::Recovered;
 use crate::bolt::Map;
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
+use crate::etcd::datadir::notices::keep_v2_keys;
 use crate::etcd::membership::compare::{Choice, Health, MemberComparison, MemberState};
 use crate::etcd::open::{self, Options};
 use crate::etcd::wal::read::Wal;
@@ -238,10 +239,11 @@ impl RepairPlanner<'_> {
             command = command.placeholder_option("--from", "SNAPSHOT");
         }
         let warning = refusals.iter().find_map(caveat).map(Note::warning);
+        let drops_v2_keys = refusals.iter().any(|refusal| matches!(refusal, Refusal::V2Keys));
         RepairCommand {
             directory: member,
             command: command.flag_if(refusals.iter().any(needs_force), "--force"),
-            caveats: warning.into_iter().collect(),
+            caveats: warning.into_iter().chain(drops_v2_keys.then(keep_v2_keys)).collect(),
         }
     }
 

@@ -17,8 +17,6 @@ use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 const MIB: u64 = 1 << 20;
-/// The unit of `st_blocks`, in bytes.
-const STAT_BLOCK: u64 = 512;
 
 /// The space on one disk.
 struct Disk {
@@ -81,27 +79,9 @@ pub(crate) fn explain(
     let device_of = |path: &Path| fs::metadata(path).ok().map(|metadata| metadata.dev());
     if device_of(directory.wal()) == device_of(&disk.directory) {
         notes.push(Note::warning("do not delete *.wal files"));
-        notes.extend(spare_segment_note(directory.wal()));
+        notes.extend(directory.spare_segment_hints(&disk.directory));
     }
     let elsewhere = command.placeholder_option("--output", "/OTHER/DISK/etcd");
     notes.push(Note::hint("make room, or use another disk").run(elsewhere));
     Some(not_repaired(&what).with_all(notes))
-}
-
-/// Names the empty segment that etcd has allocated in advance, and creates anew at its start.
-fn spare_segment_note(wal: &Path) -> Option<Note> {
-    for name in ["0.tmp", "1.tmp"] {
-        let path = wal.join(name);
-        let Ok(metadata) = path.symlink_metadata() else {
-            continue;
-        };
-        let size_mib = metadata.blocks().saturating_mul(STAT_BLOCK) / MIB;
-        if size_mib > 0 {
-            return Some(Note::hint(format!(
-                "{} ({size_mib} MiB) is safe to delete",
-                path.maybe_quote()
-            )));
-        }
-    }
-    None
 }

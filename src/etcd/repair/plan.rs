@@ -181,9 +181,9 @@ impl Plan {
         by_audit.min(Exactness::of(&self.report))
     }
 
-    /// Returns true for [`Exactness::Exact`].
+    /// Returns true for [`Exactness::Exact`], unless keys of the v2 store are dropped.
     pub fn is_exact(&self) -> bool {
-        self.exactness() == Exactness::Exact
+        self.exactness() == Exactness::Exact && self.v2_keys == 0
     }
 
     /// Returns true from [`Exactness::LastOfMember`] on.
@@ -342,7 +342,7 @@ impl Plan {
             .iter()
             .map(|refusal| json!({"reason": refusal.name(), "flag": refusal.flag()}));
         json!({
-            "is_exact": self.exactness() == Exactness::Exact,
+            "is_exact": self.is_exact(),
             "summary": self.summary(),
             "faults": self.faults.iter().map(|fault| &fault.cause).collect::<Vec<_>>(),
             "source": source,

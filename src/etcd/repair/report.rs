@@ -44,6 +44,8 @@ pub(crate) struct Reporter<'a> {
     pub invocation: &'a Invocation<'a>,
     /// The new data directory, if the damaged one is not replaced.
     pub output: Option<&'a Path>,
+    /// The step that moves the output to where etcd reads it, if an earlier repair is repeated.
+    pub step_into_place: Option<Note>,
 }
 
 impl Reporter<'_> {
@@ -118,7 +120,8 @@ impl Reporter<'_> {
 
     fn next_steps(&self) -> Vec<Note> {
         let layout = &self.installed.layout;
-        let flags = match (self.output, &self.invocation.wal.dir) {
+        let data_dir = self.output.filter(|_| self.step_into_place.is_none());
+        let flags = match (data_dir, &self.invocation.wal.dir) {
             (Some(new), None) => format!("with --data-dir {}", new.maybe_quote()),
             (Some(new), Some(_)) => {
                 format!("with --data-dir {} and no --wal-dir", new.maybe_quote())
@@ -137,7 +140,8 @@ impl Reporter<'_> {
             );
         }
         offers.extend(self.offer_of_whole_state());
-        let mut steps = notices::steps_to_start(layout, &flags, self.installed.left_out.as_deref());
+        let mut steps = Vec::from_iter(self.step_into_place.clone());
+        steps.extend(notices::steps_to_start(layout, &flags, &self.installed.left_out));
         if let [start] = &mut steps[..] {
             start.kind = NoteKind::Hint;
         } else {

@@ -13,7 +13,7 @@ use super::write::{Installed, KeySummary, Purpose, explain, write_member};
 use crate::bolt::DbFile;
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
 use crate::etcd::datadir::member::{Kept, Layout};
-use crate::etcd::datadir::notices::{self, hint_to_step};
+use crate::etcd::datadir::notices::{self, LeftOut, hint_to_step};
 use crate::etcd::datadir::path::find_file;
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::new_cluster::NewCluster;
@@ -99,10 +99,21 @@ impl Restore {
         let before_start = |note| if has_steps { hint_to_step(note) } else { note };
         let mut notes: Vec<_> = source.notes.drain(..).map(before_start).collect();
         notes.extend(notes_on_revision(&restored, &replaced, self.bump));
-        let mut installed = Installed::new(&cluster, split_members, layout, notes);
-        let is_split = split_members.len() > 1;
-        if is_restore && is_split {
-            installed.warn(self.notes_on_split(split_members.len()));
+        let left_out = match cluster.members() {
+            [own] => {
+                let other_origin = source.origin.as_ref().filter(|_| !is_in_place);
+                let has_run = (replaced.has_run || !target.member().exists())
+                    && other_origin.is_none_or(DataDir::has_run);
+                LeftOut::of(split_members, &own.name, has_run)
+            }
+            _ => LeftOut::Nobody,
+        };
+        let mut installed = Installed::new(&cluster, left_out, layout, notes);
+        if is_restore && split_members.len() > 1 {
+            installed.warn([Note::warning(format!(
+                "the old cluster had {} members; a restore makes a new cluster of one",
+                split_members.len()
+            ))]);
         }
         installed.warn(foreign);
         installed.warn(notices::may_be_ahead(members_ahead));
@@ -170,19 +181,6 @@ impl Restore {
         };
         let keys = plural::count(keys.count, "key");
         format!("{verb} {keys} to {}: {role}", target.root().maybe_quote())
-    }
-
-    /// Warns that the new cluster has only one of the `member_count` members of the old one.
-    fn notes_on_split(&self, member_count: usize) -> [Note; 2] {
-        let directory = self.directory.maybe_quote();
-        [
-            Note::warning(format!(
-                "the old cluster had {member_count} members; if it has quorum, do not use {directory}"
-            )),
-            Note::detail(
-                "in that case, replace this member: `etcdctl member remove`, then `etcdctl member add`",
-            ),
-        ]
     }
 
     /// Refuses to replace `target` if that would lose data, or be undone by etcd's next start.
@@ -316,7 +314,7 @@ fn next_steps(installed: &Installed, kept: &Kept) -> Vec<Note> {
         (None, None) => "(if it uses --wal-dir, first restore again with that option)",
         _ => "with its usual flags",
     };
-    notices::steps_to_start(&installed.layout, flags, installed.left_out.as_deref())
+    notices::steps_to_start(&installed.layout, flags, &installed.left_out)
 }
 
 // Chooses the state to restore: the source as it is, or the state that is recovered from a damaged

@@ -6,10 +6,9 @@ use std::thread;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Snapshot};
 use crate::etcd::datadir::layer::{commit_to, state_of};
 use crate::etcd::datadir::member::{Kept, Layout, NewMember};
-use crate::etcd::datadir::notices::left_out;
+use crate::etcd::datadir::notices::LeftOut;
 use crate::etcd::datadir::state::bump_record;
 use crate::etcd::membership::new_cluster::NewCluster;
-use crate::etcd::meta::Member;
 use crate::etcd::repair::audit::LiveKeys;
 use crate::etcd::repair::state::{Recovered, read_back};
 use crate::fs::commit::errors::{kind_of, write_advice};
@@ -152,26 +151,24 @@ pub struct Installed {
     pub layout: Layout,
     /// The replaced directories.
     pub kept: Kept,
-    /// The other members that have started, if this one is split off a larger cluster.
-    pub left_out: Option<Vec<Member>>,
+    /// The members of the old cluster that the new one lacks.
+    pub left_out: LeftOut,
 }
 
 impl Installed {
-    /// Describes the member of `cluster` before it is written. `split_members` are all members of
-    /// the old cluster if this member is split off from it, and otherwise empty.
+    /// Describes the member of `cluster` before it is written.
     pub(super) fn new(
         cluster: &NewCluster,
-        split_members: &[Member],
+        left_out: LeftOut,
         layout: Layout,
         notes: Vec<Note>,
     ) -> Installed {
-        let own_name = cluster.own().map_or("", |member| &member.name);
         Installed {
             message: Message::default().with_all(identity(cluster)).with_all(notes),
             warnings: Vec::new(),
             layout,
             kept: Kept::default(),
-            left_out: (split_members.len() > 1).then(|| left_out(split_members, own_name)),
+            left_out,
         }
     }
 

@@ -44,6 +44,17 @@ pub fn examine_checked(
     progress: &Progress,
 ) -> Examination {
     let mut examination = find_stale_pages(state, program, report);
+    search_other_roots(&mut examination, state, program, progress);
+    examination
+}
+
+/// Completes the `examination` of [`find_stale_pages`] with the test that can read the whole file.
+pub fn search_other_roots(
+    examination: &mut Examination,
+    state: &Snapshot,
+    program: Option<&dyn Program>,
+    progress: &Progress,
+) {
     // A far larger tree under another root suggests lost writes, unless the application shrinks its
     // tree regularly. The only known program, etcd, deletes most records at every compaction.
     let shrinks_regularly = program.is_some();
@@ -51,11 +62,10 @@ pub fn examine_checked(
         let tick = progress.each(Phase::Searching, state.meta().hwm);
         examination.compare_with_other_roots(state, &tick);
     }
-    examination
 }
 
 /// Runs the tests that read only the pages of `state`, with those that `program` makes possible.
-fn find_stale_pages(
+pub fn find_stale_pages(
     state: &Snapshot,
     program: Option<&dyn Program>,
     report: Report,
@@ -98,28 +108,10 @@ pub fn choose_cure(
     }
 }
 
-/// Refuses to drop the unused pages of a database with a stale page: they hold the true content.
-///
-/// # Errors
-/// A page of `state` is proved to be stale.
-pub fn refuse_stale(
-    path: &Path,
-    state: &Snapshot,
-    program: Option<&dyn Program>,
-    report: &Report,
-) -> Result<()> {
-    let examination = find_stale_pages(state, program, report.duplicate());
-    if !examination.is_tree_damaged() {
-        return Ok(());
-    }
-    let Some(first) = examination.report.findings.iter().next() else {
-        return Ok(());
-    };
-    let shown = path.maybe_quote();
-    Err(Failure::of(format!("{shown} has lost a write"))
-        .with(Note::detail(format!("{}: {}", first.place, first.text)))
-        .with(Note::fact("nothing was written; --force goes on with the stale content"))
-        .with(Note::hint("see what to do").run(CommandLine::on("check", path))))
+/// Says how far the keys of a state that is not verified can be trusted. `scope` follows "keys".
+pub fn describe_suspicion(examination: &Examination, scope: &str) -> String {
+    let keys = count(examination.report.counts.keys, "key");
+    format!("{keys}{scope} can be read, but some may be stale or missing")
 }
 
 /// Names the state of `rollback`: "transaction 7".
@@ -147,12 +139,16 @@ pub fn describe_cost(rollback: &Rollback) -> String {
     let (after, now) = (rollback.keys_after(), rollback.keys_now);
     let comparison =
         if after == now { ", as before".to_owned() } else { format!(" instead of {now}") };
+    let changed = match cost.changed {
+        keys if !rollback.has_uncounted_changes => format!("{keys} changed"),
+        0 => "and any value may be older".to_owned(),
+        keys => format!("{keys} changed, and any other value may be older"),
+    };
     format!(
-        "{}{comparison}: {} restored, {} lost, {} changed",
+        "{}{comparison}: {} restored, {} lost, {changed}",
         count(after, "key"),
         cost.added,
         cost.removed,
-        cost.changed
     )
 }
 
@@ -200,4 +196,28 @@ pub fn describe_id_gaps(state: &Snapshot, skipped: &[u8]) -> Vec<Note> {
         ),
     ];
     warnings.chain(advice.into_iter().filter(|_| is_raft_log)).collect()
+}
+
+/// Refuses to drop the unused pages of a database with a stale page: they hold the true content.
+///
+/// # Errors
+/// A page of `state` is proved to be stale.
+pub fn refuse_stale(
+    path: &Path,
+    state: &Snapshot,
+    program: Option<&dyn Program>,
+    report: &Report,
+) -> Result<()> {
+    let examination = find_stale_pages(state, program, report.duplicate());
+    if !examination.is_tree_damaged() {
+        return Ok(());
+    }
+    let Some(first) = examination.report.findings.iter().next() else {
+        return Ok(());
+    };
+    let shown = path.maybe_quote();
+    Err(Failure::of(format!("{shown} has lost a write"))
+        .with(Note::detail(format!("{}: {}", first.place, first.text)))
+        .with(Note::fact("nothing was written; --force goes on with the stale content"))
+        .with(Note::hint("see what to do").run(CommandLine::on("check", path))))
 }

@@ -10,6 +10,7 @@ use crate::bolt::check::Severity;
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::cli::commands::etcd::check::{EtcdFinding, EtcdFindingKind, EtcdReport};
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
+use crate::etcd::datadir::notices::{how_to_rejoin, how_to_replace};
 use crate::etcd::datadir::outlook::{FullDisk, Inaccessible, Outlook};
 use crate::etcd::datadir::state::{ReplayOptions, committed_limit};
 use crate::etcd::datadir::unproved_end::UnprovedEnd;
@@ -326,7 +327,16 @@ impl StartOutlook {
         let Some(Obstacle { prediction, next_step }) = self.obstacle() else {
             return Vec::new();
         };
-        vec![Note::warning(prediction), next_step]
+        let mut notes = vec![Note::warning(prediction), next_step];
+        if let Some(disk) = &self.outlook.full_disk
+            && !disk.spare_segments.is_empty()
+            && !self.outlook.is_removed
+        {
+            let purpose = "etcd needs that space again, so use it to drop the old revisions";
+            notes.extend_from_slice(&disk.spare_segments);
+            notes.push(Note::hint(purpose).run(CommandLine::on("etcd compact", &self.path)));
+        }
+        notes
     }
 
     fn upgrade_warnings(&self) -> Vec<UpgradeWarning<'_>> {
@@ -385,13 +395,10 @@ impl StartOutlook {
                 prediction: format!(
                     "etcd will not serve from {shown}: a removed member cannot rejoin"
                 ),
-                next_step: Note::hint(
-                    "to join again, move the data directory and any --wal-dir away, and run \
-                     `etcdctl member add` on a current member",
-                ),
+                next_step: Note::hint(format!("to join again, {}", how_to_rejoin())),
             });
         }
-        if let Some(FullDisk { directory, needed, free }) = &self.outlook.full_disk {
+        if let Some(FullDisk { directory, needed, free, .. }) = &self.outlook.full_disk {
             let directory = directory.maybe_quote();
             let step = match free {
                 Some(_) => {
@@ -470,7 +477,8 @@ impl StartOutlook {
                     alarm.member
                 ))
                 .run(CommandLine::new("check").placeholder("DIR1").placeholder("DIR2")),
-                Note::step("replace that member, and run").run(DISARM),
+                Note::step(format!("replace that member: {}", how_to_replace())),
+                Note::step("clear the alarm").run(DISARM),
             ],
             _ => vec![Note::hint("if the keys are right, start etcd and run").run(DISARM)],
         }

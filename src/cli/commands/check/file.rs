@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::bolt::Snapshot;
-use crate::bolt::check::{Finding, Kind, Place, Severity};
+use crate::bolt::check::{Finding, Findings, Kind, Place, Severity};
 use crate::bolt::lost_writes::{Cure, Examination, HintKind, Rollback};
 use crate::bolt::repair::Plan;
 use crate::cli::commands::etcd::check::{EtcdFindingKind, EtcdReport};
@@ -24,7 +24,7 @@ use crate::host::terminal::progress::Progress;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::k8s::encryption::EncryptionKeys;
-use crate::ops::notes::cost_of;
+use crate::ops::notes::{cost_of, split_overlong_page};
 
 /// The result of checking one database file.
 pub(super) struct FileCheck {
@@ -89,20 +89,21 @@ impl FileCheck {
     }
 
     pub fn error_count(&self) -> u64 {
-        let of_file = self.altered(Severity::Error) + self.wrong_hashes();
+        let of_file = self.altered(Severity::Error) + self.raised_warnings();
         self.examination.count(Severity::Error) + self.etcd.errors + of_file
     }
 
     pub fn warning_count(&self) -> u64 {
         let altered = self.altered(Severity::Warning);
-        self.examination.count(Severity::Warning) - self.wrong_hashes()
+        self.examination.count(Severity::Warning) - self.raised_warnings()
             + self.etcd.warnings
             + altered
     }
 
-    /// Returns 1 if the file has a wrong SHA-256, which [`severity_of`] makes an error.
-    fn wrong_hashes(&self) -> u64 {
-        self.examination.has(Kind::SnapshotHash).into()
+    /// Returns the number of the library's warnings that [`severity_of`] makes errors.
+    fn raised_warnings(&self) -> u64 {
+        let findings = &self.examination.report.findings;
+        findings.iter().filter(|it| severity_of(it, findings) != it.severity()).count() as u64
     }
 
     /// Returns 1 if the file's alteration has this severity.
@@ -187,7 +188,7 @@ impl FileCheck {
         let examination = &self.examination;
         let of_pages = examination.report.findings.iter().map(|finding| Line {
             kind: LineKind::Page(finding.kind),
-            severity: severity_of(finding),
+            severity: severity_of(finding, &examination.report.findings),
             place: Some(finding.place.to_string()),
             text: finding.text.clone(),
             is_consequence: finding.kind == Kind::Shared || finding.kind.condemns_freelist(),
@@ -253,13 +254,13 @@ impl FileCheck {
     }
 }
 
-/// Returns the severity that `check` reports. The library calls a wrong SHA-256 a warning, because
-/// bbolt can use the file. But the file is a backup that has changed, and etcd refuses it.
-pub(super) fn severity_of(finding: &Finding) -> Severity {
-    match finding.kind {
-        Kind::SnapshotHash => Severity::Error,
-        _ => finding.severity(),
+/// Returns the severity that `check` reports for one of `findings`. The library warns if it can read
+/// all content. But etcd refuses a backup with a wrong SHA-256, and bbolt panics on an overlong page.
+pub(super) fn severity_of(finding: &Finding, findings: &Findings) -> Severity {
+    if finding.kind == Kind::SnapshotHash || findings.is_overlong_page(finding) {
+        return Severity::Error;
     }
+    finding.severity()
 }
 
 // The next steps that `boltfs check` prints for a database file. The last line has the command.
@@ -299,6 +300,12 @@ impl Situation<'_> {
             notes.push(Note::warning(format!(
                 "let no other program write to {shown} before it is repaired"
             )));
+        }
+        // A compaction also cures the structure, but reads only the current state.
+        let has_overlong_page = self.examination.report.findings.first_overlong_page().is_some();
+        if has_overlong_page && self.state.newer().is_none() {
+            notes.push(split_overlong_page(self.path));
+            return;
         }
         let plan = Plan::of(self.state, &self.examination.report);
         let salvage = CommandLine::on("salvage", self.path).placeholder("OUT");
@@ -345,8 +352,7 @@ impl Situation<'_> {
             String::new()
         };
         let content = if !examination.is_verified() {
-            let keys = count(examination.report.counts.keys, "key");
-            Note::warning(format!("{keys}{scope} can be read, but some may be stale or missing"))
+            Note::warning(lost_writes::describe_suspicion(examination, &scope))
         } else if examination.has(Kind::Gaps) {
             Note::fact(format!(
                 "all keys{scope} can be read; only a comparison can show whether their values are intact"

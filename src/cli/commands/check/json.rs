@@ -49,7 +49,7 @@ pub(super) fn report_json(
     let counts = &report.counts;
     let all_findings = findings
         .iter()
-        .map(|f| bbolt_finding(severity_of(f), &f.place, f.pgid, &f.text))
+        .map(|f| bbolt_finding(severity_of(f, findings), &f.place, f.pgid, &f.text))
         .chain(etcd.findings.iter().map(etcd_finding));
     json!({
         "database": path.to_string_lossy(),
@@ -103,6 +103,7 @@ fn rollback_json(rollback: &Rollback) -> Value {
         "restored": cost.added,
         "lost": cost.removed,
         "changed": cost.changed,
+        "is_changed_lower_bound": rollback.has_uncounted_changes,
         "buckets": buckets.collect::<Vec<_>>(),
     })
 }

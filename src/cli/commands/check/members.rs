@@ -24,7 +24,7 @@ use crate::etcd::open::{self};
 use crate::etcd::repair::continuation::{RepairCommand, RepairPlanner};
 use crate::etcd::repair::plan::Plan;
 use crate::fs::database::OpenMode;
-use crate::host::failure::{Failure, Result};
+use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::stdout::{print, print_report};
 use crate::host::text::plural::count;
@@ -120,6 +120,9 @@ fn compare_members<'a>(
         }
     }
     let mut comparison = MemberComparison::of(&members);
+    if verdicts.iter().any(MemberVerdict::may_be_running) {
+        comparison.choices.clear();
+    }
     for choice in std::mem::take(&mut comparison.choices) {
         let member = planner.best_member(&comparison, &members, &choice);
         let choice = comparison.choose(&members, member, choice.side);
@@ -270,6 +273,8 @@ fn report_message(report: &MembersReport<'_>) -> Message {
         findings.extend(causes.iter().map(|cause| Note::error(format!("{shown}: {cause}"))));
     }
     let unchecked = report.directories.iter().filter_map(|directory| match &directory.verdict {
+        // The advice for one database in use is to stop its application, which can cost the quorum.
+        MemberVerdict::Unchecked(failure) if failure.kind() == FailureKind::InUse => None,
         MemberVerdict::Unchecked(failure) => Some(failure.notes().to_vec()),
         MemberVerdict::Sound { .. } | MemberVerdict::Damaged(_) => None,
     });

@@ -1,5 +1,6 @@
 //! The etcd part of `boltfs check`: findings about etcd's records, and advice.
 
+use std::borrow::Cow;
 use std::mem::{Discriminant, discriminant};
 use std::panic::resume_unwind;
 use std::path::Path;
@@ -84,6 +85,10 @@ pub struct EtcdReport {
     kubernetes_errors: u64,
     /// Errors about objects at the wrong key, with which kube-apiserver still starts.
     placement_errors: u64,
+    /// Errors about values whose encryption key is not in the key file.
+    key_errors: u64,
+    /// The key file decrypts at least one value.
+    has_decrypted: bool,
 }
 
 impl EtcdReport {
@@ -173,10 +178,15 @@ impl EtcdReport {
         let mut unchecked_values = 0;
         for kv in index.iter(snapshot) {
             match keys.decrypt(kv.key, kv.value) {
-                Ok(_) => {}
+                Ok(plaintext) => self.has_decrypted |= matches!(plaintext, Cow::Owned(_)),
                 Err(DecryptError::Plugin(_)) => unchecked_values += 1,
                 Err(DecryptError::NoKey { .. }) if keys.is_empty() => unchecked_values += 1,
                 Err(error) => {
+                    let lacks_key = matches!(
+                        error,
+                        DecryptError::NoKey { .. } | DecryptError::WrongSecret { .. }
+                    );
+                    self.key_errors += u64::from(lacks_key);
                     self.kubernetes_errors += 1;
                     self.add_error(EtcdFindingKind::Undecryptable, kv.key, &error);
                 }
@@ -196,6 +206,29 @@ impl EtcdReport {
     /// Returns the effect of the findings and the next step; nothing if there are no findings.
     /// `has_skipped` is true if the WAL has skipped entries, which an edit must keep.
     pub fn advice(&self, path: &Path, has_skipped: bool) -> Vec<Note> {
+        let mut advice = self.advice_on_records(path, has_skipped);
+        if self.key_errors == 0 {
+            return advice;
+        }
+        let values = plural::count(self.key_errors, "encrypted value");
+        let find_key = Note::hint(
+            "find the key file that this cluster's kube-apiserver used, and check again with it",
+        );
+        if self.has_decrypted {
+            let risk = format!(
+                "the key file lacks the key of {values}; remove such a value only if its key is lost for good"
+            );
+            return [vec![Note::warning(risk), find_key], advice].concat();
+        }
+        // The list of `check -v` has every Secret, so no hint may refer to it.
+        advice.retain(|note| !note.is_advice() && self.errors > self.key_errors);
+        let cause = format!("the key file decrypts nothing, so the {values} may well be intact");
+        advice.extend([Note::fact(cause), find_key]);
+        advice
+    }
+
+    /// Returns the [`advice`](Self::advice) for the case that the key file is the right one.
+    fn advice_on_records(&self, path: &Path, has_skipped: bool) -> Vec<Note> {
         let shown = path.maybe_quote();
         let fix_elements =
             Note::hint("mount a copy, and remove or fix the elements that `check -v` lists");

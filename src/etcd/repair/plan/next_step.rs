@@ -16,9 +16,6 @@ use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::ops::notes::nothing_written;
 
-const REPLACE_MEMBER: &str =
-    "if the others have quorum, replace this one: `etcdctl member remove`, `etcdctl member add`";
-
 /// The arguments of a repair, which the printed commands repeat.
 #[derive(Debug, Clone)]
 pub struct Invocation<'a> {
@@ -125,7 +122,10 @@ impl Plan {
         let database = DataDir::at(invocation.directory).database();
         notes.extend(self.offer_of_whole_state(&database, invocation));
         notes.extend(self.own_step(invocation));
-        notes.extend(may_have_quorum.then(|| Note::hint(REPLACE_MEMBER)));
+        if may_have_quorum {
+            let how = notices::how_to_replace();
+            notes.push(Note::hint(format!("if the others have quorum, replace this one: {how}")));
+        }
         notes
     }
 
@@ -198,7 +198,9 @@ impl Plan {
             }
             Some(Refusal::NoWalDirectory) => "if the WAL is lost".to_owned(),
             Some(Refusal::V2Keys) => {
-                "a repair drops the keys of the v2 store; to accept that".to_owned()
+                let purpose = "a repair drops the keys of the v2 store; to accept that";
+                let repair = self.hint_to_repair(purpose, command, invocation);
+                return vec![notices::keep_v2_keys(), repair];
             }
             Some(Refusal::OtherMembers | Refusal::NoMemberName) | None => "to repair it".to_owned(),
         };
@@ -413,7 +415,7 @@ impl Plan {
     pub fn forecast(&self, lead: &str) -> Vec<Note> {
         let outcome = format!("{lead} {}", self.outcome());
         let losses = self.losses();
-        let is_lossless = self.is_complete() && losses.is_empty();
+        let is_lossless = self.is_complete() && losses.is_empty() && self.v2_keys == 0;
         let mut notes =
             vec![if is_lossless { Note::fact(outcome) } else { Note::warning(outcome) }];
         notes.extend(losses.into_iter().map(|loss| Note::detail(loss.text)));

@@ -337,6 +337,18 @@ impl Plan {
 
     /// Describes the losses and doubts. If anything is known to be lost, the first clause says so.
     pub(crate) fn loss_clauses(&self) -> Vec<String> {
+        let mut clauses = self.v3_loss_clauses();
+        if let Some(v2_loss) = describe_count(self.v2_keys, "v2 key", "lost") {
+            match clauses.first_mut() {
+                Some(gravest) => *gravest = format!("{v2_loss}; {gravest}"),
+                None => clauses.push(v2_loss),
+            }
+        }
+        clauses
+    }
+
+    /// Returns the [`loss_clauses`](Self::loss_clauses) for the keys in the database.
+    fn v3_loss_clauses(&self) -> Vec<String> {
         let mut clauses = Vec::new();
         if self.report.lacks_database {
             clauses.push("most keys are lost: the database is gone".to_owned());
@@ -344,6 +356,7 @@ impl Plan {
             return clauses;
         }
         match self.exactness() {
+            Exactness::Exact | Exactness::LastOfMember if self.v2_keys > 0 => {}
             Exactness::Exact => clauses.push("nothing is lost".to_owned()),
             Exactness::LastOfMember if self.served.is_none() => {
                 clauses.push("no write of this member is lost".to_owned());
@@ -362,7 +375,7 @@ impl Plan {
             }
             clauses.push("the writes since an earlier repair or restore are left out".to_owned());
         }
-        if clauses.is_empty() && self.exactness() != Exactness::Mixture {
+        if clauses.is_empty() && self.exactness() != Exactness::Mixture && self.v2_keys == 0 {
             clauses.push("no known loss (not proved)".to_owned());
         }
         clauses

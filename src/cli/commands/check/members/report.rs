@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
+use crate::etcd::datadir::notices::how_to_replace;
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::compare::{Choice, MemberComparison, MemberState};
 use crate::etcd::membership::quorum::Reach;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::repair::continuation::RepairCommand;
 use crate::host::command_line::CommandLine;
-use crate::host::failure::Failure;
+use crate::host::failure::{Failure, FailureKind};
 use crate::host::terminal::message::{Command, Message, Note, NoteKind};
 use crate::host::text::plural::{count, subject};
 use crate::host::text::quote::Quotable;
@@ -35,6 +36,17 @@ impl MemberVerdict {
             MemberVerdict::Damaged(_) => "damaged",
             MemberVerdict::Unchecked(_) => "unchecked",
         }
+    }
+
+    /// Returns true if the member may be running. It can then be ahead of all others, so no member
+    /// is chosen.
+    pub fn may_be_running(&self) -> bool {
+        use FailureKind::{DeletedWhileInUse, InUse, PermissionDenied};
+        [InUse, DeletedWhileInUse, PermissionDenied].into_iter().any(|kind| self.is_due_to(kind))
+    }
+
+    fn is_due_to(&self, kind: FailureKind) -> bool {
+        matches!(self, MemberVerdict::Unchecked(failure) if failure.kind() == kind)
     }
 
     /// Returns the reasons for the verdict, as sentences.
@@ -183,8 +195,38 @@ impl MembersReport<'_> {
         message
     }
 
+    /// Lists the directories whose verdict passes `test`, if there are any.
+    fn paths_with(&self, test: impl Fn(&MemberVerdict) -> bool) -> Option<String> {
+        let numbers = (0..self.directories.len()).filter(|&n| test(&self.directories[n].verdict));
+        let paths: Vec<_> = numbers.map(|number| self.quoted_path(number)).collect();
+        (!paths.is_empty()).then(|| paths.join(", "))
+    }
+
+    /// Returns the next steps if a member may be running.
+    fn advice_while_running(&self) -> Vec<Note> {
+        // These failures have their own steps. A stop would destroy the files that were deleted.
+        if self.paths_with(|it| it.may_be_running() && !it.is_due_to(FailureKind::InUse)).is_some()
+        {
+            return Vec::new();
+        }
+        let damaged = self.paths_with(|verdict| matches!(verdict, MemberVerdict::Damaged(_)));
+        let with_quorum = match damaged {
+            Some(paths) => format!("replace {paths}: for each, {}", how_to_replace()),
+            None => "start the stopped members; they catch up by themselves".to_owned(),
+        };
+        vec![
+            Note::hint("ask a running member whether it has quorum").run("etcdctl endpoint health"),
+            Note::hint("without quorum, stop all members, and compare them again"),
+            Note::hint(format!("with quorum, {with_quorum}")),
+        ]
+    }
+
     /// Returns the verdict on the members, with the next steps.
     pub fn advice(&self) -> Message {
+        if let Some(paths) = self.paths_with(MemberVerdict::may_be_running) {
+            let verdict = format!("no member is chosen: {paths} cannot be read, and may be ahead");
+            return Message::outcome(verdict).with_all(self.advice_while_running());
+        }
         if self.repairs.len() > 1 {
             return self.describe_sides();
         }
@@ -251,7 +293,8 @@ impl MembersReport<'_> {
                     .run(&repair.command),
                 Note::hint(format!(
                     "the sound members are a quorum: start the members {healthy}, and replace \
-                     {others} with `etcdctl member remove` and `etcdctl member add`"
+                     {others}: for each, {}",
+                    how_to_replace()
                 )),
             ]);
         } else {
