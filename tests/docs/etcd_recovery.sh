@@ -153,6 +153,17 @@ member_with_temporary_files() {
     head -c 1M DIR/member/snap/db | tee DIR/member/snap/db.tmp.1 >DIR/member/snap/db.tmp.2
 }
 
+# Makes COPY, the directory of a member that has lost quorum. The key /last is only in its WAL.
+copy_without_quorum() {
+    boltfs etcd restore examples/cluster.db COPY
+    cp COPY/member/snap/db "$scratch/lagging.db"
+    start_etcd COPY
+    etcdctl put /last 1
+    etcdctl member add mistake --peer-urls="$URL"
+    kill_etcd
+    cp "$scratch/lagging.db" COPY/member/snap/db
+}
+
 # A live cluster of cp1 to cp3. Member N has machineN/DIR and machineN/WAL if there is such a
 # machine, and otherwise DIRN. Member 1 has the ports of start_etcd.
 

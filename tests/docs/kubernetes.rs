@@ -7,7 +7,7 @@ use crate::common::case::Case;
 transcripts! {
     page: "docs/kubernetes.md",
     // tests/etcd/apiserver/recipes.rs runs these with kubectl and kube-apiserver.
-    not_run: ["boltfs etcd shell db -- kubectl", "boltfs etcd get db --namespace shop | kubectl"],
+    not_run: ["boltfs etcd get s.db --revision N", "boltfs etcd shell db -- kubectl", "boltfs etcd get db --namespace shop | kubectl"],
     #[test]
     #[ignore = "slow: scripts/test --all"]
     bring_back_what_was_deleted: "Bring back what was deleted",

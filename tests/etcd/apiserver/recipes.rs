@@ -89,6 +89,40 @@ fn the_recipes_apply_a_lost_cluster_to_a_running_one() {
 }
 
 #[test]
+#[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
+fn a_deleted_namespace_comes_back_while_the_cluster_runs() {
+    let dir = TempDir::new("apiserver-online");
+    let live = start_new(&dir, "living");
+    let bash =
+        |line: &str| live.bash(dir.path(), &format!("set -e; {line}")).expect_success().text();
+    // No controller runs, so the last two commands do the work of the namespace controller.
+    bash(
+        r#"for name in shop other; do
+             kubectl create namespace $name
+             kubectl create configmap app -n $name --from-literal=state=old
+         done
+         kubectl delete namespace shop --wait=false
+         kubectl delete configmap app -n shop
+         kubectl get namespace shop -o json | jq '.spec.finalizers = []' |
+             kubectl replace --raw /api/v1/namespaces/shop/finalize -f -"#,
+    );
+    bash("kubectl delete namespace shop --ignore-not-found");
+    bash(&recipe("etcdctl snapshot save s.db"));
+    bash(r#"kubectl patch configmap app -n other -p '{"data": {"state": "later"}}'"#);
+
+    let incidents = bash(&recipe("boltfs etcd undelete s.db"));
+    let (_, incident) = incidents.split_once("namespace/shop").expect(&incidents);
+    let (_, revision) = incident.lines().find_map(|line| line.split_once("--revision ")).unwrap();
+    let apply = recipe("boltfs etcd get s.db --revision N");
+    bash(&apply.replace(" N ", &format!(" {revision} ")).replace("NS", "shop"));
+    for (namespace, state) in [("shop", "old"), ("other", "later")] {
+        let app = live.object(&format!("/api/v1/namespaces/{namespace}/configmaps/app"));
+        assert_eq!(app["data"]["state"], state);
+    }
+    assert_eq!(live.object("/api/v1/namespaces/shop")["status"]["phase"], "Active");
+}
+
+#[test]
 #[ignore = "needs kubectl: scripts/test-kubernetes"]
 fn the_first_kubectl_example_of_each_page_shows_an_object_of_the_sample() {
     let case = Case::cluster();
