@@ -6,6 +6,7 @@ mod fields;
 // Quick tier.
 mod findings;
 mod mutations;
+mod overlong_page;
 mod pathological_files;
 
 use std::path::Path;

@@ -7,6 +7,7 @@ mod multiple_files;
 mod power_cuts;
 mod random_corruption;
 mod rollbacks;
+mod suspicions;
 mod workloads;
 
 use std::fs;

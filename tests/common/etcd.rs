@@ -225,10 +225,10 @@ impl Etcd {
     /// Adds the member `name`. Waits for the cluster version first: a member that joins before it
     /// is decided exits with "incompatible with current running cluster".
     #[track_caller]
-    pub fn add_member(&self, name: &str, peer: &str, options: &[&str]) {
+    pub fn add_member(&self, name: &str, peer: &str, options: &[&str]) -> String {
         let limit = Duration::from_secs(60);
         wait_until("etcd has a cluster version", limit, || self.has_cluster_version());
-        self.ask(&[&["member", "add", name, "--peer-urls", peer], options].concat());
+        self.ask(&[&["member", "add", name, "--peer-urls", peer], options].concat())
     }
 
     /// Returns true once etcd has joined its cluster and accepts client requests.

@@ -23,7 +23,11 @@ fn the_advised_repair_restores_the_previous_state_and_keeps_the_original() {
     let damaged = db.bytes();
     let checked = db.boltfs("check db");
     let assert_cost = |output: &Output| {
-        assert_output(output, 1, "21 keys instead of 2: 20 restored, 1 lost, 0 changed");
+        assert_output(
+            output,
+            1,
+            "21 keys instead of 2: 20 restored, 1 lost, and any value may be older",
+        );
         assert_output(output, 1, "buckets that differ: v1/containers");
     };
     assert_cost(&checked);

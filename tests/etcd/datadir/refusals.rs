@@ -79,6 +79,25 @@ fn v2_keys_are_counted_as_in_etcd_and_only_dropped_with_force() {
     });
 }
 
+// Proves K35.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_repair_reports_lost_v2_keys_and_names_the_way_that_keeps_them() {
+    let dirs = DataDirs::stopped_after(&["--enable-v2"], |etcd| {
+        send_v2_request(etcd, "PUT", "/config?value=kept");
+        etcd.add_member("other", &format!("http://127.0.0.1:{}", free_port()), &[]);
+    });
+    let repair = "boltfs repair d --force-new-cluster --include-uncommitted";
+    assert_contains(&dirs.refused(repair), "`etcd --force-new-cluster`");
+    dirs.copy("d", "copy");
+    let etcd = dirs.start_with("copy", &["--enable-v2", "--force-new-cluster"]);
+    assert_eq!(send_v2_request(&etcd, "GET", "/config")["node"]["value"], "kept");
+
+    let report = dirs.refused(&format!("{repair} --force"));
+    let verdict = report.lines().find(|line| line.starts_with("Repaired")).expect(&report);
+    assert!(verdict.ends_with("; 1 v2 key is lost"), "{report}");
+}
+
 /// Creates `d` from an etcd that has lost quorum to a member that never started.
 fn etcd_without_quorum() -> DataDirs {
     DataDirs::stopped_after(&[], |etcd| {
@@ -122,7 +141,7 @@ fn an_edit_of_the_members_is_stored_or_refused() {
 fn every_way_to_split_a_cluster_warns_of_the_split_first() {
     let dirs = etcd_without_quorum();
     let before_commit = "is from a cluster of 2 members; a commit makes a new cluster of one";
-    let after_restore = "warning: the old cluster had 2 members; if it has quorum, do not use";
+    let after_restore = "warning: the old cluster had 2 members; a restore makes a new cluster";
     for (line, warning) in [
         ("boltfs d mnt; boltfs umount mnt", before_commit),
         ("boltfs --dry-run d -- true", before_commit),
@@ -133,7 +152,7 @@ fn every_way_to_split_a_cluster_warns_of_the_split_first() {
         let report = dirs.sh(line);
         let first_warning = report.lines().find(|line| line.contains("warning: "));
         assert_contains(first_warning.expect(&report), warning);
-        assert_contains(&report, "`etcdctl member remove`");
+        assert!(!report.contains("member remove"), "{report}");
         assert!(dirs.backups().is_empty(), "{line}");
     }
     assert!(!dirs.sh("boltfs ls d").contains("warning"));

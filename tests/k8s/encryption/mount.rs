@@ -239,6 +239,18 @@ fn check_finds_values_that_the_server_cannot_decrypt() {
     assert_eq!(output.code(), Some(0), "{output}");
 }
 
+// Proves K6.
+#[test]
+fn check_advises_no_deletion_if_the_key_file_decrypts_nothing() {
+    let cluster = Cluster::providers();
+    let foreign =
+        concat!("--encryption-config=", env!("CARGO_MANIFEST_DIR"), "/examples/encryption.yaml");
+    let output = boltfs().args(&["check", foreign]).arg(&cluster.database).run();
+    let text = output.expect_failure().text();
+    let hints: Vec<_> = text.lines().filter(|line| line.starts_with("hint: ")).collect();
+    assert!(matches!(hints[..], [hint] if hint.contains("find the key file")), "{text}");
+}
+
 // Proves K21.
 #[test]
 fn a_secret_is_changed_and_compared_without_a_mount() {

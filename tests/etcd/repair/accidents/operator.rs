@@ -72,6 +72,8 @@ fn hints(report: &str) -> Vec<Hint<'_>> {
         let line: &str = line;
         let step = line.split_once(". ").filter(|(number, _)| number.parse::<u8>().is_ok());
         let text = step.map_or(line, |(_, text)| text);
+        // The steps for other members do nothing if there are none.
+        let text = text.trim_start_matches("if the cluster had other members: ");
         let starts = [": boltfs ", ": mv ", ": chown ", ": etcdctl "];
         let start = starts.iter().filter_map(|start| text.find(start)).min();
         Hint { text, command: start.map(|at| &text[at + 2..]), is_numbered: step.is_some() }
@@ -113,7 +115,7 @@ impl<'a> Operator<'a> {
 
     /// Starts a real etcd on `member`, which must serve `state`. Returns the number of members.
     pub fn serve(&self, member: &str, state: &State) -> usize {
-        RunningCluster::start(&self.place.join(member), member).verify(state)
+        RunningCluster::start(&self.place.join(member), member, &[]).verify(state)
     }
 
     fn fate(&self, member: &str) -> Fate {
@@ -246,8 +248,14 @@ impl<'a> Operator<'a> {
         let others = MEMBERS[..self.accident.fates.len()].iter().filter(|&&other| other != member);
         let others: Vec<_> = others.copied().collect();
         let mut cluster = None;
-        let steps = hints(report);
-        for step in steps.iter().filter(|it| it.is_numbered || it.text.starts_with("start etcd")) {
+        let mut absent = others.clone();
+        let mut added = None;
+        let hints = hints(report);
+        let steps: Vec<_> =
+            hints.iter().filter(|it| it.is_numbered || it.text.starts_with("start etcd")).collect();
+        let mut next = 0;
+        while let Some(step) = steps.get(next) {
+            next += 1;
             if step.text.starts_with("on each other member, stop etcd and move") {
                 for directory in others.iter().map(|other| self.place.join(other)) {
                     if directory.exists() {
@@ -262,11 +270,20 @@ impl<'a> Operator<'a> {
                 assert!(directory.join("member").exists(), "{}", self.recovery.transcript);
                 self.recovery.state = Some(read_state(&directory));
                 if self.ending == Ending::Running {
-                    cluster = Some(RunningCluster::start(&directory, member));
+                    cluster = Some(RunningCluster::start(&directory, member, &others));
                 }
-            } else if step.text.starts_with("add the other members") {
-                if let Some(cluster) = &mut cluster {
-                    others.iter().for_each(|other| cluster.add(&self.place.join(other), other));
+            } else if step.text.starts_with("add one other member") {
+                added = absent.pop();
+                if let (Some(cluster), Some(name)) = (&mut cluster, added) {
+                    cluster.add(name);
+                }
+            } else if step.text.starts_with("start the added member") {
+                if let (Some(name), Some(cluster)) = (added.take(), &mut cluster) {
+                    cluster.launch(&self.place.join(name), name, step.text);
+                }
+            } else if step.text.starts_with("repeat the last two steps") {
+                if !absent.is_empty() {
+                    next -= 3;
                 }
             } else if let Some(command) = step.command.filter(|it| !it.starts_with("boltfs")) {
                 assert!(self.run(command).is_success(), "{}", self.recovery.transcript);
@@ -277,6 +294,7 @@ impl<'a> Operator<'a> {
                 );
             }
         }
+        assert_eq!(added, None, "the steps end without quorum:\n{report}");
         let state = self.recovery.state.as_ref();
         let state = state.unwrap_or_else(|| panic!("etcd is not started:\n{report}"));
         self.recovery.running_members = cluster.map_or(0, |cluster| cluster.verify(state));

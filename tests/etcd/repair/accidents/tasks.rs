@@ -55,6 +55,7 @@ fn perform(judge: &Judge, task: Task, accident: &Accident, ending: Ending) {
     let recovery = operator.recovery;
     assert!(recovery.state == Some(expected), "{}", recovery.transcript);
     assert!(recovery.second_cluster.is_empty(), "{}", recovery.transcript);
+    assert!(!report.contains("member remove"), "{report}");
     let members = accident.fates.len();
     let warning = report.find("can form a second cluster");
     assert_eq!(warning.is_some(), members > 1, "{report}");
@@ -80,6 +81,45 @@ fn real_members_serve_the_result_of_each_task() {
     let judge = Judge::new();
     for task in sampled(Task::ALL) {
         perform(&judge, task, &stopped_cluster(3, false), Ending::Running);
+    }
+}
+
+// Proves K330.
+#[test]
+fn the_steps_after_a_second_task_still_end_at_one_cluster() {
+    let judge = Judge::new();
+    let accident = stopped_cluster(3, false);
+    let ledger = accident.ledger(judge.recordings.path());
+    for second in [
+        "boltfs put m0 .etcd/second /dev/null",
+        "boltfs etcd restore m0 m0",
+        "boltfs snapshot m0 edited.db 2>/dev/null; boltfs etcd restore edited.db m0",
+    ] {
+        let mut operator =
+            Operator::new(&accident, &ledger, judge.recordings.path(), Ending::Files);
+        operator.run(&Task::Edit.plan(&ledger, "m0", "m0").0).expect_success();
+        let report = operator.run(second).expect_success().text();
+        operator.follow_steps(&report, "m0");
+        assert!(operator.recovery.second_cluster.is_empty(), "{report}");
+    }
+}
+
+// Proves K331.
+#[test]
+fn check_chooses_no_member_while_one_is_in_use() {
+    let judge = Judge::new();
+    let accident = stopped_cluster(3, false);
+    let ledger = accident.ledger(judge.recordings.path());
+    let mut operator = Operator::new(&accident, &ledger, judge.recordings.path(), Ending::Files);
+    for option in ["", "--json"] {
+        let lock = "exec 8<m0/member/snap/db 9<m2/member/snap/db; flock 8; flock 9";
+        let check = operator.run(&format!("{lock}; boltfs check m0 m1 m2 {option} 8<&- 9<&-"));
+        assert_eq!(check.code(), Some(2), "{check}");
+        let report = check.text();
+        assert!(
+            report.contains("no member is chosen") && !report.contains("boltfs repair"),
+            "{report}"
+        );
     }
 }
 

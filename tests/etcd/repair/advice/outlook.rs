@@ -107,3 +107,37 @@ fn the_peers_for_quorum_and_a_removed_member_are_named() {
     assert_contains(&exits(case, 1, "check m2"), "was removed");
     assert_contains(&exits(case, 0, "repair m2"), "was removed");
 }
+
+// Proves K332.
+#[test]
+fn the_spare_segment_makes_room_for_a_compaction_unless_it_has_data_as_root() {
+    needs_root!();
+    let dirs = DataDirs::stopped_after(&[], |etcd| {
+        for _ in 0..10 {
+            put(&Gateway::new(etcd), "/rewritten", "x".repeat(500_000));
+        }
+    });
+    let output = dirs.case.sh_in_namespace(
+        r#"exec 2>&1
+         mkdir small
+         mount -t tmpfs -o size=200m tmpfs small
+         cp -a --sparse=never d small
+         spare=small/d/member/wal/0.tmp
+         fallocate -l 64000000 $spare
+         mount -o remount,size=$(($(df -k --output=used small | tail -1)))k small
+         set_byte() { printf "$1" | dd of=$spare bs=1 seek=100000 conv=notrunc status=none; }
+         for command in 'etcd compact' check; do
+             set_byte x
+             not boltfs $command small/d >out 2>&1
+             not grep -F wal/0.tmp out
+             set_byte '\0'
+             not boltfs $command small/d >out 2>&1
+             grep -F wal/0.tmp out
+         done
+         grep -oP '^hint: .*: \K(rm|boltfs) .*' out | sh -ex
+         boltfs check small/d
+         cp -a --sparse=always small/d cured"#,
+    );
+    output.expect_success();
+    assert_eq!(dirs.keys_served("cured").len(), 1);
+}

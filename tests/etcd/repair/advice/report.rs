@@ -61,8 +61,28 @@ fn a_backup_is_asked_for_only_if_it_helps_and_was_not_given() {
     let report = dirs.exits(1, "repair d");
     let again = printed_command(&report, "boltfs repair").replace("SNAPSHOT", "early.snapshot");
     let report = dirs.sh(&again);
-    assert_contains(&report, "start etcd with --data-dir NEWDIR, then");
-    assert_exact(&source.keys, &dirs.keys_served("NEWDIR"));
+    dirs.sh(printed_after(&report, "put the result in place"));
+    assert_exact(&source.keys, &dirs.keys_served("d"));
+}
+
+// Proves K330.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_steps_of_a_repeated_repair_replace_a_separate_wal_and_keep_the_original() {
+    let (dirs, source, d) = small_etcd(Recent);
+    d.zero_pages_with("value110-");
+    dirs.sh("mv d/member/wal wal");
+    let report = dirs.exits(1, "repair d --wal-dir wal");
+    let original = dirs.sh("echo d/member.old-*");
+    let files = format!("cd {original} cksum snap/db wal/*.wal");
+    let before = dirs.sh(&files);
+    let again = printed_command(&report, "boltfs repair").replace("SNAPSHOT", "early.snapshot");
+    let report = dirs.sh(&again);
+    let new_wal = dirs.sh("cat NEWDIR/member/wal/*.wal | cksum");
+    dirs.sh(printed_after(&report, "put the result in place"));
+    assert_eq!(dirs.sh("cat wal/*.wal | cksum"), new_wal);
+    assert_eq!(dirs.sh(&files), before);
+    assert_exact(&source.keys, &dirs.keys_served("d"));
 }
 
 #[test]

@@ -1,0 +1,69 @@
+//! Files on which `check` only warns of a stale page, and healthy files on which it must not.
+
+use std::fs;
+
+use super::{Database, assert_output, boltfs, bucket, put, users};
+use crate::common::TempDir;
+use crate::common::process::sh;
+use crate::common::rng::seeded;
+
+const WARNING: &str = "some may be stale or missing";
+
+/// Returns a database in which a stale page hides 300 keys, and no freelist proves that.
+fn with_hidden_keys() -> Database {
+    let db = Database::without_freelist();
+    db.commit(vec![bucket("other"), put("other", "k", &"o".repeat(600))]);
+    db.commit(users());
+    db.commit(vec![put("users", "100", "changed")]);
+    db.make_stale(db.root_of("users"), db.root_of("other"));
+    assert_output(&db.boltfs("check db"), 0, WARNING);
+    db
+}
+
+// Proves R60.
+#[test]
+fn repair_advises_no_compaction_of_a_suspected_file() {
+    let repaired = with_hidden_keys().boltfs("repair db").expect_success();
+    assert!(!repaired.stderr.contains("compact"), "{repaired}");
+}
+
+// Proves R60.
+#[test]
+fn commands_that_erase_unused_pages_warn_and_ask_only_at_a_terminal() {
+    let db = with_hidden_keys();
+    let suspected = db.bytes();
+    for command in ["boltfs compact --in-place db"] {
+        for (line, is_erased) in [
+            (format!("echo n | script -qec '{command}' /dev/null"), false),
+            (format!("echo y | script -qec '{command}' /dev/null"), true),
+            (format!("echo n | script -qec '{command} --force' /dev/null"), true),
+            (command.to_owned(), true),
+        ] {
+            fs::write(db.directory.join("db"), &suspected).unwrap();
+            assert_output(&sh(db.directory.path(), &line), i32::from(!is_erased), WARNING);
+            assert_eq!(db.bytes() != suspected, is_erased, "{line}");
+        }
+    }
+}
+
+/// The shape is Portainer's: many small buckets, and a few records that are rewritten in turn.
+// Proves D21.
+#[test]
+fn a_healthy_file_without_a_freelist_and_without_deletions_is_sound() {
+    const COMMITS: usize = 40;
+    seeded(0x5a1e, 40, |_, rng| {
+        let db = Database::without_freelist();
+        let names: Vec<_> = (0..rng.range(12, 18)).map(|number| format!("b{number}")).collect();
+        db.commit(names.iter().map(|name| bucket(name)).collect());
+        // A large value that shrinks leaves most of the file free.
+        db.commit(vec![put("b0", "1", &"v".repeat(60_000))]);
+        let busy = &names[..rng.range(2, 6)];
+        let files = TempDir::new("healthy");
+        for number in 0..COMMITS {
+            let name: &String = rng.pick(busy);
+            db.commit(vec![put(name, "1", &"v".repeat(rng.range(300, 2500)))]);
+            fs::write(files.join(&format!("{number}.db")), db.bytes()).unwrap();
+        }
+        assert_output(&boltfs(&files, &["check", "."]), 0, &format!("paths: {COMMITS} sound"));
+    });
+}
