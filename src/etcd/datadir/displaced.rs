@@ -51,6 +51,13 @@ impl DataDir {
         Some(vec![displaced.step_into_place(), Note::step("check it there").run(check)])
     }
 
+    /// Returns etcd's `--wal-dir`, if the WAL of this directory was moved aside from there.
+    pub(super) fn former_wal(&self) -> Option<PathBuf> {
+        let kept = resolve::canonical_or_same(self.wal());
+        let (name, _) = kept.file_name()?.to_str()?.rsplit_once(".old-")?;
+        Some(kept.with_file_name(name))
+    }
+
     /// Returns the step that puts `repaired`, a new `member` with its own WAL, where etcd read this
     /// directory before it was moved aside. This directory and its WAL stay as they are. Returns
     /// `None` if the directory was not moved aside, or if its former place is unknown.
@@ -62,11 +69,9 @@ impl DataDir {
         }
         let mut commands = Vec::from_iter(aside.iter().map(|aside| rename(&place, aside)));
         commands.push(rename(repaired, &place));
-        let own_wal = resolve::canonical_or_same(self.wal());
-        if !own_wal.starts_with(self.member()) {
+        if !resolve::canonical_or_same(self.wal()).starts_with(self.member()) {
             // etcd's usual --wal-dir has the WAL of the `member` that is replaced.
-            let (name, _) = own_wal.file_name()?.to_str()?.rsplit_once(".old-")?;
-            let wal = own_wal.with_file_name(name);
+            let wal = self.former_wal()?;
             if wal.exists() {
                 let kept_wal = backup_name(&wal);
                 commands.push(rename(&wal, &kept_wal));

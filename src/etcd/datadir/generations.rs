@@ -53,7 +53,11 @@ impl DataDir {
     /// Returns the highest revision of the other generations on which etcd has run.
     pub fn served_revision(&self) -> Option<ServedRevision> {
         let served = self.other_generations().into_iter().filter_map(|member| {
-            let other = DataDir::of_member(&member);
+            let mut other = DataDir::of_member(&member);
+            // Only the old generations link to a WAL that etcd finds through --wal-dir.
+            if member.ends_with("member") && !other.has_wal() {
+                other = other.with_wal_dir(self.former_wal().as_deref());
+            }
             if !other.has_run() {
                 return None;
             }
