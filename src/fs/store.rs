@@ -21,6 +21,7 @@ use super::database::{OpenDatabase, OpenMode};
 use super::overlay::{Owner, ViewOptions};
 use super::program::OpenError;
 use super::recovery::command::{RECOVER, recover_command_for};
+use super::undo::plan::UndoPlan;
 use super::vfs::options::{Mode, MountInfo};
 use super::vfs::{self, Committing, StagedSnapshot, Vfs};
 use crate::bolt::{CommitError, Committed, DbFile, Disk, Meta, Metas, check};
@@ -47,8 +48,8 @@ pub struct Store {
     pub(super) policy: CommitPolicy,
     /// The edits are the input of `boltfs load`.
     pub(super) is_load: AtomicBool,
-    /// The transaction that the edits undo.
-    pub(super) undone: Option<u64>,
+    /// The undo that the commit writes in place of staged edits.
+    pub(super) undo: Option<UndoPlan>,
     /// The database is boltfs's own copy of another one.
     pub(super) is_internal: bool,
     pub(super) vfs: Arc<Vfs>,
@@ -174,7 +175,7 @@ impl Store {
             doubts,
             known_unsafe: Mutex::default(),
             is_load: AtomicBool::default(),
-            undone: None,
+            undo: None,
             is_internal: false,
             trailer: OnceLock::new(),
             first_segments: Mutex::default(),
@@ -298,9 +299,9 @@ impl Store {
         self.policy = policy;
     }
 
-    /// Records that the edits undo transaction `txid`, for the report.
-    pub fn set_undone(&mut self, txid: u64) {
-        self.undone = Some(txid);
+    /// Makes `plan` the content of this store's only commit. Nothing may be staged.
+    pub fn set_undo(&mut self, plan: UndoPlan) {
+        self.undo = Some(plan);
     }
 
     /// Marks the database as boltfs's own copy, whose commits get no undo records.
@@ -407,7 +408,7 @@ impl Store {
 
     /// Returns the number of staged changes, for a message; `None` if counting would be slow.
     pub fn staged_count(&self) -> Option<u64> {
-        self.vfs.quick_pending_count()
+        self.undo.as_ref().map(UndoPlan::change_count).or_else(|| self.vfs.quick_pending_count())
     }
 
     /// Returns the path of the journal, if the next mount can recover the edits from it.

@@ -37,6 +37,7 @@
 //! A long operation works on a [`StagedSnapshot`]: references to 3 and 4, which later edits do not
 //! modify.
 
+pub mod affected;
 pub mod attr;
 pub mod cache;
 mod commit;

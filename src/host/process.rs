@@ -4,6 +4,7 @@ pub mod accounts;
 #[cfg(mounts)]
 pub mod background;
 pub mod command;
+pub mod deferral;
 #[cfg(mounts)]
 pub mod fd_reserve;
 #[cfg_attr(not(target_os = "linux"), path = "process/no_freeze.rs")]

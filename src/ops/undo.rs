@@ -12,6 +12,8 @@ use super::repair::{FileRepair, Refusal, RepairCommit, Trust};
 use crate::bolt::meta::other_slot;
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::fs::commit::destination::Destination;
+use crate::fs::copy::snapshot_hash::is_snapshot;
+use crate::fs::undo::history::History;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
@@ -78,10 +80,19 @@ pub fn undo(
 ) -> Result<Undone> {
     let slot = source.snapshot.slot();
     let request = TransactionRequest { meta: Some(slot), ..request.clone() };
+    // An etcd snapshot is replaced by a new file, which takes over its records.
+    let is_replaced = destination.writes_database() && is_snapshot(&source.snapshot);
+    let history = is_replaced.then(|| valid_history(path, &source.snapshot)).flatten();
     let can_be_forced = match FileRepair::decide(Job::start(path, source, destination)?, &request) {
         Ok(repair) if repair.trust == Trust::Verified || request.force => {
             let is_verified = repair.trust == Trust::Verified;
-            return Ok(Undone { commit: repair.write(&request)?, is_verified });
+            let mut commit = repair.write(&request)?;
+            if let Some(Err(e)) = history.map(|history| history.carry_over(path)) {
+                commit
+                    .notes
+                    .push(Note::fact(format!("the undo records were not carried over: {e}")));
+            }
+            return Ok(Undone { commit, is_verified });
         }
         Ok(_) | Err(Refusal::Excessive(_)) => true,
         Err(Refusal::Damaged { can_be_forced, .. }) => can_be_forced,
@@ -95,4 +106,12 @@ pub fn undo(
     .with(nothing_written())
     .with_all(can_be_forced.then(|| Note::hint("--force undoes the transaction anyway")))
     .with(Note::hint("see both states").run(both)))
+}
+
+/// Returns the records of the database at `path`, after marking the stale ones. `state` is any
+/// state of that file.
+fn valid_history(path: &Path, state: &Snapshot) -> Option<History> {
+    let mut history = History::of(path).ok()?;
+    history.mark_stale(&Snapshot::open(state.map().clone(), OpenOptions::default()).ok()?).ok()?;
+    Some(history)
 }

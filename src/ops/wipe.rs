@@ -1,5 +1,6 @@
 //! Overwrites the deleted data in a database with zeros.
 
+use std::io;
 use std::path::{Path, PathBuf};
 
 use super::job::{Job, Start, has_all_keys};
@@ -80,6 +81,8 @@ pub fn wipe(job: &Job, force: bool) -> Result<Wiped> {
     if base.map().has_lost_any() {
         return Err(read_failure(path, &Error::lost()));
     }
+    // The new file of an etcd snapshot has another identity.
+    let history = History::of(path);
     let mut notes = Vec::new();
     let effect = if unused.free == 0 {
         WipeEffect::NothingToDo
@@ -92,21 +95,27 @@ pub fn wipe(job: &Job, force: bool) -> Result<Wiped> {
         }
         commit_and_overwrite(job, &unused, &mut notes)?
     };
-    notes.extend(remove_undo_records(job)?);
+    notes.extend(remove_undo_records(job, history)?);
     Ok(Wiped { database: path.to_owned(), effect, pages_with_slack: unused.slack, notes })
 }
 
 /// Removes the user's undo records of the database, even if records are turned off.
-fn remove_undo_records(job: &Job) -> Result<Option<Note>> {
+fn remove_undo_records(job: &Job, history: io::Result<History>) -> Result<Vec<Note>> {
     let failure = |e| {
         let what = format!("cannot remove the undo records of {}: {e}", job.path.maybe_quote());
         Failure::new(what, "they hold deleted data: remove them from $XDG_STATE_HOME/boltfs")
     };
-    let history = History::of(job.target()).map_err(failure)?;
-    let records = count(history.files().len() as u64, "undo record");
+    let mut history = history.map_err(failure)?;
+    history.adopt_other_names();
+    let records = count(history.count(), "undo record");
+    let others = history.others();
+    let remaining = others.first().and_then(|record| record.path.parent()).map(|directory| {
+        let records = count(others.len() as u64, "undo record");
+        Note::fact(format!("kept {records} of other paths in {}", directory.maybe_quote()))
+    });
     let outcome = if history.files().is_empty() {
         if job.source.program.is_some() {
-            return Ok(None);
+            return Ok(Vec::from_iter(remaining));
         }
         "you have no undo records of it".to_owned()
     } else if job.destination == Destination::DryRun {
@@ -115,7 +124,8 @@ fn remove_undo_records(job: &Job) -> Result<Option<Note>> {
         history.remove().map_err(failure)?;
         format!("removed {records}")
     };
-    Ok(Some(Note::fact(format!("{outcome}; those of other users remain"))))
+    let outcome = Note::fact(format!("{outcome}; those of other users remain"));
+    Ok([outcome].into_iter().chain(remaining).collect())
 }
 
 /// Commits the content again, and then overwrites the space that the new state does not use.

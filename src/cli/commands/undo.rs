@@ -1,8 +1,10 @@
 //! `boltfs undo DB [TRANSACTION]`: lists the commits that can be undone, or takes one back.
 
+use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use clap::builder::{PathBufValueParser, TypedValueParser};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
@@ -21,22 +23,28 @@ use crate::fs::overlay::ViewOptions;
 use crate::fs::recovery::warn_of_edits;
 use crate::fs::undo::directory::RecordFile;
 use crate::fs::undo::history::Staleness;
+use crate::fs::undo::summary;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
+use crate::host::terminal::stdout::print;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::ops::diff::databases::{print_differences, stored_view};
 use crate::ops::direct::DatabaseSource;
 use crate::ops::job::TransactionRequest;
-use crate::ops::revert::{Revert, history_of};
+use crate::ops::notes::nothing_written;
+use crate::ops::revert::{CommitRef, Revert, history_of, list_foreign_records};
 use crate::ops::undo::{Undone, state_before, undo};
+
+/// The number of records that a terminal gets.
+const MAX_LISTED: usize = 30;
 
 /// Take back a commit, or list those that can be undone
 ///
-/// Without TRANSACTION, shows the changes of the last transaction, and lists the commits that have
-/// an undo record. With TRANSACTION, reverses its changes in a new commit, and keeps all later
+/// Without TRANSACTION, lists the commits that have an undo record; a pipe gets the changes of the
+/// last transaction. With TRANSACTION, reverses its changes in a new commit, and keeps all later
 /// writes. If these conflict, nothing is written. Without a record, only the last transaction can be
 /// rolled back, and DB is kept as DB.old-DATE.
 ///
@@ -52,9 +60,9 @@ pub struct UndoArgs {
     #[command(flatten)]
     source: SourceArgs,
 
-    /// The number of the transaction, from the report of its commit
-    #[arg(value_name = "TRANSACTION")]
-    transaction: Option<u64>,
+    /// The number of the transaction, from the report of its commit, or the path of its undo record
+    #[arg(value_name = "TRANSACTION", value_parser = PathBufValueParser::new().try_map(commit_ref))]
+    transaction: Option<CommitRef>,
 
     /// Copy DB to a new FILE before the undo
     #[arg(long, value_name = "FILE", requires = "transaction")]
@@ -95,52 +103,91 @@ impl UndoArgs {
         let wal = self.source.view.wal.options();
         let path = find_file(database)?;
         refuse_undo_in_data_dir(&path, &wal)?;
-        let Some(txid) = self.transaction else {
+        let Some(commit) = &self.transaction else {
             return self.show(&path).map(|()| SUCCESS);
         };
         // Only a rollback can write to a truncated file.
         let is_cut = || open::peek(&path).is_some_and(|state| state.is_cut());
-        match self.revert(txid).run(&path) {
-            Ok(Some(report)) => Ok(reported(report)),
-            Err(failure) if !is_cut() => Err(failure),
-            Ok(None) | Err(_) => self.roll_back(txid),
+        match (self.revert(commit.clone()).run(&path), commit) {
+            (Ok(Some(report)), _) => Ok(reported(report)),
+            (Ok(None), &CommitRef::Transaction(txid)) => self.roll_back(txid),
+            (Err(_), &CommitRef::Transaction(txid)) if is_cut() => self.roll_back(txid),
+            (Err(failure), _) => Err(failure),
+            (Ok(None), CommitRef::Record(record)) => Err(Failure::new(
+                format!("{} is damaged, unreadable, or no undo record", record.maybe_quote()),
+                Note::hint("see what can be undone").run(CommandLine::on("undo", database)),
+            )
+            .with(nothing_written())),
         }
     }
 
-    /// Prints the changes of the last transaction, and the commits that can be undone.
+    /// Lists the commits that can be undone. A pipe gets the changes of the last transaction, and
+    /// the list goes to standard error.
     fn show(&self, path: &Path) -> Result<()> {
         let options = self.source.view.wal.open_options(&self.source.lock);
         let opened = open::open(path, Access::Read, WalMode::Leave, &options)?;
         warn_of_edits(path);
-        let history = history_of(path);
-        let last_txid = opened.snapshot.meta().txid;
-        let mut records = history.judge(&opened.snapshot);
-        // The last transaction is never undone with a stale record of its number.
-        records.retain(|(file, staleness)| file.txid() != last_txid || staleness.is_none());
-        if records.is_empty() || program_of(&opened.snapshot).is_some() {
-            return self.print_last(&opened).map(say);
+        let (database, state) = (&self.source.database, &opened.snapshot);
+        let (history, last) = (history_of(path), state.meta().txid);
+        let previous = state_before(database, state, last);
+        let mut records = history.judge(state);
+        // A rollback outranks a stale record of the same number.
+        records.retain(|(file, stale)| file.txid() != last || stale.is_none() || previous.is_err());
+        // The records do not need the older state.
+        let previous = if records.is_empty() { Some(previous?) } else { previous.ok() };
+        let is_terminal = io::stdout().is_terminal();
+        if !is_terminal {
+            match previous.as_ref().map(|previous| self.print_last(&opened, previous.clone())) {
+                Some(Ok(())) => {}
+                Some(Err(failure)) if records.is_empty() => return Err(failure),
+                _ => say("the changes of the last transaction cannot be shown"),
+            }
         }
-        let is_recorded = records.iter().any(|(file, _)| file.txid() == last_txid);
-        let origin = Note::fact("that transaction has no undo record: it may be the application's");
-        match self.print_last(&opened) {
-            Ok(last) => say(last.with_all((!is_recorded).then_some(origin))),
-            // The records do not need the older state.
-            Err(_) => say(Message::outcome("the changes of the last transaction cannot be shown")),
+
+        let view = self.source.source().view;
+        let is_recorded =
+            records.iter().any(|(file, stale)| file.txid() == last && stale.is_none());
+        let unrecorded = previous.filter(|_| !is_recorded).map(|previous| {
+            let changes = summary::of_states([&previous, state], program_of(state), &view);
+            format!("{last}  {:19}  {changes}", "(no undo record)")
+        });
+        let listed = records.iter().take(if is_terminal { MAX_LISTED } else { usize::MAX });
+        let listed = listed.map(|&(file, staleness)| describe_record(file, staleness, &view));
+        let lines = unrecorded.clone().into_iter().chain(listed);
+        let mut message = Message::outcome(match records.len() as u64 {
+            0 => "only the changes of the last transaction can be undone".to_owned(),
+            commits => format!("{} can be undone", count(commits, "recorded commit")),
+        });
+        let list = CommandLine::on("undo", database);
+        if is_terminal {
+            print(&lines.map(|line| line + "\n").collect::<String>())?;
+            if records.len() > MAX_LISTED {
+                message = message.with(Note::hint("to list all").run(format!("{list} >/dev/null")));
+            }
+        } else {
+            message = message.with_all(lines.map(|it| Note::detail(format!("transaction {it}"))));
         }
-        let undo = CommandLine::on("undo", &self.source.database).placeholder("TRANSACTION");
-        say(Message::outcome(format!("{} can be undone", count(records.len() as u64, "commit")))
-            .with_all(
-                records.iter().rev().map(|&(file, staleness)| describe_record(file, staleness)),
-            )
-            .with(Note::hint("to see the effect of an undo").run(undo.flag("--dry-run"))));
+        if unrecorded.is_some() {
+            message = message
+                .with(Note::warning(format!("transaction {last} may be the application's")))
+                .with(Note::detail("any commit, also an undo, ends the chance to roll it back"));
+        }
+        let undo = |text| Note::hint(text).run(undo_command(database, last));
+        let hints = if records.is_empty() {
+            let diff = Note::hint("to see the changes").run(format!("{list} | more"));
+            [is_terminal.then_some(diff), Some(undo("to undo them"))]
+        } else {
+            let preview = list.placeholder("TRANSACTION").flag("--dry-run");
+            let preview = Note::hint("to see the effect of an undo").run(preview);
+            [Some(preview), is_recorded.then(|| undo("to undo the last commit"))]
+        };
+        say(message.with_all(hints.into_iter().flatten()));
         Ok(())
     }
 
-    /// Prints the changes of the last transaction. Returns the message with its undo command.
-    fn print_last(&self, opened: &Opened) -> Result<Message> {
-        let database = &self.source.database;
+    /// Prints the changes of the last transaction, which has started from `previous`.
+    fn print_last(&self, opened: &Opened, previous: Snapshot) -> Result<()> {
         let txid = opened.snapshot.meta().txid;
-        let previous = state_before(database, &opened.snapshot, txid)?;
         let view = ViewOptions { read_only: true, ..self.source.source().view };
         let store_of = |state: Snapshot| {
             let view = ViewOptions { program: program_of(&state), ..stored_view(&view) };
@@ -148,15 +195,12 @@ impl UndoArgs {
             alone.into_store(view, Destination::DryRun, Path::new(""))
         };
         print_differences(&store_of(previous)?, &store_of(opened.snapshot.clone())?, &view, false)?;
-        let next = Note::hint("to undo them").run(undo_command(database, txid));
-        let outcome =
-            Message::outcome(format!("the changes above are those of transaction {txid}"));
-        Ok(outcome
-            .with(Note::fact("an interrupted commit may have altered the old values shown"))
-            .with(next))
+        say(Message::outcome(format!("the changes above are those of transaction {txid}"))
+            .with(Note::fact("an interrupted commit may have altered the old values shown")));
+        Ok(())
     }
 
-    fn revert(&self, txid: u64) -> Revert {
+    fn revert(&self, commit: CommitRef) -> Revert {
         let backup = self.backup.clone();
         let destination = match self.output.clone() {
             _ if self.dry_run => Destination::DryRun,
@@ -164,7 +208,7 @@ impl UndoArgs {
             None => Destination::Database { backup },
         };
         let source = DatabaseSource { force: self.force, ..self.source.source() };
-        Revert { source, destination, txid, partial: self.partial }
+        Revert { source, destination, commit, partial: self.partial }
     }
 
     fn roll_back(&self, txid: u64) -> Result<u8> {
@@ -180,7 +224,8 @@ impl UndoArgs {
         // The number is compared under the lock that the rollback is written under.
         let (path, mut opened, destination) =
             open::transaction(&request, self.source.view.wal.options(), false)?;
-        opened.snapshot = state_before(&request.database, &opened.snapshot, txid)?;
+        opened.snapshot = state_before(&request.database, &opened.snapshot, txid)
+            .map_err(|failure| failure.with_all(list_foreign_records(&path, txid)))?;
         refuse_rollback_past_wal(&request, &opened)?;
         let program = program_of(&opened.snapshot);
         let Undone { commit, is_verified } =
@@ -205,14 +250,23 @@ impl UndoArgs {
     }
 }
 
-fn describe_record(file: &RecordFile, staleness: Option<Staleness>) -> Note {
+fn commit_ref(operand: PathBuf) -> Result<CommitRef, &'static str> {
+    match operand.to_str().and_then(|text| text.parse().ok()) {
+        Some(txid) => Ok(CommitRef::Transaction(txid)),
+        None if operand.is_file() => Ok(CommitRef::Record(operand)),
+        None => Err("expected a number, or the path of an undo record"),
+    }
+}
+
+fn describe_record(file: &RecordFile, staleness: Option<Staleness>, view: &ViewOptions) -> String {
     let time = TimeZone::system().to_datetime(Timestamp::try_from(file.time).unwrap_or_default());
     let doubt = match staleness {
         None => "",
-        Some(Staleness::OtherFile) => "  (of another file at this path)",
+        Some(Staleness::OtherFile | Staleness::Foreign) => "  (of another file at this path)",
         Some(Staleness::WentBack) => "  (before the file's history went back)",
     };
-    Note::detail(format!("transaction {}  {}{doubt}", file.txid(), time.strftime("%F %T")))
+    let changes = summary::of_record(&file.path, view);
+    format!("{}  {}  {changes}{doubt}", file.txid(), time.strftime("%F %T"))
 }
 
 /// Counts the keys that a rollback has changed: "1 key restored, 2 removed in users".

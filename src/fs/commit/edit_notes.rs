@@ -302,14 +302,8 @@ impl Store {
     /// changes since the last one.
     pub(super) fn survey(&self, staged: &StagedSnapshot) -> CommitNotes {
         let mut collector = NoteCollector::with_unsafe(&self.known_unsafe.lock());
-        let survey_result = self.vfs.survey_at(staged, &mut |change| {
-            // The notes are about typed text, and the risks about new states. An undo restores the
-            // stored bytes of an old one.
-            let is_about_edit = matches!(change.pending.class(), Some(Class::Note | Class::Risky));
-            if self.undone.is_none() || !is_about_edit {
-                collector.add(&change.pending);
-            }
-        });
+        let survey_result =
+            self.vfs.survey_at(staged, &mut |change| collector.add(&change.pending));
         let mut commit_notes = collector.finish(self.target(), self.live_mount_point());
         match survey_result {
             Ok(stats) => commit_notes.stats_since_last_commit = stats,

@@ -5,6 +5,7 @@
 //! | destroys other data | refused | committed | refused | committed |
 //! | the application cannot use an edit | refused | committed | refused | refused |
 //! | another unsafe edit | committed; a terminal asks first | committed | refused | refused |
+//! | too large for an undo record | committed; a terminal asks first | committed | committed | committed |
 //! | only risky edits and notes | committed | committed | committed | committed |
 
 use std::sync::atomic::Ordering;
@@ -69,6 +70,7 @@ impl Store {
         let collected = self.collect_unsafe(&staged).ok()?;
         let target = self.commit_target.as_ref().filter(|_| self.staged_count() != Some(0));
         let risk = target.and_then(|target| target.risk_to_confirm());
+        let risk = risk.or_else(|| self.undo_forecast(&staged));
         let has_unsafe = collected.unsafe_count() > 0;
         if !has_unsafe && risk.is_none() || self.refusal(&staged, self.policy).is_some() {
             return None;

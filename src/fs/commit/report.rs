@@ -59,7 +59,7 @@ pub(super) const NOT_COMMITTED: &str = "NOT COMMITTED";
 pub(super) const NOTHING_CHANGED: &str = "nothing was changed";
 
 /// Lists the counts that are not zero: "2 keys added, 1 deleted". Only the first has the `noun`.
-fn list_counts(noun: Option<&str>, counts: [(u64, &str); 3]) -> Option<String> {
+pub(in crate::fs) fn list_counts(noun: Option<&str>, counts: [(u64, &str); 3]) -> Option<String> {
     let mut parts = Vec::new();
     for (count, verb) in counts {
         if count == 0 {
@@ -222,7 +222,7 @@ impl Store {
     }
 
     /// Returns the hint with the command that undoes transaction `txid`.
-    fn undo_advice(&self, written: &CommitState, txid: u64) -> Note {
+    pub(in crate::fs) fn undo_advice(&self, written: &CommitState, txid: u64) -> Note {
         // A mount holds the lock. Its later edits must not be committed over the previous state.
         let unmount = self.live_mount_point().map_or(String::new(), |point| {
             format!("{}; ", CommandLine::new("umount").flag("--discard").path(point))

@@ -35,16 +35,19 @@ use super::proof::VerifyingDisk;
 use super::request::CommitPolicy;
 use super::write::{Target, catch_panic, write};
 use crate::bolt::writer::{self, Stats};
-use crate::bolt::{CommitError, CommitOptions, Committed, DbFile, Error, Meta, check};
+use crate::bolt::{
+    Changes, CommitError, CommitOptions, Committed, DbFile, Disk, Error, Meta, Snapshot, check,
+};
 use crate::fs::copy::{self, Model, Placement};
 use crate::fs::damage;
 use crate::fs::database::lost_writes;
 use crate::fs::overlay::FileSet;
 use crate::fs::program::tree::KeyStats;
 use crate::fs::store::{CommitState, FileStamp, Store};
+use crate::fs::undo::plan::UndoPlan;
 use crate::fs::vfs::Committing;
 use crate::host::failure::{Failure, FailureKind, Result};
-use crate::host::process::panic_message;
+use crate::host::process::{deferral, panic_message};
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
@@ -88,7 +91,8 @@ impl Store {
                 .with(Note::fact("nothing was written")));
         }
         // An error means damage, which the writer reports with its location.
-        if self.vfs.settle().is_ok_and(|settled| settled)
+        if self.undo.is_none()
+            && self.vfs.settle().is_ok_and(|settled| settled)
             && self.vfs.pending_revision_bump().is_none()
         {
             return Ok(None);
@@ -171,6 +175,7 @@ impl Store {
             written.backed_up = true;
         }
 
+        let replaced = self.identity_to_replace();
         let (result, undo_draft) = if self.destination == Destination::DryRun {
             (self.dry_run(&written), None)
         } else if self.writes_new_file() {
@@ -194,11 +199,18 @@ impl Store {
                 committing,
                 committed.meta,
                 undo_draft,
+                replaced,
             ));
-            notes.extend(self.notes_on_result(&written, &committed));
+            // Both may end in the undo command.
+            let on_result = self.notes_on_result(&written, &committed);
+            notes.retain(|note| !on_result.contains(note));
+            notes.extend(on_result);
             if let Some(commit_target) = &self.commit_target {
                 notes.extend(commit_target.notes());
             }
+        } else if let Some(forecast) = self.undo_forecast(committing.snapshot()) {
+            notes.push(Note::warning(forecast.text));
+            notes.extend(forecast.notes);
         }
 
         let keys = self.vfs.key_stats();
@@ -217,7 +229,7 @@ impl Store {
             keys,
             notes,
             undo: None,
-            undone: self.undone,
+            undone: self.undo.as_ref().map(UndoPlan::txid),
             dry,
         };
         if !dry {
@@ -288,10 +300,25 @@ impl Store {
             let options = CommitOptions { before_meta: Some(&before_meta), ..options };
             committing.commit(disk, |disk, base, changes| {
                 self.publish(Target::InPlace(&self.base), || {
-                    writer::commit(disk, base, prior, changes, &options)
+                    self.run_writer(disk, base, prior, changes, &options)
                 })
             })
         })
+    }
+
+    /// Writes the undo if there is one, and otherwise the `staged` changes.
+    fn run_writer<'a>(
+        &self,
+        disk: &'a dyn Disk,
+        base: &'a Snapshot,
+        prior: Option<&Committed>,
+        staged: Changes<'a>,
+        options: &CommitOptions<'_>,
+    ) -> Result<Committed, CommitError> {
+        match &self.undo {
+            Some(plan) => writer::commit(disk, base, prior, plan.changes(), options),
+            None => writer::commit(disk, base, prior, staged, options),
+        }
     }
 
     /// Runs `commit`, which writes to the file of `target`, and publishes the result.
@@ -310,7 +337,7 @@ impl Store {
             .map_err(|e| CommitError::NotCommitted(Error::io("read the database", e)))?;
         let options = CommitOptions::proven_by(self.check());
         self.vfs.copy(&dry_disk, None, |disk, base, changes| {
-            writer::commit(disk, base, written.prior.as_ref(), changes, &options)
+            self.run_writer(disk, base, written.prior.as_ref(), changes, &options)
         })
     }
 
@@ -331,12 +358,12 @@ impl Store {
         let prior = written.prior.as_ref();
         let committed = self.write_verified(&copy, prior, |disk, options| match edits {
             EditsInCopy::Commit(committing) => committing.commit(disk, |disk, base, changes| {
-                self.publish(target, || writer::commit(disk, base, prior, changes, &options))
+                self.publish(target, || self.run_writer(disk, base, prior, changes, &options))
             }),
             EditsInCopy::Rescue(lost) => {
                 let options = CommitOptions { before_meta: None, ..options };
                 self.vfs.copy(disk, Some(lost), |disk, base, changes| {
-                    self.publish(target, || writer::commit(disk, base, prior, changes, &options))
+                    self.publish(target, || self.run_writer(disk, base, prior, changes, &options))
                 })
             }
         })?;
@@ -392,11 +419,13 @@ impl Store {
         let file = self.with_progress(file);
         let base = self.vfs.snapshot();
         let disk = VerifyingDisk::mounted(&file, base, report, prior, &self.progress);
-        let record_in_journal = |meta: &Meta| self.vfs.record_commit(meta, &disk.new_bytes(meta)?);
-        let options = CommitOptions {
-            before_meta: Some(&record_in_journal),
-            ..CommitOptions::proven_by(report)
+        let before_meta = |meta: &Meta| {
+            self.undo.as_ref().map_or(Ok(()), UndoPlan::verify_record)?;
+            deferral::begin();
+            self.vfs.record_commit(meta, &disk.new_bytes(meta)?)
         };
+        let options =
+            CommitOptions { before_meta: Some(&before_meta), ..CommitOptions::proven_by(report) };
         disk.explain_refusal(commit(&disk, options))
     }
 

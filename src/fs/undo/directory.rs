@@ -4,7 +4,7 @@
 //! record, and a compaction carries one over with a hard link.
 
 use std::cmp::Reverse;
-use std::collections::HashSet;
+use std::collections::{BinaryHeap, HashMap, HashSet};
 use std::fs::{self, DirBuilder, Permissions};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
@@ -16,18 +16,18 @@ use rustix::process::{Resource, geteuid, getrlimit};
 use crate::host::process::accounts;
 
 /// The maximum size of one record, in bytes.
-const MAX_RECORD: u64 = 64 << 20;
+pub(super) const MAX_RECORD: u64 = 64 << 20;
 /// The maximum size of all records, in bytes.
 const MAX_TOTAL: u64 = 1 << 30;
-/// The maximum number of records. Each commit lists all of them, so without this limit a loop of
-/// commands would take quadratic time.
-const MAX_COUNT: usize = 10_000;
+/// The maximum number of records.
+const MAX_COUNT: u64 = 10_000;
 /// The free space that records leave on their disk, in bytes.
 const RESERVE: u64 = 64 << 20;
 /// The least space that a file takes, in bytes.
 const BLOCK: u64 = 4096;
 /// The number of days for which a record is kept.
 pub(super) const MAX_DAYS: u64 = 14;
+pub(super) const MAX_AGE: Duration = Duration::from_secs(MAX_DAYS * 24 * 60 * 60);
 
 /// A state of a database file that includes a recorded commit: the state that the commit has left,
 /// or the result of a later compaction.
@@ -109,10 +109,19 @@ pub struct RecordFile {
     pub time: SystemTime,
     pub(super) name: RecordName,
     len: u64,
-    inode: u64,
+    pub(super) inode: u64,
 }
 
 impl RecordFile {
+    pub(super) fn new(
+        path: PathBuf,
+        name: RecordName,
+        metadata: &fs::Metadata,
+    ) -> io::Result<Self> {
+        let (time, len, inode) = (metadata.modified()?, metadata.len(), metadata.ino());
+        Ok(RecordFile { path, time, name, len, inode })
+    }
+
     /// Returns the transaction that the record undoes.
     pub fn txid(&self) -> u64 {
         self.name.txid
@@ -138,21 +147,27 @@ pub(super) fn locate() -> Option<PathBuf> {
     Some(home.join(".local/state/boltfs"))
 }
 
-fn is_own_directory(metadata: &fs::Metadata) -> bool {
-    metadata.is_dir() && metadata.uid() == geteuid().as_raw()
+/// Returns true if `directory` belongs to the effective user, and is no link.
+pub(super) fn is_own(directory: &Path) -> bool {
+    directory.symlink_metadata().is_ok_and(|it| it.is_dir() && it.uid() == geteuid().as_raw())
 }
 
 /// Creates `directory` if necessary, and makes it private. Returns the maximum size of a new record.
 pub(super) fn prepare(directory: &Path) -> io::Result<u64> {
     DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-    let metadata = directory.symlink_metadata()?;
-    if !is_own_directory(&metadata) {
+    if !is_own(directory) {
         return Err(io::Error::other("it is a link, or belongs to another user"));
     }
-    if metadata.mode() & 0o777 != 0o700 {
+    if directory.metadata()?.mode() & 0o777 != 0o700 {
         fs::set_permissions(directory, Permissions::from_mode(0o700))?;
     }
-    let disk = rustix::fs::statvfs(directory)?;
+    record_limit(directory)
+}
+
+/// Returns the maximum size of a new record in `directory`, which need not exist.
+pub(super) fn record_limit(directory: &Path) -> io::Result<u64> {
+    let existing = directory.ancestors().find(|path| path.exists());
+    let disk = rustix::fs::statvfs(existing.unwrap_or(directory))?;
     let reserve = RESERVE.min(disk.f_blocks.saturating_mul(disk.f_frsize) / 2);
     let room = disk.f_bavail.saturating_mul(disk.f_frsize).saturating_sub(reserve);
     if room == 0 {
@@ -166,7 +181,7 @@ pub(super) fn prepare(directory: &Path) -> io::Result<u64> {
 /// Lists the user's own records in `directory`, the newest first.
 pub(super) fn list(directory: &Path) -> io::Result<Vec<RecordFile>> {
     let mut records = Vec::new();
-    if !directory.symlink_metadata().is_ok_and(|metadata| is_own_directory(&metadata)) {
+    if !is_own(directory) {
         return Ok(records);
     }
     let user = geteuid().as_raw();
@@ -178,34 +193,76 @@ pub(super) fn list(directory: &Path) -> io::Result<Vec<RecordFile>> {
             && metadata.is_file()
             && metadata.uid() == user
         {
-            let time = metadata.modified()?;
-            records.push(RecordFile {
-                path: entry.path(),
-                time,
-                name,
-                len: metadata.len(),
-                inode: metadata.ino(),
-            });
+            records.push(RecordFile::new(entry.path(), name, &metadata)?);
         }
     }
     records.sort_by_key(|record| Reverse((record.time, record.name.txid)));
     Ok(records)
 }
 
-/// Deletes the [listed](list) records that have expired, and the oldest ones until a new record of
-/// `room` bytes fits.
-pub(super) fn prune(records: &mut Vec<RecordFile>, room: u64) {
-    let max_age = Duration::from_secs(MAX_DAYS * 24 * 60 * 60);
-    let now = SystemTime::now();
-    let mut total = room;
-    let mut count = usize::from(room > 0);
+/// The number and the size of records.
+#[derive(Clone, Copy)]
+pub(super) struct Usage {
+    pub count: u64,
+    pub bytes: u64,
+}
+
+impl Usage {
+    pub fn of(records: &[RecordFile]) -> Usage {
+        Usage { count: records.len() as u64, bytes: sizes(records).iter().sum() }
+    }
+
+    pub fn with(self, record: &RecordFile) -> Usage {
+        let bytes = self.bytes.saturating_add(record.len.max(BLOCK));
+        Usage { count: self.count.saturating_add(1), bytes }
+    }
+
+    pub fn is_allowed(self) -> bool {
+        self.count <= MAX_COUNT && self.bytes <= MAX_TOTAL
+    }
+}
+
+/// Returns the space of each record. The content counts only for the first of several names.
+fn sizes(records: &[RecordFile]) -> Vec<u64> {
     let mut inodes = HashSet::new();
+    let size = |record: &RecordFile| if inodes.insert(record.inode) { record.len } else { 0 };
+    records.iter().map(size).map(|len| len.clamp(BLOCK, MAX_TOTAL + 1)).collect()
+}
+
+/// Deletes the [listed](list) records that have expired or exceed a limit. `new` always stays.
+pub(super) fn prune(records: &mut Vec<RecordFile>, new: Option<RecordName>) {
+    let now = SystemTime::now();
     records.retain(|record| {
-        let len = if inodes.insert(record.inode) { record.len } else { 0 };
-        total = total.saturating_add(len.max(BLOCK));
-        let has_expired = now.duration_since(record.time).is_ok_and(|age| age > max_age);
-        count += 1;
-        let fits = total <= MAX_TOTAL && count <= MAX_COUNT;
-        (fits && !has_expired) || fs::remove_file(&record.path).is_err()
+        let has_expired = now.duration_since(record.time).is_ok_and(|age| age > MAX_AGE);
+        !has_expired || Some(record.name) == new || fs::remove_file(&record.path).is_err()
     });
+    evict(records, &sizes(records), MAX_TOTAL, new);
+    evict(records, &vec![1; records.len()], MAX_COUNT, new);
+}
+
+/// Deletes the oldest records of the heaviest databases, if the `weights` exceed `limit`. One
+/// percent of the limit is freed, so that the next commits need no listing.
+fn evict(records: &mut Vec<RecordFile>, weights: &[u64], limit: u64, new: Option<RecordName>) {
+    let mut total: u64 = weights.iter().sum();
+    if total <= limit {
+        return;
+    }
+    let mut databases = HashMap::<u64, (u64, Vec<usize>)>::new();
+    for (index, record) in records.iter().enumerate() {
+        let (weight, candidates) = databases.entry(record.name.path).or_default();
+        *weight += weights[index];
+        candidates.extend((Some(record.name) != new).then_some(index));
+    }
+    // Among equal weights, the oldest record decides, which has the highest index.
+    let ranked = |(weight, mut rest): (u64, Vec<usize>)| Some((weight, rest.pop()?, rest));
+    let mut heaviest: BinaryHeap<_> = databases.into_values().filter_map(ranked).collect();
+    let mut evicted = HashSet::new();
+    while total > limit - limit / 100
+        && let Some((weight, oldest, rest)) = heaviest.pop()
+    {
+        evicted.insert(records[oldest].path.clone());
+        total -= weights[oldest];
+        heaviest.extend(ranked((weight - weights[oldest], rest)));
+    }
+    records.retain(|it| !evicted.contains(&it.path) || fs::remove_file(&it.path).is_err());
 }

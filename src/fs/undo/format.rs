@@ -10,11 +10,13 @@
 //! [`Op::Stored`] has a [`journal::whole_mark`]. Unlike a journal, a record counts only as a whole.
 
 use std::ffi::OsStr;
+use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use crate::fs::journal::{self, BucketMark, BucketMarks, Op, Origin, Reader};
+use crate::bolt::Map;
+use crate::fs::journal::{self, BucketMark, BucketMarks, Op, Origin};
 use crate::host::text::size::size;
 use crate::value::codec::varint;
 
@@ -31,7 +33,8 @@ pub struct UndoRecord<'a> {
     pub database: &'a Path,
     /// The journal with the inverse of the commit.
     pub journal: &'a [u8],
-    /// The buckets that the inverse moves, removes or gives a sequence, as the commit left them.
+    /// The fingerprints of buckets as the commit left them. A bucket that the inverse neither moves
+    /// nor removes, and whose sequence it leaves alone, need not have one.
     pub buckets: BucketMarks,
 }
 
@@ -39,10 +42,13 @@ impl<'a> UndoRecord<'a> {
     /// Parses a record. Returns `None` if it is damaged, or has another format.
     pub fn parse(bytes: &'a [u8]) -> Option<UndoRecord<'a>> {
         let (covered, crc) = bytes.split_last_chunk()?;
+        let is_intact = || crc32fast::hash(covered) == u32::from_le_bytes(*crc);
+        UndoRecord::split(covered).filter(|_| is_intact())
+    }
+
+    /// Finds the parts in a record without its checksum.
+    fn split(covered: &'a [u8]) -> Option<UndoRecord<'a>> {
         let (body, trailer_len) = covered.strip_prefix(MAGIC)?.split_last_chunk()?;
-        if crc32fast::hash(covered) != u32::from_le_bytes(*crc) {
-            return None;
-        }
         let journal_len = body.len().checked_sub(u32::from_le_bytes(*trailer_len) as usize)?;
         let (journal, mut trailer) = body.split_at(journal_len);
         let path_len = usize::try_from(varint::take(&mut trailer)?).ok()?;
@@ -57,11 +63,25 @@ impl<'a> UndoRecord<'a> {
             };
             buckets.insert(number, mark);
         }
-        let mut reader = Reader::new(journal)?;
-        reader.by_ref().for_each(drop);
-        let database = Path::new(OsStr::from_bytes(path));
-        (reader.rest() == 0).then_some(UndoRecord { database, journal, buckets })
+        Some(UndoRecord { database: Path::new(OsStr::from_bytes(path)), journal, buckets })
     }
+}
+
+/// Returns the path of the database that the file `record` names. Reads only the trailer.
+pub fn database_of(record: &Path) -> Option<PathBuf> {
+    let bytes = Map::of(&File::open(record).ok()?).ok()?;
+    let (covered, _crc) = bytes.split_last_chunk::<4>()?;
+    Some(UndoRecord::split(covered)?.database.to_owned())
+}
+
+/// Estimates the bytes that a record needs for a commit's change of `key`.
+pub(super) fn entry_size(key: &[u8], old_value: Option<&[u8]>, gets_value: bool) -> u64 {
+    /// The frame, the code and the small numbers of an operation.
+    const OPERATION: usize = 12;
+    const MARK: usize = 9;
+    let operations = if gets_value && old_value.is_some() { 3 } else { 2 };
+    let mark = if gets_value { MARK } else { 0 };
+    (operations * (OPERATION + key.len()) + mark + old_value.map_or(0, <[u8]>::len)) as u64
 }
 
 /// Writes a record as a stream. Each method fails rather than exceed the limit.

@@ -5,6 +5,7 @@
 //! transactions hide a contradiction, so a commit that sees one marks the records as stale.
 
 use std::cmp::Reverse;
+use std::collections::HashSet;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -12,6 +13,7 @@ use std::path::Path;
 use std::time::UNIX_EPOCH;
 
 use super::directory::{self, Anchor, RecordFile, RecordName, Stage};
+use super::format::database_of;
 use crate::bolt::meta::fnv1a;
 use crate::bolt::{Map, OpenOptions, Snapshot};
 use crate::host::file::resolve;
@@ -21,16 +23,55 @@ use crate::host::file::resolve;
 pub enum Staleness {
     /// The record was saved for another file at the same path.
     OtherFile,
+    /// The record was saved for a file at another path, or is not in the user's directory.
+    Foreign,
     /// The file was set back to an earlier state, or overwritten.
     WentBack,
+}
+
+/// The hashes by which the name of a record refers to a database.
+#[derive(Default, Clone, Copy)]
+pub(in crate::fs) struct Identity {
+    path: u64,
+    /// The hash of the file, and its hash in release 0.6.0, which covers the file system's ID too.
+    pub(super) files: [u64; 2],
+}
+
+impl Identity {
+    /// Identifies the database at `path`. A device number can change with a reboot, and on XFS so
+    /// does the file system's ID. Inode numbers are reused, so the birth time counts too, or else
+    /// the path.
+    pub(super) fn of(path: &Path) -> io::Result<Identity> {
+        let path = resolve::canonical(path)?;
+        let (metadata, path_bytes) = (path.metadata()?, path.as_os_str().as_encoded_bytes());
+        let mut file = metadata.ino().to_le_bytes().to_vec();
+        match metadata.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok()) {
+            Some(birth) if !birth.is_zero() => file.extend(birth.as_nanos().to_le_bytes()),
+            _ => file.extend(path_bytes),
+        }
+        let file_system = rustix::fs::statvfs(&path)?.f_fsid.to_le_bytes();
+        let files = [fnv1a(&file), fnv1a(&[&file_system[..], &file].concat())];
+        Ok(Identity { path: fnv1a(path_bytes), files })
+    }
+
+    /// Returns the name for the record of the commit that has left `state`.
+    pub(super) fn name_for(self, state: &Snapshot) -> RecordName {
+        let (anchor, [file, _]) = (anchor_of(state), self.files);
+        RecordName { txid: anchor.txid, path: self.path, file, anchor, stage: Stage::Complete }
+    }
+
+    fn is_file_of(self, name: RecordName) -> bool {
+        self.files.contains(&name.file)
+    }
 }
 
 /// The records that were saved for a database file, or for its path.
 #[derive(Default)]
 pub struct History {
-    path: u64,
-    file: u64,
+    identity: Identity,
     records: Vec<RecordFile>,
+    /// The user's records of all other databases.
+    others: Vec<RecordFile>,
 }
 
 impl History {
@@ -40,17 +81,57 @@ impl History {
     /// The database or the directory of the records cannot be read.
     pub fn of(path: &Path) -> io::Result<History> {
         match directory::locate() {
-            Some(directory) => History::among(&directory::list(&directory)?, path),
+            Some(directory) => {
+                Ok(History::among(directory::list(&directory)?, Identity::of(path)?))
+            }
             None => Ok(History::default()),
         }
     }
 
-    pub(super) fn among(all: &[RecordFile], path: &Path) -> io::Result<History> {
-        let canonical = resolve::canonical(path)?;
-        let file = identity(&canonical)?;
-        let path = fnv1a(canonical.as_os_str().as_encoded_bytes());
-        let records = all.iter().filter(|r| r.name.path == path || r.name.file == file);
-        Ok(History { path, file, records: records.cloned().collect() })
+    pub(super) fn among(all: Vec<RecordFile>, identity: Identity) -> History {
+        let is_related =
+            |r: &RecordFile| r.name.path == identity.path || identity.is_file_of(r.name);
+        let (records, others) = all.into_iter().partition(is_related);
+        History { identity, records, others }
+    }
+
+    /// Returns the records of other databases, the newest first. Each has only one of its names.
+    pub fn others(&self) -> Vec<&RecordFile> {
+        distinct(&self.others)
+    }
+
+    /// Returns the number of records. One with several names counts once.
+    pub fn count(&self) -> u64 {
+        distinct(&self.records).len() as u64
+    }
+
+    /// Adds the other names of each record whose database is gone, or is this file.
+    pub fn adopt_other_names(&mut self) {
+        let inodes: HashSet<_> = self.records.iter().map(|record| record.inode).collect();
+        let has_other_owner = |record: &RecordFile| {
+            database_of(&record.path).is_some_and(|database| match Identity::of(&database) {
+                Ok(identity) => identity.files != self.identity.files,
+                Err(_) => database.try_exists().unwrap_or(true),
+            })
+        };
+        let is_orphan = |it: &mut RecordFile| inodes.contains(&it.inode) && !has_other_owner(it);
+        self.records.extend(self.others.extract_if(.., is_orphan));
+    }
+
+    /// Judges the record at `path`, which may be any file.
+    pub fn judge_file(&self, path: &Path, state: &Snapshot) -> Option<Staleness> {
+        let id = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
+        let (wanted, went_back) = (id(path), self.went_back(state));
+        let names = self.records.iter().filter(|record| id(&record.path) == wanted);
+        let verdicts = names.map(|record| self.staleness(record.name, went_back));
+        verdicts.min_by_key(Option::is_some).unwrap_or(Some(Staleness::Foreign))
+    }
+
+    fn staleness(&self, name: RecordName, went_back: bool) -> Option<Staleness> {
+        if !self.identity.is_file_of(name) {
+            return Some(Staleness::OtherFile);
+        }
+        (went_back || name.stage != Stage::Complete).then_some(Staleness::WentBack)
     }
 
     /// Returns all files, including unfinished ones.
@@ -62,12 +143,7 @@ impl History {
     /// state of the database.
     pub fn judge(&self, state: &Snapshot) -> Vec<(&RecordFile, Option<Staleness>)> {
         let went_back = self.went_back(state);
-        let staleness = |name: RecordName| {
-            if name.file != self.file {
-                return Some(Staleness::OtherFile);
-            }
-            (went_back || name.stage == Stage::Stale).then_some(Staleness::WentBack)
-        };
+        let staleness = |name| self.staleness(name, went_back);
         let finished = self.records.iter().filter(|record| record.name.stage != Stage::Unfinished);
         let mut judged: Vec<_> = finished.map(|record| (record, staleness(record.name))).collect();
         judged.sort_by_key(|(record, staleness)| (Reverse(record.txid()), staleness.is_some()));
@@ -77,18 +153,13 @@ impl History {
 
     /// Iterates over the complete records of this very file.
     fn own(&self) -> impl Iterator<Item = &RecordFile> {
-        self.records.iter().filter(|r| r.name.file == self.file && r.name.stage == Stage::Complete)
+        self.records
+            .iter()
+            .filter(|r| self.identity.is_file_of(r.name) && r.name.stage == Stage::Complete)
     }
 
     fn went_back(&self, state: &Snapshot) -> bool {
-        let current = anchor_of(state);
-        self.own().map(|record| record.name.anchor).any(|anchor| {
-            if anchor.txid >= current.txid {
-                return anchor != current;
-            }
-            let mut metas = state.metas().slots.iter().flatten();
-            metas.any(|meta| meta.txid == anchor.txid && meta.checksum() != anchor.meta_checksum)
-        })
+        contradicts(state, self.own().map(|record| record.name.anchor))
     }
 
     /// Marks the file's records as stale if they contradict `state`, which a write supersedes.
@@ -100,7 +171,7 @@ impl History {
             return Ok(());
         }
         for record in &mut self.records {
-            if record.name.file == self.file && record.name.stage == Stage::Complete {
+            if self.identity.is_file_of(record.name) && record.name.stage == Stage::Complete {
                 record.name.stage = Stage::Stale;
                 let stale = record.path.with_file_name(record.name.to_string());
                 fs::rename(&record.path, &stale)?;
@@ -110,33 +181,22 @@ impl History {
         Ok(())
     }
 
-    /// Returns the name for the record of the commit that has left `state`.
-    pub(super) fn name_for(&self, state: &Snapshot) -> RecordName {
-        let anchor = anchor_of(state);
-        RecordName {
-            txid: anchor.txid,
-            path: self.path,
-            file: self.file,
-            anchor,
-            stage: Stage::Complete,
-        }
-    }
-
-    /// Makes the file's records valid for `compacted`, which has the same content in other pages.
+    /// Makes the file's records valid for `successor`, which continues its history: the result of a
+    /// compaction, or the file that has replaced an etcd snapshot.
     ///
     /// # Errors
-    /// `compacted` cannot be read, or a record cannot be given its new name.
-    pub fn carry_over(&self, compacted: &Path) -> io::Result<()> {
+    /// `successor` cannot be read, or a record cannot be given its new name.
+    pub fn carry_over(&self, successor: &Path) -> io::Result<()> {
         if self.own().next().is_none() {
             return Ok(());
         }
-        let file = identity(&resolve::canonical(compacted)?)?;
-        let state = Snapshot::open(Map::of(&File::open(compacted)?)?, OpenOptions::default());
+        let Identity { path: new_path, files: [file, _] } = Identity::of(successor)?;
+        let state = Snapshot::open(Map::of(&File::open(successor)?)?, OpenOptions::default());
         let anchor = anchor_of(&state.map_err(io::Error::other)?);
         for record in self.own() {
             let name = RecordName { file, anchor, ..record.name };
             let path = record.path.with_file_name(name.to_string());
-            if file == self.file {
+            if new_path == self.identity.path {
                 fs::rename(&record.path, path)?;
             } else {
                 fs::hard_link(&record.path, path)?;
@@ -168,15 +228,19 @@ fn anchor_of(state: &Snapshot) -> Anchor {
     Anchor { txid: meta.txid, meta_checksum: meta.checksum(), root_crc }
 }
 
-/// Returns a hash that identifies the file at the canonical `path`. A device number would change
-/// with a reboot. Inode numbers are reused, so the birth time counts too, or else the path.
-fn identity(path: &Path) -> io::Result<u64> {
-    let metadata = path.metadata()?;
-    let file_system = rustix::fs::statvfs(path)?.f_fsid;
-    let mut bytes = [file_system, metadata.ino()].map(u64::to_le_bytes).concat();
-    match metadata.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok()) {
-        Some(birth) if !birth.is_zero() => bytes.extend(birth.as_nanos().to_le_bytes()),
-        _ => bytes.extend(path.as_os_str().as_encoded_bytes()),
-    }
-    Ok(fnv1a(&bytes))
+/// Returns true if `state` cannot be one of the `anchors` or follow them.
+pub(super) fn contradicts(state: &Snapshot, mut anchors: impl Iterator<Item = Anchor>) -> bool {
+    let current = anchor_of(state);
+    anchors.any(|anchor| {
+        if anchor.txid >= current.txid {
+            return anchor != current;
+        }
+        let mut metas = state.metas().slots.iter().flatten();
+        metas.any(|meta| meta.txid == anchor.txid && meta.checksum() != anchor.meta_checksum)
+    })
+}
+
+fn distinct(records: &[RecordFile]) -> Vec<&RecordFile> {
+    let mut inodes = HashSet::new();
+    records.iter().filter(|record| inodes.insert(record.inode)).collect()
 }

@@ -12,6 +12,7 @@ use super::format::RecordWriter;
 use crate::bolt::nesting::Visits;
 use crate::bolt::{self, Bucket, Cursor, Element, Snapshot};
 use crate::fs::journal::{BucketMark, BucketMarks, DirKey, Op, ROOT, whole_mark};
+use crate::fs::program::Program;
 use crate::fs::vfs::BucketMove;
 
 /// The reason why a commit gets no record.
@@ -98,6 +99,15 @@ pub fn write_inverse(
     Ok(inverse.marks)
 }
 
+/// Returns true if the bucket with the keys of `program` differs between `old` and `new`.
+pub fn changes_key_space(program: &dyn Program, old: &Snapshot, new: &Snapshot) -> Result<bool> {
+    let name = program.names().records.as_bytes();
+    let mut old = Side::start(old.root().bucket(name)?)?;
+    let mut new = Side::start(new.root().bucket(name)?)?;
+    old.skip_unchanged(&mut new)?;
+    Ok(old.current.is_some() || new.current.is_some())
+}
+
 impl<'a> Inverse<'a, '_, '_> {
     /// Gives a moved bucket a name in the root that neither state has.
     fn park(&mut self, old: &'a Snapshot, new: &'a Snapshot, moved: &BucketMove) -> Result<()> {
@@ -133,18 +143,11 @@ impl<'a> Inverse<'a, '_, '_> {
         let mut old = Side::start(old)?;
         let mut new = Side::start(new)?;
         loop {
+            old.skip_unchanged(&mut new)?;
             let order = match (&old.current, &new.current) {
                 (None, None) => return Ok(()),
                 (Some(_), None) => Ordering::Less,
                 (None, Some(_)) => Ordering::Greater,
-                (Some(a), Some(b)) if is_unchanged(a, b) => {
-                    if let (Some(old), Some(new)) = (&mut old.cursor, &mut new.cursor) {
-                        old.skip_shared(new);
-                    }
-                    old.advance()?;
-                    new.advance()?;
-                    continue;
-                }
                 (Some(a), Some(b)) => a.key.cmp(b.key),
             };
             let old_entry = if order.is_le() { old.take()? } else { None };
@@ -177,7 +180,12 @@ impl<'a> Inverse<'a, '_, '_> {
                 return Ok(());
             }
             let new = self.enter(new)?;
-            return self.restore_content(at, old, Some(new));
+            let dir = self.restore_content(at, old, Some(new))?;
+            // An undo must not bring back IDs above a sequence that was lowered since.
+            if new.sequence() > 0 {
+                self.marks.entry(dir).or_insert(BucketMark::Sequence(new.sequence()));
+            }
+            return Ok(());
         }
         let new = self.enter(new)?;
         let dir = self.number(at.clone())?;
@@ -197,19 +205,20 @@ impl<'a> Inverse<'a, '_, '_> {
         }
         if let Some(parked) = self.parked.remove(&old.element.offset) {
             self.out.push(Op::Rename { from: parked.at, to: at.clone(), exchange: false })?;
-            return self.restore_content(at, old, Some(parked.new));
+            return self.restore_content(at, old, Some(parked.new)).map(drop);
         }
         self.out.push(Op::Mkdir { at: at.clone() })?;
-        self.restore_content(at, old, None)
+        self.restore_content(at, old, None).map(drop)
     }
 
     /// Gives the bucket at `at`, which is `new` or else empty, the sequence and entries of `old`.
+    /// Returns its number.
     fn restore_content(
         &mut self,
         at: DirKey<'a>,
         old: Entry<'a>,
         new: Option<Bucket<'a>>,
-    ) -> Result<()> {
+    ) -> Result<u64> {
         let old = self.enter(old)?;
         let dir = self.number(at.clone())?;
         if old.sequence() != new.map_or(0, |new| new.sequence()) {
@@ -218,7 +227,7 @@ impl<'a> Inverse<'a, '_, '_> {
             self.out.push(Op::Sequence { at, sequence: old.sequence() })?;
         }
         self.tasks.push(Task::Compare { dir, old: Some(old), new });
-        Ok(())
+        Ok(dir)
     }
 
     fn write_value(&mut self, at: DirKey<'a>, old: Entry<'a>) -> Result<()> {
@@ -279,6 +288,18 @@ impl<'a> Side<'a> {
             if cursor.is_disordered() {
                 return Err(RecordError::Damaged);
             }
+        }
+        Ok(())
+    }
+
+    /// Advances both sides to their next difference.
+    fn skip_unchanged(&mut self, other: &mut Side<'a>) -> Result<()> {
+        while matches!((&self.current, &other.current), (Some(a), Some(b)) if is_unchanged(a, b)) {
+            if let (Some(own), Some(other)) = (&mut self.cursor, &mut other.cursor) {
+                own.skip_shared(other);
+            }
+            self.advance()?;
+            other.advance()?;
         }
         Ok(())
     }

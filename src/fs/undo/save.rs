@@ -1,5 +1,5 @@
 //! Saves the undo record of a commit. A record gets its name only when the commit is durable, and
-//! a failure to save it is only a note.
+//! a failure to save it is only a warning.
 
 use std::fs::{self, File};
 use std::os::unix::fs::OpenOptionsExt;
@@ -10,10 +10,11 @@ use std::{env, io, thread};
 
 use rustix::process::{Resource, getrlimit};
 
-use super::directory::{self, MAX_DAYS, RecordName, Stage};
+use super::directory::{self, MAX_DAYS, RecordFile, RecordName, Stage};
 use super::format::RecordWriter;
-use super::history::History;
-use super::inverse::{RecordError, write_inverse};
+use super::history::{History, Identity, contradicts};
+use super::index::Index;
+use super::inverse::{RecordError, changes_key_space, write_inverse};
 use crate::bolt::meta::other_slot;
 use crate::bolt::{Disk, Meta, Snapshot};
 use crate::fs::commit::write::catch_panic;
@@ -40,16 +41,31 @@ fn is_turned_off() -> bool {
 const MIN_ENTRIES_FOR_THREAD: usize = 1000;
 
 impl Store {
+    /// Returns true if commits to this database can get records. A data directory keeps its old
+    /// `member` instead.
+    pub(super) fn keeps_undo_records(&self) -> bool {
+        self.uses_undo_directory() && self.commit_target.is_none() && !is_turned_off()
+    }
+
     fn wants_undo_record(&self) -> bool {
-        let is_eligible = self.destination.writes_database() && self.vfs.program().is_none();
-        self.uses_undo_directory() && is_eligible && !is_turned_off()
+        self.destination.writes_database() && self.keeps_undo_records()
+    }
+
+    /// Returns the identity of the database, if the next commit replaces it by a new file.
+    pub(in crate::fs) fn identity_to_replace(&self) -> Option<Identity> {
+        let replaces = self.destination.writes_database() && self.writes_new_file();
+        (replaces && self.commit_target.is_none()).then(|| Identity::of(self.target()).ok())?
+    }
+
+    fn moved_buckets(&self, committing: &Committing<'_>) -> Vec<BucketMove> {
+        self.undo.as_ref().map_or_else(|| committing.moved_buckets(), |plan| plan.moved_buckets())
     }
 
     fn uses_undo_directory(&self) -> bool {
         IS_ENABLED.load(Ordering::Relaxed) && !self.is_internal
     }
 
-    fn undo_directory(&self) -> io::Result<PathBuf> {
+    pub(super) fn undo_directory(&self) -> io::Result<PathBuf> {
         // A write to this mount would wait for the edit lock, which the commit holds.
         let point = &self.vfs.options().about.mountpoint;
         directory::locate()
@@ -67,13 +83,14 @@ impl Store {
     ) -> (T, Option<DraftResult>) {
         // The draft must not take descriptors or address space that the commit needs.
         let is_limited = || is_open_file_limit_low() || getrlimit(Resource::As).current.is_some();
-        if !self.wants_undo_record()
-            || !committing.has_more_than(MIN_ENTRIES_FOR_THREAD)
-            || is_limited()
-        {
+        let is_large = match &self.undo {
+            Some(plan) => plan.change_count() > MIN_ENTRIES_FOR_THREAD as u64,
+            None => committing.has_more_than(MIN_ENTRIES_FOR_THREAD),
+        };
+        if !self.wants_undo_record() || !is_large || is_limited() {
             return (commit(&|_| {}), None);
         }
-        let moves = committing.moved_buckets();
+        let moves = self.moved_buckets(committing);
         thread::scope(|scope| {
             let (sender, receiver) = mpsc::channel();
             let drafter = thread::Builder::new().spawn_scoped(scope, move || {
@@ -91,20 +108,30 @@ impl Store {
     /// Writes the record of the transaction `meta`, which follows `written.prior`.
     fn draft_record(&self, written: &CommitState, meta: Meta, moves: &[BucketMove]) -> DraftResult {
         let old = self.previous_state(written)?;
-        if written.prior.is_none() && old.newer().is_some() {
-            return Err(io::Error::other("the commit starts from the older state").into());
-        }
         let new =
             Snapshot::as_if(written.file_or(&self.base).map()?, meta, other_slot(old.slot()))?;
+        // To take back MVCC records would rewrite the history of the application's keys.
+        if let Some(program) = self.vfs.program()
+            && changes_key_space(program, &old, &new)?
+        {
+            return Ok(None);
+        }
+        if self.starts_from_older_state(written) {
+            return Err(io::Error::other("the commit starts from the older state").into());
+        }
         let directory = self.undo_directory()?;
         let limit = directory::prepare(&directory).map_err(|e| with_path(&directory, &e))?;
-        let name = History::among(&[], self.target())?.name_for(&new);
+        let name = Identity::of(self.target())?.name_for(&new);
         let (draft, mut file) = Draft::create(&directory, name)?;
         let mut writer = RecordWriter::new(&mut file, Origin::of(&meta, true), limit);
         let buckets = write_inverse(&old, &new, moves, &mut writer)?;
         writer.finish(self.target(), &buckets)?;
         file.sync_data()?;
-        Ok(draft)
+        Ok(Some(draft))
+    }
+
+    fn starts_from_older_state(&self, written: &CommitState) -> bool {
+        written.prior.is_none() && self.vfs.snapshot().newer().is_some()
     }
 
     fn previous_state(&self, written: &CommitState) -> Result<Snapshot, RecordError> {
@@ -117,65 +144,113 @@ impl Store {
     }
 
     /// Saves the record of the committed transaction `meta`, and deletes old records. Returns the
-    /// note for the report.
+    /// notes for the report. `replaced` is from [`Self::identity_to_replace`].
     pub(in crate::fs) fn save_undo_record(
         &self,
         written: &mut CommitState,
         committing: &Committing<'_>,
         meta: Meta,
         drafted: Option<DraftResult>,
-    ) -> Option<Note> {
+        replaced: Option<Identity>,
+    ) -> Vec<Note> {
+        written.has_undo_record = false;
         if !self.uses_undo_directory() {
-            return None;
+            return Vec::new();
         }
-        let is_wanted = self.wants_undo_record();
-        let draft = || {
-            drafted.unwrap_or_else(|| self.draft_record(written, meta, &committing.moved_buckets()))
+        let save = || {
+            let draft = match drafted {
+                Some(drafted) => drafted,
+                None if !self.wants_undo_record() => Ok(None),
+                None => self.draft_record(written, meta, &self.moved_buckets(committing)),
+            };
+            match draft {
+                Ok(Some(draft)) => self.update_records(written, replaced, Some(draft)).map(Some),
+                Ok(None) | Err(_) => {
+                    if let Err(e) = self.update_records(written, replaced, None) {
+                        log::debug!("cannot update the undo records: {e}");
+                    }
+                    draft.map(|_| None)
+                }
+            }
         };
-        let result = catch_panic(|| self.update_records(written, is_wanted.then_some(draft)))
-            .and_then(|result| result.map_err(|e| e.to_string()));
-        written.has_undo_record = is_wanted && result.is_ok();
-        result.unwrap_or_else(|why| {
-            is_wanted.then(|| Note::fact(format!("no undo record was saved: {why}")))
-        })
+        match catch_panic(save).and_then(|result| result.map_err(|e| e.to_string())) {
+            Ok(notes) => {
+                written.has_undo_record = notes.is_some();
+                notes.unwrap_or_default()
+            }
+            Err(why) => {
+                let what = format!("no undo record was saved: {why}");
+                if self.destination.backup().is_some() || self.starts_from_older_state(written) {
+                    return vec![Note::fact(what)];
+                }
+                let end = Note::detail("the way back ends when the application starts");
+                vec![Note::warning(what), end, self.undo_advice(written, meta.txid)]
+            }
+        }
     }
 
+    /// Brings the directory up to date after a commit, and publishes its `draft`. Returns the note
+    /// for the first record of a database.
     fn update_records(
         &self,
         written: &CommitState,
-        draft: Option<impl FnOnce() -> DraftResult>,
-    ) -> Result<Option<Note>, RecordError> {
+        replaced: Option<Identity>,
+        draft: Option<Draft>,
+    ) -> Result<Vec<Note>, RecordError> {
         let directory = self.undo_directory()?;
-        let mut records = directory::list(&directory).map_err(|e| with_path(&directory, &e))?;
-        directory::prune(&mut records, 0);
-        let mut is_first = true;
-        if !records.is_empty() {
-            let mut history = History::among(&records, self.target())?;
-            history.mark_stale(&self.previous_state(written)?)?;
-            is_first = history.files().iter().all(|record| record.name.stage == Stage::Unfinished);
+        if draft.is_none() && !directory::is_own(&directory) {
+            return Ok(Vec::new());
         }
-        let Some(draft) = draft else {
-            return Ok(None);
-        };
-        let draft = draft()?;
-        records.retain(|record| record.path != draft.path);
-        directory::prune(&mut records, draft.path.metadata()?.len());
-        draft.publish(&directory)?;
+        let identity = replaced.map_or_else(|| Identity::of(self.target()), Ok)?;
+        let previous = self.previous_state(written)?;
+        let index = Index::open(&directory);
+        let latest = identity.files.map(|file| index.as_ref()?.latest(file));
+        let mut is_first = latest == [None, None];
+        let must_rename = !is_first
+            && (replaced.is_some() || contradicts(&previous, latest.into_iter().flatten()));
+        let index = index.filter(|_| !must_rename);
+        if index.is_none() {
+            let records = directory::list(&directory).map_err(|e| with_path(&directory, &e))?;
+            let mut history = History::among(records, identity);
+            is_first = history.files().iter().all(|record| record.name.stage == Stage::Unfinished);
+            history.mark_stale(&previous)?;
+            if replaced.is_some() {
+                history.carry_over(self.target())?;
+            }
+        }
+
+        let record = draft.map(|draft| draft.publish(&directory)).transpose()?;
+        let is_indexed = index.is_some_and(|index| record.as_ref().is_none_or(|it| index.add(it)));
+        if !is_indexed && let Err(e) = sweep(&directory, record.as_ref().map(|it| it.name)) {
+            log::debug!("cannot prune {}: {e}", directory.maybe_quote());
+        }
+        if record.is_some()
+            && let Err(e) = File::open(&directory).and_then(|directory| directory.sync_all())
+        {
+            log::debug!("cannot sync {}: {e}", directory.maybe_quote());
+        }
         let shown = directory.maybe_quote();
-        Ok(is_first.then(|| {
+        Ok(Vec::from_iter(is_first.then(|| {
             Note::fact(format!(
                 "undo records keep deleted data for {MAX_DAYS} days in {shown} (off: BOLTFS_UNDO=0)"
             ))
-        }))
+        })))
     }
+}
+
+/// Lists the records, deletes old ones other than `new`, and indexes the rest.
+fn sweep(directory: &Path, new: Option<RecordName>) -> io::Result<()> {
+    let mut records = directory::list(directory)?;
+    directory::prune(&mut records, new);
+    Index::rebuild(directory, &records)
 }
 
 fn with_path(path: &Path, e: &io::Error) -> io::Error {
     io::Error::other(format!("{}: {e}", path.maybe_quote()))
 }
 
-/// A complete draft, or the reason why there is none.
-pub(in crate::fs) type DraftResult = Result<Draft, RecordError>;
+/// A complete draft, or the reason why it is missing. `None` if such a commit gets no record.
+pub(in crate::fs) type DraftResult = Result<Option<Draft>, RecordError>;
 
 /// A record under a temporary name. Dropping it removes that name.
 pub(in crate::fs) struct Draft {
@@ -186,18 +261,20 @@ pub(in crate::fs) struct Draft {
 impl Draft {
     fn create(directory: &Path, name: RecordName) -> io::Result<(Draft, File)> {
         let path = directory.join(RecordName { stage: Stage::Unfinished, ..name }.to_string());
+        let index = Index::open(directory);
         // The database is locked, so only a killed process can have left this name.
         let _ = fs::remove_file(&path);
         let file = File::options().write(true).create_new(true).mode(0o600).open(&path)?;
+        // A draft counts only when it is published. After an error, the records are listed again.
+        let _ = index.map(|index| index.confirm());
         Ok((Draft { path, name }, file))
     }
 
-    fn publish(self, directory: &Path) -> io::Result<()> {
-        fs::rename(&self.path, directory.join(self.name.to_string()))?;
-        if let Err(e) = File::open(directory).and_then(|directory| directory.sync_all()) {
-            log::debug!("cannot sync {}: {e}", directory.maybe_quote());
-        }
-        Ok(())
+    fn publish(self, directory: &Path) -> io::Result<RecordFile> {
+        let path = directory.join(self.name.to_string());
+        let record = RecordFile::new(path, self.name, &self.path.metadata()?)?;
+        fs::rename(&self.path, &record.path)?;
+        Ok(record)
     }
 }
 

@@ -88,6 +88,10 @@ impl Vfs {
         self.bulk_content.get_or_init(|| content);
     }
 
+    pub(super) fn has_bulk_content(&self) -> bool {
+        self.bulk_content.get().is_some()
+    }
+
     /// Returns `changes` with the [`BulkContent`], if there is any.
     pub(super) fn with_bulk_content<'a>(&'a self, mut changes: Changes<'a>) -> Changes<'a> {
         if let Some(content) = self.bulk_content.get() {

@@ -9,6 +9,7 @@ use crate::fs::damage;
 use crate::fs::overlay::Selection;
 use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
+use crate::host::process::deferral;
 use crate::host::process::timeout::{self, SlowNotice};
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::stdout::print;
@@ -85,6 +86,7 @@ pub fn write(store: &Store, policy: CommitPolicy) -> CommitReport {
         let warning = Message::warning("--force overrides this refusal:");
         logging::warn(warning.with(Note::detail(refusal.what())));
     }
+    deferral::prepare();
     finish_with_progress(store, FinalAction::Once(policy))
 }
 

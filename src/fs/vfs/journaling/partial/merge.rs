@@ -9,7 +9,7 @@ use std::collections::{HashMap, HashSet};
 
 use super::net::{NetNode, NetResult, NodeId, ROOT, SlotId};
 use crate::bolt::limits::MAX_VALUE;
-use crate::fs::journal::{self, Op};
+use crate::fs::journal::{self, MARKED, Op};
 use crate::fs::overlay::form::Earlier;
 use crate::fs::overlay::three_way::{
     self, Conflict, MergeChange, MergeFact, MergeOutcome, UserEdit,
@@ -115,18 +115,6 @@ impl<'m, 'a> Merge<'m, 'a> {
         self.skip_dependents();
     }
 
-    /// Returns true if every change is made.
-    pub fn recovers_all(&self) -> bool {
-        let mut changes = (0..self.decisions.len()).filter(|&at| self.net.is_changed(at));
-        changes.all(|at| self.decisions[at] == MergeDecision::Recover)
-    }
-
-    /// Returns true if a change of an entry of the bucket `node` is skipped.
-    pub fn skips_entry_of(&self, node: NodeId) -> bool {
-        let mut slots = self.net.nodes[node].slots.values();
-        slots.any(|&at| matches!(self.decisions[at], MergeDecision::Skip(_)))
-    }
-
     /// Lists the skipped changes. A move is listed once, at its destination.
     pub fn skipped(&self) -> Vec<Skipped> {
         let slots = 0..self.decisions.len();
@@ -182,7 +170,7 @@ impl<'m, 'a> Merge<'m, 'a> {
         };
         let outcome = three_way::decide(change, |comparison| match comparison {
             MergeFact::TheirsIsBase => self.is_base_at(at),
-            MergeFact::SourceIsBase => self.is_source_base(at),
+            MergeFact::SourceIsBase => net.moved_from(at).map_or(Ok(true), |s| self.is_base_at(s)),
             MergeFact::TheirsIsOurs => Ok(self.is_ours(at) == Some(true)),
             MergeFact::OursIsBase => Ok(self.is_undone(at) == Some(true)),
         })?;
@@ -222,17 +210,8 @@ impl<'m, 'a> Merge<'m, 'a> {
         }
     }
 
-    /// Returns true unless the entry that was moved to `at` has changed at its old place. A bucket
-    /// without a fingerprint takes all new keys along.
-    fn is_source_base(&self, at: SlotId) -> Result<bool, SkipReason> {
-        let (Some(source), Some(node)) = (self.net.moved_from(at), self.net.slots[at].after) else {
-            return Ok(true);
-        };
-        Ok(self.is_base_at(source)? && self.database.fits_mark(node)?)
-    }
-
     /// Returns true if the database has the entry of the base at `at`. The entries of a bucket are
-    /// compared at their own places.
+    /// compared at their own places. A bucket that is moved takes all new keys along.
     fn is_base_at(&self, at: SlotId) -> Result<bool, SkipReason> {
         let theirs = self.database.entry(at)?;
         if self.database_is_base {
@@ -248,14 +227,11 @@ impl<'m, 'a> Merge<'m, 'a> {
         }
         Ok(match node.kind {
             NodeKind::File => {
-                node.mark.is_some()
-                    && node.mark == stored_value(theirs).map(|value| self.net.mark_of(value))
+                node.mark.is_some() && node.mark == stored_value(theirs).map(journal::mark)
             }
             NodeKind::Directory => {
                 // A bucket that the user has removed must not have gained keys.
-                node.place.is_some()
-                    || (self.database.has_only_known_keys(before)?
-                        && self.database.fits_mark(before)?)
+                node.place.is_some() || self.database.has_only_known_keys(before)?
             }
         })
     }
@@ -266,7 +242,7 @@ impl<'m, 'a> Merge<'m, 'a> {
         let dir = self.directory_of(at);
         let theirs = self.value_at(at)?;
         if ours.origin.is_some() && ours.edits.is_empty() {
-            return Some(self.net.has_mark(theirs, ours.mark?));
+            return Some(has_mark(theirs, ours.mark?));
         }
         let content = rebuild_content(self.vfs, dir, ours, None, &mut |_| {})?;
         let is_shown = *self.vfs.form(dir).shown(theirs) == *content;
@@ -287,11 +263,11 @@ impl<'m, 'a> Merge<'m, 'a> {
         let Some(mark) = before.and_then(|node| self.net.nodes[node].mark) else {
             return false;
         };
-        if self.net.has_mark(content, mark) {
+        if has_mark(content, mark) {
             return true;
         }
         let stored = self.value_to_store(self.directory_of(at), content, self.value_at(at));
-        self.net.has_mark(&stored, mark)
+        has_mark(&stored, mark)
     }
 
     /// Returns the value that the database has at `at`.
@@ -465,6 +441,11 @@ fn stored_value(found: FoundNode<'_>) -> Option<&[u8]> {
     Some(element.value)
 }
 
+/// Returns true if `value` has the fingerprint `mark`, and the fingerprint covers all of it.
+fn has_mark(value: &[u8], mark: u64) -> bool {
+    value.len() <= MARKED && journal::mark(value) == mark
+}
+
 // Finds the places of a journal's net result in the database as it is now.
 
 /// The counterpart in the database of a bucket of the journal.
@@ -569,19 +550,6 @@ impl<'m> Database<'m> {
         let stored = self.entry(origin).ok().flatten()?;
         let lease = self.vfs.merged(&self.empty_staged).lease(stored.ino);
         Some(lease.cast_unsigned())
-    }
-
-    /// Returns false if the stored bucket `node` differs from the journal's fingerprint of it.
-    ///
-    /// # Errors
-    /// The bucket is damaged.
-    pub fn fits_mark(&self, node: NodeId) -> Result<bool> {
-        let mark = self.net.bucket_marks.get(&node);
-        let (Some(mark), StoredBucket::At(ino)) = (mark, &self.buckets[node]) else {
-            return Ok(true);
-        };
-        let dir = self.vfs.base.dir(*ino)?.ok_or(Error::NotFound)?;
-        Ok(mark.matches(dir.bucket)?)
     }
 
     /// Returns true if the bucket `node` has gained no key: the journal knows each of its current
@@ -717,7 +685,7 @@ pub enum SkipReason {
     NotEmpty,
     /// The database has a higher sequence.
     HigherSequence,
-    /// The database has a lower sequence, which an undo leaves because of later writes.
+    /// The database has a lower sequence.
     LowerSequence,
     /// A move from or to this place is skipped.
     PartOfMove,

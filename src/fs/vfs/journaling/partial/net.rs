@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::mem;
 
-use crate::fs::journal::{self, BucketMark, BucketMarks, DirKey, Op, Reader};
+use crate::fs::journal::{self, DirKey, Op, Reader};
 use crate::fs::overlay::NodeKind;
 use crate::fs::program::step::{self, Level};
 
@@ -75,10 +75,6 @@ pub struct NetResult<'a> {
     /// The untouched places to which a bucket was renamed. A journal does not record whether that
     /// has replaced an empty bucket of the base.
     pub maybe_replaced: Vec<SlotId>,
-    /// The fingerprints of buckets in the base. Only an undo record has any.
-    pub bucket_marks: HashMap<NodeId, BucketMark>,
-    /// True if the fingerprint of a value is its [`journal::whole_mark`].
-    has_whole_marks: bool,
     dirs_by_number: HashMap<u64, NumberedDir>,
 }
 
@@ -93,8 +89,6 @@ impl<'a> NetResult<'a> {
             tree: None,
             invalid_ops: 0,
             maybe_replaced: Vec::new(),
-            bucket_marks: HashMap::new(),
-            has_whole_marks: false,
             dirs_by_number: HashMap::from([(journal::ROOT, NumberedDir::Bucket(ROOT))]),
         };
         net.add_node(NodeKind::Directory, None);
@@ -104,28 +98,6 @@ impl<'a> NetResult<'a> {
             }
         }
         net
-    }
-
-    /// Declares the journal to be that of an undo record, which has the fingerprints of `buckets`.
-    pub fn set_whole_marks(&mut self, buckets: &BucketMarks) {
-        self.has_whole_marks = true;
-        for (number, &mark) in buckets {
-            if let Some(&NumberedDir::Bucket(node)) = self.dirs_by_number.get(number) {
-                self.bucket_marks.insert(node, mark);
-            } else {
-                self.invalid_ops += 1;
-            }
-        }
-    }
-
-    /// Returns the fingerprint that this journal would have for `value`.
-    pub fn mark_of(&self, value: &[u8]) -> u64 {
-        if self.has_whole_marks { journal::whole_mark(value) } else { journal::mark(value) }
-    }
-
-    /// Returns true if `value` has the fingerprint `mark`, and the fingerprint covers all of it.
-    pub fn has_mark(&self, value: &[u8], mark: u64) -> bool {
-        (self.has_whole_marks || value.len() <= journal::MARKED) && self.mark_of(value) == mark
     }
 
     /// Completes the result. The base had an empty bucket at each of the `replaced` places.

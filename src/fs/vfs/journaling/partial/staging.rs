@@ -28,8 +28,6 @@ pub struct Trial<'a> {
     pub refused_changes: Vec<(SlotId, SkipReason)>,
     /// The sequences that were not set. No other change depends on a sequence.
     pub skipped_sequences: Vec<Skipped>,
-    /// True if the database already had one of the sequences.
-    pub has_redundant_sequence: bool,
 }
 
 /// The state of one trial.
@@ -186,17 +184,11 @@ impl<'a> Staging<'_, 'a> {
             theirs: Some(NodeKind::Directory),
             is_bucket_gone: false,
         };
-        // Raising a sequence loses nothing, so without a fingerprint any lower one counts as the
-        // base. Lowering it makes the application reuse IDs, so none of these may stay in use.
-        let is_base = if self.merge.net.bucket_marks.contains_key(&node) {
-            self.merge.database.fits_mark(node)?
-                && (theirs < sequence || !self.merge.skips_entry_of(node))
-        } else {
-            theirs < sequence
-        };
+        // A journal does not record the old sequence, so any lower sequence counts as the base.
+        // Raising a sequence loses nothing. Lowering it would make the application reuse IDs.
         let outcome = three_way::decide(change, |comparison| {
             Ok::<_, SkipReason>(match comparison {
-                MergeFact::TheirsIsBase => is_base,
+                MergeFact::TheirsIsBase => theirs < sequence,
                 MergeFact::TheirsIsOurs => theirs == sequence,
                 MergeFact::OursIsBase => false,
                 MergeFact::SourceIsBase => true,
@@ -207,11 +199,7 @@ impl<'a> Staging<'_, 'a> {
                 let at = self.place_of_slot(slot)?;
                 Ok(self.replay_and_record(Op::Sequence { at, sequence })?)
             }
-            MergeOutcome::Theirs => {
-                self.trial.has_redundant_sequence = true;
-                Ok(())
-            }
-            MergeOutcome::Conflict(_) if theirs < sequence => Err(SkipReason::LowerSequence),
+            MergeOutcome::Theirs => Ok(()),
             MergeOutcome::Conflict(_) => Err(SkipReason::HigherSequence),
         }
     }

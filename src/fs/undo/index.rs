@@ -1,0 +1,147 @@
+//! The file `.index`, with which a commit need not list a directory of many records.
+//!
+//! ```text
+//! first row    magic | time of the next listing | number of records | their size
+//! other rows   identity of a database file | the three fields of its latest anchor
+//! ```
+//!
+//! Each field is a little-endian u64. The index is only a cache: it is valid while it has the
+//! modification time of the directory. So `wipe`, `rm` and other releases need not know of it.
+
+use std::collections::HashMap;
+use std::fs::{self, File, TryLockError};
+use std::io::{self, Read};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::Path;
+use std::thread;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use super::directory::{self, Anchor, MAX_AGE, RecordFile, Stage, Usage};
+
+const NAME: &str = ".index";
+const MAGIC: u64 = u64::from_le_bytes(*b"undoidx1");
+/// The number of records from which a listing takes longer than the index.
+const MIN_RECORDS: usize = 100;
+/// The shortest time between two listings that look for expired records.
+const MIN_INTERVAL: Duration = Duration::from_secs(60 * 60);
+/// The size of a row, in bytes.
+const ROW: usize = 32;
+
+/// A valid index, which is locked until it is dropped.
+pub(super) struct Index<'a> {
+    directory: &'a Path,
+    file: File,
+    bytes: Vec<u8>,
+}
+
+impl<'a> Index<'a> {
+    /// Opens the index of `directory`. Returns `None` if the records must be listed instead.
+    pub fn open(directory: &'a Path) -> Option<Index<'a>> {
+        let mut file = open_locked(directory, false).ok()?;
+        if file.metadata().ok()?.modified().ok()? != directory.metadata().ok()?.modified().ok()? {
+            return None;
+        }
+        let mut bytes = Vec::new();
+        file.read_to_end(&mut bytes).ok()?;
+        let [magic, deadline, ..] = decode(bytes.first_chunk()?);
+        let is_valid = magic == MAGIC && bytes.len() % ROW == 0;
+        (is_valid && seconds(SystemTime::now()) < deadline).then_some(Index {
+            directory,
+            file,
+            bytes,
+        })
+    }
+
+    /// Writes the index of `records`, which are all in `directory`. Few records get none.
+    pub fn rebuild(directory: &Path, records: &[RecordFile]) -> io::Result<()> {
+        if records.len() < MIN_RECORDS {
+            let path = directory.join(NAME);
+            return if path.exists() { fs::remove_file(path) } else { Ok(()) };
+        }
+        let mut latest = HashMap::new();
+        for RecordFile { name, .. } in records.iter().filter(|r| r.name.stage == Stage::Complete) {
+            let anchor = latest.entry(name.file).or_insert(name.anchor);
+            if name.anchor.txid > anchor.txid {
+                *anchor = name.anchor;
+            }
+        }
+        let now = SystemTime::now();
+        let oldest = records.iter().map(|record| record.time).fold(now, Ord::min);
+        let deadline = seconds((oldest + MAX_AGE).max(now + MIN_INTERVAL));
+        let Usage { count, bytes } = Usage::of(records);
+        let mut rows = vec![encode([MAGIC, deadline, count, bytes])];
+        rows.extend(latest.into_iter().map(|(file, anchor)| row_of(file, anchor)));
+        let index = Index { directory, file: open_locked(directory, true)?, bytes: rows.concat() };
+        index.file.set_len(0)?;
+        index.file.write_all_at(&index.bytes, 0)?;
+        index.confirm()
+    }
+
+    fn rows(&self) -> &[[u8; ROW]] {
+        self.bytes.as_chunks().0
+    }
+
+    fn row_number(&self, file: u64) -> Option<usize> {
+        let file = file.to_le_bytes();
+        self.rows().iter().rposition(|row| row.starts_with(&file))
+    }
+
+    /// Returns the latest anchor among the complete records of the database `file`.
+    pub fn latest(&self, file: u64) -> Option<Anchor> {
+        let [_, txid, meta_checksum, root_crc] = decode(&self.rows()[self.row_number(file)?]);
+        Some(Anchor { txid, meta_checksum, root_crc: root_crc as u32 })
+    }
+
+    /// Adds a record that was just published. Returns false if the records must be listed instead.
+    pub fn add(self, record: &RecordFile) -> bool {
+        let [_, deadline, count, bytes] = decode(&self.rows()[0]);
+        let usage = Usage { count, bytes }.with(record);
+        let write = || {
+            let number = self.row_number(record.name.file).unwrap_or(self.rows().len());
+            let row = row_of(record.name.file, record.name.anchor);
+            self.file.write_all_at(&row, (number * ROW) as u64)?;
+            self.file.write_all_at(&encode([MAGIC, deadline, usage.count, usage.bytes]), 0)?;
+            self.confirm()
+        };
+        usage.is_allowed() && write().is_ok()
+    }
+
+    /// Declares the index valid for the directory as it is now.
+    pub fn confirm(&self) -> io::Result<()> {
+        self.file.set_modified(self.directory.metadata()?.modified()?)
+    }
+}
+
+/// Opens and locks the index. The wait is short, because the holder of the lock may be stopped.
+fn open_locked(directory: &Path, create: bool) -> io::Result<File> {
+    if !directory::is_own(directory) {
+        return Err(io::ErrorKind::NotFound.into());
+    }
+    let mut options = File::options();
+    options.read(true).write(true).create(create).mode(0o600).custom_flags(libc::O_NOFOLLOW);
+    let file = options.open(directory.join(NAME))?;
+    for _ in 0..100 {
+        match file.try_lock() {
+            Ok(()) => return Ok(file),
+            Err(TryLockError::WouldBlock) => thread::sleep(Duration::from_millis(1)),
+            Err(TryLockError::Error(e)) => return Err(e),
+        }
+    }
+    Err(io::ErrorKind::WouldBlock.into())
+}
+
+fn seconds(time: SystemTime) -> u64 {
+    time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
+}
+
+fn row_of(file: u64, anchor: Anchor) -> Vec<u8> {
+    encode([file, anchor.txid, anchor.meta_checksum, anchor.root_crc.into()])
+}
+
+fn encode(fields: [u64; 4]) -> Vec<u8> {
+    fields.map(u64::to_le_bytes).concat()
+}
+
+fn decode(row: &[u8; ROW]) -> [u64; 4] {
+    std::array::from_fn(|field| u64::from_le_bytes(row.as_chunks().0[field]))
+}

@@ -1,0 +1,373 @@
+//! Decides which changes of a commit are taken back: a three-way merge with the current state.
+//!
+//! Each place is judged by itself, and the changes that depend on a conflict are then left out too.
+//! This keeps an invariant: a value disappears only if the commit has stored that very value, and
+//! if it cannot be a moved value whose old key is not restored.
+
+use std::collections::HashSet;
+
+use super::delta::{BucketId, Delta, Entry, Place, PlaceId, ROOT};
+use super::format::entry_size;
+use crate::bolt::{Bucket, BucketRef, Element, Result, Snapshot};
+use crate::fs::journal::{BucketMark, whole_mark};
+
+/// The reason why a change is not taken back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reason {
+    /// A later transaction has changed the same entry.
+    Changed,
+    /// A later transaction has deleted a bucket above the entry.
+    BucketGone,
+    /// The bucket to remove has later writes.
+    NotEmpty,
+    /// The change belongs to a move or a bucket that has a conflict.
+    Dependent,
+    /// The key may be the last holder of a moved value.
+    HoldsMovedValue,
+    /// The database cannot be read or edited here.
+    Damaged,
+}
+
+/// The decision for one place, or for one sequence.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Decision {
+    /// The database needs no edit here.
+    Unchanged,
+    Restore,
+    Skip(Reason),
+}
+
+/// The counterpart in the database of a bucket of the record.
+#[derive(Clone, Copy)]
+pub(super) enum Counterpart {
+    /// This bucket, whose element is at `offset`.
+    Stored {
+        at: BucketRef,
+        offset: u64,
+    },
+    /// None, because the undo creates the bucket.
+    New,
+    Gone,
+    Damaged,
+}
+
+/// The outcome for one bucket.
+#[derive(Clone, Copy)]
+pub(super) struct MergedBucket {
+    pub counterpart: Counterpart,
+    /// The sequence before the commit, if it matters, and the decision on it.
+    pub sequence: Option<(u64, Decision)>,
+    /// The undo changes the sequence, or an entry at any depth.
+    pub has_edits: bool,
+    /// Nothing in the bucket is taken back.
+    is_blocked: bool,
+}
+
+/// The outcome of a merge, with the indexes of its [`Delta`].
+pub(super) struct Merged {
+    pub decisions: Vec<Decision>,
+    pub buckets: Vec<MergedBucket>,
+    /// The database has all changes as the commit has left them.
+    pub is_exact: bool,
+    /// An estimate of the size of the undo's own record, in bytes.
+    pub record_size: u64,
+}
+
+/// Merges the inverse of `delta` into `state`.
+pub(super) fn merge(delta: &Delta, state: &Snapshot) -> Merged {
+    let counterpart = Counterpart::New;
+    let bucket = MergedBucket { counterpart, sequence: None, has_edits: false, is_blocked: false };
+    let mut merge = Merge {
+        delta,
+        state,
+        result: Merged {
+            decisions: vec![Decision::Unchanged; delta.places.len()],
+            buckets: vec![bucket; delta.buckets.len()],
+            is_exact: true,
+            record_size: 0,
+        },
+        sound_pages: HashSet::new(),
+        todo: Vec::new(),
+    };
+    merge.find_buckets();
+    let places = delta.top_down.iter().flat_map(|&id| delta.places_of(id));
+    for at in places.filter(|&at| delta.places[at].is_changed()) {
+        let decision = merge.decide(&delta.places[at]).unwrap_or(Decision::Skip(Reason::Damaged));
+        merge.result.decisions[at] = decision;
+        merge.result.is_exact &= decision == Decision::Restore;
+        if let Decision::Skip(_) = decision {
+            merge.todo.push(at);
+        }
+    }
+    if !merge.todo.is_empty() {
+        merge.skip_dependents();
+    }
+    for &id in delta.top_down.iter().rev() {
+        merge.finish_bucket(id);
+    }
+    merge.result
+}
+
+struct Merge<'a> {
+    delta: &'a Delta,
+    state: &'a Snapshot,
+    result: Merged,
+    /// The pages that are known to be sorted, which the writer requires.
+    sound_pages: HashSet<u64>,
+    /// The skipped places whose dependents are not skipped yet.
+    todo: Vec<PlaceId>,
+}
+
+impl<'a> Merge<'a> {
+    fn bucket(&mut self, id: BucketId) -> &mut MergedBucket {
+        &mut self.result.buckets[id as usize]
+    }
+
+    fn stored(&self, id: BucketId) -> Option<Bucket<'a>> {
+        match self.result.buckets[id as usize].counterpart {
+            Counterpart::Stored { at, .. } => Some(self.state.bucket(at)),
+            _ => None,
+        }
+    }
+
+    /// Returns the entry that the database has at `place`.
+    fn current(&mut self, place: &Place) -> Result<Option<Element<'a>>> {
+        let Some(parent) = self.stored(place.parent) else {
+            return Ok(None);
+        };
+        let key = self.delta.bytes(place.key);
+        let verified = parent.verify_path(key, |page| !self.sound_pages.insert(page));
+        verified.inspect_err(|_| self.sound_pages.clear())?;
+        parent.get(key)
+    }
+
+    /// Looks up each bucket where the commit has left it.
+    fn find_buckets(&mut self) {
+        let delta = self.delta;
+        self.bucket(ROOT).counterpart =
+            Counterpart::Stored { at: self.state.root_ref(), offset: 0 };
+        for (id, bucket) in (0..).zip(&delta.buckets) {
+            if let Some(at) = bucket.after {
+                self.bucket(id).counterpart = self.bucket_at(&delta.places[at]);
+            }
+        }
+    }
+
+    fn bucket_at(&mut self, place: &Place) -> Counterpart {
+        match (self.bucket(place.parent).counterpart, self.current(place)) {
+            (Counterpart::Damaged, _) | (_, Err(_)) => Counterpart::Damaged,
+            (_, Ok(Some(element))) if element.is_bucket() => {
+                let stored = |at| Counterpart::Stored { at, offset: element.offset };
+                self.state.bucket_ref(&element).map_or(Counterpart::Damaged, stored)
+            }
+            _ => Counterpart::Gone,
+        }
+    }
+
+    /// Decides the change at `place` by itself. The home of its bucket is already decided.
+    fn decide(&mut self, place: &Place) -> Result<Decision> {
+        let delta = self.delta;
+        let current = self.current(place)?;
+        let value = current.filter(|element| !element.is_bucket()).map(|element| element.value);
+        let is_bucket = current.is_some() && value.is_none();
+        match (self.bucket(place.parent).counterpart, place.before) {
+            (Counterpart::Damaged, _) => return Ok(Decision::Skip(Reason::Damaged)),
+            (_, Entry::Absent) if current.is_none() => return Ok(Decision::Unchanged),
+            (_, Entry::Value(old)) if value == Some(delta.bytes(old)) => {
+                return Ok(Decision::Unchanged);
+            }
+            (Counterpart::Gone, _) => return Ok(Decision::Skip(Reason::BucketGone)),
+            _ => {}
+        }
+        let is_as_committed = match place.after {
+            Entry::Absent => current.is_none(),
+            Entry::Value(mark) => value.map(whole_mark) == Some(mark),
+            // The content of a moved bucket is compared at its old place.
+            Entry::Bucket(id) if delta.bucket(id).is_moved() => is_bucket,
+            Entry::Bucket(id) if is_bucket && self.has_later_writes(id)? => {
+                return Ok(Decision::Skip(Reason::NotEmpty));
+            }
+            Entry::Bucket(_) => is_bucket,
+        };
+        // A bucket does not build on the entry that it replaces, so that entry may be gone.
+        let has_room = is_as_committed || current.is_none();
+        let can_restore = match place.before {
+            Entry::Bucket(id) if delta.bucket(id).is_moved() => has_room && self.fits_mark(id)?,
+            Entry::Bucket(id) if !has_room && is_bucket => {
+                // The deleted bucket was created again. Its old entries go into the new one.
+                self.bucket(id).counterpart = self.bucket_at(place);
+                return Ok(Decision::Unchanged);
+            }
+            Entry::Bucket(_) => has_room,
+            Entry::Absent | Entry::Value(_) => is_as_committed,
+        };
+        if !can_restore {
+            return Ok(Decision::Skip(Reason::Changed));
+        }
+        let key = delta.bytes(place.key);
+        self.result.record_size += entry_size(key, value, place.before.is_value());
+        Ok(Decision::Restore)
+    }
+
+    /// Returns true if the bucket `id` exists, and has its recorded fingerprint.
+    fn fits_mark(&self, id: BucketId) -> Result<bool> {
+        let pair = self.delta.bucket(id).mark.zip(self.stored(id));
+        pair.map_or(Ok(false), |(mark, stored)| mark.matches(stored))
+    }
+
+    /// Returns true if the created bucket `id` has another sequence, or has gained an entry.
+    fn has_later_writes(&self, id: BucketId) -> Result<bool> {
+        let delta = self.delta;
+        let mut known = delta.places[delta.places_of(id)].iter();
+        // Both are in key order.
+        for element in self.stored(id).iter().flat_map(Bucket::iter) {
+            let key = element?.key;
+            if !known.any(|place| delta.bytes(place.key) == key) {
+                return Ok(true);
+            }
+        }
+        Ok(!self.fits_mark(id)?)
+    }
+
+    fn skip(&mut self, at: PlaceId, reason: Reason) {
+        if self.result.decisions[at] == Decision::Restore {
+            self.result.decisions[at] = Decision::Skip(reason);
+            self.todo.push(at);
+        }
+    }
+
+    /// Skips all changes that depend on those in `todo`. A place is queued at most once.
+    fn skip_dependents(&mut self) {
+        let delta = self.delta;
+        let mut created = Holders::among(delta, |place| !place.before.is_value());
+        let mut overwritten = Holders::among(delta, |place| place.before.is_value());
+        while let Some(at) = self.todo.pop() {
+            let place = &delta.places[at];
+            // A move is taken back at both of its ends, or at neither.
+            let new_place = place.before.bucket().and_then(|id| delta.bucket(id).after);
+            let old_place = place.after.bucket().and_then(|id| delta.bucket(id).before);
+            for end in [new_place, old_place].into_iter().flatten() {
+                self.skip(end, Reason::Dependent);
+            }
+            if place.before != Entry::Absent {
+                self.block_buckets_at(at);
+            }
+            // A move of a key creates its target, or deletes its source.
+            if let Entry::Value(old) = place.before {
+                let value = fingerprint(delta, place, whole_mark(delta.bytes(old)));
+                let mut holders = created.take(value);
+                if !place.after.is_value() {
+                    holders.extend(overwritten.take(value));
+                }
+                for holder in holders {
+                    self.skip(holder, Reason::HoldsMovedValue);
+                }
+            }
+            // The entry stays, so its bucket cannot be removed.
+            let parent = delta.bucket(place.parent);
+            if let Some(home) = parent.after.filter(|_| parent.is_created()) {
+                self.skip(home, Reason::NotEmpty);
+            }
+        }
+    }
+
+    /// Skips all changes below the buckets whose home is `at`.
+    fn block_buckets_at(&mut self, at: PlaceId) {
+        let delta = self.delta;
+        let mut buckets: Vec<_> = delta.buckets_at(at).into_iter().flatten().collect();
+        while let Some(id) = buckets.pop() {
+            if std::mem::replace(&mut self.bucket(id).is_blocked, true) {
+                continue;
+            }
+            for at in delta.places_of(id) {
+                self.skip(at, Reason::Dependent);
+                buckets.extend(delta.buckets_at(at).into_iter().flatten());
+            }
+        }
+    }
+
+    /// Decides the sequence of the bucket `id`, and passes its edits up. Its children are finished.
+    fn finish_bucket(&mut self, id: BucketId) {
+        let delta = self.delta;
+        let sequence = match delta.bucket(id).old_sequence {
+            Some(old) => Some((old, self.decide_sequence(id, old))),
+            None => self.sequence_for_restored_ids(id).map(|old| (old, Decision::Restore)),
+        };
+        let has_edits = self.bucket(id).has_edits
+            || matches!(sequence, Some((_, Decision::Restore)))
+            || self.result.decisions[delta.places_of(id)].contains(&Decision::Restore);
+        *self.bucket(id) = MergedBucket { sequence, has_edits, ..*self.bucket(id) };
+        if let Some(home) = delta.bucket(id).home() {
+            self.bucket(delta.places[home].parent).has_edits |= has_edits;
+        }
+    }
+
+    /// Decides whether the bucket `id` gets back the sequence `old`, which the commit has changed.
+    fn decide_sequence(&mut self, id: BucketId, old: u64) -> Decision {
+        let MergedBucket { counterpart, is_blocked, .. } = *self.bucket(id);
+        let is_as_committed =
+            matches!(counterpart, Counterpart::New) || self.fits_mark(id).unwrap_or(false);
+        self.result.is_exact &= is_as_committed;
+        let current = match counterpart {
+            _ if is_blocked => return Decision::Skip(Reason::Dependent),
+            Counterpart::Gone => return Decision::Skip(Reason::BucketGone),
+            Counterpart::Damaged => return Decision::Skip(Reason::Damaged),
+            Counterpart::New => 0,
+            Counterpart::Stored { at, .. } => at.sequence,
+        };
+        // Raising a sequence loses nothing. Lowering it makes the application reuse IDs, so none of
+        // these may stay in use.
+        let decisions = &self.result.decisions[self.delta.places_of(id)];
+        let keeps_entry = decisions.iter().any(|decision| matches!(decision, Decision::Skip(_)));
+        if current == old {
+            Decision::Unchanged
+        } else if current < old || (is_as_committed && !keeps_entry) {
+            Decision::Restore
+        } else {
+            Decision::Skip(Reason::Changed)
+        }
+    }
+
+    /// Returns the sequence that the commit has left alone in the bucket `id`, if it is lower now
+    /// and the bucket gets a deleted entry back.
+    fn sequence_for_restored_ids(&self, id: BucketId) -> Option<u64> {
+        let BucketMark::Sequence(old) = self.delta.bucket(id).mark? else {
+            return None;
+        };
+        let comes_back = |at: PlaceId| {
+            self.result.decisions[at] == Decision::Restore
+                && self.delta.places[at].after == Entry::Absent
+        };
+        (self.stored(id)?.sequence() < old && self.delta.places_of(id).any(comes_back))
+            .then_some(old)
+    }
+}
+
+/// Identifies the value with `mark` at `place`. Empty values are all alike, so the key stands in.
+fn fingerprint(delta: &Delta, place: &Place, mark: u64) -> u64 {
+    if mark == whole_mark(&[]) { !whole_mark(delta.bytes(place.key)) } else { mark }
+}
+
+/// Places at which the commit has stored a value, ordered by its [`fingerprint`].
+struct Holders(Vec<(u64, Option<PlaceId>)>);
+
+impl Holders {
+    fn among(delta: &Delta, is_wanted: fn(&Place) -> bool) -> Holders {
+        let holder = |(at, place): (PlaceId, &Place)| match place.after {
+            Entry::Value(mark) if is_wanted(place) => {
+                Some((fingerprint(delta, place, mark), Some(at)))
+            }
+            _ => None,
+        };
+        let mut holders: Vec<_> = delta.places.iter().enumerate().filter_map(holder).collect();
+        holders.sort_unstable();
+        Holders(holders)
+    }
+
+    /// Removes and returns the places with the fingerprint `value`.
+    fn take(&mut self, value: u64) -> Vec<PlaceId> {
+        let first = self.0.partition_point(|&(other, _)| other < value);
+        let equal = self.0[first..].iter_mut().take_while(|(other, _)| *other == value);
+        equal.map_while(|(_, at)| at.take()).collect()
+    }
+}

@@ -1,0 +1,86 @@
+//! Defers a terminating signal from the moment at which a commit can no longer be cancelled, until
+//! the command has saved its undo record and printed its report.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use nix::sys::signal::{SigSet, Signal, raise};
+use parking_lot::Mutex;
+
+use crate::host::terminal::printer::say;
+
+/// The time in which a further signal is the same request: `timeout` signals the process, and then
+/// its group.
+const ECHO: Duration = Duration::from_millis(100);
+
+#[derive(Clone, Copy)]
+enum State {
+    /// A signal ends the process at once.
+    Cancellable,
+    Committing,
+    Deferred {
+        signal: Signal,
+        since: Instant,
+    },
+}
+
+static STATE: Mutex<State> = Mutex::new(State::Cancellable);
+
+/// Takes over the terminating signals, unless the command already waits for them. They keep their
+/// effect until [`begin`]. No other thread may be running that has not blocked them.
+pub fn prepare() {
+    let Ok(blocked) = SigSet::thread_get_mask() else {
+        return;
+    };
+    let mut free = vec![Signal::SIGINT, Signal::SIGQUIT, Signal::SIGTERM, Signal::SIGHUP];
+    free.retain(|&signal| !blocked.contains(signal));
+    let signals: SigSet = free.iter().copied().collect();
+    if free.is_empty() || signals.thread_block().is_err() {
+        return;
+    }
+    let listen = move || {
+        while let Ok(signal) = signals.wait() {
+            handle(signal);
+        }
+    };
+    if thread::Builder::new().name("deferral".to_owned()).spawn(listen).is_err() {
+        let _ = signals.thread_unblock();
+    }
+}
+
+/// Marks the moment from which a first signal waits for [`end`].
+pub fn begin() {
+    let mut state = STATE.lock();
+    if let State::Cancellable = *state {
+        *state = State::Committing;
+    }
+}
+
+/// Lets a deferred signal end the process, so that a calling script stops too.
+pub fn end() {
+    if let State::Deferred { signal, .. } = *STATE.lock() {
+        deliver(signal);
+    }
+}
+
+fn handle(signal: Signal) {
+    // The lock keeps a commit from passing `begin` while the process dies.
+    let mut state = STATE.lock();
+    match *state {
+        State::Committing => {
+            *state = State::Deferred { signal, since: Instant::now() };
+            drop(state);
+            say("the commit can no longer be cancelled; finishing it");
+        }
+        // A terminal that is closed sends SIGHUP several times.
+        State::Deferred { since, .. } if signal == Signal::SIGHUP || since.elapsed() < ECHO => {}
+        State::Cancellable | State::Deferred { .. } => deliver(signal),
+    }
+}
+
+/// Gives `signal` its usual effect. Returns only if the process ignores it, as under `nohup`.
+fn deliver(signal: Signal) {
+    let set = SigSet::from(signal);
+    let _ = set.thread_unblock().and_then(|()| raise(signal));
+    let _ = set.thread_block();
+}
