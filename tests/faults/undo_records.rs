@@ -81,3 +81,27 @@ fn the_draft_of_a_large_commit_becomes_a_record_only_with_the_commit() {
     );
     before.assert_same(&case.content(), "after the undo");
 }
+
+// Proves U136.
+#[test]
+fn a_signal_cancels_a_commit_or_waits_for_its_record_and_report() {
+    // The first sync precedes the meta page, the second follows it, and the third is the record's.
+    for sync in 1..=3 {
+        let case = Case::new().with_undo_records();
+        let output = case.sh_ok(&format!(
+            r#"strace -o trace -e trace=fdatasync -e inject=fdatasync:delay_exit=600s:when={sync} \
+                   -D -I1 boltfs rm db b/k 2>report &
+               until [ "$(grep -sc fdatasync trace)" = {sync} ]; do sleep 0.01; done
+               tracer=$(sed -n 's/TracerPid:\s*//p' /proc/$!/status)
+               kill $!
+               while [ ! -s report ] && grep -qs deferral /proc/$!/task/*/comm; do sleep 0.01; done
+               kill -KILL $tracer || true
+               not 143 wait $!; cat report"#
+        ));
+        assert_eq!(output.text().contains("committed transaction 3"), sync > 1, "{output}");
+        if sync > 1 {
+            case.sh_ok("printf v | boltfs put db b/later; boltfs undo db 3");
+        }
+        assert_eq!(case.value("b", "k").as_deref(), Some("value"));
+    }
+}

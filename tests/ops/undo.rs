@@ -1,5 +1,7 @@
 //! `boltfs undo` without a record: the rollback of the last transaction.
 
+mod identity;
+mod limits;
 mod records;
 
 use std::fs;
@@ -22,6 +24,13 @@ fn printed_undo(output: &Output) -> String {
 /// Empties `b/k`, which is unsafe, and returns the arguments of the printed undo command.
 fn make_mistake(case: &Case) -> String {
     printed_undo(&case.sh_ok("boltfs put db b/k /dev/null"))
+}
+
+/// Turns an etcd database into a snapshot.
+fn append_snapshot_hash(case: &Case) {
+    let mut bytes = fs::read(case.db()).unwrap();
+    bytes.extend(Sha256::digest(&bytes));
+    fs::write(case.db(), bytes).unwrap();
 }
 
 /// Commits one transaction with bbolt.
@@ -126,9 +135,7 @@ fn a_journal_must_be_settled_first() {
 #[test]
 fn an_etcd_snapshot_keeps_a_valid_hash() {
     let case = Case::cluster();
-    let mut bytes = fs::read(case.db()).unwrap();
-    bytes.extend(Sha256::digest(&bytes));
-    fs::write(case.db(), bytes).unwrap();
+    append_snapshot_hash(&case);
     let before = case.content();
     let shown = case.sh_ok("printf v | boltfs put db /new; boltfs undo db");
     assert!(shown.text().contains(".etcd/new"), "{shown}");

@@ -13,7 +13,7 @@ mod world;
 use std::fs;
 
 use self::generate::{FORMS, Form};
-use self::revert::{Change, set};
+use self::revert::{Change, set, text};
 use self::world::{Backup, Counts, World};
 use crate::common::fs::{bucket, tree, value};
 use crate::common::rng::{Floor, Rng, assert_floor, seeded};
@@ -84,6 +84,7 @@ const FLOORS: &[(&str, usize, usize)] = &[
     ("undos of Undo", 2, 30),
     ("undos of a second commit", 1, 4),
     ("undos that keep a sequence", 1, 8),
+    ("undos that raise a sequence", 1, 8),
 ];
 
 // Proves U75, U80, U81, U82.
@@ -111,6 +112,8 @@ fn an_undo_reverts_its_commit_and_keeps_later_writes() {
             };
             world.undo(rng, further);
         }
+        undo_equal_values(&mut world, rng);
+        undo_after_sequence_reset(&mut world, rng);
     });
     println!("{counts:#?}");
     let count = |what: &str| counts.get(what).copied().unwrap_or(0);
@@ -246,6 +249,49 @@ fn undo_used_sequence(world: &mut World<'_>, rng: &mut Rng) {
         }
     }
     world.application_commits(after);
+    world.undo(rng, txid);
+}
+
+/// Undoes a commit among keys with few different values, after the application has changed one.
+fn undo_equal_values(world: &mut World<'_>, rng: &mut Rng) {
+    let path = |user: usize| [b"roles".to_vec(), format!("u{user}").into_bytes()];
+    let [before, after] = [(); 2].map(|()| {
+        let mut content = world.state.content.clone();
+        set(&mut content, &[b"roles".to_vec()], Some(bucket([("id", value(generate::word(rng)))])));
+        for user in 0..8 {
+            let role = (!rng.one_in(6)).then(|| value(*rng.pick(&["admin", "guest"])));
+            set(&mut content, &path(user), role);
+        }
+        content
+    });
+    world.application_commits(before.clone());
+    let script = generate::in_mount(&generate::commands(&mut before.clone(), &after));
+    let mut later = after.clone();
+    let txid = world.commit("equal values", &script, Change { before, after, moved: None });
+    for _ in 0..2 {
+        set(&mut later, &path(rng.below(8)), Some(value("editor")));
+    }
+    world.application_commits(later);
+    world.undo(rng, txid);
+}
+
+/// Undoes a deletion after the application has created the bucket again, with a new sequence.
+fn undo_after_sequence_reset(world: &mut World<'_>, rng: &mut Rng) {
+    let path = [b"orders".to_vec(), b"old".to_vec()];
+    let create = |world: &mut World<'_>, key, sequence| {
+        let mut content = world.state.content.clone();
+        set(&mut content, &path[..1], Some(bucket([(key, value("paid"))])));
+        content.bucket_mut(&path[..1]).unwrap().seq = sequence;
+        world.application_commits(content);
+    };
+    create(world, "old", 4);
+    let deleted = &path[..1 + rng.below(2)];
+    let mut change = Change::starting_at(&world.state.content);
+    set(&mut change.after, deleted, None);
+    let txid = world.commit("Remove", &format!("boltfs rm -r db {}", text(deleted)), change);
+    create(world, "new", rng.below(6) as u64);
+    // The transaction before the deletion is the application's.
+    world.undo(rng, txid - 1);
     world.undo(rng, txid);
 }
 

@@ -6,15 +6,15 @@ use std::path::PathBuf;
 use boltfs::fs::undo::format::UndoRecord;
 
 use super::{application_commits, make_mistake};
-use crate::common::case::{Case, assert_failed};
+use crate::common::case::Case;
 use crate::common::oracle::{Options, Oracle};
 use crate::common::rng::seeded;
 use crate::common::tree::Edit;
 use crate::ops::assert_refused;
 
-const RECORDS: &str = ".local/state/boltfs";
+pub const RECORDS: &str = ".local/state/boltfs";
 
-fn records(case: &Case) -> Vec<PathBuf> {
+pub fn records(case: &Case) -> Vec<PathBuf> {
     let entries = case.join(RECORDS).read_dir().into_iter().flatten();
     entries.map(|entry| entry.unwrap().path()).collect()
 }
@@ -23,11 +23,11 @@ fn path(text: &str) -> Vec<Vec<u8>> {
     text.split('/').map(Vec::from).collect()
 }
 
-fn put(bucket: &str, key: &str, value: &[u8]) -> Edit {
+pub fn put(bucket: &str, key: &str, value: &[u8]) -> Edit {
     Edit::Put { path: path(bucket), key: key.into(), value: value.into() }
 }
 
-fn bbolt_commits(case: &Case, edit: Edit) {
+pub fn bbolt_commits(case: &Case, edit: Edit) {
     Oracle::shared().edit(&case.db(), &[vec![edit]], Options::default()).unwrap();
 }
 
@@ -61,18 +61,60 @@ fn a_commit_is_undone_and_redone_after_the_application_has_run() {
 
 // Proves U80.
 #[test]
-fn a_sequence_that_stays_too_low_gets_a_warning_and_its_remedy() {
-    for (commit, status) in [
-        ("boltfs rm -r db b; boltfs put -p db b/new /dev/null; boltfs sequence db b 1", 0),
-        ("boltfs sequence --force db b 1", 1),
+fn a_sequence_that_is_lower_than_before_the_commit_is_raised() {
+    for commits in [
+        "boltfs rm -r db b; boltfs mkdir db b; boltfs sequence db b 1",
+        "boltfs rm db b/text; boltfs rm -r db b; boltfs mkdir db b",
+        "boltfs sequence --force db b 1",
     ] {
         let case = Case::rich().with_undo_records();
-        case.sh_ok(&format!("boltfs sequence db b 9; {commit}"));
+        case.sh_ok(&format!("boltfs sequence db b 9; {commits}"));
         bbolt_commits(&case, put("b", "later", b"v"));
-        let output = case.sh("boltfs undo db 4");
-        assert_failed(&output, status, "reuse IDs");
-        case.sh_ok(output.advice("restore the old sequence"));
-        assert_eq!(case.content().bucket(&path("b")).unwrap().seq, 9);
+        case.sh_ok("boltfs undo db 4");
+        assert_eq!(case.content().bucket(&path("b")).unwrap().seq, 9, "{commits}");
+    }
+}
+
+// Proves U132.
+#[test]
+fn the_list_offers_only_a_commit_of_the_user() {
+    let case = Case::new().with_undo_records();
+    let at_terminal =
+        || case.sh_ok("script -qec 'boltfs undo db 2>notes' /dev/null; cat notes >&2");
+    let unrecorded = at_terminal();
+    assert!(unrecorded.stderr.contains("application's"), "{unrecorded}");
+    assert_eq!(unrecorded.advice("to undo them"), "boltfs undo db 2");
+
+    case.sh_ok("boltfs rm db b/k");
+    assert_eq!(at_terminal().advice("the last commit"), "boltfs undo db 3");
+
+    application_commits(&case, b'1');
+    let list = at_terminal().text();
+    let [last, own] = list.lines().collect::<Vec<_>>()[..] else { panic!("{list}") };
+    assert!(last.starts_with("4 ") && last.ends_with("added: b/1"), "{list}");
+    assert!(own.starts_with("3 ") && own.ends_with("deleted: b/k"), "{list}");
+    for output in [at_terminal(), case.sh_ok("boltfs undo db")] {
+        let offers_command = ["db 3", "db 4"].iter().any(|it| output.stderr.contains(it));
+        assert!(output.stderr.contains("application's") && !offers_command, "{output}");
+    }
+}
+
+// Proves U81.
+#[test]
+fn a_partial_undo_keeps_a_moved_value_but_not_an_equal_one() {
+    for (edits, expected) in [
+        ("printf other >k; printf value >old", [Some("old"), None]),
+        ("mv k old", [Some("value"), None]),
+        ("mv k new", [Some("old"), Some("value")]),
+        ("mv k new; printf other >k", [Some("old"), Some("value")]),
+    ] {
+        let case = Case::new().with_undo_records();
+        bbolt_commits(&case, put("b", "old", b"old"));
+        case.sh_ok(&format!("boltfs export db x; (cd x/b; {edits}; mkdir z); boltfs apply x"));
+        bbolt_commits(&case, put("b", "k", b"later"));
+        case.sh_ok("boltfs undo db 4 --partial");
+        let found = ["old", "new"].map(|key| case.value("b", key));
+        assert_eq!(found.each_ref().map(Option::as_deref), expected, "{edits}");
     }
 }
 
@@ -210,18 +252,6 @@ fn records_are_private_and_are_removed() {
     assert_eq!(records(&case).len(), 1);
 }
 
-// Proves U83.
-#[test]
-fn the_oldest_of_too_many_records_are_removed() {
-    let case = Case::rich().with_undo_records();
-    case.sh_ok(&format!(
-        "boltfs rm db b/text
-         (cd {RECORDS}; touch -d yesterday {{1..10000}}-0-0-0-0-0.undo)
-         boltfs rm db b/line; boltfs undo db 3"
-    ));
-    assert_eq!(records(&case).len(), 10_000);
-}
-
 #[test]
 fn a_restored_newline_is_not_taken_for_a_typing_mistake() {
     let case = Case::new().with_undo_records();
@@ -232,13 +262,17 @@ fn a_restored_newline_is_not_taken_for_a_typing_mistake() {
     assert_eq!(case.value("b", "k").as_deref(), Some("one\n"));
 }
 
-// Proves U83.
+// Proves U134.
 #[test]
 fn some_commits_get_no_record() {
     for (case, commit) in [
         (Case::new(), "boltfs rm -n db b/k; boltfs rm db b/k --output out"),
         (Case::new(), "BOLTFS_UNDO=0 boltfs rm db b/k"),
         (Case::cluster(), "printf v | boltfs put db /new"),
+        (
+            Case::cluster(),
+            "boltfs etcd restore db d --name control-plane-1; printf v | boltfs put d cluster/x",
+        ),
     ] {
         let case = case.with_undo_records();
         case.sh_ok(&format!("{commit}; [ ! -e .local ]"));
@@ -283,4 +317,45 @@ fn a_damaged_record_is_not_used_and_a_forged_one_causes_no_panic() {
     });
     fs::write(&file, &intact[..intact.len() - 1]).unwrap();
     assert_refused(&case, "undo db 3", "damaged");
+}
+
+// Proves U84.
+#[test]
+fn a_record_with_forged_operations_causes_no_panic_and_no_damage() {
+    /// The length of the magic and of the journal's header.
+    const HEADER: usize = 16 + 48;
+    let case = Case::rich().with_undo_records();
+    case.sh_ok("boltfs mv db c/deep c b d");
+    let intact = fs::read(records(&case).remove(0)).unwrap();
+    let end = 16 + UndoRecord::parse(&intact).unwrap().journal.len();
+    let (mut payloads, mut rest) = (Vec::new(), &intact[HEADER..end]);
+    while let Some(len) = rest.first_chunk().map(|len| u32::from_le_bytes(*len) as usize) {
+        payloads.push(rest[8..8 + len].to_vec());
+        rest = &rest[8 + len..];
+    }
+    seeded(0x0d03, 200, |_, rng| {
+        let mut payloads = payloads.clone();
+        let (one, other) = (rng.below(payloads.len()), rng.below(payloads.len()));
+        match rng.below(4) {
+            0 => payloads.swap(one, other),
+            1 => payloads.insert(one, payloads[other].clone()),
+            // The code of the operation, or the number of its directory.
+            field => payloads[one][field - 2] = rng.below(12) as u8,
+        }
+        let mut bytes = intact[..HEADER].to_vec();
+        for payload in payloads {
+            bytes.extend(
+                [payload.len() as u32, crc32fast::hash(&payload)].map(u32::to_le_bytes).concat(),
+            );
+            bytes.extend(payload);
+        }
+        bytes.extend(&intact[end..intact.len() - 4]);
+        bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
+        fs::write(case.join("forged"), bytes).unwrap();
+        let output = case.sh_ok(
+            "if boltfs undo db forged --force --partial --output out; then boltfs check out; rm out
+             else [ $? = 1 ]; fi",
+        );
+        assert!(!output.stderr.contains("panic"), "{output}");
+    });
 }

@@ -101,7 +101,7 @@ pub fn application_write(rng: &mut Rng, now: &Tree, near: Option<&Change>) -> Tr
         match rng.below(6) {
             0 => {}
             1 => {
-                bucket.seq += 1;
+                bucket.seq = if bucket.seq > 1 { 0 } else { bucket.seq + 1 };
                 return after;
             }
             _ => path = place_in(rng, &path),
@@ -178,7 +178,8 @@ pub fn two_commits(rng: &mut Rng, before: &Tree) -> Option<(String, [Change; 2])
     Some((in_mount(&lines), [first, second]))
 }
 
-fn in_mount(lines: &str) -> String {
+/// Returns a script that runs `lines` in a mount.
+pub fn in_mount(lines: &str) -> String {
     format!("boltfs --force db mnt -- sh -ec 'cd mnt; {lines}'")
 }
 
@@ -214,8 +215,13 @@ fn edit_files(rng: &mut Rng, tree: &mut Tree) -> String {
         let path = place(rng, &target);
         mutate(rng, &mut target, &path);
     }
+    commands(tree, &target)
+}
+
+/// Gives `tree` the entries of `target`. Returns the commands that do the same to files.
+pub fn commands(tree: &mut Tree, target: &Tree) -> String {
     let mut lines = Vec::new();
-    for edit in tree.edits_to(&target) {
+    for edit in tree.edits_to(target) {
         lines.push(match &edit {
             Edit::Put { path, key, value } => {
                 format!("printf {} >{}", value.escape_ascii(), text(&child(path, key)))

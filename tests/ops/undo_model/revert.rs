@@ -50,6 +50,8 @@ pub struct Revert {
     pub blocked_move: Option<Move>,
     /// The number of sequences that stay because their bucket has been written since.
     pub kept_sequences: usize,
+    /// The number of sequences that are raised although their bucket has been written since.
+    pub raised_sequences: usize,
 }
 
 impl Revert {
@@ -62,6 +64,7 @@ impl Revert {
             contested: Vec::new(),
             blocked_move: None,
             kept_sequences: 0,
+            raised_sequences: 0,
         };
         revert.result = revert.merge_entries(&[], [before, after, now]);
         if let Some(Move { from, to }) = moved {
@@ -99,8 +102,13 @@ impl Revert {
         let empty = Tree::default();
         match nodes.map(as_bucket) {
             [Some(old), Some(new), Some(current)] => {
-                self.kept_sequences += usize::from(old.seq != new.seq);
-                Some(Node::Bucket(self.merge_entries(&path, [old, new, current])))
+                let mut merged = self.merge_entries(&path, [old, new, current]);
+                if old.seq != new.seq || brings_back([new, current, &merged]) {
+                    merged.seq = merged.seq.max(old.seq);
+                }
+                self.kept_sequences += usize::from(old.seq != new.seq && merged.seq > old.seq);
+                self.raised_sequences += usize::from(merged.seq > current.seq);
+                Some(Node::Bucket(merged))
             }
             // The commit created the bucket, which can go only if no later entry remains in it.
             [None, Some(new), Some(current)] => {
@@ -112,11 +120,11 @@ impl Revert {
                 self.conflicts.push(path);
                 Some(Node::Bucket(rest))
             }
-            // The commit deleted the bucket, and a later one created it again. Unless the new bucket
-            // has assigned an ID, the sequence comes back with the keys.
+            // The commit deleted the bucket, and a later one created it again.
             [Some(old), None, Some(current)] => {
                 self.contested.push(path.clone());
-                let seq = if current.seq == 0 { old.seq } else { current.seq };
+                let seq = current.seq.max(old.seq);
+                self.raised_sequences += usize::from(seq > current.seq);
                 Some(Node::Bucket(Tree {
                     seq,
                     ..self.merge_entries(&path, [old, &empty, current])
@@ -143,23 +151,23 @@ impl Revert {
     }
 
     /// Asserts that `found` is a correct result of `--partial` on `now`. An entry of a contested
-    /// bucket may stay as it is, and so may a copy of a value that was not restored, which may be a
-    /// moved key. The content of a moved bucket must remain in one of its places.
+    /// bucket may stay as it is, and so may a key that can hold a moved value, with the buckets
+    /// above it. The content of a moved bucket must remain in one of its places.
     pub fn assert_partial(&self, change: &Change, now: &Tree, found: &Tree) {
-        let unrestored: Vec<_> = paths([&change.before])
-            .iter()
-            .filter_map(|path| {
-                node(&change.before, path).filter(|&old| {
-                    [&change.after, found].iter().all(|tree| node(tree, path) != Some(old))
-                })
-            })
-            .collect();
+        let holders = holders_of_moved_values(change, found);
         for path in paths([&self.result, now, found]) {
             let is_as_in = |tree| agree(found, tree, &path);
-            let may_stay = self.contested.iter().any(|bucket| path.starts_with(bucket))
-                || holds_any(node(now, &path), &unrestored);
+            // A bucket cannot come back while a holder is in its place.
+            let is_tied_to = |other: &Path| path.starts_with(other) || other.starts_with(&path);
+            let may_stay = self.contested.iter().chain(&holders).any(is_tied_to);
             let is_correct = is_as_in(&self.result) || (may_stay && is_as_in(now));
             assert!(is_correct, "wrong after --partial: {}", text(&path));
+            if let [Some(old), Some(current), Some(result)] =
+                [&change.before, now, found].map(|tree| tree.bucket(&path))
+                && brings_back([change.after.bucket(&path).unwrap_or(current), current, result])
+            {
+                assert!(result.seq >= old.seq, "the sequence of {} is too low", text(&path));
+            }
         }
         let Some(Move { from, to }) = &change.moved else { return };
         for inner in paths(change.before.bucket(from)) {
@@ -171,12 +179,31 @@ impl Revert {
     }
 }
 
-/// Returns true if `node` is one of `values`, or a bucket that has one at any depth.
-fn holds_any(node: Option<&Node>, values: &[&Node]) -> bool {
-    match node {
-        Some(Node::Bucket(tree)) => tree.nodes.values().any(|node| holds_any(Some(node), values)),
-        _ => node.is_some_and(|value| values.contains(&value)),
-    }
+/// Returns true if `result` has an entry that was missing both after the commit and before the undo.
+fn brings_back([after, now, result]: [&Tree; 3]) -> bool {
+    result.nodes.keys().any(|name| [after, now].iter().all(|tree| !tree.nodes.contains_key(name)))
+}
+
+/// Returns the keys that `change` has given the old value of a key that `found` has not restored, if
+/// it has created the former or deleted the latter. A bucket that has replaced a key stands for
+/// its content.
+fn holders_of_moved_values(Change { before, after, .. }: &Change, found: &Tree) -> Vec<Path> {
+    let is_key = |tree, path: &Path| matches!(node(tree, path), Some(Node::Value(_)));
+    let is_changed = |path: &Path| node(before, path) != node(after, path);
+    let mut sources = paths([before]);
+    sources
+        .retain(|it| is_key(before, it) && is_changed(it) && node(found, it) != node(before, it));
+    let holders = paths([after]).into_iter().filter(is_changed).filter(|holder| {
+        sources.iter().any(|source| {
+            node(after, holder) == node(before, source)
+                && (!is_key(before, holder) || !is_key(after, source))
+        })
+    });
+    let outermost = |holder: Path| {
+        let mut above = (1..holder.len()).map(|len| holder[..len].to_vec());
+        above.find(|path| is_key(before, path)).unwrap_or(holder)
+    };
+    holders.map(outermost).collect()
 }
 
 /// A node without the content and the sequence of a bucket.

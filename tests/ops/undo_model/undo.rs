@@ -17,8 +17,9 @@ impl World<'_> {
         if is_last && let Some(record) = self.restored_record() {
             return self.try_out(|world| world.undo_restored_commit(&record));
         }
+        let has_older_state = !matches!(self.state.previous, Previous::None);
         match index {
-            Some(_) if is_last && index != self.state.last_record => {
+            Some(_) if is_last && index != self.state.last_record && has_older_state => {
                 self.count("stale records of the last transaction");
                 self.roll_back(rng);
             }
@@ -153,6 +154,7 @@ impl World<'_> {
             ("undos after an interruption", self.is_interrupted()),
             ("undos after a compaction", record.is_compacted && record.origin == Origin::ThisFile),
             ("undos that keep a sequence", revert.kept_sequences > 0),
+            ("undos that raise a sequence", revert.raised_sequences > 0),
         ];
         for (kind, _) in kinds.into_iter().filter(|&(_, applies)| applies) {
             self.count(kind);
