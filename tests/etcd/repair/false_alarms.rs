@@ -70,7 +70,7 @@ fn an_etcd_that_is_killed_or_stopped_under_load_is_healthy() {
             let snapshots = *rng.pick(&["--snapshot-count=30", "--snapshot-count=100000"]);
             let commits = *rng.pick(&[RARE_COMMITS, &["--backend-batch-interval=5ms"], &[]]);
             let etcd = dirs.start_with("d", &[&[snapshots], commits].concat());
-            let end = *rng.pick(&[Etcd::kill, Etcd::kill, Etcd::stop]);
+            let end = *rng.pick(&[Etcd::kill as fn(Etcd), Etcd::kill, Etcd::stop]);
             end_under_load(etcd, rng, end);
             assert_healthy(&dirs.case, "d");
         }
