@@ -6,6 +6,7 @@
 
 pub mod advice;
 pub mod apply;
+mod changes;
 mod exported;
 mod git;
 mod intent;

@@ -6,6 +6,7 @@ mod durability;
 mod foreign_files;
 mod full_disk;
 mod interruption;
+mod listed_changes;
 // Quick tier: needs bbolt.
 mod merge;
 mod partial_export;

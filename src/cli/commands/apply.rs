@@ -13,7 +13,8 @@ use crate::ops::export::apply::{ApplyRequest, run_apply};
 /// Commit the edits in an exported directory
 ///
 /// Uses one transaction. Refuses if the database was changed since the export, unless --merge is
-/// given. Exit status: 0 done, or nothing to do; 1 nothing was changed.
+/// given. Stores only the changes that `boltfs status` lists, and warns of keys that still differ
+/// from their files. Exit status: 0 done, or nothing to do; 1 nothing was changed.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs apply files")]
 pub struct ApplyArgs {

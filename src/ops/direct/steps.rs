@@ -1,11 +1,10 @@
-//! Edits of a database as replayable steps, addressed by path. `boltfs apply` stages the steps in
-//! the base copy of an exported directory first, and then replays them on the database.
+//! Single edits of a database, made as a mount would make them. Paths are relative to its root.
 
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Read};
 use std::ops::ControlFlow;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 #[cfg(target_os = "linux")]
@@ -26,83 +25,62 @@ use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::ops::export::sequence_xattr::SEQUENCE;
 
-/// One edit. Paths are relative to the root of a mount.
-#[derive(Debug, Clone)]
-pub enum EditStep {
-    /// Create a bucket, unless it exists.
-    MakeBucket(PathBuf),
-    /// Store the value that this key has in the store where the step was first staged.
-    Store(PathBuf),
-    /// Delete a key, or a bucket with its contents, if it exists.
-    Remove(PathBuf),
-    /// Set the sequence of a bucket.
-    SetSequence {
-        /// The bucket.
-        path: PathBuf,
-        /// The new sequence.
-        number: u64,
-    },
-    /// Move a bucket.
-    Move {
-        /// The old path.
-        from: PathBuf,
-        /// The new path.
-        to: PathBuf,
-    },
+/// Creates the bucket at `path`.
+///
+/// # Errors
+/// The VFS refuses the edit.
+pub fn make_bucket_at(store: &Store, path: &Path) -> Result<()> {
+    let (dir, name) = parent_and_name(store, path)?;
+    make_bucket(&store.vfs(), dir, name).map(drop).map_err(|e| edit_failure(store, path, &e))
 }
 
-impl EditStep {
-    /// Stages the edit in `store`. Values come from `base_copy`, where the step was first staged,
-    /// because a file may have been saved again since it was read.
-    ///
-    /// # Errors
-    /// The VFS refuses the edit.
-    pub fn perform(&self, store: &Store, base_copy: &Store) -> Result<()> {
-        let vfs = store.vfs();
-        match self {
-            EditStep::MakeBucket(path) => {
-                let (dir, name) = parent_and_name(store, path)?;
-                match make_bucket(&vfs, dir, name) {
-                    Ok(_) | Err(Error::Exists) => Ok(()),
-                    Err(e) => Err(edit_failure(store, path, &e)),
-                }
-            }
-            EditStep::Store(path) => {
-                let entry = find_exact(base_copy, path.as_os_str())?;
-                let value = entry
-                    .and_then(|entry| base_copy.vfs().staged_content(entry.attr.ino))
-                    .ok_or_else(|| edit_failure(base_copy, path, &Error::NotFound))?;
-                store_at(store, path, value)
-            }
-            EditStep::Remove(path) => match find_exact(store, path.as_os_str())? {
-                Some(entry) => remove_all(store, entry).map_err(|e| edit_failure(store, path, &e)),
-                None => Ok(()),
-            },
-            EditStep::SetSequence { path, number } => {
-                let entry = find_exact(store, path.as_os_str())?
-                    .ok_or_else(|| edit_failure(store, path, &Error::NotFound))?;
-                let digits = number.to_string();
-                vfs.setxattr(entry.attr.ino, SEQUENCE.as_bytes(), digits.as_bytes(), SetXattr::Any)
-                    .map_err(|e| edit_failure(store, path, &e))
-            }
-            EditStep::Move { from, to } => {
-                let entry = find_exact(store, from.as_os_str())?
-                    .ok_or_else(|| edit_failure(store, from, &Error::NotFound))?;
-                let (dir, name) = parent_and_name(store, to)?;
-                vfs.rename(entry.dir, &entry.name, dir, name, RenameMode::NoReplace)
-                    .map_err(|e| edit_failure(store, to, &e))
-            }
+/// Sets the sequence of the bucket at `path`.
+///
+/// # Errors
+/// The VFS refuses the edit.
+pub fn set_sequence_at(store: &Store, path: &Path, number: u64) -> Result<()> {
+    let ino = find_existing(store, path)?.attr.ino;
+    let digits = number.to_string();
+    let set = store.vfs().setxattr(ino, SEQUENCE.as_bytes(), digits.as_bytes(), SetXattr::Any);
+    set.map_err(|e| edit_failure(store, path, &e))
+}
+
+/// Moves a bucket to the unused path `to`.
+///
+/// # Errors
+/// The VFS refuses the edit.
+pub fn move_bucket(store: &Store, from: &Path, to: &Path) -> Result<()> {
+    let entry = find_existing(store, from)?;
+    let (dir, name) = parent_and_name(store, to)?;
+    let moved = store.vfs().rename(entry.dir, &entry.name, dir, name, RenameMode::NoReplace);
+    moved.map_err(|e| edit_failure(store, to, &e))
+}
+
+/// Moves a bucket to a temporary name in the root, and returns that name. The search for an unused
+/// name starts at `number`.
+///
+/// # Errors
+/// The VFS refuses the edit.
+pub fn set_aside(store: &Store, bucket: &Path, mut number: usize) -> Result<String> {
+    loop {
+        let name = format!("boltfs-moved-{number}");
+        if find_exact(store, name.as_ref())?.is_none() {
+            return move_bucket(store, bucket, name.as_ref()).map(|()| name);
         }
+        number += 1;
     }
 }
 
-/// Reads a file of an exported directory, and stages its content in `store`.
+fn find_existing(store: &Store, path: &Path) -> Result<PathEntry> {
+    find_exact(store, path.as_os_str())?.ok_or_else(|| edit_failure(store, path, &Error::NotFound))
+}
+
+/// Reads a file of an exported directory, and stages its content at `path`.
 ///
 /// # Errors
 /// The file cannot be read, or the VFS refuses the edit.
-pub fn store_file(store: &Store, path: PathBuf, file: &Path) -> Result<EditStep> {
-    store_at(store, &path, Arc::new(read_file(file)?.into()))?;
-    Ok(EditStep::Store(path))
+pub fn store_file(store: &Store, path: &Path, file: &Path) -> Result<()> {
+    store_at(store, path, Arc::new(read_file(file)?.into()))
 }
 
 /// Stages `value` as the content of the file at `path`.

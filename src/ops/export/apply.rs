@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::advice::{apply_command, export_command};
+use super::changes::{self, Change, Templates};
 use super::exported::ExportedDir;
 use super::git;
 use super::intent::{CommitIntent, recover_interrupted_apply};
-use super::merge::{Merge, conflict_failure};
+use super::merge::{Merge, TheirChange, conflict_failure, name_changes};
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::request::CommitPolicy;
 use crate::fs::database::OpenMode;
@@ -70,22 +71,23 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
     let store = source.open_to_edit(&request.destination)?;
     let exported = recover_interrupted_apply(exported, &store, mode, request.wait)?;
     let staged = exported.stage()?;
+    let changes = changes::list(&exported, &staged)?;
     let is_unchanged_whole_export =
         exported.origin.buckets.is_empty() && exported.origin.is_current(&store);
     let comparison = if is_unchanged_whole_export {
         Comparison::default()
     } else {
-        compare_with_database(&exported, &store, request)?
+        compare_with_database(&exported, &changes, &store, request)?
     };
     // An apply that was killed after its commit has left nothing to do.
     if !comparison.is_already_applied {
-        for step in &staged.steps {
-            step.perform(&store, &exported.base)?;
-        }
-        store.add_unsafe(git::lost_bucket_warnings(&exported, &staged.steps)?);
+        let templates = if comparison.is_changed { Templates::Export } else { Templates::Database };
+        changes::stage(&changes, &exported, &store, templates)?;
+        store.add_unsafe(git::lost_bucket_warnings(&exported, &changes)?);
     }
+    drop(changes);
 
-    let report = if !writes_database {
+    let mut report = if !writes_database {
         commit(&store, request.policy)?
     } else if let Some(refusal) = commit::refused(&store, request.policy) {
         refusal
@@ -99,8 +101,26 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
         }
         report
     };
+    if !report.failed && !comparison.missing_in_files.is_empty() {
+        // The report's own hints stay last.
+        let notes = &mut report.message.notes;
+        let at = notes.iter().position(Note::is_advice).unwrap_or(notes.len());
+        notes.splice(at..at, outdated_notes(&exported, &store, &comparison.missing_in_files));
+    }
     say(&report.message);
     Ok(report.exit_status())
+}
+
+/// Returns the warning that the files lack the `missing` changes of the database.
+fn outdated_notes(exported: &ExportedDir, store: &Store, missing: &[TheirChange]) -> [Note; 2] {
+    let warning = format!(
+        "{} differs from the files in {}, because of other commits or an undo: {}",
+        store.path().maybe_quote(),
+        exported.directory.maybe_quote(),
+        name_changes(missing)
+    );
+    let export = export_command(store.path(), &store.vfs().options().view);
+    [Note::warning(warning), Note::hint("to edit these keys, export again").run(export)]
 }
 
 /// Returns the path of the database of an exported directory.
@@ -124,12 +144,14 @@ fn find_database(exported: &ExportedDir, request: &ApplyRequest) -> Result<PathB
 }
 
 /// The result of comparing the database with the export.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Default)]
 struct Comparison {
     /// The exported buckets were changed in the database.
     is_changed: bool,
     /// The database already has all changes of the directory.
     is_already_applied: bool,
+    /// The changes of the database that the directory does not have.
+    missing_in_files: Vec<TheirChange>,
 }
 
 /// Compares the database with the directory.
@@ -139,26 +161,21 @@ struct Comparison {
 /// last apply is unknown.
 fn compare_with_database(
     exported: &ExportedDir,
+    changes: &[Change],
     store: &Store,
     request: &ApplyRequest,
 ) -> Result<Comparison> {
-    let merge = Merge::new(exported, store)?;
+    let merge = Merge::new(exported, changes, store)?;
     let their_changes = merge.changed_in_database()?;
     let doubtful = merge.doubtful_paths()?;
     if !doubtful.is_empty() {
         return Err(unknown_outcome(exported, store, &doubtful));
     }
-    let result = Comparison {
-        is_changed: !their_changes.is_empty(),
-        is_already_applied: merge.is_already_applied()?,
-    };
-    if result.is_already_applied {
-        return Ok(result);
-    }
-    let conflicts = merge.conflicts()?;
-    if !their_changes.is_empty() && !request.merge {
+    let is_changed = !their_changes.is_empty();
+    let is_already_applied = merge.is_already_applied()?;
+    if is_changed && !is_already_applied && !request.merge {
         let database = store.path().maybe_quote();
-        let changes = plural::names(&their_changes);
+        let changes = name_changes(&their_changes);
         let merge = request.command(&exported.directory).flag("--merge");
         let export = export_command(store.path(), &store.vfs().options().view);
         return Err(Failure::of(format!("{database} was changed since the export: {changes}"))
@@ -166,11 +183,12 @@ fn compare_with_database(
             .with(Note::hint("to merge your changes with these").run(merge))
             .with(Note::hint("or export it again").run(export)));
     }
-    if conflicts.is_empty() {
-        Ok(result)
-    } else {
-        Err(conflict_failure(store, &exported.directory, &conflicts))
+    let conflicts = if is_already_applied { Vec::new() } else { merge.conflicts()? };
+    if !conflicts.is_empty() {
+        return Err(conflict_failure(store, &exported.directory, &conflicts));
     }
+    let missing_in_files = merge.missing_in_files(their_changes)?;
+    Ok(Comparison { is_changed, is_already_applied, missing_in_files })
 }
 
 /// Returns the failure for a directory whose last apply has an unknown outcome. The database

@@ -9,32 +9,26 @@ use std::ops::ControlFlow;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
+use super::changes::Change;
 use super::exported::ExportedDir;
-use crate::fs::overlay::{Ino, NodeKind};
+use crate::fs::overlay::{ChangeKind, Ino, NodeKind};
 use crate::fs::vfs::Vfs;
 use crate::host::failure::Result;
 use crate::host::file::resolve;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::path::path_components;
-use crate::ops::direct::steps::EditStep;
 
-/// Returns a warning for each empty bucket that `steps` delete, if Git manages the directory.
+/// Returns a warning for each empty bucket that `changes` delete, if Git manages the directory.
 ///
 /// # Errors
 /// The exported content cannot be read.
-pub fn lost_bucket_warnings(exported: &ExportedDir, steps: &[EditStep]) -> Result<Vec<String>> {
-    let removed_paths: Vec<_> = steps
+pub fn lost_bucket_warnings(exported: &ExportedDir, changes: &[Change]) -> Result<Vec<String>> {
+    let removed_paths: Vec<_> = changes
         .iter()
-        .filter_map(|step| match step {
-            EditStep::Remove(path) => Some(path),
-            _ => None,
-        })
+        .filter(|change| change.is_bucket && change.kind == ChangeKind::Deleted)
+        .map(|change| Path::new(change.path.trim_end_matches('/')))
         .collect();
-    // A tree of etcd's keys has no buckets.
-    if removed_paths.is_empty()
-        || exported.origin.view.keys_only
-        || !is_managed(&exported.directory)
-    {
+    if removed_paths.is_empty() || !is_managed(&exported.directory) {
         return Ok(Vec::new());
     }
     let exported_view = exported.exported_view()?;

@@ -5,9 +5,10 @@ use std::ops::ControlFlow;
 use std::path::Path;
 
 use super::advice::{export_command, with_view};
+use super::changes::Change;
 use super::exported::ExportedDir;
+use crate::fs::overlay::ChangeKind;
 use crate::fs::overlay::three_way::{self, MergeFact, MergeOutcome, UserEdit};
-use crate::fs::overlay::{ChangeKind, Selection, naming};
 use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
 use crate::host::command_line::CommandLine;
@@ -17,29 +18,48 @@ use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::ops::direct::compare::{for_each_difference, is_same, is_same_entry};
-use crate::ops::direct::path::{PathEntry, lookup, tree_name};
+use crate::ops::direct::path::{PathEntry, for_each_child, lookup, tree_name};
 use crate::ops::direct::vfs_failure;
 
-/// A change in the directory.
-struct Change {
+/// A key or bucket that differs between the base copy and the database.
+pub struct TheirChange {
     kind: ChangeKind,
-    is_bucket: bool,
+    /// A bucket's path ends in `/`.
     path: String,
-    from: Option<String>,
+}
+
+impl TheirChange {
+    fn new(old: Option<&PathEntry>, new: Option<&PathEntry>) -> TheirChange {
+        let kind = match (old, new) {
+            (None, _) => ChangeKind::Added,
+            (_, None) => ChangeKind::Deleted,
+            _ => ChangeKind::Changed,
+        };
+        TheirChange { kind, path: old.or(new).map(PathEntry::display_path).unwrap_or_default() }
+    }
+}
+
+/// Names the first `changes`, each as "added PATH", "changed PATH" or "deleted PATH".
+pub fn name_changes(changes: &[TheirChange]) -> String {
+    let name = |change: &TheirChange| format!("{} {}", change.kind.name(), line(&change.path));
+    plural::names(&changes.iter().map(name).collect::<Vec<_>>())
 }
 
 /// A path that was changed differently in the directory and in the database.
 pub struct PathConflict {
-    /// The path in the database; a bucket's ends in `/`.
+    /// The path in the directory; a bucket's ends in `/`.
     path: String,
     /// The new path, if the bucket was moved in the directory.
     moved_to: Option<String>,
+    /// The path of the entry that the database has there.
+    theirs: Option<String>,
 }
 
 /// The three states of a merge.
 pub struct Merge<'a> {
     /// Ours: the base copy, with the changes of the directory staged.
     exported: &'a ExportedDir,
+    changes: &'a [Change],
     /// The common ancestor: the state that was exported.
     merge_base: Vfs,
     /// Theirs: the current database.
@@ -47,38 +67,92 @@ pub struct Merge<'a> {
 }
 
 impl<'a> Merge<'a> {
-    pub fn new(exported: &'a ExportedDir, store: &'a Store) -> Result<Merge<'a>> {
-        Ok(Merge { exported, merge_base: exported.exported_view()?, store })
+    pub fn new(
+        exported: &'a ExportedDir,
+        changes: &'a [Change],
+        store: &'a Store,
+    ) -> Result<Merge<'a>> {
+        Ok(Merge { exported, changes, merge_base: exported.exported_view()?, store })
     }
 
-    /// Lists the changes to the exported buckets in the database, each as "added PATH", "changed
-    /// PATH" or "deleted PATH".
+    /// Lists the changes inside the exported buckets in the database.
     ///
     /// # Errors
     /// The database or the base copy is damaged.
-    pub fn changed_in_database(&self) -> Result<Vec<String>> {
-        let theirs = self.store.vfs();
+    pub fn changed_in_database(&self) -> Result<Vec<TheirChange>> {
         let mut changed = Vec::new();
-        let mut compare = |path: &str| -> vfs::Result<()> {
-            let pair = [lookup(&self.merge_base, path.as_ref())?, lookup(&theirs, path.as_ref())?];
-            for_each_difference([&self.merge_base, &theirs], pair, &mut |old, new| {
-                let word = match (old, new) {
-                    (None, _) => "added",
-                    (_, None) => "deleted",
-                    _ => "changed",
-                };
-                let path = old.or(new).map(PathEntry::display_path).unwrap_or_default();
-                changed.push(format!("{word} {}", line(&path)));
-                Ok(ControlFlow::Continue(()))
-            })
-        };
         let buckets = &self.exported.origin.buckets;
         let root_only = [String::new()];
-        let buckets = if buckets.is_empty() { &root_only[..] } else { buckets };
-        for path in buckets {
-            compare(path).map_err(|e| vfs_failure(self.store, path, &e))?;
+        for path in if buckets.is_empty() { &root_only[..] } else { buckets } {
+            self.compare_below(path, &mut changed)
+                .map_err(|e| vfs_failure(self.store, path, &e))?;
         }
         Ok(changed)
+    }
+
+    /// Adds the database's changes below the bucket at `path` to `changed`.
+    fn compare_below(&self, path: &str, changed: &mut Vec<TheirChange>) -> vfs::Result<()> {
+        let theirs = self.store.vfs();
+        let find = |vfs| lookup(vfs, path.as_ref()).map(|it| it.filter(PathEntry::is_bucket));
+        let pair = [find(&self.merge_base)?, find(&theirs)?];
+        for_each_difference([&self.merge_base, &theirs], pair, &mut |old, new| {
+            changed.push(TheirChange::new(old, new));
+            Ok(ControlFlow::Continue(()))
+        })
+    }
+
+    /// Returns the database's changes that the files lack, and so will still lack after the commit.
+    /// `changed` is the result of [`changed_in_database`](Self::changed_in_database).
+    ///
+    /// # Errors
+    /// The database or the base copy is damaged.
+    pub fn missing_in_files(&self, mut changed: Vec<TheirChange>) -> Result<Vec<TheirChange>> {
+        let to_failure = |e| vfs_failure(self.store, "the changes", &e);
+        if !self.exported.origin.buckets.is_empty() {
+            self.compare_beside_exported(&mut changed).map_err(to_failure)?;
+        }
+        let our_paths: HashSet<_> = self.changes.iter().map(|change| &change.path).collect();
+        let mut missing = Vec::new();
+        for change in changed {
+            if !our_paths.contains(&change.path)
+                && self.differs(&change.path).map_err(to_failure)?
+            {
+                missing.push(change);
+            }
+        }
+        Ok(missing)
+    }
+
+    /// Adds the database's changes to the entries that earlier applies of a partial export have
+    /// created outside of the exported buckets.
+    fn compare_beside_exported(&self, changed: &mut Vec<TheirChange>) -> vfs::Result<()> {
+        let (base, theirs) = (&self.merge_base, self.store.vfs());
+        let exported: HashSet<_> = self.exported.origin.buckets.iter().map(Path::new).collect();
+        let ancestors: HashSet<_> = exported.iter().flat_map(|path| path.ancestors()).collect();
+        let mut todo = Vec::from_iter(lookup(base, "".as_ref())?);
+        while let Some(old) = todo.pop() {
+            let path = Path::new(&old.path);
+            if !ancestors.contains(path) || !old.is_bucket() {
+                let new = lookup(&theirs, path.as_os_str())?;
+                if !is_same_entry([base, &theirs], [Some(&old), new.as_ref()])? {
+                    changed.push(TheirChange::new(Some(&old), new.as_ref()));
+                }
+                self.compare_below(&old.path, changed)?;
+            } else if !exported.contains(path) {
+                for_each_child(base, &old, &mut |child| {
+                    todo.push(child);
+                    ControlFlow::Continue(())
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns true if the directory and the database have different entries at `path`.
+    fn differs(&self, path: &str) -> vfs::Result<bool> {
+        let (ours, theirs) = (self.exported.base.vfs(), self.store.vfs());
+        let pair = [lookup(&ours, path.as_ref())?, lookup(&theirs, path.as_ref())?];
+        Ok(!is_same_entry([&ours, &theirs], pair.each_ref().map(Option::as_ref))?)
     }
 
     /// Returns true if the database already has all changes of the directory.
@@ -86,39 +160,24 @@ impl<'a> Merge<'a> {
     /// # Errors
     /// The database or the base copy is damaged.
     pub fn is_already_applied(&self) -> Result<bool> {
-        let ours = self.exported.base.vfs();
-        let theirs = self.store.vfs();
-        let mut are_all_applied = true;
-        let changes = self.changes()?;
-        let paths = changes.iter().flat_map(|change| [Some(&change.path), change.from.as_ref()]);
-        for path in paths.flatten().map(String::as_ref) {
-            let is_applied = || -> vfs::Result<bool> {
-                let pair = [lookup(&ours, path)?, lookup(&theirs, path)?];
-                is_same([&ours, &theirs], pair.each_ref().map(Option::as_ref))
-            };
-            are_all_applied &=
-                is_applied().map_err(|e| vfs_failure(self.store, "the changes", &e))?;
+        let (ours, theirs) = (self.exported.base.vfs(), self.store.vfs());
+        let agree = |pair: [Option<PathEntry>; 2]| {
+            is_same([&ours, &theirs], pair.each_ref().map(Option::as_ref))
+        };
+        let is_applied = |change: &Change| -> vfs::Result<bool> {
+            if let Some(from) = &change.from
+                && !agree([lookup(&ours, from.as_ref())?, lookup(&theirs, from.as_ref())?])?
+            {
+                return Ok(false);
+            }
+            agree([change.entry_in(&ours)?, change.entry_in(&theirs)?])
+        };
+        for change in self.changes {
+            if !is_applied(change).map_err(|e| vfs_failure(self.store, "the changes", &e))? {
+                return Ok(false);
+            }
         }
-        Ok(are_all_applied)
-    }
-
-    /// Lists the changes in the directory.
-    fn changes(&self) -> Result<Vec<Change>> {
-        let mut changes = Vec::new();
-        let ours = self.exported.base.vfs();
-        let listed = ours.pending(Selection::All, &mut |change| {
-            let pending = &change.pending;
-            let path_of = |keys: &[Vec<u8>]| naming::path_in_mount(keys, pending.view);
-            let slash = if pending.bucket { "/" } else { "" };
-            changes.push(Change {
-                kind: pending.kind,
-                is_bucket: pending.bucket,
-                path: path_of(&pending.path) + slash,
-                from: pending.from.as_deref().map(path_of),
-            });
-        });
-        listed.map_err(|e| vfs_failure(self.store, "the changes", &e.into()))?;
-        Ok(changes)
+        Ok(true)
     }
 
     /// Returns the paths that were changed in the directory, and where the database matches neither
@@ -128,7 +187,7 @@ impl<'a> Merge<'a> {
     /// The database or the base copy is damaged.
     pub fn conflicts(&self) -> Result<Vec<PathConflict>> {
         let ours = self.exported.base.vfs();
-        let changes = self.changes()?;
+        let changes = self.changes;
         let is_new = |change: &&Change| {
             let is_made = matches!(change.kind, ChangeKind::Added | ChangeKind::Moved);
             change.is_bucket && is_made
@@ -137,7 +196,7 @@ impl<'a> Merge<'a> {
             changes.iter().filter(is_new).map(|change| change.path.trim_end_matches('/')).collect();
         let mut conflicts = Vec::new();
         let mut reported_paths = HashSet::new();
-        for change in &changes {
+        for change in changes {
             let to_failure = |e| vfs_failure(self.store, &change.path, &e);
             let deleted_ancestor = match change.kind {
                 ChangeKind::Deleted => None,
@@ -153,7 +212,9 @@ impl<'a> Merge<'a> {
                 (None, None) => (change.path.clone(), None),
             };
             if reported_paths.insert(path.clone()) {
-                conflicts.push(PathConflict { path, moved_to });
+                let theirs = change.entry_in(&self.store.vfs()).map_err(to_failure)?;
+                let theirs = theirs.as_ref().map(PathEntry::display_path);
+                conflicts.push(PathConflict { path, moved_to, theirs });
             }
         }
         Ok(conflicts)
@@ -165,15 +226,9 @@ impl<'a> Merge<'a> {
     /// # Errors
     /// The database or the base copy is damaged.
     pub fn doubtful_paths(&self) -> Result<Vec<String>> {
-        let ours = self.exported.base.vfs();
-        let theirs = self.store.vfs();
-        let differs = |path: &str| -> vfs::Result<bool> {
-            let pair = [lookup(&ours, path.as_ref())?, lookup(&theirs, path.as_ref())?];
-            Ok(!is_same_entry([&*ours, &*theirs], pair.each_ref().map(Option::as_ref))?)
-        };
         let mut doubtful = Vec::new();
         for path in &self.exported.doubtful_paths {
-            if differs(path).map_err(|e| vfs_failure(self.store, path, &e))? {
+            if self.differs(path).map_err(|e| vfs_failure(self.store, path, &e))? {
                 doubtful.push(line(path).into_owned());
             }
         }
@@ -194,8 +249,10 @@ impl<'a> Merge<'a> {
             if new_buckets.contains(bucket) {
                 return Ok(None);
             }
-            let is_there = lookup(&theirs, bucket.as_ref())?.is_some_and(|there| there.is_bucket());
-            if !is_there && lookup(&self.merge_base, bucket.as_ref())?.is_some() {
+            let has_bucket = |vfs| {
+                lookup(vfs, bucket.as_ref()).map(|found| found.is_some_and(|it| it.is_bucket()))
+            };
+            if !has_bucket(&theirs)? && has_bucket(&self.merge_base)? {
                 return Ok(Some(format!("{bucket}/")));
             }
         }
@@ -217,8 +274,8 @@ impl<'a> Merge<'a> {
             ChangeKind::Added | ChangeKind::Changed => UserEdit::Store,
         };
         let theirs = self.store.vfs();
-        let equals_theirs = |other: &Vfs, path: &str| {
-            let pair = [lookup(other, path.as_ref())?, lookup(&theirs, path.as_ref())?];
+        let equals_theirs = |other: &Vfs| {
+            let pair = [change.entry_in(other)?, change.entry_in(&theirs)?];
             let pair = pair.each_ref().map(Option::as_ref);
             if edit == UserEdit::SetSequence {
                 is_same_entry([other, &theirs], pair)
@@ -228,19 +285,20 @@ impl<'a> Merge<'a> {
         };
         let merged = three_way::MergeChange {
             edit,
-            theirs: lookup(&theirs, change.path.as_ref())?.map(|entry| entry.attr.kind),
+            theirs: change.entry_in(&theirs)?.map(|entry| entry.attr.kind),
             is_bucket_gone,
         };
         three_way::decide(merged, |comparison| match (comparison, &change.from) {
-            (MergeFact::TheirsIsBase, _) => equals_theirs(&self.merge_base, &change.path),
-            (MergeFact::TheirsIsOurs, _) => equals_theirs(ours, &change.path),
+            (MergeFact::TheirsIsBase, _) => equals_theirs(&self.merge_base),
+            (MergeFact::TheirsIsOurs, _) => equals_theirs(ours),
             // Edits that cancel each other out are not pending.
             (MergeFact::OursIsBase, _) => Ok(false),
             (MergeFact::SourceIsBase, None) => Ok(true),
             // No other comparison covers the bucket at its old path.
             (MergeFact::SourceIsBase, Some(from)) => {
-                Ok(lookup(&theirs, from.as_ref())?.is_some()
-                    && equals_theirs(&self.merge_base, from)?)
+                let old = lookup(&self.merge_base, from.as_ref())?;
+                let new = lookup(&theirs, from.as_ref())?;
+                is_same([&self.merge_base, &theirs], [old.as_ref(), new.as_ref()])
             }
         })
     }
@@ -262,8 +320,7 @@ pub fn conflict_failure(store: &Store, directory: &Path, conflicts: &[PathConfli
 fn steps_to_resolve(store: &Store, directory: &Path, conflict: &PathConflict) -> [Note; 2] {
     let vfs = store.vfs();
     let view = &vfs.options().view;
-    let path = &conflict.path;
-    let ours = directory.join(path);
+    let ours = directory.join(&conflict.path);
     let ours = ours.maybe_quote();
     let export = export_command(store.path(), view);
     // A moved bucket can never match the database, so the move must be undone.
@@ -273,14 +330,14 @@ fn steps_to_resolve(store: &Store, directory: &Path, conflict: &PathConflict) ->
             Note::step("apply, and continue in a new export").run(export),
         ];
     }
-    if !lookup(&vfs, path.as_ref()).is_ok_and(|found| found.is_some()) {
+    let Some(path) = &conflict.theirs else {
         return [
             Note::step(format!(
                 "move {ours} out of the directory, as it was deleted in the database"
             )),
             Note::step("apply, and then put back what you need"),
         ];
-    }
+    };
     let cat = || with_view(CommandLine::on("cat", store.path()), view);
     let show = match (path.ends_with('/'), tree_name(store).filter(|_| view.keys_only)) {
         (false, Some(tree)) => cat().arg(format!("{tree}/{path}")),

@@ -21,14 +21,15 @@ use crate::host::terminal::printer::say_note;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::compare::sequence;
 use crate::ops::direct::path::{PathEntry, find_exact, root};
-use crate::ops::direct::steps::{EditStep, open_without_symlinks, read_failure, store_file};
+use crate::ops::direct::steps::{self, open_without_symlinks, read_failure};
 use crate::ops::direct::value::for_each_piece;
 use crate::ops::direct::vfs_failure;
 
 /// The result of a scan.
+#[derive(Default)]
 pub struct ScanResult {
-    /// The changes, in an order in which they can be replayed.
-    pub steps: Vec<EditStep>,
+    /// The paths of the buckets whose sequence was set.
+    pub sequenced: HashSet<String>,
     /// The buckets that the directory has now.
     pub buckets: Buckets,
 }
@@ -49,7 +50,7 @@ pub fn stage(store: &Store, directory: &Path, stamps: &StatCache) -> Result<Scan
             .collect(),
         interim_names: HashMap::new(),
         moved_files: MovedFiles::default(),
-        staged: ScanResult { steps: Vec::new(), buckets: Vec::new() },
+        staged: ScanResult::default(),
     };
     scanner.set_aside_moved(directory)?;
     scanner.scan(directory)?;
@@ -121,12 +122,6 @@ struct DirEntry {
 }
 
 impl<'a> Scanner<'a> {
-    fn perform(&mut self, step: EditStep) -> Result<()> {
-        step.perform(self.store, self.store)?;
-        self.staged.steps.push(step);
-        Ok(())
-    }
-
     /// Stages the content of a file. The commit uses these bytes, even if the file changes later.
     fn store_file(&mut self, path: PathBuf, file: &Path) -> Result<()> {
         if self.vfs.options().view.shows_json()
@@ -134,9 +129,7 @@ impl<'a> Scanner<'a> {
         {
             self.moved_files.add_target(path.clone());
         }
-        let step = store_file(self.store, path, file)?;
-        self.staged.steps.push(step);
-        Ok(())
+        steps::store_file(self.store, &path, file)
     }
 
     /// Renames moved buckets to temporary names in the root. A move, unlike a copy, preserves
@@ -157,18 +150,11 @@ impl<'a> Scanner<'a> {
         let mut moved = self.find_moved(directory)?;
         // Deepest first, so that the paths of the others stay valid.
         moved.sort_by_key(|(_, path)| std::cmp::Reverse(path.components().count()));
-        let mut names = (0u64..).map(|number| format!("boltfs-moved-{number}"));
         for (identity, path) in moved {
             if find_exact(self.store, path.as_os_str())?.is_none() {
                 continue;
             }
-            let name = loop {
-                let name = names.next().unwrap_or_default();
-                if find_exact(self.store, name.as_ref())?.is_none() {
-                    break name;
-                }
-            };
-            self.perform(EditStep::Move { from: path.to_owned(), to: name.clone().into() })?;
+            let name = steps::set_aside(self.store, path, self.interim_names.len())?;
             self.interim_names.insert(identity, name);
         }
         Ok(())
@@ -248,7 +234,9 @@ impl<'a> Scanner<'a> {
             });
             let Some(on_disk) = on_disk else {
                 self.moved_files.add_source(entry.attr.ino);
-                self.perform(EditStep::Remove(entry.path.into()))?;
+                let path = entry.path.clone();
+                steps::remove_all(self.store, entry)
+                    .map_err(|e| vfs_failure(self.store, &path, &e))?;
                 continue;
             };
             on_disk.is_in_database = true;
@@ -281,10 +269,10 @@ impl<'a> Scanner<'a> {
                 Some(old_path) if interim_name.is_some() => Some(old_path.to_path_buf()),
                 _ => None,
             };
-            self.perform(match interim_name {
-                Some(from) => EditStep::Move { from: from.into(), to: path.clone() },
-                None => EditStep::MakeBucket(path.clone()),
-            })?;
+            match interim_name {
+                Some(from) => steps::move_bucket(self.store, from.as_ref(), &path)?,
+                None => steps::make_bucket_at(self.store, &path)?,
+            }
             if let Some(bucket) = find_exact(self.store, path.as_os_str())? {
                 self.push_pair(bucket, file, old_path, on_disk.identity, pairs)?;
             }
@@ -323,8 +311,8 @@ impl<'a> Scanner<'a> {
         if let Some(number) = read_sequence(directory)?
             && current.is_some_and(|current| current != number || is_new)
         {
-            let path = bucket.path.clone().into();
-            self.perform(EditStep::SetSequence { path, number })?;
+            steps::set_sequence_at(self.store, bucket.path.as_ref(), number)?;
+            self.staged.sequenced.insert(bucket.path.clone());
         }
         Ok(())
     }
