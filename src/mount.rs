@@ -9,6 +9,7 @@
 
 pub(crate) mod control;
 mod control_handler;
+mod decision;
 pub mod fuse;
 pub(crate) mod ready;
 pub(crate) mod serve;

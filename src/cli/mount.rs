@@ -23,6 +23,7 @@ use crate::fs::overlay::ViewOptions;
 use crate::fs::recovery::refusals::Decision;
 use crate::fs::{damage, recovery};
 use crate::host::failure::{Failure, FailureKind, Result};
+use crate::host::file::lock;
 use crate::host::mount::syscall::{self, Allow, MountPlan, UnmountMode};
 use crate::host::mount::{mountinfo, mountpoint, stuck};
 use crate::host::process::timeout::SlowNotice;
@@ -169,7 +170,7 @@ fn mount_and_serve(request: &MountRequest, created: Option<&CreatedDatabase>) ->
             temporary_point.path()
         }
     };
-    remove_stale_mount(requested_point);
+    clear_mount_point(requested_point);
     let point = mountpoint::check(requested_point, &source)?;
 
     let destination = if request.view.read_only {
@@ -218,14 +219,18 @@ fn find_source(request: &MountRequest) -> Result<PathBuf> {
     if edits_in_place { find_file_to_edit(&request.database) } else { find_file(&request.database) }
 }
 
-/// Removes a stale boltfs mount, whose daemon has died. The mount is unusable, and its edits are in
-/// the journal.
-fn remove_stale_mount(requested_point: &Path) {
-    if let Ok(point) = mountinfo::resolve(requested_point)
-        && let Ok(Some(dead)) = mountinfo::at(&point)
-        && dead.is_ours()
-        && mountpoint::is_dead(&point)
-        && stuck::free(&dead).is_ok()
+/// Waits for a boltfs mount that is ending, and removes a stale one, whose daemon has died. A stale
+/// mount is unusable, and its edits are in the journal.
+fn clear_mount_point(requested_point: &Path) {
+    let Ok(point) = mountinfo::resolve(requested_point) else {
+        return;
+    };
+    let Some(earlier) = mountinfo::at(&point).ok().flatten().filter(|mount| mount.is_ours()) else {
+        return;
+    };
+    lock::wait_for_ending_mount(&earlier);
+    if mountpoint::is_dead(&point)
+        && stuck::free(&earlier).is_ok()
         && syscall::unmount(&point, UnmountMode::Lazy).is_ok()
     {
         let shown = requested_point.maybe_quote();

@@ -11,8 +11,9 @@ use nix::sys::signal::Signal;
 use super::control::protocol::MountPhase;
 use super::control::server::{Server, Socket, Waiters};
 use super::control_handler::{CommitDiscardHandler, ControlHandler};
-use super::session::{self, Session, Undo};
-use super::watch::{CutOff, Event, MountEnd, SessionEnd, Watch};
+use super::decision::{Decision, Facts, Reason, decide};
+use super::session::{self, Session, UnmountOnError};
+use super::watch::{Event, MountEnd, SessionEnd, Watch};
 use super::{fuse, ready};
 use crate::fs::commit::finish::{self, FinalAction};
 use crate::fs::commit::report::CommitReport;
@@ -83,8 +84,8 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
         Failure::new(format!("cannot block signals: {}", e.desc()), next)
     })?;
     let (mount, session) = session::begin(plan, store, in_background)?;
-    let undo = Undo { mount: &mount, in_background };
-    let mut live = announce_and_start(mode, plan, store, session, blocked_signals, &undo)?;
+    let cleanup = UnmountOnError { mount: &mount, in_background };
+    let mut live = announce_and_start(mode, plan, store, session, blocked_signals, &cleanup)?;
     // From now on, texts go to clients in other directories, to syslog and to `.boltfs/`.
     let _clients = Reader::Elsewhere.address();
     let background_check = damage::check_in_background(store);
@@ -96,7 +97,7 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
         edited: &live.edited,
         cut_off: None,
     };
-    let mut end = watch.wait_for_end(&live.event_rx, live.command.take());
+    let end = watch.wait_for_end(&live.event_rx, live.command.take());
     let exit = end.exit;
     drop(background_check);
     // The report on a command is for the user who typed it. Any other may go to a client or a log.
@@ -111,23 +112,18 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
     {
         say(not_accessed_note(store));
     }
-    // In a script, the edits of a failed command are dropped, unless an abort made it fail.
-    if !command_has_terminal && exit.is_some_and(|exit| exit.status != 0) {
-        end.cut_off.take_if(|reason| !matches!(reason, CutOff::Aborted));
-    }
-    let mut chosen_action = None;
-    if end.cut_off.is_none() {
-        chosen_action = exit.and_then(|exit| {
-            decide_on_command_exit(exit, command_has_terminal, store, &live.event_rx)
-        });
-        // Prompt only after the command has exited, or after Ctrl-C. A user who has unmounted from
-        // elsewhere is not at this terminal.
-        let is_at_terminal = exit.is_some() || end.signal == Some(Signal::SIGINT);
-        if chosen_action.is_none() && can_prompt && is_at_terminal {
-            chosen_action = confirm_unsafe_edits(store, &live.event_rx);
-        }
-    }
-    let report = conclude(&end, live, store, chosen_action, in_background);
+    let waiters = close(&end, &mut live, store);
+    let facts = Facts {
+        request: waiters.as_ref().map(Waiters::intent).unwrap_or_default(),
+        cut_off: end.cut_off.as_ref(),
+        exit,
+        signal: end.signal,
+        command_has_terminal,
+        can_prompt,
+    };
+    let (action, reason) = ask_if_needed(decide(&facts), store, &live.event_rx);
+    let explanation = reason.map(Reason::notes).unwrap_or_default();
+    let report = conclude(&end, waiters, store, action, explanation, in_background);
     Ok(Ended { report, command: exit.map(|exit| exit.status) })
 }
 
@@ -138,7 +134,7 @@ fn announce_and_start(
     store: &Arc<Store>,
     session: Session,
     blocked_signals: Blocked,
-    undo: &Undo<'_>,
+    cleanup: &UnmountOnError<'_>,
 ) -> Result<LiveMount> {
     let Session { own_mount, commits, socket, accessed, edited, no_prefetch, events, event_rx } =
         session;
@@ -153,9 +149,10 @@ fn announce_and_start(
         events: events.clone(),
     };
     let greeting = greeting(mode, plan, store);
-    let server = listen(plan, socket, handler).map_err(undo.on_error("cannot serve the mount"))?;
-    forward_signals(blocked_signals, events.clone())
-        .map_err(undo.on_error("cannot start a thread"))?;
+    let server =
+        listen(plan, socket, handler).map_err(cleanup.on_error("cannot serve the mount"))?;
+    forward_signals(blocked_signals, mode, events.clone())
+        .map_err(cleanup.on_error("cannot start a thread"))?;
 
     greeting.into_iter().for_each(say);
     let command = match mode {
@@ -163,7 +160,7 @@ fn announce_and_start(
             // The user's next command can cause a message as soon as the parent has the report.
             logging::start_syslog();
             background::detach_and_report()
-                .map_err(undo.on_error("the parent process has exited"))?;
+                .map_err(cleanup.on_error("the parent process has exited"))?;
             let _syslog = Reader::Elsewhere.address();
             logging::record_event(&mounted_message(plan));
             None
@@ -171,7 +168,7 @@ fn announce_and_start(
         ServeMode::Foreground => None,
         ServeMode::Command(command) => {
             let running = start_command(command, plan, events)
-                .map_err(undo.on_error("cannot start a process"))?;
+                .map_err(cleanup.on_error("cannot start a process"))?;
             if let Some(pid) = command_pid {
                 let _ = pid.set(running.id());
             }
@@ -182,8 +179,17 @@ fn announce_and_start(
 }
 
 /// Starts the thread that sends each terminating signal to `events`.
-fn forward_signals(blocked_signals: Blocked, events: Sender<Event>) -> io::Result<()> {
+fn forward_signals(
+    blocked_signals: Blocked,
+    mode: &ServeMode,
+    events: Sender<Event>,
+) -> io::Result<()> {
+    let has_command = matches!(mode, ServeMode::Command(_));
     blocked_signals.wait_each(move |signal| {
+        // A command, such as an editor, may well survive Ctrl-C.
+        if !has_command || matches!(signal, Signal::SIGTERM | Signal::SIGHUP) {
+            signals::announce_end();
+        }
         let _ = events.send(Event::Signal(signal));
     })
 }
@@ -263,15 +269,8 @@ fn not_accessed_note(store: &Store) -> Message {
     ])
 }
 
-/// Runs the final action on the edits, and reports the outcome to the user and to waiting commands.
-/// Without a `chosen_action`, the request of the client that unmounted decides.
-fn conclude(
-    end: &MountEnd,
-    live: LiveMount,
-    store: &Store,
-    chosen_action: Option<FinalAction>,
-    in_background: bool,
-) -> CommitReport {
+/// Closes the FUSE connection and the control socket. Returns the commands that wait for the report.
+fn close(end: &MountEnd, live: &mut LiveMount, store: &Store) -> Option<Waiters> {
     if let SessionEnd::Failed(e) = &end.session {
         logging::warn(Message::error(format!("the FUSE session ended early: {e}")));
         store.stop_edits();
@@ -281,17 +280,19 @@ fn conclude(
     // blocks on this mount during the commit.
     live.own_mount.close_connection();
     live.commits.end();
-    let waiters = live.server.map(Server::end);
-    let intent = waiters.as_ref().map(Waiters::intent).unwrap_or_default();
+    live.server.take().map(Server::end)
+}
 
-    let action = match chosen_action {
-        Some(action) => action,
-        None if intent.keep => FinalAction::Keep,
-        None if intent.discard => FinalAction::Discard,
-        None if end.cut_off.is_some() => FinalAction::KeepUnfinished,
-        None => FinalAction::Commit(intent.policy),
-    };
-
+/// Runs the final action on the edits, and reports the outcome to the user and to waiting commands.
+/// `explanation` says why the action is no commit.
+fn conclude(
+    end: &MountEnd,
+    waiters: Option<Waiters>,
+    store: &Store,
+    action: FinalAction,
+    explanation: Vec<Note>,
+    in_background: bool,
+) -> CommitReport {
     let reads_all = damage::first_commit_reads_all(store);
     if let Some(waiters) = &waiters {
         waiters.send_phase(MountPhase::Committing { reads_all });
@@ -311,7 +312,8 @@ fn conclude(
             show_on_terminal(doing, percent);
         }
     });
-    let report = store.progress.during(listener, || finish_and_explain(store, action, end));
+    let mut report = store.progress.during(listener, || finish_with_undo_hint(store, action, end));
+    report.message.notes.splice(..0, explanation);
     drop(slow_notice);
 
     let delivered = waiters.is_some_and(|waiters| waiters.send_report(&report));
@@ -324,14 +326,11 @@ fn conclude(
     report
 }
 
-/// Runs `action`, and adds the notes on the `end` of the mount to its report.
-fn finish_and_explain(store: &Store, action: FinalAction, end: &MountEnd) -> CommitReport {
+/// Runs `action`. The report of a commit after a signal has the undo command.
+fn finish_with_undo_hint(store: &Store, action: FinalAction, end: &MountEnd) -> CommitReport {
     let txid_before = store.vfs().committed_txid();
     let mut report = finish::finish(store, action);
     let notes = &mut report.message.notes;
-    if let (FinalAction::KeepUnfinished, Some(cut_off)) = (action, &end.cut_off) {
-        notes.splice(..0, cut_off.notes());
-    }
     // The signal may have killed a writer just before it reached the mount.
     if end.signal.is_some() && !report.failed && store.vfs().committed_txid() != txid_before {
         notes.extend(store.how_to_undo().filter(|undo| !notes.contains(undo)));
@@ -339,26 +338,42 @@ fn finish_and_explain(store: &Store, action: FinalAction, end: &MountEnd) -> Com
     report
 }
 
-// Decides whether to commit, discard or keep the edits when the command of a mount exits, or
-// the user ends a mount in the foreground.
-
-/// Chooses the action from the command's exit status. After a failure, prompts the user if
-/// `can_ask` (standard input is a terminal). Returns `None` for an ordinary commit.
-pub fn decide_on_command_exit(
-    exit: Exit,
-    can_ask: bool,
+/// Returns the action for `decision`, and the reason if the edits are kept. Asks the question of
+/// the decision only if there are edits to which it applies.
+fn ask_if_needed<'a>(
+    decision: Decision<'a>,
     store: &Store,
     event_rx: &Receiver<Event>,
-) -> Option<FinalAction> {
-    if exit.hung_up {
-        return Some(FinalAction::Keep);
+) -> (FinalAction, Option<Reason<'a>>) {
+    let (situation, policy, on_discard) = match decision {
+        Decision::Run(action) => return (action, None),
+        Decision::Keep(reason) => return (reason.action(), Some(reason)),
+        Decision::AskAfterFailure(_) if store.staged_count() == Some(0) => {
+            return (FinalAction::CommandFailed, None);
+        }
+        Decision::AskAfterFailure(exit) => {
+            (describe_failure(exit, store), CommitPolicy::default(), FinalAction::CommandFailed)
+        }
+        Decision::ConfirmUnsafe(policy) => match store.unsafe_edits_to_confirm_at_end() {
+            Some(edits) => (edits, policy, FinalAction::Declined),
+            None => return (FinalAction::Commit(policy), None),
+        },
+    };
+    let question = "Commit [c], discard [d], or keep the edits in the journal for later [k]?";
+    let choices = vec![
+        ("commit", FinalAction::Commit(policy)),
+        ("discard", on_discard),
+        ("keep", FinalAction::Keep),
+    ];
+    let is_interrupted = || event_rx.try_iter().any(|event| matches!(event, Event::Signal(_)));
+    match prompt::choose(&situation, question, choices, is_interrupted) {
+        Some(action) => (action, None),
+        None => (FinalAction::Keep, Some(Reason::NoAnswer)),
     }
-    if exit.status == 0 {
-        return None;
-    }
-    if !can_ask || store.staged_count() == Some(0) {
-        return Some(FinalAction::CommandFailed);
-    }
+}
+
+/// Describes a failed command and its pending edits.
+fn describe_failure(exit: Exit, store: &Store) -> Message {
     let target = store.target().maybe_quote();
     let pending = match store.staged_count() {
         Some(1) => format!("1 change to {target} is pending"),
@@ -370,28 +385,5 @@ pub fn decide_on_command_exit(
     if let Some(edits) = store.unsafe_edits_to_confirm_at_end() {
         situation = situation.with(Note::warning(edits.text)).with_all(edits.notes);
     }
-    Some(prompt_for_action(&situation, FinalAction::CommandFailed, event_rx))
-}
-
-/// Prompts the user if an edit is unsafe. Returns `None` for an ordinary commit.
-pub fn confirm_unsafe_edits(store: &Store, event_rx: &Receiver<Event>) -> Option<FinalAction> {
-    let edits = store.unsafe_edits_to_confirm_at_end()?;
-    Some(prompt_for_action(&edits, FinalAction::Declined, event_rx))
-}
-
-/// Describes the `situation` on the terminal, and prompts. Returns `on_discard` if the user
-/// chooses to discard. Without an answer the edits are kept.
-fn prompt_for_action(
-    situation: &Message,
-    on_discard: FinalAction,
-    event_rx: &Receiver<Event>,
-) -> FinalAction {
-    let question = "Commit [c], discard [d], or keep the edits in the journal for later [k]?";
-    let choices = vec![
-        ("commit", FinalAction::Commit(CommitPolicy::default())),
-        ("discard", on_discard),
-        ("keep", FinalAction::Keep),
-    ];
-    let is_interrupted = || event_rx.try_iter().any(|event| matches!(event, Event::Signal(_)));
-    prompt::choose(situation, question, choices, is_interrupted).unwrap_or(FinalAction::Keep)
+    situation
 }

@@ -43,12 +43,12 @@ pub struct Session {
 }
 
 /// Removes a mount that cannot be served.
-pub struct Undo<'a> {
+pub struct UnmountOnError<'a> {
     pub mount: &'a Mount,
     pub in_background: bool,
 }
 
-impl Undo<'_> {
+impl UnmountOnError<'_> {
     /// Returns a function that removes the mount after an error, and builds the message. `what`
     /// names the step that failed.
     pub fn on_error(&self, what: &str) -> impl Fn(io::Error) -> Failure {
@@ -91,8 +91,8 @@ pub fn begin(
     let mut clone_device = syscall::can_open_device();
     loop {
         let (device, mount) = syscall::mount(plan)?;
-        let undo = Undo { mount: &mount, in_background };
-        match start(device, &undo, plan, store, clone_device) {
+        let cleanup = UnmountOnError { mount: &mount, in_background };
+        match start(device, &cleanup, plan, store, clone_device) {
             Ok(session) => return Ok((mount, session)),
             Err(StartError::CloneUnsupported) => clone_device = false,
             Err(StartError::Failed(failure)) => return Err(failure),
@@ -104,19 +104,19 @@ pub fn begin(
 /// clone of the device. Returns once every thread has served a request.
 fn start(
     device: OwnedFd,
-    undo: &Undo<'_>,
+    cleanup: &UnmountOnError<'_>,
     plan: &MountPlan,
     store: &Arc<Store>,
     clone_device: bool,
 ) -> std::result::Result<Session, StartError> {
-    let mount = undo.mount;
+    let mount = cleanup.mount;
     // One duplicate is shared by everything outside the session: descriptors may be scarce.
     let connection = device
         .try_clone()
         .map(Arc::new)
-        .map_err(undo.on_error("cannot duplicate a file descriptor"))?;
+        .map_err(cleanup.on_error("cannot duplicate a file descriptor"))?;
     let own_mount = Arc::new(OwnMount::new(Arc::clone(&connection), mount));
-    let secret = Secret::new().map_err(undo.on_error("cannot get random numbers"))?;
+    let secret = Secret::new().map_err(cleanup.on_error("cannot get random numbers"))?;
     let commits = Arc::new(CommitDiscardHandler::new(
         Arc::clone(store),
         Arc::clone(&own_mount),
@@ -126,7 +126,7 @@ fn start(
 
     let poll = BusyPoll::new(Some(Arc::clone(&connection)));
     let fuse = Fuse::new(store.vfs(), commits.clone(), Arc::clone(&connection))
-        .map_err(undo.on_error("cannot start a thread"))?;
+        .map_err(cleanup.on_error("cannot start a thread"))?;
     let accessed = fuse.accessed();
     let edited = fuse.edited();
     let barrier = ReadyBarrier::new(EVENT_LOOPS);
@@ -134,7 +134,7 @@ fn start(
     let prefetch = filesystem.prefetch();
     let config = config(plan, clone_device);
     let session = fuser::Session::from_fd(filesystem, device, config.acl, config)
-        .map_err(undo.on_error("the FUSE handshake with the kernel failed"))?;
+        .map_err(cleanup.on_error("the FUSE handshake with the kernel failed"))?;
     syscall::read_ahead(mount.device, MAX_TRANSFER);
     commits.set_notifier(session.notifier());
 
@@ -149,11 +149,11 @@ fn start(
             };
             let _ = end_sender.send(Event::Ended(end));
         })
-        .map_err(undo.on_error("cannot start a thread"))?;
+        .map_err(cleanup.on_error("cannot start a thread"))?;
     if let Err(e) = ready::probe_threads(&barrier, mount, &event_rx) {
         let is_clone_unsupported = clone_device && is_unsupported(&e);
         // Removes the mount in either case.
-        let failure = undo.on_error("cannot serve the mount")(e);
+        let failure = cleanup.on_error("cannot serve the mount")(e);
         if is_clone_unsupported {
             return Err(StartError::CloneUnsupported);
         }

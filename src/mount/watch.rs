@@ -6,7 +6,7 @@
 use std::process::ExitStatus;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use nix::sys::signal::Signal;
@@ -33,6 +33,9 @@ const NO_TIMEOUT: Duration = Duration::MAX;
 /// has no file open between two files.
 const QUIET_TIME: Duration = Duration::from_millis(100);
 
+/// The time in which a reader that was not seen has to close its file in a detached mount.
+const RELEASE_TIME: Duration = Duration::from_secs(2);
+
 /// An event that can end a mount.
 pub enum Event {
     /// The kernel has ended the session.
@@ -54,6 +57,7 @@ pub enum SessionEnd {
 }
 
 /// The reason why the edits of a mount may be unfinished, and are not committed.
+#[derive(Debug, PartialEq, Eq)]
 pub enum CutOff {
     /// The mount got SIGHUP.
     HungUp,
@@ -233,6 +237,7 @@ impl Watch<'_> {
             Vec::new()
         });
         let mut was_busy = false;
+        let mut unexplained = None;
         for place in &places {
             let reason = match self.own_mount.unmount(place) {
                 Ok(()) | Err(Refused::NotMounted) => continue,
@@ -241,7 +246,9 @@ impl Watch<'_> {
             was_busy = true;
             self.stop_edits();
             if reason == Refused::Busy {
-                self.name_users(place);
+                if !self.explain_busy(place) {
+                    unexplained = Some(place);
+                }
             } else {
                 logging::warn(format!(
                     "{} cannot be unmounted: {reason}",
@@ -252,24 +259,38 @@ impl Watch<'_> {
                 self.own_mount.detach_or_warn(place);
             }
         }
+        if let Some(place) = unexplained {
+            self.look_for_hidden_user(place);
+        }
         was_busy
     }
 
-    /// Warns of the processes that keep `place` busy. If nothing visible does, and a second unmount
-    /// fails too, cuts the mount off: a process of another user may be writing.
-    fn name_users(&mut self, place: &Mount) {
+    /// Warns of the processes that keep `place` busy. Returns false if nothing visible does, and a
+    /// second unmount fails too.
+    fn explain_busy(&self, place: &Mount) -> bool {
         let users = users(place);
         for user in &users {
             logging::warn(format!("{} is in use: {user}", place.point.maybe_quote()));
         }
         let is_inside =
             |other: &Mount| other.point != place.point && other.point.starts_with(&place.point);
-        if users.is_empty()
-            && !mountinfo::table().unwrap_or_default().iter().any(is_inside)
-            && self.own_mount.unmount(place) == Err(Refused::Busy)
-        {
-            self.cut(CutOff::HiddenUser);
+        !users.is_empty()
+            || mountinfo::table().unwrap_or_default().iter().any(is_inside)
+            || self.own_mount.unmount(place) != Err(Refused::Busy)
+    }
+
+    /// Cuts the mount off if an invisible process, which may be writing, holds the detached `place`.
+    /// A loop of short reads escapes a search too, but cannot open another file by now.
+    fn look_for_hidden_user(&mut self, place: &Mount) {
+        let start = Instant::now();
+        while self.cut_off.is_none() && self.own_mount.is_alive() && users(place).is_empty() {
+            if start.elapsed() > RELEASE_TIME {
+                return self.cut(CutOff::HiddenUser);
+            }
+            thread::sleep(QUIET_TIME);
         }
+        // A hidden writer lets go as well, when its next write is refused.
+        self.cut_if_edited();
     }
 }
 

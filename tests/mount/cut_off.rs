@@ -138,6 +138,69 @@ fn the_commit_after_a_signal_can_be_undone() {
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
 }
 
+// Proves T8.
+#[test]
+fn the_command_after_a_signal_waits_for_the_commit() {
+    for next in [
+        "boltfs cat db b/k",
+        "boltfs mv db b/k b/moved; boltfs cat db b/moved",
+        "boltfs export db out; cat out/b/k",
+        "boltfs compact db copy >&2; boltfs cat copy b/k",
+        "boltfs check db >&2; boltfs cat db b/k",
+        "boltfs db mnt -- cat mnt/b/k",
+        "boltfs db mnt; cat mnt/b/k; boltfs umount mnt",
+    ] {
+        let lines = format!("{MOUNT} printf new >mnt/b/k; kill $daemon; {next}; wait $daemon");
+        assert_eq!(new_case().sh_ok(&lines).text(), "new", "{next}");
+    }
+}
+
+/// Each loop uses one descriptor number for the file that it reads and for one that it writes.
+// Proves T130.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_loop_that_only_reads_prevents_no_commit() {
+    let case = new_case();
+    for round in 0..20 {
+        case.sh_ok(&format!(
+            "{MOUNT} printf {round} >mnt/b/k
+             for n in 1 2; do
+                 rm -f log$n
+                 while exec 3<mnt/b/k; do read -n 1 -u 3; exec 3>log$n; done 2>/dev/null &
+                 until test -e log$n; do sleep 0.01; done
+             done
+             kill $daemon; wait $daemon; wait"
+        ));
+        assert_eq!(case.value("b", "k"), Some(round.to_string()));
+    }
+}
+
+/// The kernel delivers a pending SIGHUP first, because it has the lowest number.
+// Proves T132.
+#[test]
+fn a_hangup_that_was_ignored_stays_ignored() {
+    for lines in [
+        &format!(
+            "user=nohup {MOUNT} printf new >mnt/b/k; kill -HUP $daemon; kill -INT $daemon; wait $daemon"
+        ),
+        "nohup boltfs db mnt -- sh -c 'kill -HUP $PPID; printf new >mnt/b/k'",
+        r#"echo 'kill -HUP $(cat pid); printf new >"$1"' >editor
+           EDITOR='sh editor' sh -c 'echo $$ >pid; exec nohup boltfs edit db b/k'"#,
+    ] {
+        let case = new_case();
+        case.sh_ok(lines);
+        assert_eq!(case.value("b", "k").as_deref(), Some("new"), "{lines}");
+    }
+}
+
+// Proves T132.
+#[test]
+fn a_command_that_is_hung_up_says_why_nothing_is_committed() {
+    let case = new_case();
+    let output = case.sh("boltfs db mnt -- sh -c 'printf half >mnt/b/k; kill -HUP $$'");
+    assert_kept(&case, &output, 125);
+}
+
 // Proves T131.
 #[test]
 fn the_holder_of_a_detached_mount_is_named() {

@@ -132,6 +132,7 @@ fn drop_own_edits(store: &Store, reason: &str) -> Message {
     let journal = store.vfs().journal_path();
     match (store.keep_recovered(), journal) {
         (Ok(Some(journal)), _) => with_target("discarded the command's edits", store)
+            .with(Note::fact(reason))
             .with(Note::fact(format!(
                 "the edits that were recovered are still in {}",
                 journal.maybe_quote()

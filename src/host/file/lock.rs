@@ -15,7 +15,7 @@ use crate::host::mount::mountinfo::{self, Mount};
 #[cfg(mounts)]
 use crate::host::mount::{busy, stuck};
 use crate::host::process::procfs::{self, Holder};
-use crate::host::process::timeout;
+use crate::host::process::{signals, timeout};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
 use crate::host::text::plural::count;
@@ -72,10 +72,10 @@ impl From<LockError> for Failure {
 ///
 /// # Errors
 /// Another process still holds the lock after `timeout`; the message names the process. The wait
-/// is longer if the holder was killed, or is a boltfs process without a mount.
+/// is longer if the holder was killed, or is a boltfs process whose mount, if any, is ending.
 pub fn take(file: &dyn Lockable, timeout: Duration) -> Result<(), LockError> {
     let start = Instant::now();
-    let mut patience = Patience { since: start, limit: Duration::ZERO, work: Vec::new() };
+    let mut grace_period = GracePeriod { since: start, limit: Duration::ZERO, work: Vec::new() };
     let mut has_notified = false;
     loop {
         let is_acquired = file.try_lock().map_err(|e| {
@@ -90,13 +90,14 @@ pub fn take(file: &dyn Lockable, timeout: Duration) -> Result<(), LockError> {
         let waited = start.elapsed();
         if waited >= timeout {
             // An explicit timeout also limits the wait for a holder that works.
-            let is_over = !patience.lasts(file) || (!timeout.is_zero() && waited >= patience.limit);
+            let is_over = !grace_period.is_running(file)
+                || (!timeout.is_zero() && waited >= grace_period.limit);
             if is_over {
                 return try_last_time(file, timeout);
             }
             if !has_notified
                 && waited >= NOTICE_AFTER
-                && let Some(Work { pid, .. }) = patience.work.first()
+                && let Some(Work { pid, .. }) = grace_period.work.first()
             {
                 logging::warn(format!(
                     "waiting for boltfs (pid {pid}) to release {}",
@@ -167,20 +168,20 @@ struct Work {
 }
 
 /// The wait beyond `--wait`, for a lock that will be released without the user's help.
-struct Patience {
+struct GracePeriod {
     /// The last time at which a holder was seen to work.
     since: Instant,
     limit: Duration,
     work: Vec<Work>,
 }
 
-impl Patience {
+impl GracePeriod {
     /// Examines the holders of the lock on `file`. Returns true if the wait continues.
-    fn lasts(&mut self, file: &dyn Lockable) -> bool {
+    fn is_running(&mut self, file: &dyn Lockable) -> bool {
         let (exiting_pids, mut running_pids): (Vec<_>, Vec<_>) =
             locking_pids(file.file()).into_iter().partition(|&pid| procfs::is_ending(pid));
         // Checked last: a holder may have exited in the meantime.
-        let is_other = |&pid: &u32| !is_command(pid) && !has_ended(pid);
+        let is_other = |&pid: &u32| !is_command(pid) && !is_ending_mount(pid) && !has_ended(pid);
         if running_pids.iter().any(is_other) && !is_held_without_mount(file) {
             return false;
         }
@@ -214,6 +215,22 @@ fn is_other_boltfs(pid: u32) -> bool {
     let own_pid = std::process::id();
     let name = procfs::name(pid);
     pid != own_pid && (name == "boltfs" || name == procfs::name(own_pid))
+}
+
+fn is_ending_mount(pid: u32) -> bool {
+    is_other_boltfs(pid) && signals::is_ending_mount(pid)
+}
+
+/// Waits until `mount` has left its mount point, if a signal is ending it.
+#[cfg(mounts)]
+pub fn wait_for_ending_mount(mount: &Mount) {
+    let start = Instant::now();
+    while lockers_at(&mount.source).into_iter().any(is_ending_mount)
+        && mountinfo::is_there(mount)
+        && start.elapsed() < IDLE_LIMIT
+    {
+        std::thread::sleep(RETRY_INTERVAL);
+    }
 }
 
 /// Returns true for a boltfs process whose open files show that it serves no mount.

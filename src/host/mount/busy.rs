@@ -6,10 +6,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{AtFlags, CWD, Mode, OFlags, StatxFlags};
+use rustix::io::Errno;
 
 use crate::host::mount::mountinfo::{self, Device, Mount};
 use crate::host::process::procfs::{
     DescriptorInfo, LEARN, argument, descriptor_info, descriptors, mount_of, name, other_pids,
+    path_of_descriptor,
 };
 use crate::host::text::quote::Quotable;
 
@@ -50,10 +52,24 @@ pub fn writers(device: Device) -> Vec<User> {
 /// Returns the link in `/proc` to a file on `device` that the process has open for writing.
 pub fn written_file(pid: u32, device: Device) -> Option<PathBuf> {
     descriptors(pid).into_iter().find_map(|(number, link)| {
-        let is_written = is_on(&link, device)
-            && descriptor_info(&format!("/proc/{pid}/fdinfo/{number}"))?.is_writable;
-        is_written.then_some(link)
+        if !is_on(&link, device) {
+            return None;
+        }
+        let info = descriptor_info(&format!("/proc/{pid}/fdinfo/{number}"))?;
+        (info.is_writable && !is_reused(&link, device, info)).then_some(link)
     })
+}
+
+/// Returns true if `info` may describe another file than the one on `device` to which `link` led.
+/// A loop that reads the mount and writes elsewhere uses one descriptor number for both.
+fn is_reused(link: &Path, device: Device, info: DescriptorInfo) -> bool {
+    match rustix::fs::open(link, OFlags::PATH | OFlags::CLOEXEC, Mode::empty()) {
+        Ok(file) => {
+            !is_on(&path_of_descriptor(&file), device)
+                || mount_of(&file).is_some_and(|id| id != info.mount_id)
+        }
+        Err(e) => e == Errno::NOENT,
+    }
 }
 
 /// Lists the processes that keep the file system on `device` alive after it was unmounted here.

@@ -2,6 +2,7 @@
 //! that this user may not see are left out.
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::fs;
 use std::os::fd::{AsFd, AsRawFd};
 use std::path::{Path, PathBuf};
@@ -66,7 +67,6 @@ pub fn is_ending(pid: u32) -> bool {
     const STATE_FIELD: usize = 3;
     const FLAGS_FIELD: usize = 9;
     const PF_EXITING: u64 = 0x4;
-    const SIGKILL_BIT: u64 = 1 << (Signal::KILL.as_raw() - 1);
     let fields = read_stat(format!("/proc/{pid}/stat")).unwrap_or_default();
     let flags = fields
         .split_whitespace()
@@ -75,13 +75,32 @@ pub fn is_ending(pid: u32) -> bool {
     if flags.is_some_and(|flags| flags & PF_EXITING != 0) {
         return true;
     }
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    // The signals that are pending for the thread and for the process, as bit masks.
+    has_signal(pid, PENDING, Signal::KILL.as_raw())
+}
+
+/// The masks of the signals that are pending for the main thread and for the process.
+pub(super) const PENDING: &[&str] = &["SigPnd:", "ShdPnd:"];
+/// The mask of the ignored signals.
+pub(super) const IGNORED: &[&str] = &["SigIgn:"];
+
+/// Returns true if one of the `masks` in the status of a process has the signal with this `number`.
+pub(super) fn has_signal(process: impl Display, masks: &[&str], number: i32) -> bool {
+    let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
     status
         .lines()
-        .filter_map(|line| line.strip_prefix("SigPnd:").or(line.strip_prefix("ShdPnd:")))
+        .filter_map(|line| masks.iter().find_map(|mask| line.strip_prefix(mask)))
         .filter_map(|signals| u64::from_str_radix(signals.trim(), 16).ok())
-        .any(|signals| signals & SIGKILL_BIT != 0)
+        .any(|signals| signals & (1 << (number - 1)) != 0)
+}
+
+/// Lists the name and the state of each thread of a process. The name is read after the state.
+pub(super) fn threads(pid: u32) -> impl Iterator<Item = (String, char)> {
+    let entries = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    entries.filter_map(|thread| {
+        let state = read_state(thread.path().join("stat"))?;
+        let name = fs::read_to_string(thread.path().join("comm")).ok()?;
+        Some((name.trim_end().to_owned(), state))
+    })
 }
 
 /// Returns true if the thread with this directory in `/proc` has not finished its exit.

@@ -1,6 +1,7 @@
 //! The signals that end a mount: they are blocked in every thread and waited for in one, so that
 //! none of them interrupts a commit.
 
+use std::ffi::CStr;
 use std::io;
 use std::sync::Arc;
 
@@ -8,12 +9,17 @@ use std::sync::Arc;
 use nix::sys::signal::{SigSet, Signal};
 use parking_lot::Mutex;
 
-use super::limits;
+use super::{limits, procfs};
 use crate::host::terminal::logging;
 
 /// The signals that end a mount.
 const TERMINATING_SIGNALS: [Signal; 4] =
     [Signal::SIGINT, Signal::SIGQUIT, Signal::SIGTERM, Signal::SIGHUP];
+
+/// The name of the thread that waits for them.
+const WAITING_THREAD: &str = "signals";
+/// The name of that thread once a signal ends the mount.
+const ENDING_THREAD: &CStr = c"ending";
 
 /// Proof that the terminating signals are blocked.
 #[derive(Debug, Clone, Copy)]
@@ -21,10 +27,37 @@ pub struct Blocked(SigSet);
 
 /// Blocks the terminating signals in this thread and in those that it starts. Must be called before
 /// any thread is started and before mounting; a signal stays pending until [`Blocked::wait_each`].
+///
+/// A SIGHUP that is ignored, as under `nohup`, stays ignored. An ignored SIGINT or SIGQUIT is no
+/// wish of the user: `sh` ignores them in every background job.
 pub fn block() -> nix::Result<Blocked> {
-    let set: SigSet = TERMINATING_SIGNALS.into_iter().collect();
+    let mut set: SigSet = TERMINATING_SIGNALS.into_iter().collect();
+    // Linux queues a blocked signal even if it is ignored.
+    if procfs::has_signal("self", procfs::IGNORED, Signal::SIGHUP as i32) {
+        set.remove(Signal::SIGHUP);
+    }
     set.thread_block()?;
     Ok(Blocked(set))
+}
+
+/// Shows other processes that a signal is ending this mount. Must be the first action of the
+/// callback of [`Blocked::wait_each`].
+#[cfg(mounts)]
+pub fn announce_end() {
+    let _ = rustix::thread::set_name(ENDING_THREAD);
+}
+
+/// Returns true if a signal is ending the mount of the boltfs process `pid`.
+///
+/// This holds from the return of kill(2) on, and for any user: first the signal is pending, then
+/// the waiting thread is awake, and then that thread has its other name. The tests follow that order.
+pub fn is_ending_mount(pid: u32) -> bool {
+    let is_pending = |&signal: &Signal| procfs::has_signal(pid, procfs::PENDING, signal as i32);
+    TERMINATING_SIGNALS.iter().any(is_pending)
+        || procfs::threads(pid).any(|(name, state)| {
+            name.as_bytes() == ENDING_THREAD.to_bytes()
+                || (name == WAITING_THREAD && matches!(state, 'R' | 'D'))
+        })
 }
 
 /// Turns SIGXFSZ (`ulimit -f`) into a write error, and raises the limit of open files. Must be
@@ -42,7 +75,7 @@ impl Blocked {
     /// # Errors
     /// No thread can be started.
     pub fn wait_each(self, on_signal: impl Fn(Signal) + Send + 'static) -> io::Result<()> {
-        std::thread::Builder::new().name("signals".to_owned()).spawn(move || {
+        std::thread::Builder::new().name(WAITING_THREAD.to_owned()).spawn(move || {
             while let Ok(signal) = self.0.wait() {
                 on_signal(signal);
             }

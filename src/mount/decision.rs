@@ -1,0 +1,169 @@
+//! Decides whether a mount that has ended commits, discards or keeps its edits.
+
+use nix::sys::signal::Signal;
+
+use super::control::server::UnmountRequest;
+use super::watch::CutOff;
+use crate::fs::commit::finish::FinalAction;
+use crate::fs::commit::request::CommitPolicy;
+use crate::host::process::command::Exit;
+use crate::host::terminal::message::Note;
+
+/// The facts about the end of a mount.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Facts<'a> {
+    /// The request of `boltfs umount`; the default after any other end.
+    pub request: UnmountRequest,
+    /// The reason why the edits may be unfinished.
+    pub cut_off: Option<&'a CutOff>,
+    /// The end of the command, if the mount has one.
+    pub exit: Option<Exit>,
+    /// The signal that has ended a mount without a command.
+    pub signal: Option<Signal>,
+    /// The standard input of the command was a terminal.
+    pub command_has_terminal: bool,
+    /// The mount runs in the foreground of a terminal.
+    pub can_prompt: bool,
+}
+
+/// The fate of the edits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Decision<'a> {
+    /// Commit or discard the edits, without a question.
+    Run(FinalAction),
+    /// Keep the edits in the journal.
+    Keep(Reason<'a>),
+    /// Commit, but ask first if an edit is unsafe.
+    ConfirmUnsafe(CommitPolicy),
+    /// Ask: a shell exits with the status of its last command, even after an hour of good work.
+    AskAfterFailure(Exit),
+}
+
+/// The reason why the edits are kept.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reason<'a> {
+    CutOff(&'a CutOff),
+    CommandHungUp,
+    UnmountInterrupted,
+    NoAnswer,
+}
+
+impl Reason<'_> {
+    /// Returns the action that keeps the edits.
+    pub fn action(self) -> FinalAction {
+        match self {
+            Reason::CutOff(_) => FinalAction::KeepUnfinished,
+            _ => FinalAction::Keep,
+        }
+    }
+
+    /// Returns the notes that explain the report.
+    pub fn notes(self) -> Vec<Note> {
+        vec![Note::detail(match self {
+            Reason::CutOff(cut_off) => return cut_off.notes(),
+            Reason::CommandHungUp => "the command was cut off by SIGHUP or a closed terminal",
+            Reason::UnmountInterrupted => "boltfs umount was interrupted",
+            Reason::NoAnswer => "the question was not answered",
+        })]
+    }
+}
+
+/// Decides on the edits. The first rule that applies counts.
+pub fn decide<'a>(facts: &Facts<'a>) -> Decision<'a> {
+    let failure = facts.exit.filter(|exit| exit.status != 0);
+    // A failed script loses its edits, finished or not, unless an abort has made it fail.
+    let is_failed_script = failure.is_some() && !facts.command_has_terminal;
+    let cut_off = facts.cut_off.filter(|why| !is_failed_script || **why == CutOff::Aborted);
+    // A user who has unmounted from elsewhere is not at this terminal.
+    let is_at_terminal = facts.exit.is_some() || facts.signal == Some(Signal::SIGINT);
+
+    if facts.request.keep {
+        Decision::Keep(Reason::UnmountInterrupted)
+    } else if facts.request.discard {
+        Decision::Run(FinalAction::Discard)
+    } else if let Some(cut_off) = cut_off {
+        Decision::Keep(Reason::CutOff(cut_off))
+    } else if facts.exit.is_some_and(|exit| exit.hung_up) {
+        Decision::Keep(Reason::CommandHungUp)
+    } else if is_failed_script {
+        Decision::Run(FinalAction::CommandFailed)
+    } else if let Some(exit) = failure {
+        Decision::AskAfterFailure(exit)
+    } else if facts.can_prompt && is_at_terminal {
+        Decision::ConfirmUnsafe(facts.request.policy)
+    } else {
+        Decision::Run(FinalAction::Commit(facts.request.policy))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const STRICT: CommitPolicy = CommitPolicy { strict: true, force: false };
+
+    /// Returns the facts that `words` name.
+    fn facts(words: &str) -> Facts<'static> {
+        let mut facts = Facts::default();
+        for word in words.split_whitespace() {
+            match word {
+                "--strict" => facts.request.policy = STRICT,
+                "--discard" => facts.request.discard = true,
+                "interrupted" => facts.request.keep = true,
+                "SIGINT" | "SIGTERM" => facts.signal = word.parse().ok(),
+                "SIGHUP" => facts.cut_off = Some(&CutOff::HungUp),
+                "writer" => facts.cut_off = Some(&CutOff::Editing),
+                "aborted" => facts.cut_off = Some(&CutOff::Aborted),
+                "success" => facts.exit = Some(Exit { status: 0, hung_up: false }),
+                "failure" => facts.exit = Some(Exit { status: 1, hung_up: false }),
+                "hangup" => facts.exit.as_mut().unwrap().hung_up = true,
+                "terminal" => {
+                    facts.can_prompt = true;
+                    facts.command_has_terminal = facts.exit.is_some();
+                }
+                _ => panic!("unknown fact {word}"),
+            }
+        }
+        facts
+    }
+
+    // Proves T2, T29, T43, T69, T130.
+    #[test]
+    fn only_finished_work_is_committed() {
+        let commit = Decision::Run(FinalAction::Commit(CommitPolicy::default()));
+        let confirm = Decision::ConfirmUnsafe(CommitPolicy::default());
+        let cut_off = |why| Decision::Keep(Reason::CutOff(why));
+        for (words, expected) in [
+            ("", commit),
+            ("terminal", commit),
+            ("--strict", Decision::Run(FinalAction::Commit(STRICT))),
+            ("--discard", Decision::Run(FinalAction::Discard)),
+            ("--discard writer", Decision::Run(FinalAction::Discard)),
+            ("--discard SIGINT terminal", Decision::Run(FinalAction::Discard)),
+            ("interrupted", Decision::Keep(Reason::UnmountInterrupted)),
+            ("SIGTERM", commit),
+            ("SIGTERM terminal", commit),
+            ("SIGINT", commit),
+            ("SIGINT terminal", confirm),
+            ("--strict SIGINT terminal", Decision::ConfirmUnsafe(STRICT)),
+            ("SIGTERM writer", cut_off(&CutOff::Editing)),
+            ("SIGINT writer terminal", cut_off(&CutOff::Editing)),
+            ("SIGHUP", cut_off(&CutOff::HungUp)),
+            ("aborted", cut_off(&CutOff::Aborted)),
+            ("success", commit),
+            ("success terminal", confirm),
+            ("success writer", cut_off(&CutOff::Editing)),
+            ("success aborted terminal", cut_off(&CutOff::Aborted)),
+            ("success hangup terminal", Decision::Keep(Reason::CommandHungUp)),
+            ("failure", Decision::Run(FinalAction::CommandFailed)),
+            ("failure writer", Decision::Run(FinalAction::CommandFailed)),
+            ("failure aborted", cut_off(&CutOff::Aborted)),
+            ("failure hangup", Decision::Keep(Reason::CommandHungUp)),
+            ("failure hangup writer", Decision::Keep(Reason::CommandHungUp)),
+            ("failure terminal", Decision::AskAfterFailure(Exit { status: 1, hung_up: false })),
+            ("failure writer terminal", cut_off(&CutOff::Editing)),
+        ] {
+            assert_eq!(decide(&facts(words)), expected, "{words}");
+        }
+    }
+}
