@@ -31,31 +31,25 @@ mod usage;
 
 use std::collections::HashMap;
 
-use super::object::json;
 use super::retyped::{self, Retyped};
 pub use catalog::{Address, Catalog, Lookup, TemplateQuery};
 pub use fields::{FieldLine, fields};
 pub use gob::why_not_shown;
 pub use neighbors::Neighbors;
 use part::{Encoding, Part, View};
-pub use save::{NoSearch, SaveOutcome, Search, save};
+pub use save::{NoSearch, SaveOutcome, Search, save, shown};
+use template::Template;
 pub use template::Values;
 
-/// Renders a binary `value` as indented JSON. Returns `None` for any other value, and past 4 MiB
-/// or 250,000 fields.
-pub fn shown(value: &[u8], values: Values) -> Option<Vec<u8>> {
-    if values == Values::All
-        && let Some(text) = gob::shown(value)
-    {
-        return Some(text);
+/// Returns true if the JSON of `value` differs between 0.5.0 and later releases, whose journals
+/// have one format. 0.5.0 showed two kinds of time in hex: those at the end of the year 9999, and
+/// gob times whose zone offset has seconds.
+pub fn has_two_renderings(value: &[u8], values: Values) -> bool {
+    match Template::read(value, values) {
+        Some(Template::Gob(gob)) => gob.has_former_hex_time(),
+        Some(Template::Part(part)) => part.has_former_hex_time(),
+        None => false,
     }
-    let part = read::value(value)?;
-    let mut text = json::indented(&part.node());
-    if !text.ends_with(b"\n") {
-        text.push(b'\n');
-    }
-    let encoded = encode::value(&part, &save::parse(&text).ok()?).ok()?;
-    (encoded.bytes == value).then_some(text)
 }
 
 /// Returns the first member whose type differs in the JSON inside two binary values.

@@ -25,6 +25,8 @@ pub enum Warning {
     NoLongerJson,
     /// The old value was JSON, and the new one is JSON with this syntax error.
     BrokenJson(String),
+    /// A new key among JSON objects has a value with this syntax error.
+    InvalidJson(String),
     /// The old value was valid in another format, and the new one is not.
     NoLonger {
         /// The name of the format.
@@ -201,6 +203,7 @@ impl Warning {
             | Warning::ToolFile
             | Warning::NoLongerJson
             | Warning::BrokenJson(_)
+            | Warning::InvalidJson(_)
             | Warning::NoLonger { .. }
             | Warning::OtherFormat { found: Misfit::Empty | Misfit::TextAmongBinary, .. }
             | Warning::Emptied(_)
@@ -239,6 +242,7 @@ impl Warning {
             Warning::Leftover => "looks like an editor's leftover".into(),
             Warning::ToolFile => "looks like a tool's leftover".into(),
             Warning::NoLongerJson => "no longer JSON".into(),
+            Warning::InvalidJson(why) => format!("invalid JSON: {why}").into(),
             Warning::BrokenJson(why) => format!("no longer JSON: {why}").into(),
             Warning::NoLonger { format, place, .. } => {
                 format!("no longer {format}: {place}").into()
@@ -298,6 +302,9 @@ impl Warning {
         match self {
             Warning::Leftover | Warning::ToolFile => self.short(),
             Warning::NoLongerJson => "was JSON and is not any more".into(),
+            Warning::InvalidJson(why) => {
+                format!("is not valid JSON, unlike the other values of its bucket: {why}").into()
+            }
             Warning::BrokenJson(why) => format!("was JSON and is not any more: {why}").into(),
             Warning::NoLonger { format, place, .. } => {
                 format!("is no longer valid {format}: the error is at {place}").into()
@@ -541,6 +548,14 @@ pub fn on_numbers(old: &[u8], new: &[u8]) -> Option<Warning> {
 /// comparison with its original can confirm that.
 pub fn could_be_broken_text(new: &[u8]) -> bool {
     number::could_be_rounded(new) || (looks_like_json(new) && !json::is_json(new))
+}
+
+/// Returns a warning if `new`, a new value among JSON objects, starts like one and does not parse.
+pub fn on_new_object(new: &[u8]) -> Option<Warning> {
+    if !new.trim_ascii_start().starts_with(b"{") {
+        return None;
+    }
+    broken::describe_syntax_error(new).map(Warning::InvalidJson)
 }
 
 /// Returns the warning about `new`, which replaces JSON and is not JSON.

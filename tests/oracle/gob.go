@@ -266,7 +266,18 @@ type Settings struct {
 var applicationTypes = map[string]any{
 	"int": 0, "float": 0.0, "string": "", "strings": []string{}, "uints": []uint64{},
 	"counts": map[string]int{}, "ratios": map[string]float64{},
-	"task": Task{}, "score": Score{}, "settings": Settings{},
+	"task": Task{}, "score": Score{}, "settings": Settings{}, "grown": grownTask(),
+}
+
+// grownTask returns a Task as a later release of the application declares it.
+func grownTask() any {
+	type Task struct {
+		Name  string
+		N     int
+		Tags  []string
+		Tries int
+	}
+	return Task{}
 }
 
 // convert encodes each request {"type", "value"} as gob in hex, and decodes each {"type", "hex"}.

@@ -26,6 +26,8 @@ pub struct TemplateQuery<'a> {
 /// from any bucket.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
+    /// No value: only an exact copy is wanted.
+    Unedited,
     Bucket,
     Database,
 }
@@ -65,6 +67,9 @@ enum Signature {
     /// value can prove. gob is found by these, because one type has many shapes: an omitted struct
     /// is shown as null.
     Fields(u64),
+    /// A hash of the key and the JSON type. A gob string, number or slice has no names, so only its
+    /// key leads to the original of an edited copy.
+    Key(u64),
 }
 
 impl<P> Catalog<P> {
@@ -80,6 +85,9 @@ impl<P> Catalog<P> {
         let mut all =
             Vec::from([hash((key, content)), hash((content, bucket))].map(Signature::Content));
         all.extend((!is_commonplace).then_some(Signature::Content(content)));
+        if scope == Scope::Unedited {
+            return all;
+        }
         let mut fields = Vec::new();
         if self.values == Values::All {
             let names: BTreeSet<_> = names(node).collect();
@@ -97,13 +105,16 @@ impl<P> Catalog<P> {
         if may_be_binary(node) {
             all.push(Signature::Shape(hash((shape, bucket))));
         }
-        if may_be_binary(node) && scope == Scope::Database {
-            all.push(Signature::Shape(hash((key, shape))));
-            if names(node).next().is_some() {
-                all.extend(fields.into_iter().map(Signature::Fields));
-            }
-            all.push(Signature::Shape(shape));
+        if scope == Scope::Bucket {
+            return all;
         }
+        all.extend(may_be_binary(node).then(|| Signature::Shape(hash((key, shape)))));
+        if names(node).next().is_some() {
+            all.extend(fields.into_iter().map(Signature::Fields));
+        } else {
+            all.extend(fields.last().map(|untyped| Signature::Key(hash((untyped, key)))));
+        }
+        all.extend(may_be_binary(node).then_some(Signature::Shape(shape)));
         all
     }
 }
@@ -115,13 +126,20 @@ enum Holders<P> {
     Binary { first: P, identity: u64 },
     /// Values that are stored as JSON.
     Plain,
-    /// Under a signature of fields: values that are not gob.
+    /// Under a signature of fields or of a key: values that are not gob.
     NotGob,
     /// Values that are stored in different ways.
-    Mixed,
+    Mixed {
+        /// All of the values are [`Holders::Binary`].
+        is_binary: bool,
+    },
 }
 
 impl<P> Holders<P> {
+    fn is_binary(&self) -> bool {
+        matches!(self, Holders::Binary { .. } | Holders::Mixed { is_binary: true })
+    }
+
     fn agrees_with(&self, other: &Holders<P>) -> bool {
         match (self, other) {
             (Holders::Binary { identity: a, .. }, Holders::Binary { identity: b, .. }) => a == b,
@@ -135,7 +153,7 @@ impl<P> Holders<P> {
 pub struct Catalog<P> {
     values: Values,
     holders: HashMap<Signature, Holders<P>>,
-    /// Hashes of the top-level names in binary values, and in values that are stored as JSON.
+    /// The [`name_hashes`] of binary values, and of values that are stored as JSON.
     binary_names: HashSet<u64>,
     plain_names: HashSet<u64>,
     /// Hashes of the values of gob types with their own encoding, such as `big.Int`.
@@ -158,7 +176,7 @@ impl<P: Clone> Catalog<P> {
     pub fn add(&mut self, address: Address<'_>, value: &[u8], place: P) {
         if let Some(template) = Template::read(value, self.values) {
             let node = template.node();
-            self.binary_names.extend(names(&node).map(hash));
+            self.binary_names.extend(name_hashes(&node));
             let binary = |identity| Holders::Binary { first: place.clone(), identity };
             let bytes_hash = hash(value);
             let encodings_hash = template.hash_encodings();
@@ -171,18 +189,20 @@ impl<P: Clone> Catalog<P> {
                 let holders = match (signature, &template) {
                     (Signature::Content(_), _) => binary(bytes_hash),
                     (Signature::Shape(_), Template::Gob(_)) => continue,
-                    (Signature::Fields(_), Template::Part(_)) => Holders::NotGob,
+                    (Signature::Fields(_) | Signature::Key(_), Template::Part(_)) => {
+                        Holders::NotGob
+                    }
                     _ => binary(encodings_hash),
                 };
                 self.insert(signature, holders);
             }
         } else if let Some(node) = parse_plain_json(value, self.values) {
-            self.plain_names.extend(names(&node).map(hash));
+            self.plain_names.extend(name_hashes(&node));
             for signature in
                 self.signatures(address, TemplateQuery { node: &node, scope: Scope::Database })
             {
-                let is_fields = matches!(signature, Signature::Fields(_));
-                self.insert(signature, if is_fields { Holders::NotGob } else { Holders::Plain });
+                let is_for_gob = matches!(signature, Signature::Fields(_) | Signature::Key(_));
+                self.insert(signature, if is_for_gob { Holders::NotGob } else { Holders::Plain });
             }
         }
     }
@@ -190,7 +210,9 @@ impl<P: Clone> Catalog<P> {
     fn insert(&mut self, signature: Signature, new: Holders<P>) {
         match self.holders.get_mut(&signature) {
             Some(known) if known.agrees_with(&new) => {}
-            Some(known) => *known = Holders::Mixed,
+            Some(known) => {
+                *known = Holders::Mixed { is_binary: known.is_binary() && new.is_binary() }
+            }
             None => {
                 self.holders.insert(signature, new);
             }
@@ -208,7 +230,14 @@ impl<P: Clone> Catalog<P> {
             .signatures(address, query)
             .iter()
             .filter_map(|signature| self.holders.get_key_value(signature))
-            .find(|(_, holders)| !matches!(holders, Holders::NotGob));
+            .find(|(signature, holders)| match signature {
+                // A key alone is too weak to cast doubt on another encoding.
+                Signature::Key(_) => holders.is_binary(),
+                _ => !matches!(holders, Holders::NotGob),
+            });
+        if query.scope == Scope::Unedited && !strongest.is_some_and(|(_, it)| it.is_binary()) {
+            return Lookup::Unknown;
+        }
         match strongest {
             Some((Signature::Content(_), Holders::Binary { first, .. })) => {
                 fetch(first).map_or(Lookup::Binary, Lookup::Copy)
@@ -217,7 +246,7 @@ impl<P: Clone> Catalog<P> {
                 fetch(first).map_or(Lookup::Binary, Lookup::Alike)
             }
             Some((_, Holders::Plain)) => Lookup::Plain,
-            Some((_, Holders::Mixed)) => Lookup::Binary,
+            Some((_, Holders::Mixed { .. })) => Lookup::Binary,
             Some((_, Holders::NotGob)) | None => self.classify_by_names(query.node),
         }
     }
@@ -225,10 +254,11 @@ impl<P: Clone> Catalog<P> {
     /// Classifies JSON by the values that have most of its names.
     fn classify_by_names<V>(&self, node: &Node) -> Lookup<V> {
         let count_in =
-            |known: &HashSet<u64>| names(node).filter(|name| known.contains(&hash(name))).count();
+            |known: &HashSet<u64>| name_hashes(node).filter(|name| known.contains(name)).count();
         let binary_count = count_in(&self.binary_names);
         let plain_count = count_in(&self.plain_names);
-        if plain_count > binary_count {
+        let is_plain_string = plain_count > 0 && JsonType::of(node) == JsonType::Text;
+        if plain_count > binary_count || is_plain_string {
             Lookup::Plain
         } else if binary_count > 0 || is_numbered(node) || JsonType::of(node) == JsonType::Time {
             Lookup::Binary
@@ -236,6 +266,13 @@ impl<P: Clone> Catalog<P> {
             Lookup::Unknown
         }
     }
+}
+
+/// Hashes the top-level names of `node`. The quotes of a lone string count as a name, because
+/// ordinary text has none.
+fn name_hashes(node: &Node) -> impl Iterator<Item = u64> {
+    let quotes = Some(JsonType::of(node)).filter(|it| *it == JsonType::Text);
+    names(node).map(hash).chain(quotes.map(hash))
 }
 
 /// Calls `each` with `node` and with every node below it.

@@ -116,12 +116,6 @@ impl<'a> Edited<'a> {
         self.node.as_text().and_then(parse).ok_or_else(|| self.expected(wanted))
     }
 
-    /// Returns true if this node spells `bytes`. Exports and journals of 0.5.0 and earlier have
-    /// some times in that form.
-    fn is_hex_of(self, bytes: &[u8]) -> bool {
-        self.node.as_text().and_then(parse_binary).is_some_and(|spelled| spelled == bytes)
-    }
-
     /// Returns a string that has no template. Its form must not be that of a binary field.
     fn new_text(self) -> Result<&'a str> {
         if JsonType::of(self.node) != JsonType::Text {
@@ -212,7 +206,6 @@ fn encode_content(template: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
     }
     let mut out = Vec::new();
     match (template.encoding, &template.view) {
-        (Encoding::GoTime, _) if at.is_hex_of(template.raw) => out.extend(template.raw),
         (Encoding::Prefixed, View::Inner(rest)) => {
             let prefix = template.prefix().unwrap_or_default();
             let bytes = encode_content(rest, at)?;
@@ -451,10 +444,7 @@ fn put_msgpack_item(
             out.extend(at.float::<f64>()?.to_be_bytes());
         }
         (Encoding::Timestamp, _) => {
-            let data = match msgpack::read_item(&mut stored) {
-                Some(Item::Extension { data, .. }) if at.is_hex_of(data) => data.to_vec(),
-                _ => at.parse_text(TIME, time::encode_msgpack)?,
-            };
+            let data = at.parse_text(TIME, time::encode_msgpack)?;
             put_extension(out, msgpack::TIMESTAMP, &data);
         }
         (Encoding::Extension, _) => {

@@ -90,6 +90,55 @@ impl<'a> GobTemplate<'a> {
         self.gob.fields(id)
     }
 
+    /// Returns true if both values are, or are collections of, one Go struct that may have gained
+    /// or lost fields: the structs have one name and a common field, and the common fields agree.
+    pub fn is_version_of(&self, other: &GobTemplate<'_>) -> bool {
+        let ([(ours, _)], [(theirs, _)]) = (&self.gob.values[..], &other.gob.values[..]) else {
+            return false;
+        };
+        let mut todo = vec![(*ours, *theirs)];
+        // Each of our types is compared once, so that the time is linear.
+        let mut seen = HashSet::new();
+        let mut has_struct = false;
+        while let Some((a, b)) = todo.pop() {
+            match (self.gob.types.get(&a), other.gob.types.get(&b)) {
+                (None, None) if a == b => {}
+                (Some(_), Some(_)) if !seen.insert(a) => {}
+                (Some(Type::Opaque { .. }), Some(Type::Opaque { .. })) => {}
+                (Some(&Type::List { item: a, len }), Some(&Type::List { item: b, len: b_len }))
+                    if len == b_len =>
+                {
+                    todo.push((a, b));
+                }
+                (Some(&Type::Map { key, item }), Some(&Type::Map { key: b_key, item: b })) => {
+                    todo.extend([(key, b_key), (item, b)]);
+                }
+                (
+                    Some(Type::Struct { name, fields }),
+                    Some(Type::Struct { name: b_name, fields: b }),
+                ) => {
+                    let b: HashMap<_, _> = b.iter().map(|field| (field.name, field.id)).collect();
+                    let len_before = todo.len();
+                    todo.extend(fields.iter().filter_map(|a| Some((a.id, *b.get(a.name)?))));
+                    if !has_struct && (name != b_name || todo.len() == len_before) {
+                        return false;
+                    }
+                    has_struct = true;
+                }
+                _ => return false,
+            }
+        }
+        has_struct
+    }
+
+    /// Returns true if 0.5.0 showed one of the value's times in hex.
+    pub fn has_former_hex_time(&self) -> bool {
+        self.gob.opaque_values.iter().any(|&(_, bytes)| {
+            let has_zone_seconds = bytes.first() != Some(&1);
+            time::format_go(bytes).is_some_and(|text| has_zone_seconds || time::is_extreme(&text))
+        })
+    }
+
     /// Names the fields that keep `node` from being a new record of this struct's type.
     pub fn describe_mismatch(&self, node: &Node) -> Option<String> {
         let fields = self.struct_fields()?.iter().map(|field| field.name);

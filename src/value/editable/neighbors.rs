@@ -5,11 +5,11 @@ use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::mem::{Discriminant, discriminant};
 
-use super::align::{digest, hash, names, shape};
+use super::align::{JsonType, digest, hash, names, shape};
 use super::gob::GobTemplate;
 use super::template::{Template, Values};
 use crate::value::decoded::out::MAX_INPUT;
-use crate::value::object::{Node, Value};
+use crate::value::object::{Node, Value, json};
 use crate::value::text::is_text;
 
 /// The number of values that are read.
@@ -83,6 +83,8 @@ pub struct Neighbors {
     count: usize,
     has_more: bool,
     types: HashSet<ValueType>,
+    /// The types of the texts that are JSON.
+    json_types: HashSet<JsonType>,
     outlines: HashSet<Outline>,
     binary_values: Vec<Vec<u8>>,
     /// The index of a binary value, by the digest of its JSON.
@@ -113,6 +115,7 @@ impl Neighbors {
             if !value.is_empty() && is_text(value) {
                 self.count += 1;
                 self.types.insert(ValueType::Text);
+                self.json_types.extend(json_type(value));
             }
             return;
         };
@@ -134,6 +137,11 @@ impl Neighbors {
     /// Returns the type of the values, if they have exactly one.
     pub(super) fn agreed_type(&self) -> Option<ValueType> {
         self.types.iter().next().copied().filter(|_| self.types.len() == 1)
+    }
+
+    /// Returns the types of the values that are stored as JSON.
+    pub(super) fn json_types(&self) -> impl Iterator<Item = JsonType> {
+        self.json_types.iter().copied()
     }
 
     pub(super) fn are_several(&self) -> bool {
@@ -187,6 +195,11 @@ impl Neighbors {
             .min_by_key(|(fields, _)| fields.symmetric_difference(&given).count())?;
         nearest.describe_mismatch(node)
     }
+}
+
+/// Returns the type of `value`, if it is JSON.
+pub(super) fn json_type(value: &[u8]) -> Option<JsonType> {
+    Some(JsonType::of(&json::read(str::from_utf8(value).ok()?).ok()?))
 }
 
 /// Hashes the path of each part of `node` that has content: null and the empty string show no

@@ -2,7 +2,9 @@
 
 use std::collections::HashMap;
 
+use super::time;
 use crate::value::codec::hex;
+use crate::value::decoded::msgpack::{self, Item};
 use crate::value::object::{MapMember, Node, Value};
 
 /// The largest integer up to which a double holds every integer.
@@ -99,13 +101,40 @@ impl<'a> Part<'a> {
         }
     }
 
+    /// Returns the hex in which 0.5.0 and earlier showed this part, if it is now shown as a time.
+    /// Their exports and journals have that form.
+    fn former_hex_time(&self) -> Option<Value> {
+        let bytes = match self.encoding {
+            Encoding::GoTime => self.raw,
+            Encoding::Timestamp => match msgpack::read_item(&mut &self.raw[..])? {
+                Item::Extension { data, .. } => data,
+                _ => return None,
+            },
+            _ => return None,
+        };
+        matches!(&self.view, View::Scalar(Value::Text(text)) if time::is_extreme(text))
+            .then(|| binary(bytes))
+    }
+
+    /// Returns true if 0.5.0 showed a time in this part in hex.
+    pub fn has_former_hex_time(&self) -> bool {
+        match &self.view {
+            View::Scalar(_) => self.former_hex_time().is_some(),
+            View::List(items) => items.iter().any(Part::has_former_hex_time),
+            View::Map(entries) => entries.iter().any(|entry| entry.part.has_former_hex_time()),
+            View::Inner(inner) => inner.has_former_hex_time(),
+        }
+    }
+
     /// Returns true if `node` is this part's JSON. Tools reorder members and respell numbers, which
     /// is no change.
     pub fn is_same(&self, node: &Node) -> bool {
         match (&self.view, &node.value) {
             (View::Inner(inner), _) => inner.is_same(node),
             (View::Scalar(Value::Number(old)), Value::Number(new)) => is_same_number(old, new),
-            (View::Scalar(old), new) => old == new,
+            (View::Scalar(old), new) => {
+                old == new || self.former_hex_time().is_some_and(|hex| hex == *new)
+            }
             (View::List(old), Value::List(new)) => {
                 old.len() == new.len() && old.iter().zip(new).all(|(old, new)| old.is_same(new))
             }

@@ -7,15 +7,20 @@
 //!
 //! A value that is empty, or binary in an unknown format, shows no encoding and does not apply.
 //!
+//! Text without JSON objects shows no encoding for a record or a time, so an unedited copy of one
+//! goes on to step 4.
+//!
 //! One value need not show the encoding of every field of its type. So another value of that type
-//! may supply the missing proof. It never changes the type that a step has chosen.
+//! may supply the missing proof. It never changes the type that a step has chosen. A Go struct
+//! that has gained or lost fields is still the same type.
 
 use std::sync::Arc;
 
+use super::align::JsonType;
 use super::catalog::{self, Lookup, Scope, TemplateQuery};
 use super::encode::{self, Encoded, Purpose};
-use super::gob::why_not_shown;
-use super::neighbors::{Neighbors, ValueType};
+use super::gob::{self, why_not_shown};
+use super::neighbors::{Neighbors, ValueType, json_type};
 use super::part::MAX_TEXT;
 use super::read;
 use super::template::{Template, Values};
@@ -66,6 +71,11 @@ impl SaveOutcome {
         matches!(self, SaveOutcome::Encoded(_) | SaveOutcome::EncodedAlike(_))
     }
 
+    /// Returns true if the outcome of a search is an unedited copy.
+    fn is_copy(&self) -> bool {
+        matches!(self, SaveOutcome::Encoded(_))
+    }
+
     fn no_template() -> SaveOutcome {
         SaveOutcome::Refused(NO_TEMPLATE.to_owned())
     }
@@ -99,6 +109,23 @@ impl Search for NoSearch {
     fn lookup(&self, _: TemplateQuery<'_>) -> Lookup<Vec<u8>> {
         Lookup::Unknown
     }
+}
+
+/// Renders a binary `value` as indented JSON. Returns `None` for any other value, and past 4 MiB
+/// or 250,000 fields.
+pub fn shown(value: &[u8], values: Values) -> Option<Vec<u8>> {
+    if values == Values::All
+        && let Some(text) = gob::shown(value)
+    {
+        return Some(text);
+    }
+    let part = read::value(value)?;
+    let mut text = json::indented(&part.node());
+    if !text.ends_with(b"\n") {
+        text.push(b'\n');
+    }
+    let encoded = encode::value(&part, &parse(&text).ok()?).ok()?;
+    (encoded.bytes == value).then_some(text)
 }
 
 /// Interprets saved `content`. `earlier` has the key's old value and then the value from which the
@@ -157,11 +184,11 @@ impl SavedFile<'_> {
         };
         let template = template.or_else(|| read_unconfirmed(earlier, &node))?;
         let outcome = SaveOutcome::of(template.encode(&node, Purpose::Edit), SaveOutcome::Encoded);
-        if outcome.is_certain() {
+        if outcome.is_certain() && !self.may_be_older_record(&template, &node) {
             return Some(outcome);
         }
         let proven = self.prove_by_other_value(&template, &node);
-        Some(proven.filter(|proven| matches!(proven, SaveOutcome::Encoded(_))).unwrap_or(outcome))
+        Some(proven.filter(SaveOutcome::is_copy).unwrap_or(outcome))
     }
 
     /// Step 3. Returns `None` if the values of the bucket do not agree. A single value may be one
@@ -170,7 +197,7 @@ impl SavedFile<'_> {
         let neighbors = self.search.neighbors();
         let value_type = self.agreed_type(&neighbors)?;
         if value_type == ValueType::Text {
-            return Some(SaveOutcome::Other);
+            return Some(self.save_among_text(node, &neighbors));
         }
         if let Some(original) = neighbors.original(node) {
             return Some(SaveOutcome::Encoded(original.to_vec()));
@@ -185,6 +212,10 @@ impl SavedFile<'_> {
             } else {
                 SaveOutcome::of(template.encode(node, Purpose::NewValue), SaveOutcome::EncodedAlike)
             };
+            if outcome.is_certain() && self.may_be_older_record(&template, node) {
+                let proven = self.prove_by_other_value(&template, node);
+                return Some(proven.filter(SaveOutcome::is_copy).unwrap_or(outcome));
+            }
             if outcome.is_certain() {
                 return Some(outcome);
             }
@@ -201,6 +232,39 @@ impl SavedFile<'_> {
             }
         }
         Some(self.prove_by_other_value(&template, node).unwrap_or(failure))
+    }
+
+    /// Step 3 in a bucket of text. Only the exact rendering of a stored record or time is binary
+    /// there, and only if the bucket stores neither objects nor that type as JSON.
+    fn save_among_text(&self, node: &Node, neighbors: &Neighbors) -> SaveOutcome {
+        let own_type = JsonType::of(node);
+        // `{}` and `[]` have no indented line, and are typed more often than copied.
+        let is_record = matches!(self.content, [b'{' | b'[', b'\n', b' ', b' ', .., b'\n']);
+        if !is_record && own_type != JsonType::Time {
+            return SaveOutcome::Other;
+        }
+        let nearest = if neighbors.are_all() { None } else { self.search.nearest() };
+        let mut stored_types = neighbors.json_types().chain(nearest.and_then(|it| json_type(&it)));
+        if stored_types.any(|stored| stored == JsonType::Map || stored == own_type) {
+            return SaveOutcome::Other;
+        }
+        match self.search.lookup(TemplateQuery { node, scope: Scope::Unedited }) {
+            Lookup::Copy(original) if self.is_rendering_of(&original) => {
+                SaveOutcome::Encoded(original)
+            }
+            Lookup::Binary if self.content.ends_with(b"\n") => SaveOutcome::no_template(),
+            _ => SaveOutcome::Other,
+        }
+    }
+
+    /// Returns true if the content is byte for byte the JSON of the binary `value`.
+    fn is_rendering_of(&self, value: &[u8]) -> bool {
+        shown(value, self.values).is_some_and(|text| text == self.content)
+    }
+
+    /// Returns true if the content may be a copy from before the struct of `template` gained fields.
+    fn may_be_older_record(&self, template: &Template<'_>, node: &Node) -> bool {
+        template.has_more_fields_than(node) && self.may_be_from_mount(node)
     }
 
     /// Step 4.
@@ -231,7 +295,10 @@ impl SavedFile<'_> {
 
     /// Encodes `node` over a value that has the type of `template`, and shows more of its fields.
     fn prove_by_other_value(&self, template: &Template<'_>, node: &Node) -> Option<SaveOutcome> {
-        let found = self.search.lookup(TemplateQuery { node, scope: Scope::Bucket });
+        // Only gob names its type. In the other formats, the bucket has to vouch for it.
+        let scope =
+            if matches!(template, Template::Gob(_)) { Scope::Database } else { Scope::Bucket };
+        let found = self.search.lookup(TemplateQuery { node, scope });
         let (value, certain): (_, fn(_) -> _) = match &found {
             Lookup::Copy(original) => (original, SaveOutcome::Encoded),
             Lookup::Alike(similar) => (similar, SaveOutcome::EncodedAlike),
@@ -282,7 +349,7 @@ fn read_unconfirmed<'a>(value: &'a [u8], node: &Node) -> Option<Template<'a>> {
 }
 
 /// Parses a saved file, which may be UTF-16 or have a byte order mark.
-pub(super) fn parse(content: &[u8]) -> Result<Node, ValidationError> {
+fn parse(content: &[u8]) -> Result<Node, ValidationError> {
     let refuse = |why| Err(FieldPath::Object.refuse(0, Reason::Form(why)));
     if content.len() > MAX_TEXT {
         return refuse("the JSON of a binary value can have at most 32 MiB");

@@ -105,8 +105,21 @@ impl<'a> Template<'a> {
     pub fn agrees_with(&self, other: &Template<'_>) -> bool {
         match (self, other) {
             (Template::Part(a), Template::Part(b)) => parts_agree(a, b),
-            _ => self.hash_type() == other.hash_type(),
+            (Template::Gob(a), Template::Gob(b)) => {
+                a.hash_types() == b.hash_types() || a.is_version_of(b)
+            }
+            _ => false,
         }
+    }
+
+    /// Returns true if this is a gob struct with more fields than `node` has.
+    pub fn has_more_fields_than(&self, node: &Node) -> bool {
+        let Template::Gob(gob) = self else {
+            return false;
+        };
+        gob.struct_fields()
+            .zip(node.members())
+            .is_some_and(|(ours, given)| ours.len() > given.len())
     }
 }
 

@@ -67,6 +67,11 @@ pub fn is_time(text: &str) -> bool {
     zone(text).is_some() && unix_time(text).is_some()
 }
 
+/// Returns true for a time on the last two days of the year 9999, which [`Timestamp`] lacks.
+pub fn is_extreme(text: &str) -> bool {
+    text.parse::<Timestamp>().is_err()
+}
+
 /// Returns the seconds since 1970, rounded down, and the remaining nanoseconds.
 fn unix_time(text: &str) -> Option<(i64, u32)> {
     let nanos = match text.parse::<Timestamp>() {

@@ -12,6 +12,9 @@ use crate::common::oracle::{Options, Oracle};
 use crate::common::rng::{Floor, Rng, assert_floor, seeded};
 use crate::common::tree::{Node, Tree};
 
+/// The struct of `gob("task")` with one more field.
+const GROWN: Type = gob("grown");
+
 const TYPES: [Type; 17] = [
     gob("int"),
     gob("float"),
@@ -61,6 +64,7 @@ fn random_value(rng: &mut Rng, it: Type) -> Value {
         "counts" => map(rng, json!(whole)),
         "ratios" => map(rng, real),
         "task" => json!({"Name": name, "N": whole, "Tags": tags}),
+        "grown" => json!({"Name": name, "N": whole, "Tags": tags, "Tries": rng.below(3)}),
         "score" => json!({"Name": name, "N": real, "Tags": tags}),
         "server" => json!({"1": name, "2": whole + 1, "3": tags}),
         _ => json!({"1": name, "2": "red", "3": tags}),
@@ -75,7 +79,8 @@ fn has_records(it: Type) -> bool {
 /// Removes the differences that have no meaning: the spelling of numbers, nil for an empty list or
 /// map, and the zero fields of a struct.
 fn normalized(it: Type, value: &Value) -> Value {
-    let is_struct = it.format == Format::Protobuf || it == gob("task") || it == gob("score");
+    let is_struct =
+        it.format == Format::Protobuf || [gob("task"), gob("score"), GROWN].contains(&it);
     let zeros = [json!(null), json!(0.0), json!("")];
     match value {
         Value::Number(number) => json!(number.as_f64()),
@@ -243,6 +248,17 @@ fn each_bucket_reads_what_was_typed_unless_boltfs_objects() {
             if !output.is_success() {
                 db.content.assert_same(&content, &context);
             }
+            let is_kept_record = || {
+                let kept = value_at(&content, path);
+                let mut originals = (0..8).flat_map(|b| (0..150).map(move |k| (b, k)));
+                action.typed.contains("\n  ")
+                    && !kept.starts_with(b"{")
+                    && !kept.starts_with(b"[")
+                    && originals.any(|(b, k)| {
+                        let key = format!("k{k}");
+                        db.content.value(&[format!("b{b}").into()], key.as_bytes()) == Some(&kept)
+                    })
+            };
             match &action.moved {
                 // An export does not record the move of plain JSON, which is then a copy.
                 Some((source, from)) if from.format != Format::Json || form != FORMS[1] => {
@@ -255,6 +271,8 @@ fn each_bucket_reads_what_was_typed_unless_boltfs_objects() {
                     assert!(has_objected || !is_foreign, "no warning: {context}");
                 }
                 _ if has_objected => {}
+                // A bucket without JSON objects does not convert a copied record.
+                _ if action.is_mistake && !has_records(*it) && is_kept_record() => {}
                 _ => {
                     let typed = serde_json::from_str(&action.typed);
                     let typed = typed.unwrap_or_else(|_| panic!("no warning: {context}"));
@@ -278,4 +296,110 @@ fn each_bucket_reads_what_was_typed_unless_boltfs_objects() {
     });
     assert_floor("values that were decoded", decoded, Floor { quick: 15, full: 200 });
     assert_floor("refusals and warnings", objections, Floor { quick: 2, full: 50 });
+}
+
+/// The promised result of a copy.
+enum Promise {
+    /// The target has the bytes of the value at this path.
+    BytesOf(&'static str),
+    /// The real decoder reads this value.
+    Reads(Type, Value),
+    /// The same, unless the commit is refused.
+    ReadsOrRefused(Type, Value),
+    /// The target is this text.
+    Text(&'static str),
+}
+
+/// Returns a database with a `record`, a `lone` gob value, text, and both versions of a struct.
+fn database_for_copies(rng: &mut Rng, record: (Type, &Value), lone: (Type, &Value)) -> Tree {
+    let task = |name: &str| json!({"Name": name, "N": 1, "Tags": [], "Tries": 2});
+    let mut paths = Vec::from(
+        ["a/record", "lone/x", "lone/y", "jobs/z", "newer/a", "newer/b"].map(String::from),
+    );
+    let mut values = Vec::from([record, lone, lone].map(|(it, value)| (it, value.clone())));
+    values.extend(["zed", "amy", "ben"].map(|name| (GROWN, task(name))));
+    for number in 0..*rng.pick(&[2, 150]) {
+        paths.push(format!("jobs/k{number}"));
+        values.push((gob("task"), task(&format!("job {number}"))));
+    }
+    let plain: [(&str, &[u8]); 3] = [
+        ("a/time", b"\x01\0\0\0\x0e\xdc\xe5\xe8\x01\0\0\x04\xd2\xff\xff"),
+        ("text/version", rng.pick(&["3", "v1.2", "true", "some words"]).as_bytes()),
+        ("objects/config", br#"{"on":true}"#),
+    ];
+    let plain = plain.map(|(path, value)| (path.to_owned(), value.to_vec()));
+    let mut content = Tree::default();
+    for (path, value) in paths.into_iter().zip(judges::encode(&values)).chain(plain) {
+        let (bucket, key) = path.split_once('/').unwrap();
+        content.nodes.entry(bucket.into()).or_insert(Node::Bucket(Tree::default()));
+        content.bucket_mut(&[bucket.into()]).unwrap().nodes.insert(key.into(), Node::Value(value));
+    }
+    content
+}
+
+// Proves V21, V50.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn copies_beside_text_among_older_records_and_in_new_buckets_stay_readable() {
+    use Promise::{BytesOf, Reads, ReadsOrRefused, Text};
+    let mut broken = Vec::new();
+    seeded(0x79c0_0001, 10, |seed, rng| {
+        let is_record =
+            |it: &Type| it.format != Format::Json && ["task", "server"].contains(&it.name);
+        let record_type = *rng.pick(&Vec::from_iter(TYPES.into_iter().filter(is_record)));
+        let record = random_value(rng, record_type);
+        let (lone_type, lone, edited) = rng
+            .pick(&[
+                (gob("string"), json!("dark"), json!("grey")),
+                (gob("strings"), json!(["dark"]), json!(["grey"])),
+                (gob("int"), json!(41), json!(42)),
+            ])
+            .clone();
+        let content = database_for_copies(rng, (record_type, &record), (lone_type, &lone));
+        let json = Type { format: Format::Json, name: "task" };
+        let grown = |name| json!({"Name": name, "N": 1, "Tags": [], "Tries": 2});
+        let mut rows = vec![
+            ("cp a/record $to", "text/new", BytesOf("a/record")),
+            ("cp a/time $to", "text/new", BytesOf("a/time")),
+            ("echo {} >$to", "text/new", Text("{}")),
+            ("echo 41 >$to", "text/x", Text("41\n")),
+            ("jq -c . jobs/z >$to", "text/new", Reads(json, grown("zed"))),
+            ("cp jobs/z $to", "objects/new", Reads(json, grown("zed"))),
+            ("cp jobs/z $to", "jobs/new", BytesOf("jobs/z")),
+            ("cp jobs/z $to", "jobs/k0", BytesOf("jobs/z")),
+            ("cp newer/a $to", "jobs/k1", BytesOf("newer/a")),
+            ("cp jobs/k1 $to", "jobs/z", BytesOf("jobs/k1")),
+            ("cp jobs/k1 $to", "newer/new", BytesOf("jobs/k1")),
+            ("sed s/zed/eve/ jobs/z >$to", "jobs/new", Reads(GROWN, grown("eve"))),
+            ("cp -a lone new; $change $to", "new/x", Reads(lone_type, edited.clone())),
+            ("$change lone/x; mkdir new; mv lone/x $to", "new/x", Reads(lone_type, edited.clone())),
+        ];
+        // A number under another key cannot be told from a typed one.
+        if !lone.is_number() {
+            let edit = "mkdir new; cp lone/x $to; $change $to";
+            rows.push((edit, "new/other", ReadsOrRefused(lone_type, edited)));
+        }
+        for (edit, to, promise) in rows {
+            let case =
+                Case::with(|db| Oracle::shared().create(db, &content, Options::default()).unwrap());
+            let form = *rng.pick(&FORMS);
+            let output = case.sh(&format!(
+                "export to={to} change='sed -i s/dark/grey/;s/41/42/'; edit='{edit}'\n{form}"
+            ));
+            let stored = || value_at(&case.content(), to);
+            let is_kept = match promise {
+                ReadsOrRefused(..) if !output.is_success() => case.content() == content,
+                _ if !output.is_success() => false,
+                BytesOf(source) => stored() == value_at(&content, source),
+                Text(text) => stored() == text.as_bytes(),
+                Reads(it, value) | ReadsOrRefused(it, value) => {
+                    normalized(it, &judges::decode(&[(it, stored())])[0]) == normalized(it, &value)
+                }
+            };
+            if !is_kept {
+                broken.push(format!("seed {seed}: {edit}, to {to}: {}", output.stderr));
+            }
+        }
+    });
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
 }

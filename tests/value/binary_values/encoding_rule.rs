@@ -140,3 +140,17 @@ fn no_hint_leads_to_a_value_that_cannot_be_decoded() {
            grep '^hint: if the value is gob, edit it with --values all' msgs
            boltfs value --int 1028 --bytes 4 --little-endian | boltfs put --strict db ints/zero"#);
 }
+
+// Proves V45.
+#[test]
+fn a_new_key_with_broken_json_among_objects_is_unsafe() {
+    run(r#"raw users/a '{"password":"9f86d081884c7d659a2feaa0c55ad015"}'
+           raw users/b '{"password":"60303ae22b998861bce3b28f33eec1be"}'
+           printf '{"admin":false,}' >typed
+           for options in '' --raw '--values all'; do
+               not boltfs put --strict $options db users/c typed 2>msgs
+               grep comma msgs
+           done
+           boltfs put --strict db b/template typed
+           boltfs put db users/c typed"#);
+}

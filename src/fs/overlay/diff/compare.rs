@@ -29,7 +29,7 @@ use crate::fs::program::{Program, RawEdits, TREE};
 use crate::value::format::Format;
 use crate::value::ids::{self, check_new_key};
 use crate::value::text::{Note, Stored, is_text};
-use crate::value::warning::{IntendedKey, Misfit, Warning};
+use crate::value::warning::{IntendedKey, Misfit, Warning, on_new_object};
 use crate::value::{json, leftover, name};
 
 /// A directory whose entries are being compared.
@@ -499,6 +499,14 @@ impl<'b> KeyPair<'_, 'b> {
         if format.fits(&new.bytes) || (format == Format::Protobuf && is_empty_message) {
             return None;
         }
+        // Only a warning that can stop a commit is worth reading the whole bucket.
+        let is_confirmed = || *is_uniform.get_or_init(|| self.sources.has_only(*dir, format));
+        if format == Format::Json
+            && let Some(invalid) = on_new_object(&new.bytes)
+            && is_confirmed()
+        {
+            return Some(invalid);
+        }
         let found = if new.bytes.is_empty() {
             Misfit::Empty
         } else if format != Format::Json && (is_text(&new.bytes) || json::is_json(&new.bytes)) {
@@ -507,8 +515,6 @@ impl<'b> KeyPair<'_, 'b> {
             Misfit::Other
         };
         let warning = Warning::OtherFormat { format: format.name(), found };
-        // Only a warning that can stop a commit is worth reading the whole bucket.
-        let is_confirmed = || *is_uniform.get_or_init(|| self.sources.has_only(*dir, format));
         (!warning.is_unsafe() || is_confirmed()).then_some(warning)
     }
 
