@@ -10,6 +10,7 @@
 //! | c657931 | 0.3.0 | `0.3.0`: also a dump, and format 3 of exports |
 //! | 63d6d7b | 0.4.0 | `0.4.0`: its journal and export have `--values json` and an edited gob value |
 //! | 341d64d | 0.5.0 | `0.5.0`: also a dump; its journal and export (format 4) have `--values all` |
+//! | 6dbdc80 | 0.6.0 | `0.6.0`: its rendering of every format, and undo records |
 
 // Quick tier: needs bbolt.
 mod dumps;
@@ -22,6 +23,8 @@ mod flags;
 mod journals;
 #[cfg(feature = "mount")]
 mod json_keys;
+#[cfg(feature = "mount")]
+mod renderings;
 
 use crate::common::case::Case;
 use crate::common::fs::value;

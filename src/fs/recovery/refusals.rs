@@ -176,6 +176,18 @@ pub fn not_replayed(path: &Path, store: &Store, number: u64, e: &vfs::Error) -> 
     ])
 }
 
+/// Reports that the journal has partial writes to `keys`, whose JSON differs between releases.
+pub fn ambiguous_writes(path: &Path, store: &Store, keys: &str, how: &'static str) -> Failure {
+    let journal = path.maybe_quote();
+    Failure::of(format!("{journal} has a partial write whose position is ambiguous: {keys}"))
+        .with_all([
+            Note::detail("the value has a time that boltfs showed in hex before 0.6.0"),
+            nothing_changed(),
+            Note::hint("the release of boltfs that wrote the journal recovers it correctly"),
+            Note::hint("if that was 0.6.0").run(recover_in(store, how, path).flag("--force")),
+        ])
+}
+
 /// Reports that the edits were made `how`, such as "with --raw". This mount would store the same
 /// content differently; `recover` would not.
 fn made_otherwise(path: &Path, how: &str, recover: Note) -> Failure {

@@ -4,12 +4,13 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::command::{RECOVER, RECOVER_PARTIAL};
 use super::journal_file::{JournalFile, keep_copy};
 use super::journal_state::JournalDamage;
 use super::operations;
 use super::refusals::{self, discard_advice, journal_advice, nothing_changed};
 use crate::bolt::{DbFile, Disk, Map};
-use crate::fs::journal::{Journal, Origin, Reader};
+use crate::fs::journal::{Journal, Op, Origin, Reader};
 use crate::fs::overlay::three_way::Conflict;
 use crate::fs::overlay::{ViewOptions, naming};
 use crate::fs::program::ObjectFormat;
@@ -65,6 +66,7 @@ pub fn recover(
     let path = &leftover.path;
     let journal = path.maybe_quote();
     adopt_origin(store, path, reader.origin())?;
+    refuse_ambiguous_writes(store, path, reader.again(), RECOVER)?;
     let replayed = replay(store, path, &mut reader)?;
     warn_of_lost_end(leftover, &file, &reader, damage)?;
     report_recovered(store, path, &replayed)?;
@@ -100,6 +102,12 @@ pub fn recover_partial(
     }
 
     let merged = vfs.merge_journal(&old_reader, base);
+    refuse_ambiguous_writes(
+        store,
+        path,
+        merged.records.iter().flatten().cloned(),
+        RECOVER_PARTIAL,
+    )?;
     let kept_path =
         if leftover.is_read_only { path.clone() } else { keep_journal_copy(path, &file, KEPT)? };
     let kept = kept_path.maybe_quote();
@@ -195,6 +203,28 @@ fn adopt_origin(store: &Store, path: &Path, origin: Origin) -> Result<()> {
         let effect = Note::detail("it marks all older ones as compacted");
         logging::warn(Message::warning(what).with(effect));
     }
+    Ok(())
+}
+
+/// Refuses the recovery `how` if an offset in `ops` depends on the release that has written the
+/// journal at `path`. With `--force`, only warns.
+fn refuse_ambiguous_writes<'a>(
+    store: &Store,
+    path: &Path,
+    ops: impl Iterator<Item = Op<'a>>,
+    how: &'static str,
+) -> Result<()> {
+    let keys = store.vfs().find_ambiguous_writes(ops);
+    if keys.is_empty() {
+        return Ok(());
+    }
+    let keys = line(&plural::names(&keys)).into_owned();
+    if !store.policy.force {
+        return Err(refusals::ambiguous_writes(path, store, &keys, how));
+    }
+    let warning =
+        Message::warning(format!("a partial write may be at the wrong position in {keys}"));
+    logging::warn(warning.with(Note::hint("read these files before you commit them")));
     Ok(())
 }
 

@@ -309,12 +309,14 @@ impl Vfs {
     /// Makes sure that the journal has the content from which an edit of `ino` starts. To be called
     /// before the edit is recorded.
     fn record_content<'a>(&self, plan: EditPlan<'a>, ino: Ino) -> Result<EditPlan<'a>> {
-        if !self.journal.lock().unjournaled_files.contains(&ino) {
-            return Ok(plan);
-        }
-        let content = plan.tree().node(ino).and_then(|node| node.content.clone());
-        let Some(content) = content else {
-            return Ok(plan);
+        let staged = plan.tree().node(ino).and_then(|node| node.content.clone());
+        let content = match staged {
+            Some(content) if self.journal.lock().unjournaled_files.contains(&ino) => content,
+            // An offset into this value would not say which rendering it means.
+            None if self.has_two_renderings(ino) => {
+                Arc::new(self.shown_content(ino, usize::MAX, 0)?)
+            }
+            _ => return Ok(plan),
         };
         let read = || content.bytes().map_err(load_error);
         let (plan, bytes) =

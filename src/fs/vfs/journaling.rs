@@ -4,4 +4,5 @@ pub mod append;
 pub mod journal_file;
 pub mod lifecycle;
 pub mod partial;
+mod rendering;
 pub mod replay;
