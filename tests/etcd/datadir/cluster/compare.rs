@@ -282,7 +282,7 @@ fn a_member_that_has_skipped_entries_of_the_common_raft_log_is_no_side() {
 
     assert_contains(
         &cluster.sh("not boltfs check m0 m1 m2"),
-        "the members m0, m2, and replace m1 ",
+        "the members m0, m2, and replace m1:",
     );
     let report = cluster.sh("not boltfs check m1 m0");
     cluster.sh(&format!("{} || test $? = 1", advised_command(&report, "and run: ")));
