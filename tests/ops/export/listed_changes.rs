@@ -261,7 +261,7 @@ fn a_merge_of_etcd_keys_touches_only_the_listed_keys() {
          not boltfs apply --merge out
          printf old >out/t/leaf%
          boltfs apply --merge out
-         boltfs grep . db .etcd/t | sort",
+         boltfs grep db . .etcd/t | sort",
     );
     let expected = ["dir/new:theirs", "gone:file", "leaf%:theirs", "leaf/x:mine"];
     assert_eq!(output.text(), expected.map(|line| format!(".etcd/t/{line}\n")).concat());
