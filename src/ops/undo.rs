@@ -46,8 +46,10 @@ pub fn state_before(path: &Path, current: &Snapshot, txid: u64) -> Result<Snapsh
         let next = if has_one_state {
             Note::fact("the file has no earlier state, as after a rollback")
         } else {
-            Note::hint(format!("this user has no undo record of {txid}; see what can be undone"))
-                .run(CommandLine::on("undo", path))
+            Note::hint(format!(
+                "you have no record of {txid} for this file; see what can be undone"
+            ))
+            .run(CommandLine::on("undo", path))
         };
         return Err(Failure::new(format!("cannot undo transaction {txid}: {why}"), next));
     }

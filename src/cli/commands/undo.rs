@@ -148,7 +148,11 @@ impl UndoArgs {
         let is_recorded =
             records.iter().any(|(file, stale)| file.txid() == last && stale.is_none());
         let unrecorded = previous.filter(|_| !is_recorded).map(|previous| {
-            let changes = summary::of_states([&previous, state], program_of(state), &view);
+            let changes = if is_terminal {
+                summary::of_states([&previous, state], program_of(state), &view)
+            } else {
+                "the changes above".to_owned()
+            };
             format!("{last}  {:19}  {changes}", "(no undo record)")
         });
         let listed = records.iter().take(if is_terminal { MAX_LISTED } else { usize::MAX });

@@ -396,7 +396,6 @@ fn describe(skipped: &Skipped, view: &ViewOptions) -> String {
         }
         SkipReason::NotEmpty => "it would replace a bucket with keys that stay",
         SkipReason::HigherSequence => "the database has a higher one",
-        SkipReason::LowerSequence => "the database has a lower one",
         SkipReason::PartOfMove => "it depends on a move or a write that is not recovered",
         SkipReason::InSkippedBucket => "the change of its bucket is not recovered",
         SkipReason::CopySkipped => "a copy of the value is not recovered",

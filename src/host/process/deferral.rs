@@ -7,6 +7,8 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{SigSet, Signal, raise};
 use parking_lot::Mutex;
 
+use super::procfs;
+use super::signals::TERMINATING_SIGNALS;
 use crate::host::terminal::printer::say;
 
 /// The time in which a further signal is the same request: `timeout` signals the process, and then
@@ -32,7 +34,7 @@ pub fn prepare() {
     let Ok(blocked) = SigSet::thread_get_mask() else {
         return;
     };
-    let mut free = vec![Signal::SIGINT, Signal::SIGQUIT, Signal::SIGTERM, Signal::SIGHUP];
+    let mut free = TERMINATING_SIGNALS.to_vec();
     free.retain(|&signal| !blocked.contains(signal));
     let signals: SigSet = free.iter().copied().collect();
     if free.is_empty() || signals.thread_block().is_err() {
@@ -64,6 +66,10 @@ pub fn end() {
 }
 
 fn handle(signal: Signal) {
+    // Linux queues a blocked signal even if it is ignored.
+    if procfs::has_signal("self", procfs::IGNORED, signal as i32) {
+        return;
+    }
     // The lock keeps a commit from passing `begin` while the process dies.
     let mut state = STATE.lock();
     match *state {

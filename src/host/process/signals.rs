@@ -13,7 +13,7 @@ use super::{limits, procfs};
 use crate::host::terminal::logging;
 
 /// The signals that end a mount.
-const TERMINATING_SIGNALS: [Signal; 4] =
+pub(super) const TERMINATING_SIGNALS: [Signal; 4] =
     [Signal::SIGINT, Signal::SIGQUIT, Signal::SIGTERM, Signal::SIGHUP];
 
 /// The name of the thread that waits for them.

@@ -685,8 +685,6 @@ pub enum SkipReason {
     NotEmpty,
     /// The database has a higher sequence.
     HigherSequence,
-    /// The database has a lower sequence.
-    LowerSequence,
     /// A move from or to this place is skipped.
     PartOfMove,
     /// The creation, move or replacement of a bucket above is skipped.
