@@ -55,6 +55,8 @@ pub struct Load {
     pub wait: Duration,
     /// The WAL options.
     pub wal: WalOptions,
+    /// The encryption configuration files of the target cluster.
+    pub key_files: Vec<PathBuf>,
     /// Opens an existing database.
     pub opener: Opener,
 }
@@ -84,7 +86,13 @@ impl Load {
         }
         let source = DatabaseSource {
             database: self.database.clone(),
-            view: ViewOptions { raw: true, wal: self.wal.clone(), ..ViewOptions::default() },
+            view: ViewOptions {
+                raw: true,
+                key_files: self.key_files.clone(),
+                encrypts_raw: !self.key_files.is_empty(),
+                wal: self.wal.clone(),
+                ..ViewOptions::default()
+            },
             wait: self.wait,
             force: false,
             snapshot: None,

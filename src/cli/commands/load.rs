@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use super::args::{EditArgs, LockArgs, WalArgs};
+use super::args::{EditArgs, KeyFileArgs, LockArgs, WalArgs};
 use crate::cli::exit::{SUCCESS, reported};
 use crate::cli::programs::open_store;
 use crate::fs::commit::destination::Destination;
@@ -34,9 +34,10 @@ Example: boltfs dump db | boltfs load copy.db"#;
 ///
 /// Reads the output of boltfs dump, or lines with a path and a value in any order, and stores them
 /// in one transaction. Missing buckets are created. In an existing database, other keys are kept
-/// and no sequence is lowered; etcd's MVCC records (bucket key) need --force there. The output of
-/// boltfs ls -R --json DB .etcd is stored as new revisions of etcd's keys. Exit status: 0 done; 1
-/// nothing was written.
+/// and no sequence is lowered; etcd's MVCC records (bucket key) need --force there. A path such as
+/// /app/x, and the output of boltfs ls -R --json DB .etcd, are stored as new revisions of etcd's
+/// keys. Encrypted objects need the --encryption-config of DB. Exit status: 0 done; 1 nothing was
+/// written.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct LoadArgs {
@@ -50,6 +51,9 @@ pub struct LoadArgs {
 
     #[command(flatten)]
     edit: EditArgs,
+
+    #[command(flatten)]
+    keys: KeyFileArgs,
 
     #[command(flatten)]
     wal: WalArgs,
@@ -74,6 +78,7 @@ impl LoadArgs {
             policy: self.edit.policy(),
             wait: self.lock.wait,
             wal: self.wal.options(),
+            key_files: self.keys.key_files,
             opener: open_store,
         };
         match load.run(spool)? {

@@ -27,6 +27,9 @@ pub struct ViewOptions {
     pub key_files: Vec<PathBuf>,
     /// The encryption keys, once `key_files` are read.
     pub keyring: Option<Arc<dyn Keyring>>,
+    /// Use `keyring` although `raw` is set: objects are their plaintext bytes, and written
+    /// ciphertext is verified.
+    pub encrypts_raw: bool,
     /// The writes to include from a WAL next to the database.
     pub wal: WalOptions,
     /// The naming style for binary keys.
@@ -91,7 +94,7 @@ impl ViewOptions {
 
     /// Returns the keyring for decrypting objects; `None` if values are shown as stored.
     pub fn decryption_keyring(&self) -> Option<Arc<dyn Keyring>> {
-        if self.are_objects_raw() { None } else { self.keyring.clone() }
+        if self.are_objects_raw() && !self.encrypts_raw { None } else { self.keyring.clone() }
     }
 
     /// Returns true if the objects of a key tree are shown and stored without translation.

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use super::etcd_key::{self, Takes};
 use super::path::{
     PathEntry, creation_failure, encoded_name_advice, ends_in_dot, find_exact, find_literal,
-    find_to_edit, list_advice, lookup_child, not_found_failure, path_components, requires_bucket,
-    resolve_etcd_key, root, tree_name,
+    find_to_edit, foreign_bucket, list_advice, lookup_child, not_found_failure, path_components,
+    requires_bucket, resolve_etcd_key, root, tree_name,
 };
 use super::steps::{copy_all, make_bucket, remove_all, store_value};
 use super::vfs_failure;
-use crate::fs::program::names::KeyKind;
+use crate::fs::program::TREE;
 use crate::fs::store::Store;
 use crate::fs::vfs::{Error, RenameMode};
 use crate::host::failure::{Failure, Result};
@@ -64,18 +64,19 @@ pub fn put(store: &Store, path: &OsStr, value: Vec<u8>, if_missing: MissingBucke
         return Err(to_failure(Error::IsDirectory));
     };
     if requires_bucket(&path) {
-        let what = format!("{} can only name a bucket", line(&shown));
-        if path == typed {
-            return Err(Failure::new(what, "give the key as BUCKET/KEY, without a final slash"));
+        if path != typed {
+            return Err(etcd_key::final_slash_failure(store, &typed));
         }
-        let literal = etcd_key::path_of(&vfs, typed.as_encoded_bytes(), KeyKind::Leaf);
-        let next = format!("for a new key with this spelling, give {}", literal.maybe_quote());
-        return Err(Failure::new(what, next));
+        let what = format!("{} can only name a bucket", line(&shown));
+        return Err(Failure::new(what, "give the key as BUCKET/KEY, without a final slash"));
     }
     let with_name_advice = |failure: Failure| match encoded_name_advice(store, &path) {
         Some(next) => Failure::new(failure.what(), next),
         None => failure,
     };
+    if parents.is_empty() || if_missing != MissingBucket::Create {
+        refuse_foreign_bucket(store, &path)?;
+    }
     let bucket = walk_to_bucket(store, parents, if_missing).map_err(with_name_advice)?;
     let existing = lookup_child(&vfs, &bucket, name);
     if existing.is_err()
@@ -107,11 +108,30 @@ pub fn make_buckets(store: &Store, paths: &[OsString], if_missing: MissingBucket
                 let next = "to accept a bucket that exists, add --parents";
                 return Err(Failure::new(format!("{shown} exists already"), next));
             }
+            if names.len() > 1 {
+                refuse_foreign_bucket(store, &path)?;
+            }
             walk_to_bucket(store, names.split_last().map_or(&[], |last| last.1), if_missing)?;
         }
         walk_to_bucket(store, &names, MissingBucket::Create)?;
     }
     Ok(())
+}
+
+/// Refuses a `path` that needs a new top-level bucket which etcd would never serve.
+fn refuse_foreign_bucket(store: &Store, path: &OsStr) -> Result<()> {
+    let Some(name) = foreign_bucket(store, path) else {
+        return Ok(());
+    };
+    let (name, path) = (String::from_utf8_lossy(name), path.to_string_lossy());
+    let in_tree = format!("{TREE}/%noslash/{path}");
+    Err(Failure::new(
+        format!("there is no bucket {}, and etcd would not serve one", line(&name)),
+        format!(
+            "start an etcd key with /; for one without that slash, give {}",
+            in_tree.maybe_quote()
+        ),
+    ))
 }
 
 /// Returns a warning if the resolved `path` looks like an etcd key, but leads to a raw `bucket`.
@@ -150,13 +170,7 @@ fn walk_to_bucket(store: &Store, names: &[&[u8]], if_missing: MissingBucket) -> 
                     }
                     MissingBucket::Refuse => list_advice(store, &bucket),
                 };
-                let tree = tree_name(store).filter(|_| bucket.path.is_empty());
-                let as_etcd_key = tree.map(|tree| {
-                    Note::fact(format!(
-                        "clients see no raw bucket; etcd's keys start with /, or are in {tree}/%noslash/"
-                    ))
-                });
-                return Err(Failure::new(what, next).with_all(as_etcd_key));
+                return Err(Failure::new(what, next));
             }
             Err(e) => return Err(creation_failure(store, &shown, &e)),
         };
@@ -266,6 +280,9 @@ fn find_destination(
         [_] => !requires_bucket(to),
         _ => false,
     };
+    if names.len() > 1 || !matches!(sources, [source] if source.is_bucket()) {
+        refuse_foreign_bucket(store, to)?;
+    }
     let Some((name, parents)) = names.split_last().filter(|_| can_rename) else {
         // Without a final slash, a new directory of etcd's keys may be a mistyped source.
         let if_missing = if requires_bucket(to) { if_missing } else { MissingBucket::Refuse };

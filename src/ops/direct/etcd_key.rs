@@ -19,6 +19,7 @@ use crate::fs::program::names::{self, Beside, KeyKind};
 use crate::fs::program::{TREE, step};
 use crate::fs::store::Store;
 use crate::fs::vfs::{self, Error, RenameMode, Vfs};
+use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
@@ -92,6 +93,46 @@ impl Operand {
         let hint = format!("for a new key with this spelling, give {}", literal.maybe_quote());
         logging::warn(warning.with(Note::hint(hint)));
     }
+}
+
+/// Returns the key that `put` writes for `typed`, which starts with a slash, and gives its warnings.
+///
+/// # Errors
+/// The operand stands for no key of etcd.
+pub fn key_to_write(store: &Store, typed: &OsStr) -> Result<Vec<u8>> {
+    let operand = operand(store, typed, Takes::Keys);
+    operand.warn_of_edit(store);
+    if operand.path != typed || new_key_without_path(store, typed).is_some() {
+        return Ok(typed.as_encoded_bytes().to_vec());
+    }
+    if requires_bucket(typed) {
+        return Err(final_slash_failure(store, typed));
+    }
+    let path = path_components(&resolve_etcd_key(store, typed)).join(&b'/');
+    let path = String::from_utf8_lossy(&path);
+    let Some((TREE, below)) = path.split_once('/') else {
+        let key = path_of(&store.vfs(), typed.as_encoded_bytes(), KeyKind::Leaf);
+        return Err(Failure::new(
+            format!("{} starts with the name of a raw bucket", typed.maybe_quote()),
+            format!(
+                "for etcd's key, give {}; for the bucket, leave the slash out",
+                key.maybe_quote()
+            ),
+        ));
+    };
+    of_listed_path(below).map_err(|why| Failure::new(why.to_string(), why.hint()))
+}
+
+/// Returns the failure for a write to `typed`, which ends in a slash and is no live key.
+pub fn final_slash_failure(store: &Store, typed: &OsStr) -> Failure {
+    let literal = path_of(&store.vfs(), typed.as_encoded_bytes(), KeyKind::Leaf);
+    Failure::new(
+        format!(
+            "{} can only name a bucket",
+            line(&resolve_etcd_key(store, typed).to_string_lossy())
+        ),
+        format!("for a new key with this spelling, give {}", literal.maybe_quote()),
+    )
 }
 
 /// Returns true if `key` has two slashes in a row, which a path would take for one.

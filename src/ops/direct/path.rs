@@ -180,6 +180,16 @@ pub fn resolve_etcd_key<'a>(store: &Store, typed: &'a OsStr) -> Cow<'a, OsStr> {
     }
 }
 
+/// Returns the first name of `typed`, if it would be a new top-level bucket that etcd never serves.
+pub fn foreign_bucket<'a>(store: &Store, typed: &'a OsStr) -> Option<&'a [u8]> {
+    let vfs = store.vfs();
+    let raw_edits = vfs.program()?.raw_edits(vfs.snapshot());
+    let name = *path_components(typed).first()?;
+    let is_missing = matches!(lookup_child(&vfs, &root(store).ok()?, name), Err(Error::NotFound));
+    (is_missing && resolve_etcd_key(store, typed) == typed && raw_edits.is_foreign_bucket(name))
+        .then_some(name)
+}
+
 /// Returns the entry `name` of `parent`. The entry has the name that a mount shows, also if `name`
 /// is in another style, or is the whole name of a long key.
 ///

@@ -137,12 +137,15 @@ pub fn store_value(vfs: &Vfs, dir: Ino, name: &[u8], value: Arc<Content>) -> vfs
     vfs.fill(ino, value)
 }
 
-/// Copies `entry` recursively to `name` in `dir`.
+/// Copies `entry` recursively to `name` in `dir`. Within the key tree, a copy keeps its lease.
 pub fn copy_all(vfs: &Vfs, entry: &PathEntry, dir: Ino, name: &[u8]) -> vfs::Result<()> {
     let mut stack = vec![(entry.clone(), dir, name.to_vec())];
     while let Some((entry, dir, name)) = stack.pop() {
         if let Some(value) = read_value(vfs, &entry)? {
             store_value(vfs, dir, &name, Arc::new(value.into()))?;
+            if let Some(lease) = vfs.lease(entry.attr.ino).filter(|_| dir.is_in_key_tree()) {
+                vfs.set_sequence(vfs.lookup(dir, &name)?.ino, lease.cast_unsigned())?;
+            }
             continue;
         }
         let new_bucket = make_bucket(vfs, dir, &name)?.ino;

@@ -1,6 +1,8 @@
-//! Stages the lines of `boltfs ls -R --json DB .etcd` as writes to etcd's keys.
+//! Stages the lines whose path starts with `.etcd/` or with a slash as writes to etcd's keys.
 
 use std::collections::HashMap;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
 use std::sync::Arc;
 
 use super::spool::{EtcdKey, Spool, SpoolKind, SpoolRecord, bad_line, spool_failure};
@@ -13,6 +15,7 @@ use crate::host::terminal::message::{Message, Note};
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible;
+use crate::ops::direct::value::read_value;
 use crate::ops::direct::{etcd_key, vfs_failure};
 
 /// The fate of the lease in a line.
@@ -32,7 +35,10 @@ pub(super) fn refuse_any(spool: &Spool) -> Result<()> {
     };
     Err(Failure::of(format!("line {} of {} is a key of etcd", first.line, spool.name))
         .with(Note::fact("nothing was written"))
-        .with(Note::hint("load it into an existing etcd snapshot or data directory")))
+        .with(Note::hint("load it into an existing etcd snapshot or data directory"))
+        .with_all(
+            first.is_operand.then(|| Note::hint("for a bucket, leave out the leading slash")),
+        ))
 }
 
 /// Warns if the input lists `.etcd/` for a database that is not etcd's. The listing of a real bucket
@@ -49,6 +55,11 @@ pub(super) fn warn_of_raw_bucket(spool: &Spool) {
 /// Stages the etcd keys of `spool`. A key that cannot get its lease is an unsafe edit.
 pub(super) fn stage(store: &Store, spool: &mut Spool) -> Result<()> {
     let mut keys = std::mem::take(&mut spool.etcd_keys);
+    for EtcdKey { line, key, .. } in keys.iter_mut().filter(|key| key.is_operand) {
+        *key = etcd_key::key_to_write(store, OsStr::from_bytes(key)).map_err(|failure| {
+            bad_line(&spool.name, *line, &failure.what(), failure.notes().first().cloned())
+        })?;
+    }
     for record in spool.root() {
         let record = record.map_err(|e| spool_failure(&e))?;
         if record.key == TREE.as_bytes() && record.kind != SpoolKind::Value {
@@ -58,15 +69,26 @@ pub(super) fn stage(store: &Store, spool: &mut Spool) -> Result<()> {
     // The keys below a key come first: a file with a name of full length cannot make way for them.
     keys.sort_unstable_by(|a, b| b.key.cmp(&a.key));
     let vfs = store.vfs();
+    let view = &vfs.options().view;
+    let as_stored = vfs.program().filter(|_| view.encrypts_raw && !keys.is_empty());
+    let as_stored =
+        as_stored.and_then(|etcd| etcd.open(vfs.snapshot(), None, None, view.names).ok());
     let mut lines = HashMap::new();
     let mut lost_leases = Vec::new();
-    for EtcdKey { line, key, value, lease } in keys {
+    for EtcdKey { line, key, mut value, lease, .. } in keys {
         let shown = visible::key(&key);
         if let Some(other) = lines.insert(key.clone(), line) {
             let why = format!("{shown} is on line {} already", other.min(line));
             return Err(bad_line(&spool.name, other.max(line), &why, None));
         }
         let place = || format!("line {line} of {}: {shown}", spool.name);
+        // The commit compares plaintexts, so the stored ciphertext would count as a change.
+        if as_stored.as_ref().and_then(|tree| tree.value(vfs.snapshot(), &key)) == Some(&value)
+            && let Some(entry) = etcd_key::find_live(&vfs, &key)
+            && let Ok(Some(plaintext)) = read_value(&vfs, &entry)
+        {
+            value = plaintext;
+        }
         match stage_key(&vfs, &key, value, lease).map_err(|e| vfs_failure(store, &place(), &e))? {
             Lease::Kept => {}
             fate => lost_leases.push((fate, shown.to_string())),
@@ -100,7 +122,13 @@ fn collect(tree: SpoolRecord<'_>, keys: &mut Vec<EtcdKey>) -> Result<()> {
         let record = record.map_err(|e| spool_failure(&e))?;
         let key = [prefix, &b"/"[..], record.key].concat();
         if record.kind == SpoolKind::Value {
-            keys.push(EtcdKey { line: record.line, key, value: record.body.to_vec(), lease: None });
+            keys.push(EtcdKey {
+                line: record.line,
+                key,
+                is_operand: false,
+                value: record.body.to_vec(),
+                lease: None,
+            });
         } else {
             stack.push((key, record.children()));
         }

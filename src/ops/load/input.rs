@@ -117,7 +117,17 @@ impl<R: BufRead> Lines<'_, R> {
                 Line::Blank | Line::EtcdPrefix => {}
                 Line::EtcdKey { path, value, lease } => {
                     let key = of_listed_path(&path).map_err(|why| self.refusal(&why.into()))?;
-                    self.etcd_keys.push(EtcdKey { line: self.line_number, key, value, lease });
+                    self.etcd_keys.push(EtcdKey {
+                        line: self.line_number,
+                        key,
+                        is_operand: false,
+                        value,
+                        lease,
+                    });
+                }
+                Line::EtcdOperand { path, value, lease } => {
+                    let (line, key) = (self.line_number, path.into_bytes());
+                    self.etcd_keys.push(EtcdKey { line, key, is_operand: true, value, lease });
                 }
                 Line::Start => {
                     self.unfinished_dumps += 1;

@@ -111,6 +111,8 @@ pub struct InputSummary {
 pub(super) struct EtcdKey {
     pub line: u64,
     pub key: Vec<u8>,
+    /// `key` is the text of the line, whose meaning depends on the database.
+    pub is_operand: bool,
     pub value: Vec<u8>,
     pub lease: Option<i64>,
 }

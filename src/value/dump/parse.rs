@@ -35,6 +35,15 @@ pub enum Line {
         /// The lease ID.
         lease: Option<i64>,
     },
+    /// A key of etcd with its leading slash, as `put` takes it.
+    EtcdOperand {
+        /// The path as it was typed.
+        path: String,
+        /// The value.
+        value: Vec<u8>,
+        /// The lease ID.
+        lease: Option<i64>,
+    },
     /// A directory in `.etcd/` with a name such as `%`. It stands for no data.
     EtcdPrefix,
 }
@@ -317,6 +326,16 @@ impl<'a> Members<'a> {
         let path = self.take(&["path"]).ok_or(LineError::NoPath)?.string()?;
         if path.is_empty() {
             return self.into_marker_line();
+        }
+        let is_of_bucket = |member: &Member<'_>| matches!(member.name, "bucket" | "sequence");
+        if path.starts_with('/') && !self.0.iter().any(is_of_bucket) {
+            let lease = self.take(&["lease"]).map(Member::lease).transpose()?;
+            let lease = lease.filter(|&lease| lease != 0);
+            return Ok(Line::EtcdOperand {
+                path: path.into_owned(),
+                value: self.take_value()?,
+                lease,
+            });
         }
         // `boltfs ls` ends the path of a bucket with a slash.
         let bucket_path = path.strip_suffix('/');

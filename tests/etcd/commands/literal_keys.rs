@@ -29,6 +29,7 @@ fn start_with_random_keys(dir: &TempDir, rng: &mut Rng) -> Etcd {
     let long = "l".repeat(300);
     let segments =
         ["a", "a", "b", "", "", "%", "a%", "%41", "%25", "0x61", "0x00", "*", ".", &long];
+    etcd.ask(&["put", "--lease", lease, "/a/lock/holder", "held"]);
     for number in 0..24 {
         let key = random_key(rng, &segments);
         let key = if rng.one_in(8) { format!("bare{key}") } else { key };
@@ -64,9 +65,18 @@ fn edit_both(case: &Case, etcd: &Etcd, rng: &mut Rng) -> bool {
             "new",
         ]
     };
+    let uses_load = rng.one_in(2);
+    let write = |key: &str| {
+        if uses_load {
+            format!(r#"echo '{{"path":"{key}","text":"new"}}' | boltfs load db"#)
+        } else {
+            format!("printf new | boltfs put db '{key}'")
+        }
+    };
     let (line, requests, is_ambiguous) = match rng.below(5) {
+        0 if live.starts_with('/') => (write(&live), vec![put(&*live)], false),
         0 => (format!("printf new | boltfs put db '{live}'"), vec![put(&*live)], false),
-        1 => (format!("printf new | boltfs put db '{new}'"), vec![put(&*new)], has_empty_segment),
+        1 => (write(&new), vec![put(&*new)], has_empty_segment),
         2 => (format!("boltfs rm -r db '{live}'"), vec![vec!["del", &live]], is_prefix(&live)),
         // As with mv(1), a prefix as the destination receives the source.
         3 if !state.contains_key(&new) && !is_prefix(&new) => (
@@ -84,18 +94,40 @@ fn edit_both(case: &Case, etcd: &Etcd, rng: &mut Rng) -> bool {
     !is_ambiguous
 }
 
-// Proves U100.
+/// Moves all keys below `/a/` in `db` and with etcdctl. Returns the number of those with a lease.
+fn move_prefix_in_both(case: &Case, etcd: &Etcd) -> usize {
+    let mut moved = state_of(etcd);
+    moved.retain(|key, _| key.starts_with("/a/"));
+    // As in a mount, a prefix cannot move with a segment that is longer than a file name.
+    for key in moved.keys().filter(|key| key.len() > 255) {
+        case.sh_ok(&format!("boltfs rm db '{key}'"));
+        etcd.ask(&["del", key]);
+    }
+    moved.retain(|key, _| key.len() <= 255);
+    if !moved.is_empty() {
+        case.sh_ok("boltfs mv --strict db .etcd/a/ /moved");
+    }
+    for (key, (value, lease)) in &moved {
+        etcd.ask(&["put", &format!("--lease={lease:x}"), &key.replacen("/a", "/moved", 1), value]);
+        etcd.ask(&["del", key]);
+    }
+    moved.values().filter(|(_, lease)| *lease != 0).count()
+}
+
+// Proves U100, K16.
 #[test]
 fn edits_of_literal_keys_give_the_keys_of_etcdctl() {
-    let mut edits = 0;
+    let (mut edits, mut moved_leases) = (0, 0);
     seeded(0x11e7, 10, |_, rng| {
         let dir = TempDir::new("literal-keys");
         let etcd = start_with_random_keys(&dir, rng);
         let case = Case::with(|db| drop(save_snapshot(&etcd, db)));
         edits += (0..14).filter(|_| edit_both(&case, &etcd, rng)).count();
+        moved_leases += move_prefix_in_both(&case, &etcd);
         assert_eq!(state_of(&start_restored(&dir, "restored", &case.db())), state_of(&etcd));
     });
     assert_floor("edits that were not ambiguous", edits, Floor { quick: 6, full: 90 });
+    assert_floor("leases in moved prefixes", moved_leases, Floor { quick: 1, full: 10 });
 }
 
 // Proves U105.
@@ -180,4 +212,73 @@ fn a_long_key_loads_with_the_keys_below_it() {
         printf '{"path":".etcd%s","text":"%s"}\n' $key/%key above $key/% below | boltfs load db
         boltfs cat db $key $key/"#;
     assert_eq!(Case::cluster().sh_ok(lines).text(), "abovebelow");
+}
+
+// Proves K340.
+#[test]
+fn a_new_top_level_bucket_is_unsafe_and_never_advised() {
+    let case = Case::cluster();
+    for line in [
+        "printf v | boltfs put -p db app/b",
+        r#"echo '{"path":"app/b","text":"v"}' | boltfs load db"#,
+        "boltfs mkdir db app",
+        "boltfs mv db /registry/configmaps app",
+        "boltfs export db out; mkdir out/app; boltfs apply out",
+    ] {
+        assert_failed(&case.sh(&format!("{line} --strict")), 1, ".etcd/%noslash/app/");
+    }
+    for line in
+        ["put db app/b /dev/null", "mkdir db app/b", "mv db cluster/* app/b", "set db app/b v"]
+    {
+        let output = case.sh(&format!("boltfs {line}")).expect_failure();
+        assert!(!output.stderr.contains("-p"), "{output}");
+    }
+    case.sh_ok(
+        "not boltfs put db app/b /dev/null 2>advice
+         printf v | boltfs put --strict db $(grep -o '[.]etcd/.*' advice)
+         boltfs etcd get db -o keys | grep -x app/b
+         boltfs rm -r db alarm; boltfs mkdir --strict db alarm
+         boltfs mkdir db notes; printf v | boltfs put --strict -p db notes/a/b",
+    );
+}
+
+// Proves U122.
+#[test]
+fn load_refuses_a_leading_slash_that_is_no_new_key_of_etcd() {
+    let case = Case::cluster();
+    for (paths, database, message) in [
+        ("/key/x", "db", ".etcd/key/x"),
+        ("/app/", "db", ".etcd/app/%"),
+        ("/app/x .etcd/app/x", "db", "on line 1 already"),
+        ("/app/x", "new", "leave out the leading slash"),
+    ] {
+        let line =
+            format!(r#"printf '{{"path":"%s","text":""}}\n' {paths} | boltfs load {database}"#);
+        assert_failed(&case.sh(&line), 1, message);
+    }
+}
+
+// Proves U122.
+#[test]
+fn load_accepts_the_ciphertext_that_the_keys_decrypt() {
+    let case = Case::cluster();
+    let keys = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/encryption.yaml");
+    std::fs::copy(keys, case.join("keys")).unwrap();
+    case.sh_ok(
+        r#"key=/registry/secrets/shop/db-password
+           boltfs ls --json db $key >lines
+           boltfs rm --output target db $key; boltfs etcd compact target; cp target second
+           sed "s/secret: .*/secret: $(printf %032d 1 | base64)/" keys >other
+           not boltfs load target lines
+           not boltfs load --encryption-config other target lines
+           boltfs load --strict --encryption-config keys target lines
+           cmp <(boltfs cat --raw db $key) <(boltfs cat --raw target $key)
+           boltfs load --encryption-config keys target lines 2>&1 | grep 'nothing to commit'
+
+           boltfs cat --encryption-config keys db $key >secret.yaml
+           printf '{"path":"%s","base64":"%s"}' $key $(boltfs etcd encode secret.yaml | base64 -w0) |
+               boltfs load --encryption-config keys second
+           boltfs cat --raw second $key | grep -a ^k8s:enc:
+           boltfs cat --encryption-config keys second $key | cmp - secret.yaml"#,
+    );
 }
