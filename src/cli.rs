@@ -37,11 +37,10 @@ use crate::host::process::command::{self, EXECUTE};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::{say, say_note};
-use crate::host::terminal::stdout::print;
 use crate::host::text::quote::Quotable;
 use args::{Cli, TopCommand};
 use command_fallback::Process;
-use exit::{FAILURE, Failed, SUCCESS, TROUBLE, USAGE, usage};
+use exit::{FAILURE, Failed, USAGE, usage};
 use help::definition;
 use suggestions::Meaning;
 #[cfg(not(mounts))]
@@ -75,7 +74,6 @@ pub fn run_as_typed(args: &[OsString]) -> u8 {
             say(message);
             USAGE
         }
-        Meaning::Help(help) => print(help).inspect_err(|e| say(e)).map_or(TROUBLE, |()| SUCCESS),
     }
 }
 
@@ -89,7 +87,6 @@ fn is_valid(args: &[OsString]) -> bool {
     match suggestions::interpret(args, &definition()) {
         Meaning::Run(args) => parse(&args).err().is_none_or(|e| !e.use_stderr()),
         Meaning::Mistake(_) => false,
-        Meaning::Help(_) => true,
     }
 }
 
@@ -106,7 +103,8 @@ fn run_with(args: &[OsString], process: Process) -> u8 {
     };
     invocation::record(args, &matches, is_valid);
     // Until a mount is served, its messages are for the user who started it.
-    let _user = cli.command.is_none().then(|| Reader::Here.address());
+    let may_mount = matches!(cli.command, None | Some(TopCommand::Edit(_)));
+    let _user = may_mount.then(|| Reader::Here.address());
     logging::start(cli.verbose);
     dispatch(cli, args, process).unwrap_or_else(|Failed { failure, status }| {
         say(match suggestions::after_failure(args) {
@@ -143,7 +141,7 @@ fn dispatch(cli: Cli, args: &[OsString], process: Process) -> Result<u8, Failed>
     match cli.command {
         Some(TopCommand::Command(command)) => command.run(),
         Some(TopCommand::Generate(args)) => Ok(args.run(definition())?),
-        None if cli.edit.is_some() => Ok(edit::run(cli)),
+        Some(TopCommand::Edit(args)) => edit::run(args, cli.verbose),
         None => Ok(mounted::mount(expand_shell_option(cli), args, process)?),
     }
 }

@@ -18,6 +18,7 @@
 //! - [`codec`]: hex, varints and the protobuf wire format.
 
 pub mod binary_number;
+pub mod bound;
 pub mod broken;
 pub mod codec;
 pub mod decoded;

@@ -10,36 +10,13 @@ use std::path::Path;
 use super::programs::program_of;
 use crate::bolt::meta::MAGIC;
 use crate::etcd::open;
+use crate::fs::store::Store;
 use crate::host::command_line::CommandLine;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
-use crate::ops::direct::path::find_one;
+use crate::ops::direct::path::{find_one, foreign_bucket};
 use crate::value::dump::parse::verify_start;
 use crate::value::name::{self, Parent};
-
-/// The spellings of the alias `edit`.
-pub const EDIT_WORDS: [&str; 3] = ["edit", "vi", "vim"];
-
-/// The help of the alias `edit`.
-pub const EDIT_HELP: &str = "\
-Edit one value in $EDITOR (default: $VISUAL, or vi)
-
-Opens the value as a mount shows it, and commits when the editor exits with 0. After a typo, offers
-to open the editor again. Needs no mount, and takes the flags of one, such as --dry-run, --raw,
---values all and --strict. --recover continues with an edit that was kept in the journal.
-
-The editor is a shell command. Its temporary directory is kept, and named, if it has text that was
-neither committed nor discarded by you. A newline appended to a binary value needs --force.
-
-Usage: boltfs edit [FLAGS] <DB> <PATH>
-
-Arguments:
-  <DB>    Database file, etcd snapshot or etcd data directory
-  <PATH>  The key: BUCKET/KEY, or an etcd key with its leading slash. For a bucket, and with
-          --salvage, DB is mounted, and the editor gets the path in the mount
-
-Example: boltfs edit db members/dd212e7b59732e04
-";
 
 /// Rewrites the released spelling `--generate man|bash|zsh|fish` to the `generate` command.
 pub fn expand_generate(args: &[OsString]) -> Option<Vec<OsString>> {
@@ -67,35 +44,14 @@ pub fn expand(word: &str, args: &[OsString], operands: &[usize]) -> Option<Vec<O
         ("mount" | "open", _) => surround(&[], &[]),
         ("sh" | "shell", [_]) if is_database => surround(&[], &["--shell"]),
         ("backup", [_, _]) if is_database => surround(&["snapshot"], &[]),
-        (_, &[_, key]) if is_database && EDIT_WORDS.contains(&word) => {
-            let mut line = args.to_vec();
-            line[key] = "--edit=".into();
-            line[key].push(&args[key]);
-            Some(line)
-        }
         _ => None,
     }
 }
 
-/// Like [`expand`], for the aliases that only read a database. The result may have options that its
-/// command lacks.
-pub fn expand_reading(word: &str, args: &[OsString], operands: &[usize]) -> Option<Vec<OsString>> {
-    let (&database, rest) = operands.split_first()?;
-    let command: &[&str] = match (word, rest.len()) {
-        ("tree", _) => &["ls", "-R"],
-        ("du" | "info", _) => &["stats"],
-        ("buckets", _) | ("keys", 1..) => &["ls", "--as-bbolt"],
-        ("get", 1) => &["cat"],
-        ("get", 2..) => &["cat", "--as-bbolt"],
-        _ => return None,
-    };
-    let line = command.iter().map(OsString::from).chain(args.iter().cloned());
-    is_database(Path::new(&args[database])).then(|| line.collect())
-}
-
 /// The commands that a release has taken for the name of a database. A database of such a name is
 /// still mounted.
-pub const FORMER_FILE_NAMES: [&str; 2] = ["create", "mkdir"];
+pub const FORMER_FILE_NAMES: [&str; 11] =
+    ["create", "mkdir", "tree", "du", "info", "buckets", "keys", "get", "edit", "vi", "vim"];
 
 // Words that users type for a boltfs command, and the command line that does what they ask for.
 //
@@ -196,28 +152,31 @@ pub const ONLY_HELP: &[(&str, &str)] = &[
     ("restore", "etcd restore"),
     ("undelete", "etcd undelete"),
     ("touch", "put"),
-    ("tree", "ls"),
-    ("buckets", "ls"),
-    ("keys", "ls"),
-    ("get", "cat"),
-    ("du", "stats"),
     ("sh", ""),
     ("shell", ""),
 ];
 
 /// Returns the hint for `word` and the other arguments; `None` if the word is not in the tables.
 pub fn suggestion(word: &str, arguments: &[OsString]) -> Option<Note> {
-    let has_word = |guess: &&Guess| guess.words.split(' ').any(|known| known == word);
-    for guess in GUESSES.iter().filter(has_word) {
-        if let Some(line) = fill_template(guess, arguments) {
-            return Some(Note::hint(format!("to {}", guess.purpose)).run(line));
-        }
+    if let Some(hint) = fitting_guess(word, arguments) {
+        return Some(hint);
     }
-    if let Some(guess) = GUESSES.iter().find(has_word) {
+    if let Some(guess) = guesses_of(word).next() {
         return Some(see_help(guess.command));
     }
     let (_, command) = ONLY_HELP.iter().find(|(known, _)| *known == word)?;
     Some(see_help(command))
+}
+
+/// Returns the hint for the first form of `word` that `arguments` fit.
+pub fn fitting_guess(word: &str, arguments: &[OsString]) -> Option<Note> {
+    guesses_of(word).find_map(|guess| {
+        Some(Note::hint(format!("to {}", guess.purpose)).run(fill_template(guess, arguments)?))
+    })
+}
+
+fn guesses_of(word: &str) -> impl Iterator<Item = &'static Guess> {
+    GUESSES.iter().filter(move |guess| guess.words.split(' ').any(|known| known == word))
 }
 
 /// Returns the hint to read the help of `command`, or the main help if that is empty.
@@ -235,7 +194,7 @@ fn fill_template(guess: &Guess, arguments: &[OsString]) -> Option<String> {
     {
         return None;
     }
-    if !names_existing_keys(guess, arguments) {
+    if !names_existing_keys(guess, arguments) || creates_foreign_bucket(guess, arguments) {
         return None;
     }
     // One pass over the template, because an operand may itself look like a placeholder.
@@ -294,11 +253,25 @@ fn names_existing_keys(guess: &Guess, arguments: &[OsString]) -> bool {
     }
 }
 
+/// Returns true if `guess` would create a top-level bucket that etcd never serves.
+fn creates_foreign_bucket(guess: &Guess, arguments: &[OsString]) -> bool {
+    let (database, path) = match arguments {
+        [database, path, ..] if guess.words == WRITE => (database, path),
+        [database, _, to] if guess.operands == "DB FROM TO" => (database, to),
+        _ => return false,
+    };
+    inspect(Path::new(database), |store| foreign_bucket(store, path)).is_some()
+}
+
 /// Returns whether `path` in `database` is a key, not a bucket; `None` if it cannot be found.
 fn is_key(database: &Path, path: &OsStr) -> Option<bool> {
+    inspect(database, |store| Some(!find_one(store, path).ok()?.is_bucket()))
+}
+
+/// Returns the result of `read`; `None` if `database` cannot be opened.
+fn inspect<T>(database: &Path, read: impl FnOnce(&Store) -> Option<T>) -> Option<T> {
     let opened = open::to_check(database, &open::Options::default()).ok()?;
-    let store = opened.store_for_paths(program_of(&opened.snapshot)).ok()?;
-    Some(!find_one(&store, path).ok()?.is_bucket())
+    read(&opened.store_for_paths(program_of(&opened.snapshot)).ok()?)
 }
 
 /// Returns true if `path` is a file or an etcd data directory.

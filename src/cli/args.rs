@@ -8,7 +8,7 @@ use clap::builder::Resettable;
 use clap::{ArgAction, Args, Parser, Subcommand};
 
 use super::commands::Command;
-use super::commands::args::{LockArgs, ViewArgs};
+use super::commands::args::{FORCE_HELP, LockArgs, ViewArgs, force_long_help};
 use crate::cli::generate::GenerateArgs;
 use crate::cli::version::VERSION;
 use crate::fs::journal::MAX_BUMP;
@@ -56,10 +56,6 @@ Exit status: 0 success; 1 failure or errors found; 2 wrong usage; or COMMAND's";
     subcommand_value_name = "COMMAND",
     disable_help_subcommand = true,
     max_term_width = 100,
-    mut_arg("raw", |raw| raw.hide_short_help(true)),
-    // In a mount, `raw` overrides `values`.
-    mut_arg("values", |values| values.conflicts_with(Resettable::Reset)),
-    mut_arg("wait", |wait| wait.hide_short_help(true))
 )]
 pub struct Cli {
     #[command(subcommand)]
@@ -72,7 +68,7 @@ pub struct Cli {
     /// The directory to mount it on
     #[arg(
         value_name = "MOUNTPOINT",
-        required_unless_present_any = ["run", "shell", "edit"],
+        required_unless_present_any = ["run", "shell"],
         hide = true
     )]
     pub point: Option<PathBuf>,
@@ -85,10 +81,55 @@ pub struct Cli {
     #[arg(long, conflicts_with = "foreground", hide_short_help = true)]
     pub shell: bool,
 
-    // The PATH of the alias `boltfs edit DB PATH`.
-    #[arg(long, hide = true, conflicts_with_all = ["point", "run", "shell", "create"])]
-    pub edit: Option<OsString>,
+    #[command(flatten)]
+    pub flags: MountFlags,
 
+    /// Print more details (twice: every request)
+    #[arg(short, long, action = ArgAction::Count, global = true, hide_short_help = true)]
+    pub verbose: u8,
+}
+
+const EDITOR_REFUSALS: &str = "- the editor has appended a newline to a binary value\n\
+    - the name of a new key is another spelling of an existing key\n";
+
+/// Edit one value in $EDITOR
+///
+/// Opens the value as a mount shows it, and commits when the editor exits with 0. After a typo,
+/// offers to open the editor again. Needs no mount, and takes the options of one. --recover
+/// continues with an edit that was kept in the journal.
+///
+/// The editor is a shell command: $EDITOR, $VISUAL, or vi. Its temporary directory is kept, and
+/// named, if it has text that was neither committed nor discarded by you. Exit status: the
+/// editor's; 2 there is no such database; 125 boltfs failed, or the edit was not committed.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: boltfs edit db members/dd212e7b59732e04")]
+#[command(mut_arg("create", |arg| arg.hide(true).conflicts_with("path")))]
+#[command(mut_arg("force", |arg| arg.help(FORCE_HELP).long_help(force_long_help(EDITOR_REFUSALS))))]
+#[command(mut_arg("foreground", |arg| arg.hide(true)))]
+pub struct EditorArgs {
+    /// Database file, etcd snapshot or etcd data directory
+    #[arg(value_name = "DB")]
+    pub database: PathBuf,
+
+    /// The key: BUCKET/KEY, or an etcd key with its leading slash
+    ///
+    /// For a bucket, and with --salvage, DB is mounted, and the editor gets the path in the mount.
+    #[arg(value_name = "PATH")]
+    pub path: OsString,
+
+    #[command(flatten)]
+    pub flags: MountFlags,
+}
+
+// The options that a mount shares with `edit`.
+#[derive(Debug, Args)]
+#[command(
+    mut_arg("raw", |raw| raw.hide_short_help(true)),
+    // In a mount, `raw` overrides `values`.
+    mut_arg("values", |values| values.conflicts_with(Resettable::Reset)),
+    mut_arg("wait", |wait| wait.hide_short_help(true))
+)]
+pub struct MountFlags {
     /// Stay in the foreground; Ctrl-C unmounts and commits
     ///
     /// A closed terminal, or a signal while a program writes, commits nothing: the edits stay in
@@ -190,10 +231,6 @@ pub struct Cli {
     /// Mount options, comma-separated
     #[arg(short = 'o', value_name = "OPTIONS", action = ArgAction::Append, hide_short_help = true)]
     pub options: Vec<OsString>,
-
-    /// Print more details (twice: every request)
-    #[arg(short, long, action = ArgAction::Count, global = true, hide_short_help = true)]
-    pub verbose: u8,
 }
 
 // The options that need a real mount.
@@ -273,5 +310,8 @@ fn parse_name_style(text: &str) -> Result<NameStyle, &'static str> {
 pub enum TopCommand {
     #[command(flatten)]
     Command(Command),
+    // These two need the definition of a mount, which has the table above in it.
+    #[command(aliases = ["vi", "vim"])]
+    Edit(EditorArgs),
     Generate(GenerateArgs),
 }

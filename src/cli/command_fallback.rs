@@ -30,31 +30,31 @@ pub enum Process {
 
 /// Returns the view that the options select.
 pub fn view_options(cli: &Cli) -> ViewOptions {
-    let mount = &cli.mount_only;
+    let mount = &cli.flags.mount_only;
     ViewOptions {
-        read_only: cli.read_only || mount.salvage,
-        keys_only: cli.etcd,
-        bump: cli.bump_revision,
+        read_only: cli.flags.read_only || mount.salvage,
+        keys_only: cli.flags.etcd,
+        bump: cli.flags.bump_revision,
         objects: mount.k8s.unwrap_or_default(),
         names: mount.names.unwrap_or_default(),
         owner: Owner { uid: mount.uid, gid: mount.gid, umask: mount.umask },
         uncached_attributes: mount.allow_root,
-        ..cli.view.view()
+        ..cli.flags.view.view()
     }
 }
 
 /// Returns `--force` and `--strict`.
 pub fn commit_policy(cli: &Cli) -> CommitPolicy {
-    CommitPolicy { force: cli.force, strict: is_strict(cli.strict) }
+    CommitPolicy { force: cli.flags.force, strict: is_strict(cli.flags.strict) }
 }
 
 /// Returns the option that decides about the edits of a killed mount.
 pub fn earlier_edits(cli: &Cli) -> Option<Decision> {
-    if cli.recover_partial {
+    if cli.flags.recover_partial {
         Some(Decision::RecoverPartial)
-    } else if cli.recover {
+    } else if cli.flags.recover {
         Some(Decision::Recover)
-    } else if cli.discard {
+    } else if cli.flags.discard {
         Some(Decision::Discard)
     } else {
         None
@@ -66,9 +66,9 @@ pub fn source(cli: &Cli) -> DatabaseSource {
     DatabaseSource {
         database: cli.database.clone().unwrap_or_default(),
         view: view_options(cli),
-        wait: cli.lock.wait,
-        force: cli.force,
-        snapshot: cli.snapshot.then(Selection::everything),
+        wait: cli.flags.lock.wait,
+        force: cli.flags.force,
+        snapshot: cli.flags.snapshot.then(Selection::everything),
         opener: open_store,
     }
 }
@@ -76,28 +76,32 @@ pub fn source(cli: &Cli) -> DatabaseSource {
 /// Returns a request to run COMMAND on exported files, or `None` if there is no COMMAND or an
 /// option needs a real mount.
 pub fn request(cli: &Cli) -> Option<CommandRequest> {
-    let needs_mount = cli.create
-        || cli.snapshot
-        || cli.meta.is_some()
-        || cli.recover
-        || cli.recover_partial
-        || cli.discard
-        || cli.bump_revision.is_some()
-        || cli.mount_only != MountOnlyArgs::default();
+    let needs_mount = cli.flags.create
+        || cli.flags.snapshot
+        || cli.flags.meta.is_some()
+        || cli.flags.recover
+        || cli.flags.recover_partial
+        || cli.flags.discard
+        || cli.flags.bump_revision.is_some()
+        || cli.flags.mount_only != MountOnlyArgs::default();
     if cli.run.is_empty() || needs_mount {
         return None;
     }
-    let wait = cli.lock.wait;
+    let wait = cli.flags.lock.wait;
     Some(CommandRequest {
         source: source(cli),
         command: cli.run.clone(),
         point: cli.point.clone(),
         apply: ApplyRequest {
-            destination: destination(cli.output.clone(), cli.backup.clone(), cli.dry_run),
+            destination: destination(
+                cli.flags.output.clone(),
+                cli.flags.backup.clone(),
+                cli.flags.dry_run,
+            ),
             policy: commit_policy(cli),
             merge: false,
             database: None,
-            wal: cli.view.wal.options(),
+            wal: cli.flags.view.wal.options(),
             wait,
             opener: open_store,
         },

@@ -32,6 +32,7 @@ mod snapshot;
 mod stats;
 mod status;
 mod table;
+mod tree;
 mod umount;
 mod undo;
 mod value;
@@ -46,11 +47,22 @@ use without_mounts as mounted;
 table::commands!(Command {
     "Look" {
         Ls(ls::LsArgs),
+        Tree(tree::TreeArgs),
         Cat(cat::CatArgs),
         Grep(grep::GrepArgs) TROUBLE,
         Dump(dump::DumpArgs),
         Diff(diff::DiffArgs) TROUBLE,
         Stats(stats::StatsArgs) TROUBLE,
+        /// The same as stats
+        ///
+        /// Exit status: 0 done; 1 part of the database is unreadable; 2 it cannot be read.
+        #[command(after_help = "Example: boltfs du db")]
+        Du(stats::StatsArgs) TROUBLE,
+        /// The same as stats
+        ///
+        /// Exit status: 0 done; 1 part of the database is unreadable; 2 it cannot be read.
+        #[command(after_help = "Example: boltfs info db")]
+        Info(stats::StatsArgs) TROUBLE,
         Status(status::StatusArgs),
         Journal(journal::JournalArgs),
     }
@@ -59,7 +71,6 @@ table::commands!(Command {
         Mv(mv::MvArgs),
         Rm(rm::RmArgs),
         Mkdir(mkdir::MkdirArgs),
-        Create(create::CreateArgs),
         Load(load::LoadArgs),
         Export(export::ExportArgs),
         Apply(apply::ApplyArgs),
@@ -83,9 +94,22 @@ table::commands!(Command {
         Etcd(etcd::EtcdCommand),
     }
     "Others" {
+        Create(create::CreateArgs),
         Sequence(sequence::SequenceArgs),
         Name(names::NameArgs),
         Key(names::KeyArgs),
         Value(value::ValueArgs),
+        /// Print the top-level buckets, as bbolt buckets does
+        ///
+        /// With BUCKET, does the same as keys. Exit status: 0 done; 1 the list is incomplete.
+        #[command(after_help = "Example: boltfs buckets db")]
+        Buckets(bbolt::KeysArgs),
+        /// Print the keys of a bucket, as bbolt keys does
+        ///
+        /// Exit status: 0 done; 1 the bucket does not exist, or the list is incomplete.
+        #[command(after_help = "Example: boltfs keys db members")]
+        #[command(mut_arg("buckets", |arg| arg.required(true)))]
+        Keys(bbolt::KeysArgs),
+        Get(bbolt::GetArgs),
     }
 });

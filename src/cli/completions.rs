@@ -11,7 +11,6 @@ use std::path::Path;
 
 use clap::{Arg, ArgAction, Command};
 
-use super::aliases::EDIT_WORDS;
 use super::suggestions::operand_indices;
 use crate::etcd::datadir::path::find_file;
 use crate::fs::program::TREE;
@@ -23,8 +22,7 @@ pub const COMPLETE: &str = "--complete";
 pub fn listing(words: &[OsString], boltfs: &Command) -> Option<Vec<OsString>> {
     let (current, _) = words.split_last()?;
     let (name, mut args) = split_command(words, boltfs)?;
-    let is_edit = EDIT_WORDS.iter().any(|word| name == word);
-    let mut command = if is_edit { boltfs } else { boltfs.find_subcommand(name)? };
+    let mut command = boltfs.find_subcommand(name)?;
     let is_etcd = name == "etcd";
     if is_etcd {
         let (name, rest) = split_command(args, command)?;
@@ -39,7 +37,10 @@ pub fn listing(words: &[OsString], boltfs: &Command) -> Option<Vec<OsString>> {
         return None;
     };
     let position = operands.len() - 1;
-    let is_path = if is_edit { position == 1 } else { takes_path(command, args, position) };
+    // The later operands of bbolt's commands are names in a bucket, not paths from the root.
+    let is_nested_name =
+        !is_etcd && position > 1 && ["buckets", "keys", "get"].contains(&command.get_name());
+    let is_path = !is_nested_name && takes_path(command, args, position);
     if !is_path || last + 1 != args.len() || has_writer(args.get(database)?.as_ref()) {
         return None;
     }

@@ -3,27 +3,34 @@
 
 use std::ffi::{OsStr, OsString};
 
-use super::args::Cli;
+use super::aliases::is_database;
+use super::args::{Cli, EditorArgs, MountFlags};
 use super::command_fallback::{Process, commit_policy, earlier_edits, source};
 use super::commands::args::destination;
-use super::exit::FAILURE_WITH_COMMAND;
+use super::exit::{FAILURE_WITH_COMMAND, Failed, USAGE};
 use super::mounted;
 use crate::fs::program::TREE;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
 use crate::host::process::signals;
-use crate::host::terminal::printer::say;
 use crate::ops::direct::editor::{self, EditOutcome, EditRequest};
 
-/// Runs the editor. Returns its exit status, or [`FAILURE_WITH_COMMAND`] if boltfs failed.
-pub fn run(cli: Cli) -> u8 {
-    edit(cli).inspect_err(|failure| say(failure)).unwrap_or(FAILURE_WITH_COMMAND)
+/// Runs the editor. Returns its exit status.
+///
+/// # Errors
+/// The database or the key cannot be opened, or the editor cannot be started.
+pub fn run(args: EditorArgs, verbose: u8) -> Result<u8, Failed> {
+    let EditorArgs { database, path, flags } = args;
+    let status = if is_database(&database) { FAILURE_WITH_COMMAND } else { USAGE };
+    let database = Some(database);
+    let mount =
+        Cli { command: None, database, point: None, run: Vec::new(), shell: false, flags, verbose };
+    edit(mount, path).map_err(|failure| Failed { failure, status })
 }
 
-fn edit(mut cli: Cli) -> Result<u8> {
-    let typed = cli.edit.take().unwrap_or_default();
-    if cli.mount_only.salvage {
-        let is_etcd_key = typed.as_encoded_bytes().starts_with(b"/") && !cli.etcd;
+fn edit(cli: Cli, typed: OsString) -> Result<u8> {
+    if cli.flags.mount_only.salvage {
+        let is_etcd_key = typed.as_encoded_bytes().starts_with(b"/") && !cli.flags.etcd;
         let mut path = OsString::from(if is_etcd_key { TREE } else { "" });
         path.push(typed);
         return edit_in_mount(cli, &editor::resolve_dot_dot(&path, |_| Ok(()))?);
@@ -33,20 +40,26 @@ fn edit(mut cli: Cli) -> Result<u8> {
         EditOutcome::NotCommitted => Ok(FAILURE_WITH_COMMAND),
         EditOutcome::Bucket { path, has_recovered } => {
             // The edits of an earlier mount are decided: those that remain are in the journal.
-            let cli = Cli { recover: has_recovered, recover_partial: false, discard: false, ..cli };
-            edit_in_mount(cli, path.as_ref())
+            let flags = MountFlags {
+                recover: has_recovered,
+                recover_partial: false,
+                discard: false,
+                ..cli.flags
+            };
+            edit_in_mount(Cli { flags, ..cli }, path.as_ref())
         }
     }
 }
 
 fn edit_value(cli: &Cli, path: &OsStr) -> Result<EditOutcome> {
     signals::survive_limits();
-    let destination = destination(cli.output.clone(), cli.backup.clone(), cli.dry_run);
-    let mut store = source(cli).open_with_journal(&destination, cli.meta, earlier_edits(cli))?;
+    let destination =
+        destination(cli.flags.output.clone(), cli.flags.backup.clone(), cli.flags.dry_run);
+    let mut store =
+        source(cli).open_with_journal(&destination, cli.flags.meta, earlier_edits(cli))?;
     store.set_policy(commit_policy(cli));
-    // The arguments as typed: in those that were parsed, the alias `edit` has been rewritten.
-    let command_line = CommandLine::of_args(std::env::args_os().skip(1).collect());
-    editor::edit(&store, &EditRequest { path, force: cli.force, command_line })
+    let command_line = CommandLine::again();
+    editor::edit(&store, &EditRequest { path, force: cli.flags.force, command_line })
 }
 
 fn edit_in_mount(cli: Cli, path: &OsStr) -> Result<u8> {

@@ -76,8 +76,7 @@ impl GenerateArgs {
         }
         // The help hides some options to fit on one screen. Show them all here.
         let command = command.mut_args(|arg| {
-            // `--edit` carries the operand of `boltfs edit`.
-            let is_operand = arg.is_positional() || arg.get_id() == "edit";
+            let is_operand = arg.is_positional();
             arg.hide(is_operand)
         });
         if let Some(directory) = &self.dir {

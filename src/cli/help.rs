@@ -29,8 +29,7 @@ Buckets are directories, keys are files, and JSON values are indented:
     boltfs umount mnt
 
 Open:
-  DB MOUNTPOINT  Mount a database, to edit it with any tool
-  edit           Edit one value in $EDITOR";
+  DB MOUNTPOINT  Mount a database, to edit it with any tool";
 
 /// A heading of the help, and the names of the options below it, separated by spaces.
 type Section = (&'static str, &'static str);
@@ -111,7 +110,14 @@ fn with_sections(command: Command) -> Command {
         });
     }
     let has_view = command.get_arguments().any(|arg| arg.get_long() == Some("raw"));
-    let sections = [has_view.then_some(VIEW), commit_section(&command), Some(ETCD)];
+    let of_mount = |section| (command.get_name() == "edit").then_some(section);
+    let sections = [
+        has_view.then_some(VIEW),
+        commit_section(&command),
+        of_mount(RECOVERY),
+        of_mount(ACCESS),
+        Some(ETCD),
+    ];
     under_headings(command, sections.iter().flatten()).mut_args(|arg| {
         if arg.get_help_heading() == Some(ETCD.0) { arg.hide_short_help(true) } else { arg }
     })
@@ -150,10 +156,13 @@ fn groups(boltfs: &Command) -> Vec<(&'static str, Vec<Entry>)> {
         let entries: Vec<_> = remaining.by_ref().take(count).flat_map(entries).collect();
         groups.push((group, entries));
     }
-    // Commands defined in `cli` itself (`generate`) join the last group.
-    let others: Vec<_> = remaining.flat_map(entries).collect();
-    if let Some((_, last)) = groups.last_mut() {
-        last.extend(others);
+    // `edit` and `generate` are defined in `cli` itself.
+    for entry in remaining.flat_map(entries) {
+        match &mut groups[..] {
+            [_, (_, changes), ..] if entry.name == "edit" => changes.insert(0, entry),
+            [.., (_, others)] => others.push(entry),
+            [] => {}
+        }
     }
     groups
 }

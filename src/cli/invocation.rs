@@ -56,7 +56,7 @@ pub fn record(args: &[OsString], matches: &ArgMatches, is_valid: fn(&[OsString])
     let args = args.to_vec();
     let output = self::paths(matches, "output").next().map(|typed| name_output(typed));
     // The threads of a mount write for its clients, for syslog and for `.boltfs/`.
-    let is_for_others = name.is_empty() || is_given(matches, "json");
+    let is_for_others = matches!(name, "" | "edit") || is_given(matches, "json");
     let reader = if is_for_others { Reader::Elsewhere } else { Reader::Here };
     let mut typed = Invocation {
         args,

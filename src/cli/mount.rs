@@ -43,7 +43,7 @@ pub fn mount(cli: Cli, args: &[OsString], process: Process) -> Result<u8> {
         ServeMode::Command(cli.run.clone())
     } else if process == Process::Server {
         ServeMode::Background
-    } else if cli.foreground {
+    } else if cli.flags.foreground {
         ServeMode::Foreground
     } else {
         return background::start(args, cli.point.as_deref());
@@ -74,9 +74,9 @@ pub fn mount(cli: Cli, args: &[OsString], process: Process) -> Result<u8> {
 fn build_request(cli: Cli, mode: ServeMode) -> Result<MountRequest> {
     let view = command_fallback::view_options(&cli);
     let policy = command_fallback::commit_policy(&cli);
-    let allow = if cli.mount_only.allow_root {
+    let allow = if cli.flags.mount_only.allow_root {
         Allow::Root
-    } else if cli.mount_only.allow_other {
+    } else if cli.flags.mount_only.allow_other {
         Allow::Other
     } else {
         Allow::Owner
@@ -87,17 +87,17 @@ fn build_request(cli: Cli, mode: ServeMode) -> Result<MountRequest> {
             Failure::new("no database given", Note::hint("see the usage").run("boltfs --help"))
         })?,
         point: cli.point,
-        meta: cli.meta,
+        meta: cli.flags.meta,
         view,
-        create: cli.create,
+        create: cli.flags.create,
         policy,
-        snapshot: cli.snapshot,
-        salvage: cli.mount_only.salvage,
-        destination: destination(cli.output, cli.backup, cli.dry_run),
-        no_exec: cli.mount_only.noexec,
+        snapshot: cli.flags.snapshot,
+        salvage: cli.flags.mount_only.salvage,
+        destination: destination(cli.flags.output, cli.flags.backup, cli.flags.dry_run),
+        no_exec: cli.flags.mount_only.noexec,
         allow,
-        prefetch: !cli.mount_only.noprefetch,
-        wait: cli.lock.wait,
+        prefetch: !cli.flags.mount_only.noprefetch,
+        wait: cli.flags.lock.wait,
         earlier_edits,
         mode,
     })

@@ -88,9 +88,13 @@ enum Item<'a> {
 /// # Errors
 /// The command line is invalid, or asks for help.
 pub fn parse(mut boltfs: Command, args: &[OsString]) -> Result<ArgMatches> {
-    let line = |flags: Vec<OsString>| [&["boltfs".into()], &flags[..], args].concat();
+    // `edit` has the options of a mount, after its name.
+    let command = args.first().and_then(|word| boltfs.find_subcommand(word));
+    let (name, rest) =
+        args.split_at(usize::from(command.is_some_and(|it| it.get_name() == "edit")));
+    let line = |flags: Vec<OsString>| [&["boltfs".into()], name, &flags[..], rest].concat();
     let as_typed = boltfs.try_get_matches_from_mut(line(Vec::new()));
-    if matches!(&as_typed, Ok(matches) if !matches.contains_id("options")) {
+    if matches!(&as_typed, Ok(matches) if !mount_flags(matches).contains_id("options")) {
         return as_typed;
     }
     // A flag may lack another one that a word stands for: `--snapshot -o ro`.
@@ -98,7 +102,8 @@ pub fn parse(mut boltfs: Command, args: &[OsString]) -> Result<ArgMatches> {
     let Ok(typed) = lenient.try_get_matches_from(line(Vec::new())) else {
         return as_typed;
     };
-    let words = effective_words(&boltfs, &typed).map_err(|e| e.format(&mut boltfs.clone()))?;
+    let words =
+        effective_words(&boltfs, mount_flags(&typed)).map_err(|e| e.format(&mut boltfs.clone()))?;
     let flags = words.iter().map(Given::to_argument).collect();
     let matches = boltfs.clone().try_get_matches_from(line(flags));
     matches.map_err(|e| match e.kind() {
@@ -108,6 +113,11 @@ pub fn parse(mut boltfs: Command, args: &[OsString]) -> Result<ArgMatches> {
         }
         _ => e,
     })
+}
+
+/// Returns the part of `matches` that has the options of a mount.
+fn mount_flags(matches: &ArgMatches) -> &ArgMatches {
+    matches.subcommand_matches("edit").unwrap_or(matches)
 }
 
 /// Returns the words of `-o` that take effect, and that do not repeat a flag of `typed`.

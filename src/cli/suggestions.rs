@@ -21,8 +21,6 @@ pub enum Meaning {
     Run(Vec<OsString>),
     /// Print this message, and run nothing.
     Mistake(Message),
-    /// Print this help, and run nothing.
-    Help(&'static str),
 }
 
 fn mistake(what: impl Into<String>, hints: impl IntoIterator<Item = Note>) -> Meaning {
@@ -45,22 +43,21 @@ pub fn interpret(args: &[OsString], boltfs: &Command) -> Meaning {
     let Some((word, rest)) = rest.split_first() else {
         return Meaning::Run(args.to_owned());
     };
-    if aliases::FORMER_FILE_NAMES.iter().any(|name| word == name)
-        && (is_certainly_database(Path::new(word)) || args.iter().any(|arg| arg == "--create"))
-    {
-        return Meaning::Run([before, &[Path::new(".").join(word).into()], rest].concat());
+    let was_file_name = aliases::FORMER_FILE_NAMES.iter().any(|name| word == name);
+    if was_file_name && is_mount_of(Path::new(word), args, &operands) {
+        return interpret(&[before, &[Path::new(".").join(word).into()], rest].concat(), boltfs);
     }
     if let Some(command) = boltfs.find_subcommand(word) {
         if !before.is_empty() {
             // After options, the word may be a database that is named like a command.
-            if exists(word) {
+            if exists(word) && !was_file_name {
                 return Meaning::Run(args.to_owned());
             }
             return move_options_after_command(before, command, rest, boltfs);
         }
         let rest = if word == "grep" { &spell_out_only_matching(command, rest) } else { rest };
         // With a database, `-h` means what it does in ls(1) and grep(1).
-        if (word == "ls" || word == "grep") && asks_for_help(command, rest) {
+        if command.is_disable_help_flag_set() && asks_for_help(command, rest) {
             return Meaning::Run(vec![word.clone(), "--help".into()]);
         }
         return detect_joined_path(command, rest)
@@ -85,6 +82,18 @@ pub fn interpret(args: &[OsString], boltfs: &Command) -> Meaning {
     correction.unwrap_or(Meaning::Run(args.to_owned()))
 }
 
+/// Returns true if `args` mount the file `word`, which is also the name of a command. The file may
+/// be damaged or compressed, but not the output of `boltfs keys DB BUCKET >keys`.
+fn is_mount_of(word: &Path, args: &[OsString], operands: &[usize]) -> bool {
+    let has = |flag| args.iter().any(|arg| arg == flag);
+    let has_data = is_database(word)
+        && !is_text_file(word)
+        && word.metadata().is_ok_and(|file| file.is_dir() || file.len() > 0);
+    // A database is no mount point.
+    let has_other_database = operands.iter().skip(1).any(|&at| is_database(Path::new(&args[at])));
+    !has_other_database && !has("--help") && (has_data || has("--create"))
+}
+
 /// Detects a database without a mount point, or a mount point without a database.
 fn detect_missing_operand(args: &[OsString], operands: &[usize]) -> Option<Meaning> {
     const NEEDS_NO_MOUNT_POINT: [&str; 6] = ["--", "--shell", "-h", "--help", "-V", "--version"];
@@ -93,10 +102,7 @@ fn detect_missing_operand(args: &[OsString], operands: &[usize]) -> Option<Meani
     };
     let operand = args.get(index)?;
     let path = Path::new(operand);
-    let needs_no_mount_point = |arg: &OsString| {
-        NEEDS_NO_MOUNT_POINT.iter().any(|word| arg == word)
-            || arg.as_encoded_bytes().starts_with(b"--edit=")
-    };
+    let needs_no_mount_point = |arg: &OsString| NEEDS_NO_MOUNT_POINT.iter().any(|word| arg == word);
     if args.iter().any(needs_no_mount_point) {
         return None;
     }
@@ -108,9 +114,9 @@ fn detect_missing_operand(args: &[OsString], operands: &[usize]) -> Option<Meani
         return Some(mistake(
             "the mount point is missing",
             [
+                Note::hint("to see its buckets").run(CommandLine::on("tree", path)),
                 Note::hint("to mount it").run(mount),
                 Note::hint("to open a shell in it").run(shell),
-                Note::hint("to list it").run(CommandLine::on("ls", path)),
             ],
         ));
     }
@@ -197,7 +203,14 @@ fn is_accepted(args: &[OsString]) -> bool {
 /// Returns a hint for `args` that have failed, if they have a database in the wrong place. The
 /// guess comes after the failure, so that it changes no exit status.
 pub fn after_failure(args: &[OsString]) -> Option<Note> {
-    misplaced_database(args).or_else(|| unknown_command(args))
+    misplaced_database(args).or_else(|| unknown_command(args)).or_else(|| other_operands(args))
+}
+
+/// Returns a hint if a command has the operands of a guess, as `boltfs edit DB BUCKET KEY` has.
+fn other_operands(args: &[OsString]) -> Option<Note> {
+    let (word, rest) = args.split_first()?;
+    definition().find_subcommand(word)?;
+    aliases::fitting_guess(word.to_str()?, rest)
 }
 
 /// Returns a hint if a word that is no file precedes a database. A database is no mount point, so
@@ -412,15 +425,23 @@ fn spell_out_verbose(arg: &OsString) -> Vec<OsString> {
 /// Returns true if `command` has this option. Also returns true for an operand, which is the value
 /// of the preceding option.
 fn is_known_option(arg: &OsStr, command: &Command, boltfs: &Command) -> bool {
+    // Before `compact`, `-o ro` is the option of a mount, and must not name the new file.
+    if command.get_name() == "compact" && arg.as_encoded_bytes().starts_with(b"-o") {
+        return false;
+    }
     let is_global = |arg: Option<&Arg>| arg.is_some_and(Arg::is_global_set);
     let Some(option) = arg.to_str().filter(|arg| arg.starts_with('-')) else {
         return true;
     };
     match option.strip_prefix("--") {
         Some(long) => long_option(long, command).is_some() || is_global(long_option(long, boltfs)),
-        None => option.chars().skip(1).all(|letter| {
-            short_option(letter, command).is_some() || is_global(short_option(letter, boltfs))
-        }),
+        None => {
+            // The text after an option with a value is that value.
+            let is_flag = |&letter: &char| !short_option(letter, command).is_some_and(takes_value);
+            option.chars().skip(1).take_while(is_flag).all(|letter| {
+                short_option(letter, command).is_some() || is_global(short_option(letter, boltfs))
+            })
+        }
     }
 }
 
@@ -441,9 +462,6 @@ fn interpret_unknown_word(
             let help: Vec<_> = command.into_iter().chain(["--help".into()]).collect();
             return Some(interpret(&help, boltfs));
         }
-        "edit" if rest.iter().any(|arg| arg == "-h" || arg == "--help") => {
-            return Some(Meaning::Help(aliases::EDIT_HELP));
-        }
         "version" => return Some(Meaning::Run(vec!["--version".into()])),
         _ => {}
     }
@@ -452,37 +470,12 @@ fn interpret_unknown_word(
     if let Some(args) = aliases::expand(word, &other_args, &operands) {
         return Some(interpret(&args, boltfs));
     }
-    let reading = aliases::expand_reading(word, &other_args, &operands);
-    if let Some(args) = reading.filter(|args| is_accepted(args)) {
-        return Some(interpret(&args, boltfs));
-    }
-    if word == "edit" {
-        return Some(edit_mistake(&other_args, &operands));
-    }
     let correct_typo = || {
         closest_command(word, boltfs)
             .map(|command| suggest_line_or_help("try", command, &other_args))
     };
     let hint = aliases::suggestion(word, &other_args).or_else(correct_typo)?;
     Some(mistake(format!("{word} is neither a file nor a command"), [hint]))
-}
-
-/// Explains why `boltfs edit ARGS` cannot run. The help lists this alias as a command.
-fn edit_mistake(args: &[OsString], operands: &[usize]) -> Meaning {
-    match *operands {
-        [first, second] if !exists(&args[first]) => {
-            let mut swapped = args.to_owned();
-            swapped.swap(first, second);
-            swapped.insert(0, "edit".into());
-            let hint = if is_certainly_database(Path::new(&args[second])) {
-                Note::hint("the database comes first").run(CommandLine::of_args(swapped))
-            } else {
-                Note::hint("check the path")
-            };
-            mistake(format!("{} does not exist", args[first].maybe_quote()), [hint])
-        }
-        _ => mistake("edit takes a database and one path", aliases::suggestion("edit", args)),
-    }
 }
 
 /// Detects a mount point before the database, or a command after it.

@@ -34,5 +34,5 @@ fn a_database_may_have_the_name_of_a_command() {
 #[test]
 fn options_may_come_last_as_mount_gives_them() {
     let cli = parse("boltfs db mnt -o ro,allow_other,dev,suid");
-    assert_eq!(cli.options, ["ro,allow_other,dev,suid"]);
+    assert_eq!(cli.flags.options, ["ro,allow_other,dev,suid"]);
 }

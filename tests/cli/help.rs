@@ -42,6 +42,7 @@ fn the_example_of_each_command_succeeds() {
              cp db db1
              cp db db2
              {export}
+             export EDITOR=true
              status=0
              {{ {example}; }} >out || status=$?
              [ ! -e mnt/.boltfs ] || boltfs umount --discard mnt
@@ -133,8 +134,8 @@ fn the_options_for_etcd_come_last_and_only_in_the_long_help() {
             assert!(lines.iter().all(is_for_etcd), "{command}: {lines:?}");
             with_section += 1;
         }
-        // In `ls` and `grep`, -h has another meaning.
-        let has_no_short_help = command == "ls" || command == "grep";
+        // In `ls`, `tree` and `grep`, -h has another meaning.
+        let has_no_short_help = ["ls", "tree", "grep"].contains(&&*command);
         let short = if has_no_short_help { Vec::new() } else { option_sections(&command, "-h") };
         for (heading, lines) in long.iter().chain(&short) {
             let is_range = heading == "Range options";
@@ -152,7 +153,8 @@ fn every_command_with_the_option_names_has_the_flag_too() {
     for command in listed_commands().into_iter().chain([String::new()]) {
         // An unknown option or a wrong value is an error before the help is shown.
         let accepts = |option| case.sh(&format!("boltfs {command} {option} --help")).is_success();
-        if accepts("-o names=hex") {
+        // The `-o` of `compact` names a file.
+        if command != "compact" && accepts("-o names=hex") {
             assert!(accepts("--names hex"), "{command}");
             with_names += 1;
         }

@@ -11,13 +11,19 @@ use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::{Node, Options, Oracle, Rng, Tree};
 
 /// The command as `--help` lists it, and its arguments.
-const READERS: [(&str, &str); 18] = [
+const READERS: [(&str, &str); 24] = [
     ("ls", "db members"),
     ("cat", "db /registry/configmaps/shop/app"),
     ("grep", "db -l 10.0.0.99 .etcd"),
     ("dump", "db"),
     ("diff", "db db"),
     ("stats", "db"),
+    ("du", "db"),
+    ("info", "db"),
+    ("tree", "db members"),
+    ("buckets", "db"),
+    ("keys", "db members"),
+    ("get", "db cluster clusterVersion"),
     ("sequence", "db key"),
     ("export", "db out members"),
     ("check", "db"),
@@ -33,11 +39,12 @@ const READERS: [(&str, &str); 18] = [
 ];
 
 /// The commands that write a database or a data directory, or open none, and `snapshot` itself.
-const OTHERS: [&str; 25] = [
+const OTHERS: [&str; 26] = [
     "apply",
     "commit",
     "create",
     "discard",
+    "edit",
     "etcd compact",
     "etcd decode",
     "etcd encode",

@@ -81,7 +81,11 @@ fn a_range_has_the_keys_of_bbolts_cursor() {
             let range = random_range(rng, &keys);
             let expected = Oracle::shared().range(&case.db(), b"b", &range).unwrap();
             let expected: Vec<_> = expected.iter().map(|key| whole_name(key)).collect();
-            let options = options_of(&range, rng);
+            let mut options = options_of(&range, rng);
+            // Some random keys look like numbers.
+            if case.sh(&format!("boltfs ls db b {options}")).stderr.contains("add --force") {
+                options += " --force";
+            }
             let list = |flags: &str| -> Vec<String> {
                 let lines = case.sh_ok(&format!("boltfs ls db b {options} {flags}")).text();
                 lines.lines().map(|line| line["b/".len()..].replace('/', "")).collect()
@@ -130,4 +134,161 @@ fn a_range_applies_to_the_root_to_patterns_and_to_etcd() {
          last=$(head -n 1 expected)
          boltfs ls db /registry --reverse --to ${last#.etcd} | cmp - expected",
     );
+}
+
+/// Creates the bucket `b` with `keys`.
+fn case_with_keys(keys: impl Iterator<Item = Vec<u8>>) -> Case {
+    let bucket = Tree { seq: 0, nodes: keys.map(|key| (key, Node::Value(vec![0; 200]))).collect() };
+    let root = Tree { seq: 0, nodes: [(b"b".to_vec(), Node::Bucket(bucket))].into() };
+    Case::with(|db| {
+        drop(Oracle::shared().edit(db, &[root.as_edits()], Options::default()).unwrap())
+    })
+}
+
+fn count_listed(case: &Case, operands: &str) -> usize {
+    case.sh_ok(&format!("boltfs ls db {operands}")).text().lines().count()
+}
+
+/// Returns the key of the record with this number.
+type KeyOf = fn(u64) -> Vec<u8>;
+
+/// Returns the Unix time at the start of a day of 2026, counted from 1.
+fn day(number: u64) -> u64 {
+    1_767_225_600 + (number - 1) * 86_400
+}
+
+// Proves U120.
+#[test]
+fn the_hint_for_a_bound_of_another_form_selects_the_intended_keys() {
+    let go_time =
+        |n| [&[1][..], &(day(n) + 62_135_596_800).to_be_bytes(), b"\0\0\0\0\xff\xff"].concat();
+    let forms: [(KeyOf, &[&str]); 8] = [
+        (|n| n.to_be_bytes().into(), &["10", "b/10", "0x0a", "0x0000000a"]),
+        (|n| (n as u32).to_be_bytes().into(), &["10", "$(boltfs name --int 10)"]),
+        (|n| if n < 20 { n.to_be_bytes().into() } else { format!("name{n}").into() }, &["10"]),
+        (|n| [&n.to_be_bytes()[..], b"alice"].concat(), &["10"]),
+        (|n| day(n).to_be_bytes().into(), &["2026-01-10", "1768003200"]),
+        (
+            |n| (day(n) as u32).to_be_bytes().into(),
+            &["2026-01-10", "$(boltfs name --int 1768003200)"],
+        ),
+        (
+            |n| (day(n) * 1_000_000_000).to_be_bytes().into(),
+            &["2026-01-10T01:00+01:00", "1768003200"],
+        ),
+        (go_time, &["2026-01-10"]),
+    ];
+    for (key, bounds) in forms {
+        let case = case_with_keys((1..=600).map(key));
+        for bound in bounds {
+            for (operands, expected) in
+                [("b --to", 10), ("'b/*' --from", 591), ("--snapshot b --to", 10)]
+            {
+                let list = || case.sh(&format!("boltfs ls db {operands} {bound}")).expect_failure();
+                let refused =
+                    if operands.starts_with('-') { while_in_use(&case.db(), list) } else { list() };
+                assert_eq!(refused.text(), "");
+                let bound = refused.advice("use its encoded name");
+                assert_eq!(
+                    count_listed(&case, &format!("{operands} {bound}")),
+                    expected,
+                    "{refused}"
+                );
+            }
+        }
+    }
+}
+
+// Proves U120.
+#[test]
+fn a_bound_that_fits_the_keys_is_accepted() {
+    let id: KeyOf = |n| if n == 100 { b"meta".into() } else { n.to_be_bytes().into() };
+    let rows: [(KeyOf, &str, usize); 11] = [
+        (id, "--from 0x00 --to 0xffff", 100),
+        (id, "--from 0x000000000000000a00", 90),
+        (id, "--from meta", 1),
+        (id, "--to 10 --force", 99),
+        (|n| (day(n) * 1_000_000_000).to_be_bytes().into(), "--from 0x18", 100),
+        (|n| [&b"u"[..], &n.to_be_bytes()].concat(), "--from u --to v", 100),
+        (|n| [*b"user", (n as u32).to_be_bytes()].concat(), "--from user --to v", 100),
+        (|n| [*b"2026", (n as u32).to_be_bytes()].concat(), "--from 2025", 100),
+        (|n| [n.to_be_bytes(), [7; 8]].concat(), "--from 0x000000000000000b", 90),
+        (|n| format!("{n:08}").into(), "--from 0000009", 11),
+        (|n| if n == 1 { vec![0, 0, 0, 1] } else { format!("n{n}").into() }, "--from m", 99),
+    ];
+    for (key, range, expected) in rows {
+        assert_eq!(
+            count_listed(&case_with_keys((1..=100).map(key)), &format!("b {range}")),
+            expected,
+            "{range}"
+        );
+    }
+    assert_failed(&case_with_keys((1..=100).map(id)).sh("boltfs ls db b --to m"), 1, "is text");
+}
+
+/// Asserts that a line of `ls OPERANDS` splits its output, also after the key has been deleted.
+fn assert_line_is_a_bound(case: &Case, operands: &str, rng: &mut Rng) {
+    let list = |options: &str| -> Vec<String> {
+        let output = case.sh_ok(&format!("boltfs ls {options} {operands}"));
+        output.text().lines().map(String::from).collect()
+    };
+    let all = list("db --limit 1000");
+    let at = rng.below(all.len());
+    let path = &all[at];
+    let context = format!("{path} in ls {operands}: {all:?}");
+    assert_eq!(list(&format!("db --to '{path}'")), all[..=at], "{context}");
+    let page =
+        while_in_use(&case.db(), || list(&format!("db --snapshot --limit 3 --from '{path}'")));
+    assert_eq!(page, all[at..all.len().min(at + 3)], "{context}");
+    let back = list(&format!("db --reverse --limit 2 --to '{path}'"));
+    assert!(back.iter().eq(all[..=at].iter().rev().take(2)), "{context}");
+    if !path.ends_with('/') {
+        case.sh_ok(&format!("cp db less; boltfs rm less '{path}'"));
+        assert_eq!(list(&format!("less --from '{path}'")), all[at + 1..], "{context}");
+    }
+}
+
+// Proves U121.
+#[test]
+fn every_printed_path_is_a_bound_of_the_same_command() {
+    seeded(0x7a9f, 20, |_, rng| {
+        for (root, operands) in [
+            ("", &["", "p", "q p", "'*'", "'p/*'", "'*/a*'", "-d '*/*'", "--names text p"][..]),
+            (".etcd/", &[".etcd", "/p", "/q /p", "'/p/*'", "'/?/a*'", "-d '.etcd/?/*'"]),
+        ] {
+            let (case, special) = if root.is_empty() {
+                (Case::new(), ["p%2Fa", "a%2F"])
+            } else {
+                (Case::cluster(), ["a%", "%"])
+            };
+            let mut lines = String::new();
+            for bucket in ["p", "q"] {
+                let optional = ["a-b", "a0/k", "a%25", "b c", "ab%FF", special[0], special[1]];
+                for name in optional.into_iter().filter(|_| !rng.one_in(4)).chain(["a/x", "a/y"]) {
+                    let value = "v".repeat(3000);
+                    lines +=
+                        &format!("{{\"path\":\"{root}{bucket}/{name}\",\"text\":\"{value}\"}}\n");
+                }
+            }
+            std::fs::write(case.join("lines"), lines).unwrap();
+            case.sh_ok("boltfs load db lines");
+            for operands in operands {
+                assert_line_is_a_bound(&case, operands, rng);
+            }
+        }
+    });
+}
+
+// Proves U121.
+#[test]
+fn a_bound_outside_the_listing_is_a_key_with_slashes() {
+    let case = case_with_keys(["/a", "/c", "c/a", "c/d", "d"].map(Vec::from).into_iter());
+    for (operands, expected) in
+        [("b --from c/c", 2), ("'*' --from c/c", 2), ("'b/*' --to c/", 2), ("b --from /b", 4)]
+    {
+        assert_eq!(count_listed(&case, operands), expected, "{operands}");
+    }
+    let other =
+        Case::cluster().sh("boltfs ls db /registry/configmaps --from /registry/secrets/shop");
+    assert_failed(&other, 1, "not a path of this listing");
 }

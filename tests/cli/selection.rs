@@ -116,10 +116,14 @@ fn the_commands_of_bbolt_print_what_bbolt_prints() {
 #[test]
 fn a_database_that_is_named_like_a_new_command_is_still_opened() {
     Case::new().sh_ok(
-        r#"for name in tree du info buckets keys get mkdir create; do
+        r#"for name in tree du info buckets keys get edit vi mkdir create; do
                cp db $name
                test "$(boltfs $name -- sh -c 'cat $BOLTFS_MOUNT/b/k')" = value
-           done"#,
+           done
+           gzip <db >tree
+           boltfs -r tree -- true
+           boltfs get get b k
+           boltfs keys db b >keys; boltfs --raw keys db b | cmp - keys"#,
     );
 }
 
@@ -151,5 +155,77 @@ fn both_hints_for_compact_without_an_output_keep_the_content() {
         case.sh_ok(refused.advice(hint));
         assert!(len(file) < old_len, "{hint}");
         before.assert_same(&Oracle::shared().dump(&case.join(file)).unwrap(), hint);
+    }
+}
+
+// Proves U104.
+#[test]
+fn the_options_of_bbolt_work_as_in_bbolt() {
+    let case = Case::new();
+    case.sh_ok(r#"printf 'é"\a\n\177\302\240\377' | boltfs put db b/0x00ff"#);
+    let hash = case.sh_ok("printf value | sha256sum | head -c 64").text();
+    for (line, expected) in [
+        ("keys db b", "0x00ff\nk"),
+        ("keys --format auto db b", "00ff\nk"),
+        ("keys -f hex db b", "00ff\n6b"),
+        ("get --format=hex db b k", "76616c7565"),
+        ("get --format redacted db b/k", &format!("<redacted len:5 sha256:{hash}>")),
+        ("get --parse-format hex --format ascii-encoded db b 00FF", r#""é\"\a\n\x7f\u00a0\xff""#),
+    ] {
+        assert_eq!(case.sh_ok(&format!("boltfs {line}")).text(), format!("{expected}\n"), "{line}");
+    }
+    case.sh_ok(
+        "not boltfs get --parse-format ascii-encoded db b 0x00ff
+         not boltfs get --parse-format hex db b k
+         not 2 boltfs keys --format json db b
+         boltfs compact -o copy db; boltfs diff db copy
+         : >taken; not boltfs compact -o taken db; test ! -s taken
+         not boltfs compact -o db db
+         not 2 boltfs -o ro compact db",
+    );
+}
+
+fn at_terminal(case: &Case, line: &str) -> String {
+    case.sh_ok(&format!("NO_COLOR=1 script -qec '{line}' /dev/null")).text().replace('\r', "")
+}
+
+// Proves U123.
+#[test]
+fn a_terminal_gets_a_short_tree_with_counts() {
+    let case = Case::new();
+    case.sh_ok(r#"printf '{"path":"many/%s","json":{"a":1}}\n' {100..199}/{x,y} | boltfs load db"#);
+    let tree = at_terminal(&case, case.boltfs(&["db"]).advice("to see its buckets"));
+    for line in
+        ["├── b/  1 key, 5 bytes", "    ├── 100/  2 keys, 14 bytes", "    └── … 95 more buckets"]
+    {
+        assert!(tree.contains(line), "{tree}");
+    }
+    let cluster = Case::cluster();
+    let raw = at_terminal(&cluster, "boltfs tree db");
+    let keys = at_terminal(&cluster, raw.rsplit(": ").next().unwrap());
+    assert!(keys.contains("── configmaps/"), "{keys}");
+}
+
+// Proves U123.
+#[test]
+fn a_terminal_gets_a_binary_value_decoded() {
+    let case = Case::rich();
+    let decoded = at_terminal(&case, "boltfs cat --decoded db b/binary");
+    let shown = at_terminal(&case, "boltfs cat db b/binary");
+    assert_eq!(shown.strip_prefix(&decoded).map(|note| note.lines().count()), Some(1), "{shown}");
+    case.sh_ok("head -c 5000000 /dev/zero | boltfs put db b/large");
+    for operands in ["--raw db b/binary", "db b/large"] {
+        assert!(at_terminal(&case, &format!("! boltfs cat {operands}")).contains("is binary"));
+    }
+}
+
+#[test]
+fn grep_says_in_a_pipe_that_json_is_searched_indented() {
+    let case = Case::rich();
+    for flags in ["", "-l", "-L", "-v", "-lv", "-c", "-L --decoded", "-L --values all"] {
+        let has_hint = |regex| {
+            case.sh(&format!("boltfs grep {flags} db '{regex}' b")).stderr.contains("--raw")
+        };
+        assert!(has_hint(r#""name":"x""#) && !has_hint(r#""name": "x""#), "{flags}");
     }
 }

@@ -115,6 +115,8 @@ fn unmatched_operands_suggest_an_existing_help_page() {
         .flat_map(|guess| guess.words.split(' '))
         .chain(ONLY_HELP.iter().map(|only| only.0))
         .collect();
+    // A command gets the error of the argument parser.
+    words.retain(|word| !["edit", "vi", "vim", "info"].contains(word));
     words.sort_unstable();
     words.dedup();
     let lines = format!(

@@ -39,6 +39,13 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("status", "mounted; boltfs status $mnt; boltfs status --json $mnt | jq -e '.[0].journal'"),
     ("status", "boltfs export $db $new; boltfs status $new; boltfs status --json $new | jq ."),
     ("journal", "mounted; crash; boltfs journal *.boltfs-journal"),
+    ("du", "boltfs du $db"),
+    ("info", "boltfs info $db"),
+    ("tree", "boltfs tree $db"),
+    ("buckets", "boltfs buckets $db"),
+    ("keys", "boltfs keys $db members"),
+    ("get", "boltfs get $db cluster clusterVersion"),
+    ("edit", "EDITOR='printf 1 >' boltfs edit $db cluster/note; edited $db"),
     ("put", "printf 1 >$new; boltfs put --backup $other $db cluster/note $new; edited $db"),
     ("mv", "printf 1 | boltfs put $db cluster/old
             boltfs mv --output $new $db cluster/{old,note}

@@ -376,7 +376,8 @@ impl SnapshotArgs {
     }
 }
 
-const FORCE_HELP: &str = "Commit even if boltfs would refuse (--help lists the cases)";
+/// The short help of `--force` for a commit.
+pub const FORCE_HELP: &str = "Commit even if boltfs would refuse (--help lists the cases)";
 
 /// Returns the long help of `--force`. `extra_cases` lists the cases that only one command has.
 pub fn force_long_help(extra_cases: &str) -> String {

@@ -1,5 +1,6 @@
 //! `boltfs cat`: prints values without a mount.
 
+use std::borrow::Cow;
 use std::ffi::{OsStr, OsString};
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::ops::ControlFlow;
@@ -7,7 +8,6 @@ use std::ops::ControlFlow;
 use clap::Args;
 
 use super::args::{RESERVE_HELP, SnapshotFlag, SourceArgs};
-use super::bbolt;
 use crate::bolt::live::Below;
 use crate::cli::exit::{FAILURE, SUCCESS};
 use crate::fs::store::Store;
@@ -17,7 +17,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::backlog::{Backlog, QueuedStdout, queued_stdout};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Level, Message, Note};
-use crate::host::terminal::printer::say;
+use crate::host::terminal::printer::{say, say_note};
 use crate::host::terminal::stdout::printed;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
@@ -27,7 +27,7 @@ use crate::ops::direct::value::{
     BATCH_BYTES, BATCH_KEYS, EncryptedValues, PIECE_LEN, ValuesHint, for_each_piece, read_value,
     undecryptable,
 };
-use crate::ops::direct::vfs_failure;
+use crate::ops::direct::{DatabaseSource, vfs_failure};
 use crate::value::decoded::key_line;
 use crate::value::name::{Decoded, Parent};
 use crate::value::text::is_text;
@@ -35,13 +35,13 @@ use crate::value::text::is_text;
 /// Print the values of keys
 ///
 /// Needs no mount, and prints values as a mount shows them. On a terminal, each of several values
-/// is preceded by its path. Exit status: 0 done; 1 a path does not exist, is a bucket or cannot be
-/// read (the other values are still printed).
+/// is preceded by its path, and a binary value is shown as with --decoded. Exit status: 0 done; 1 a
+/// path does not exist, is a bucket or cannot be read (the other values are still printed).
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs cat db members/dd212e7b59732e04")]
 pub struct CatArgs {
     #[command(flatten)]
-    read: ReadArgs,
+    pub read: ReadArgs,
 
     #[arg(long, requires = "snapshot", help = RESERVE_HELP, hide_short_help = true)]
     force: bool,
@@ -49,11 +49,7 @@ pub struct CatArgs {
     /// Keys, as ls prints them: the integer key 2 is 0x0000000000000002. '*', '?' and '[…]' match
     /// names and key bytes
     #[arg(value_name = "PATH", required = true)]
-    paths: Vec<OsString>,
-
-    // The alias `get`.
-    #[arg(long, hide = true, conflicts_with_all = ["decoded", "values"])]
-    as_bbolt: bool,
+    pub paths: Vec<OsString>,
 }
 
 // The options of the commands that read values.
@@ -76,6 +72,11 @@ impl ReadArgs {
         self.source.view.raw
     }
 
+    /// Returns true if an option selects the form of binary values.
+    pub fn is_translated(&self) -> bool {
+        self.decoded || self.source.view.values.is_some()
+    }
+
     /// Opens the database, to read `paths` and the part `below` them. Also returns the root of the
     /// tree with the selected form of values.
     ///
@@ -95,15 +96,16 @@ impl ReadArgs {
 }
 
 impl CatArgs {
+    /// Returns the database, for a command that may read any part of it.
+    pub fn whole_source(&self) -> DatabaseSource {
+        self.read.snapshot.with_force(self.force).source(&self.read.source)
+    }
+
     /// Prints the values in order. Returns the exit status: 1 if any could not be printed.
     ///
     /// # Errors
     /// The database cannot be opened, or a write to standard output fails.
     pub fn run(self) -> Result<u8> {
-        if self.as_bbolt {
-            let source = self.read.snapshot.with_force(self.force).source(&self.read.source);
-            return bbolt::print_value(source, &self.paths);
-        }
         let (store, root) = self.read.open(&self.paths, Below::Nothing, self.force)?;
         let mut cat = Cat {
             store: &store,
@@ -117,6 +119,7 @@ impl CatArgs {
             has_failed: false,
             has_several_keys: self.paths.len() > 1,
             has_heading: false,
+            has_decoded: false,
         };
         for path in &self.paths {
             cat.print_matches(root.clone(), &etcd_key::operand(&store, path, Takes::Keys).path);
@@ -131,7 +134,10 @@ impl CatArgs {
         if let Some(message) = cat.encrypted.warning_by_name(treated) {
             logging::warn(Message { level, ..message });
         }
-        cat.hint.print();
+        if cat.has_decoded {
+            let more = cat.hint.text().unwrap_or("a pipe gets the stored bytes");
+            say_note(&Note::fact(format!("shown as with --decoded; {more}")));
+        }
         Ok(if cat.has_failed { FAILURE } else { SUCCESS })
     }
 }
@@ -153,6 +159,8 @@ struct Cat<'a> {
     has_several_keys: bool,
     /// A heading was printed.
     has_heading: bool,
+    /// A binary value was decoded for the terminal, without `--decoded`.
+    has_decoded: bool,
 }
 
 impl Cat<'_> {
@@ -250,16 +258,24 @@ impl Cat<'_> {
             self.has_failed = true;
             return Ok(());
         }
-        if self.is_terminal && !is_all_text(self.vfs, entry).map_err(to_failure)? {
+        let mut entry = Cow::Borrowed(entry);
+        if self.is_terminal && !is_all_text(vfs, &entry).map_err(to_failure)? {
             let meet = |content: &[u8]| self.hint.meet(content);
             vfs.read(entry.attr.ino, 0, usize::MAX, meet).map_err(to_failure)?;
-            let cat = CommandLine::on("cat", store.path()).arg(&entry.path);
-            return Err(Failure::of(format!("{path} is binary"))
-                .with(Note::hint("to decode it").run(cat.clone().flag("--decoded")))
-                .with(Note::hint("to print its bytes").run(format!("{cat} | xxd"))));
+            entry.to_mut().attr = vfs.getattr(entry.attr.ino.decoded()).map_err(to_failure)?;
+            // A very large value is not decoded.
+            let is_decodable = is_all_text(vfs, &entry).map_err(to_failure)?;
+            if vfs.options().view.raw || !is_decodable {
+                let cat = CommandLine::on("cat", store.path()).arg(&entry.path);
+                let decode = Note::hint("to decode it").run(cat.clone().flag("--decoded"));
+                return Err(Failure::of(format!("{path} is binary"))
+                    .with_all(is_decodable.then_some(decode))
+                    .with(Note::hint("to print its bytes").run(format!("{cat} | xxd"))));
+            }
+            self.has_decoded = true;
         }
         if self.write_result.is_ok() {
-            self.write_result = self.write_value(entry).map_err(to_failure)?;
+            self.write_result = self.write_value(&entry).map_err(to_failure)?;
         }
         Ok(())
     }

@@ -34,8 +34,12 @@ pub struct CompactArgs {
     database: PathBuf,
 
     /// The new file (must not exist)
-    #[arg(id = "new_file", value_name = "OUT", required_unless_present = "in_place")]
+    #[arg(id = "new_file", value_name = "OUT", required_unless_present_any = ["in_place", "named_file"])]
     output: Option<PathBuf>,
+
+    /// The new file, as bbolt compact takes it (must not exist)
+    #[arg(short = 'o', value_name = "OUT", conflicts_with_all = ["new_file", "in_place"])]
+    named_file: Option<PathBuf>,
 
     /// Compact DB in place (needs disk space for a second copy)
     #[arg(long, conflicts_with = "new_file")]
@@ -79,8 +83,8 @@ impl CompactArgs {
                 .applied_to(self.wal.open_options(&self.lock))
         };
         let path = open::find(&self.database, &options.wal)?;
-        let in_place = self.output.is_none();
-        let destination = match self.output {
+        let in_place = self.in_place;
+        let destination = match self.output.or(self.named_file) {
             Some(file) => Destination::Output { file, backup: None }.resolve(&path, None)?,
             None => Destination::Database { backup: None },
         };

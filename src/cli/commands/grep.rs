@@ -5,7 +5,7 @@ mod printer;
 
 use std::ffi::OsString;
 use std::fs;
-use std::io::{self, IsTerminal};
+use std::io;
 use std::ops::ControlFlow;
 use std::path::Path;
 
@@ -131,15 +131,17 @@ impl GrepArgs {
 
     /// Returns the hint to search values in another form, if the result of `printer` calls for it.
     fn hint_on_form(&self, regex: &str, printer: &Printer<'_>) -> Option<Note> {
-        let is_watched = io::stdout().is_terminal() && self.output.report() != Report::Nothing;
-        let has_missed = is_watched && !printer.has_selected;
-        let is_default_form = !self.read.decoded && !self.read.is_raw();
-        if !is_default_form {
+        let report = self.output.report();
+        // With -v and -L, a value that the pattern misses is printed, so no output shows the miss.
+        let prints_misses = self.matching.invert_match || report == Report::PathUnlessSelected;
+        let may_have_missed = report != Report::Nothing && (prints_misses || !printer.has_selected);
+        if self.read.is_raw() {
             None
-        } else if printer.has_binary_match {
+        } else if may_have_missed && is_compact_json(regex) {
+            let advice = if self.read.is_translated() { "use only --raw" } else { "add --raw" };
+            Some(Note::hint(format!("JSON is searched indented; for the stored text, {advice}")))
+        } else if printer.has_binary_match && !self.read.decoded {
             Some(Note::hint("to see the fields, add --decoded"))
-        } else if has_missed && is_compact_json(regex) {
-            Some(Note::hint("JSON is searched indented; for the stored text, add --raw"))
         } else {
             None
         }
@@ -265,7 +267,7 @@ impl Search<'_> {
 /// Returns true if `regex` has two tokens of JSON that indentation would separate.
 fn is_compact_json(regex: &str) -> bool {
     let starts_value = |c: char| c.is_ascii_digit() || "\"{-tfn".contains(c);
-    ["{\"", ",\"", "\"}"].iter().any(|tokens| regex.contains(tokens))
+    ["{\"", ",\"", "\"}", "\":[\"", "\":[]", "\":\\["].iter().any(|tokens| regex.contains(tokens))
         || regex.split("\":").skip(1).any(|rest| rest.starts_with(starts_value))
 }
 

@@ -7,11 +7,11 @@ use std::ops::ControlFlow;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use clap::builder::Resettable;
 use clap::{ArgAction, Args};
 use serde_json::json;
 
-use super::args::{SnapshotArgs, SourceArgs};
-use super::bbolt;
+use super::args::{RESERVE_HELP, SnapshotFlag, SourceArgs};
 use crate::bolt::live::{Below, KeyRange};
 use crate::cli::exit::{FAILURE, SUCCESS};
 use crate::cli::help::RANGE_HEADING;
@@ -24,12 +24,14 @@ use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::{printed, wants_colours};
 use crate::host::text::size::size;
 use crate::host::text::visible::line;
+use crate::ops::direct::bounds::{ListBound, Listing, ranges_to_copy};
 use crate::ops::direct::compare::sequence;
 use crate::ops::direct::path::{PathEntry, find, for_each_child, root};
-use crate::ops::direct::range::{for_each_in_range, parse_bound, sort_key};
+use crate::ops::direct::range::{for_each_in_range, sort_key};
 use crate::ops::direct::value::read_value;
 use crate::ops::direct::walk::for_each_name;
-use crate::ops::direct::{selection, vfs_failure};
+use crate::ops::direct::{DatabaseSource, selection, vfs_failure};
+use crate::value::bound::RangeEnd;
 use crate::value::editable::{self, Values};
 use crate::value::json::{JsonStyle, Separators, collapse};
 
@@ -40,20 +42,56 @@ use crate::value::json::{JsonStyle, Separators, collapse};
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs ls -l db members")]
 #[command(disable_help_flag = true)]
+#[command(mut_arg("force", |arg| arg.requires(Resettable::Reset).help(FORCE_HELP)))]
 pub struct LsArgs {
     #[command(flatten)]
-    source: SourceArgs,
-
-    #[command(flatten)]
-    snapshot: SnapshotArgs,
-
-    /// Buckets and keys, as a mount names them; '*', '?' and '[…]' match names and key bytes
-    #[arg(value_name = "PATH")]
-    paths: Vec<OsString>,
+    list: ListArgs,
 
     /// List buckets themselves, not their contents
     #[arg(short, long = "directory", conflicts_with = "recursive")]
     directory: bool,
+
+    /// List nested buckets recursively
+    #[arg(short = 'R', long)]
+    recursive: bool,
+
+    /// List only keys from KEY on, in byte order; KEY is a name or a printed path
+    ///
+    /// The key need not exist. A name limits each bucket, and a path is one position in the whole
+    /// listing. Among binary numbers or times, give it in hex: the ID 10 is 0x000000000000000a.
+    #[arg(long, value_name = "KEY", allow_hyphen_values = true, conflicts_with = "recursive")]
+    #[arg(help_heading = RANGE_HEADING)]
+    from: Option<OsString>,
+
+    /// List only keys up to and including KEY
+    #[arg(long, value_name = "KEY", allow_hyphen_values = true, conflicts_with = "recursive")]
+    #[arg(help_heading = RANGE_HEADING)]
+    to: Option<OsString>,
+
+    /// List in descending order
+    #[arg(long, conflicts_with = "recursive")]
+    #[arg(help_heading = RANGE_HEADING)]
+    reverse: bool,
+}
+
+const FORCE_HELP: &str = "Compare the bytes of a bound that has another form than the keys. With \
+    --snapshot, also let the copy use the disk space that is reserved for the application";
+
+// The arguments that `ls` shares with `tree`.
+#[derive(Debug, Args)]
+pub struct ListArgs {
+    #[command(flatten)]
+    source: SourceArgs,
+
+    #[command(flatten)]
+    snapshot: SnapshotFlag,
+
+    #[arg(long, requires = "snapshot", help = RESERVE_HELP, hide_short_help = true)]
+    force: bool,
+
+    /// Buckets and keys, as a mount names them; '*', '?' and '[…]' match names and key bytes
+    #[arg(value_name = "PATH")]
+    pub paths: Vec<OsString>,
 
     /// Show the length of each value, in bytes
     #[arg(short, long)]
@@ -71,10 +109,6 @@ pub struct LsArgs {
     #[arg(long, action = ArgAction::HelpLong)]
     help: Option<bool>,
 
-    /// List nested buckets recursively
-    #[arg(short = 'R', long)]
-    recursive: bool,
-
     /// Print one line of JSON for each entry, with its stored value or its sequence
     ///
     /// With --values all, "shown" has the fields of a value, for jq: beside the text of JSON, and in
@@ -82,113 +116,113 @@ pub struct LsArgs {
     #[arg(long, conflicts_with = "long")]
     json: bool,
 
-    /// List only keys from KEY on, in byte order; KEY is a name, and need not exist
-    #[arg(long, value_name = "KEY", allow_hyphen_values = true, conflicts_with = "recursive")]
-    #[arg(help_heading = RANGE_HEADING)]
-    from: Option<OsString>,
-
-    /// List only keys up to and including KEY
-    #[arg(long, value_name = "KEY", allow_hyphen_values = true, conflicts_with = "recursive")]
-    #[arg(help_heading = RANGE_HEADING)]
-    to: Option<OsString>,
-
-    /// List in descending order
-    #[arg(long, conflicts_with = "recursive")]
-    #[arg(help_heading = RANGE_HEADING)]
-    reverse: bool,
-
     /// Stop after N entries
     #[arg(long, value_name = "N")]
     #[arg(help_heading = RANGE_HEADING)]
     limit: Option<usize>,
+}
 
-    // The aliases `buckets` and `keys`.
-    #[arg(long, hide = true)]
-    #[arg(conflicts_with_all = ["directory", "long", "recursive", "json", "from", "to", "reverse", "limit"])]
-    as_bbolt: bool,
+impl ListArgs {
+    /// Returns true if an option selects the form or the number of the lines.
+    pub fn shapes_lines(&self) -> bool {
+        self.long || self.json || self.limit.is_some()
+    }
+
+    /// Returns the database, to read the operands and the part `below` them.
+    pub fn source(&self, below: Below) -> DatabaseSource {
+        let source =
+            self.snapshot.with_force(self.force).source_of(&self.source, &self.paths, below);
+        DatabaseSource { force: self.force && source.snapshot.is_some(), ..source }
+    }
 }
 
 impl LsArgs {
+    /// Returns the arguments of `ls -R`.
+    pub fn recursive(list: ListArgs) -> LsArgs {
+        LsArgs { list, directory: false, recursive: true, from: None, to: None, reverse: false }
+    }
+
     /// Prints the path of each entry. Returns the exit status: 1 if a path does not exist or cannot
     /// be listed in full.
     ///
     /// # Errors
-    /// The database cannot be opened, or a write to standard output fails.
+    /// The database cannot be opened, a bound is refused, or a write to standard output fails.
     pub fn run(self) -> Result<u8> {
-        if self.as_bbolt {
-            return bbolt::print_keys(&self.snapshot.source(&self.source), &self.paths);
-        }
-        let range = self.range()?;
-        let below = match (self.directory, self.recursive) {
-            (true, _) => Below::Nothing,
-            (false, false) => Below::Entries,
-            (false, true) => Below::Everything,
-        };
-        let mut source = self.snapshot.source_of(&self.source, &self.paths, below);
-        if let Some(range) = &range
-            && let Some(selection) = source.snapshot.as_mut().filter(|_| !self.directory)
-        {
-            *selection = selection::of_ranges(&self.paths, source.view.names, range);
-        }
-        // JSON output is made from the stored bytes.
-        source.view.raw |= self.json;
-        let store = source.open_to_read()?;
-        let vfs = store.vfs();
-        let mut list = List {
-            args: &self,
-            vfs: &vfs,
-            range: range.as_ref(),
-            remaining: self.limit.unwrap_or(usize::MAX),
-            out: queued_stdout(if self.json { Backlog::Values } else { Backlog::Paths }),
-            is_terminal: io::stdout().is_terminal(),
-            colours: wants_colours(),
-            write_result: Ok(()),
-        };
+        let store = self.source().open_to_read()?;
         let mut status = SUCCESS;
         let mut report = |failure: Failure| {
             say(&failure);
             status = FAILURE;
         };
-        let mut selected = Vec::new();
-        for path in &self.paths {
-            match find(&store, path) {
-                Ok(entries) => selected.extend(entries),
-                Err(failure) => report(failure),
-            }
+        let mut listing = Listing::new(&store, self.directory);
+        for path in &self.list.paths {
+            listing.push(path, find(&store, path).map_err(&mut report).unwrap_or_default());
         }
-        if self.paths.is_empty() {
-            selected.push(root(&store)?);
+        if self.list.paths.is_empty() {
+            listing.push("".as_ref(), vec![root(&store)?]);
         }
-        if self.reverse {
-            selected.reverse();
-        }
-        for entry in selected {
-            list.print_tree(&store, entry.with_whole_path(&vfs), &mut report);
+        let mut list = List {
+            args: &self,
+            vfs: &store.vfs(),
+            bounds: &self.bounds(&listing)?,
+            remaining: self.list.limit.unwrap_or(usize::MAX),
+            out: queued_stdout(if self.list.json { Backlog::Values } else { Backlog::Paths }),
+            is_terminal: io::stdout().is_terminal(),
+            colours: wants_colours(),
+            write_result: Ok(()),
+        };
+        let mut parts = listing.parts.into_iter().enumerate();
+        while let Some((index, part)) = if self.reverse { parts.next_back() } else { parts.next() }
+        {
+            list.print_part(&store, index, part, &mut report);
         }
         let List { write_result, mut out, .. } = list;
         printed(write_result.and_then(|()| out.flush()))?;
         Ok(status)
     }
 
-    /// Returns the range that is listed of each bucket, unless it is listed from its start.
-    fn range(&self) -> Result<Option<KeyRange>> {
-        let bound = |typed: &Option<OsString>| {
-            typed.as_ref().map(|typed| parse_bound(typed, &self.paths)).transpose()
+    fn source(&self) -> DatabaseSource {
+        let mut source = self.list.source(match (self.directory, self.recursive) {
+            (true, _) => Below::Nothing,
+            (false, false) => Below::Entries,
+            (false, true) => Below::Everything,
+        });
+        if let Some(order) = self.order()
+            && let Some(selection) = source.snapshot.as_mut().filter(|_| !self.directory)
+        {
+            let paths = &self.list.paths;
+            let ranges = ranges_to_copy(paths, [self.from.as_deref(), self.to.as_deref()], &order);
+            *selection = selection::of_ranges(paths, source.view.names, &ranges);
+        }
+        // JSON output is made from the stored bytes.
+        source.view.raw |= self.list.json;
+        source
+    }
+
+    /// Returns the direction and the limit for each bucket, unless it is listed from its start.
+    fn order(&self) -> Option<KeyRange> {
+        let limit = self.list.limit.filter(|_| !self.recursive);
+        let is_given = self.from.is_some() || self.to.is_some() || self.reverse || limit.is_some();
+        is_given.then_some(KeyRange { from: None, to: None, is_reversed: self.reverse, limit })
+    }
+
+    /// Returns the lower and the upper bound.
+    fn bounds(&self, listing: &Listing<'_>) -> Result<[Option<ListBound>; 2]> {
+        let bound = |typed: &Option<OsString>, end| {
+            typed.as_ref().map(|typed| listing.bound(typed, end, self.list.force)).transpose()
         };
-        let (from, to) = (bound(&self.from)?, bound(&self.to)?);
-        if from.as_ref().zip(to.as_ref()).is_some_and(|(from, to)| from > to) {
+        let bounds = [bound(&self.from, RangeEnd::Lower)?, bound(&self.to, RangeEnd::Upper)?];
+        if matches!(&bounds, [Some(from), Some(to)] if from.is_above(to)) {
             logging::warn("no key is in the range: --from is the lower bound, also with --reverse");
         }
-        let has_limit = self.limit.is_some() && !self.recursive;
-        let is_given = from.is_some() || to.is_some() || self.reverse || has_limit;
-        Ok(is_given.then_some(KeyRange { from, to, is_reversed: self.reverse, limit: self.limit }))
+        Ok(bounds)
     }
 }
 
 struct List<'a> {
     args: &'a LsArgs,
     vfs: &'a Vfs,
-    range: Option<&'a KeyRange>,
+    bounds: &'a [Option<ListBound>; 2],
     /// The number of entries that `--limit` still allows.
     remaining: usize,
     out: BufWriter<QueuedStdout>,
@@ -199,11 +233,24 @@ struct List<'a> {
 }
 
 impl List<'_> {
-    /// Prints a key, or the contents of a bucket.
-    fn print_tree(&mut self, store: &Store, entry: PathEntry, report: &mut dyn FnMut(Failure)) {
+    /// Prints the part `index` of the listing: a key, or the contents of a bucket.
+    fn print_part(
+        &mut self,
+        store: &Store,
+        index: usize,
+        entry: PathEntry,
+        report: &mut dyn FnMut(Failure),
+    ) {
+        let bounds = self.bounds;
+        if bounds.iter().flatten().any(|bound| bound.excludes_part(index)) {
+            return;
+        }
+        let [from, to] =
+            bounds.each_ref().map(|bound| Some(bound.as_ref()?.key_in(index)?.to_vec()));
+        let range = self.args.order().map(|order| KeyRange { from, to, ..order });
         if !entry.is_bucket() || self.args.directory {
             let is_in_range = |range: &KeyRange| range.contains(&sort_key(self.vfs, &entry));
-            if self.flow().is_continue() && self.range.is_none_or(is_in_range) {
+            if self.flow().is_continue() && range.as_ref().is_none_or(is_in_range) {
                 self.print_entry(&entry);
             }
             return;
@@ -213,12 +260,16 @@ impl List<'_> {
             && self.flow().is_continue()
         {
             let first_child = buckets.len();
-            let list_result = if let Some(range) = self.range {
+            let list_result = if let Some(range) = &range {
                 for_each_in_range(store, &bucket, range, &mut |entry| {
-                    self.print_entry(&entry.with_whole_path(self.vfs));
+                    let excludes =
+                        |bound: &ListBound| bound.excludes_namesake(store, index, &entry);
+                    if !bounds.iter().flatten().any(excludes) {
+                        self.print_entry(&entry.with_whole_path(self.vfs));
+                    }
                     self.flow()
                 })
-            } else if self.args.json || self.args.long || self.is_terminal {
+            } else if self.args.list.json || self.args.list.long || self.is_terminal {
                 self.print_entries(&bucket, &mut buckets)
             } else {
                 self.print_paths(&bucket, &mut buckets)
@@ -286,12 +337,12 @@ impl List<'_> {
         } else {
             line(&path)
         };
-        self.write_result = if self.args.json {
+        self.write_result = if self.args.list.json {
             let object = as_json(self.vfs, entry).unwrap_or_else(|e| {
                 json!({ "path": entry.path, "error": e.to_string() }).to_string()
             });
             writeln!(self.out, "{object}")
-        } else if self.args.long {
+        } else if self.args.list.long {
             let length = self.length(entry);
             writeln!(self.out, "{length:>12}  {shown}")
         } else {
@@ -303,7 +354,7 @@ impl List<'_> {
     fn length(&self, entry: &PathEntry) -> String {
         if entry.is_bucket() {
             "-".to_owned()
-        } else if self.args.human_readable {
+        } else if self.args.list.human_readable {
             size(entry.attr.size)
         } else {
             entry.attr.size.to_string()

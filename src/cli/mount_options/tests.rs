@@ -12,7 +12,7 @@ fn parse_line(options: &str) -> Result<Cli> {
 /// Returns the parsed options without the text of `-o`, or the kind of error.
 fn outcome(options: &str) -> Result<String, ErrorKind> {
     let mut cli = parse_line(options).map_err(|e| e.kind())?;
-    cli.options.clear();
+    cli.flags.options.clear();
     Ok(format!("{cli:?}"))
 }
 
@@ -107,7 +107,7 @@ fn the_last_word_wins_but_not_over_a_flag() {
     }
     let cli = parse_line("-o encryption-config=a,encryption-config=b --encryption-config c");
     let files = ["a", "b", "c"].map(PathBuf::from);
-    assert_eq!(cli.unwrap().view.keys.key_files, files);
+    assert_eq!(cli.unwrap().flags.view.keys.key_files, files);
 }
 
 #[test]

@@ -66,7 +66,7 @@ fn an_unknown_command_gets_the_line_that_was_meant() {
         ("etcd check DB", "try: boltfs check DB"),
         ("etcd snapshot save DB", "see: boltfs snapshot --help"),
         ("DB ls users", "try: boltfs ls DB users"),
-        ("DB", "to list it: boltfs ls DB"),
+        ("DB", "to open a shell in it: boltfs DB --shell"),
     ] {
         let message = message_for(&with_database(line));
         assert!(message.ends_with(&with_database(expected)), "{line}: {message}");
@@ -180,7 +180,7 @@ fn an_unambiguous_alias_is_expanded() {
         ("mount", "status"),
         ("sh Cargo.toml", "Cargo.toml --shell"),
         ("backup Cargo.toml copy", "snapshot Cargo.toml copy"),
-        ("edit --backup b Cargo.toml /k", "--backup b Cargo.toml --edit=/k"),
+        ("--backup b -oraw vi Cargo.toml /k", "edit --backup b -oraw Cargo.toml /k"),
         ("--generate man", "generate man"),
         ("--generate=fish", "generate completions fish"),
     ] {

@@ -1,46 +1,46 @@
 //! Lists a range of the keys of a bucket, in either direction.
 
-use std::ffi::{OsStr, OsString};
 use std::ops::{Bound, ControlFlow, RangeBounds};
 
-use super::path::{PathEntry, for_each_child, path_components};
+use super::path::{PathEntry, for_each_child};
 use crate::bolt::live::KeyRange;
 use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
-use crate::host::failure::{Failure, Result};
-use crate::host::text::quote::Quotable;
-use crate::value::dump::path::{PathError, decode_name};
-use crate::value::name::Parent;
 
 /// The number of entries that one seek returns.
 const BATCH_LEN: usize = 8192;
 
-/// Returns the key that the bound `typed` stands for: a name, or a path directly below one of the
-/// `operands`. Text that is no name stands for itself.
-///
-/// # Errors
-/// The bound is empty, shortened, or has an odd number of hex digits.
-pub fn parse_bound(typed: &OsStr, operands: &[OsString]) -> Result<Vec<u8>> {
-    let names = path_components(typed);
-    let is_operand = |parents| operands.iter().any(|operand| path_components(operand) == parents);
-    let name = match names.split_last() {
-        Some((name, parents)) if !parents.is_empty() && is_operand(parents) => name,
-        _ => typed.as_encoded_bytes(),
+/// The number of keys that [`sample_keys`] reads at each place.
+const SAMPLE_LEN: usize = 4;
+
+/// Returns the ranges that [`sample_keys`] reads: both ends of a bucket, and both sides of `key`.
+pub fn sample_ranges(key: &[u8]) -> [KeyRange; 4] {
+    let key = || Some(key.to_vec());
+    [(None, None, false), (None, None, true), (key(), None, false), (None, key(), true)]
+        .map(|(from, to, is_reversed)| KeyRange { from, to, is_reversed, limit: Some(SAMPLE_LEN) })
+}
+
+/// Returns some keys of `bucket` in order, with `key` if it exists. Damage is left to the listing.
+pub fn sample_keys(vfs: &Vfs, bucket: &PathEntry, key: &[u8]) -> Vec<Vec<u8>> {
+    let seek = |range: KeyRange| {
+        vfs.seek_range(bucket.attr.ino, &inclusive(&range), range.is_reversed, SAMPLE_LEN)
     };
-    let Ok(text) = str::from_utf8(name) else {
-        return Ok(name.to_vec());
-    };
-    let refuse =
-        |next| Err(Failure::new(format!("{} is not the name of a key", typed.maybe_quote()), next));
-    match decode_name(text, Parent::Other) {
-        Ok(key) => Ok(key),
-        Err(PathError::EmptyName) => refuse("is a variable empty?"),
-        Err(PathError::Shortened) => refuse("give the whole name, as `boltfs ls` prints it"),
-        Err(PathError::Hex) if name[2..].iter().all(u8::is_ascii_hexdigit) => {
-            refuse("give two hex digits for each byte; `boltfs name --int N` prints an integer key")
-        }
-        Err(PathError::Hex | PathError::Escape | PathError::Dots) => Ok(name.to_vec()),
+    let found = sample_ranges(key).into_iter().filter_map(seek).flatten();
+    let mut keys: Vec<_> = found.map(|entry| entry.key).collect();
+    if keys.is_empty() {
+        let _ = for_each_child(vfs, bucket, &mut |entry| {
+            keys.push(sort_key(vfs, &entry));
+            ControlFlow::Continue(())
+        });
     }
+    keys.sort_unstable();
+    keys.dedup();
+    keys
+}
+
+fn inclusive(range: &KeyRange) -> (Bound<Vec<u8>>, Bound<Vec<u8>>) {
+    let bound = |key: &Option<Vec<u8>>| key.clone().map_or(Bound::Unbounded, Bound::Included);
+    (bound(&range.from), bound(&range.to))
 }
 
 /// Returns the bytes by which `entry` is sorted.
@@ -49,7 +49,7 @@ pub fn sort_key(vfs: &Vfs, entry: &PathEntry) -> Vec<u8> {
 }
 
 /// Calls `each` with the entries of `bucket` in `range`, until it breaks. In an intact bucket, only
-/// the pages of these entries are read.
+/// the pages of these entries are read. `each` has to break at the limit, which only ends the seeks.
 ///
 /// # Errors
 /// As [`Vfs::readdir`]: damage is reported after all readable entries.
@@ -60,8 +60,7 @@ pub fn for_each_in_range(
     each: &mut dyn FnMut(PathEntry) -> ControlFlow<()>,
 ) -> vfs::Result<()> {
     let vfs = store.vfs();
-    let inclusive = |key: &Option<Vec<u8>>| key.clone().map_or(Bound::Unbounded, Bound::Included);
-    let mut rest = (inclusive(&range.from), inclusive(&range.to));
+    let mut rest = inclusive(range);
     let mut remaining = range.limit.unwrap_or(usize::MAX);
     // Corruption can put a key where a seek misses it.
     while !store.has_failed_check()
@@ -93,6 +92,6 @@ pub fn for_each_in_range(
     if range.is_reversed {
         entries.reverse();
     }
-    let _ = entries.into_iter().take(remaining).try_for_each(|(_, entry)| each(entry));
+    let _ = entries.into_iter().try_for_each(|(_, entry)| each(entry));
     listed
 }

@@ -23,13 +23,17 @@ pub fn of_paths(paths: &[OsString], style: NameStyle, below: Below) -> Selection
     selection
 }
 
-/// Returns the selection of `paths`, with the entries in `range` of those that are buckets.
-pub fn of_ranges(paths: &[OsString], style: NameStyle, range: &KeyRange) -> Selection {
+/// Returns the selection of `paths`, with the entries in `ranges` of those that are buckets.
+pub fn of_ranges(paths: &[OsString], style: NameStyle, ranges: &[KeyRange]) -> Selection {
     // The root is always listed in full.
     if paths.is_empty() || paths.iter().any(|path| path_components(path).is_empty()) {
         return of_paths(paths, style, Below::Entries);
     }
-    select(paths, style, |selection, steps| selection.add_range(steps, range))
+    select(paths, style, |selection, steps| {
+        for range in ranges {
+            selection.add_range(steps, range);
+        }
+    })
 }
 
 fn select(

@@ -141,6 +141,11 @@ impl ValuesHint {
         }
     }
 
+    /// Returns the text of the hint, if a value has called for one.
+    pub fn text(&self) -> Option<&str> {
+        self.note.get().map(|note| &*note.text)
+    }
+
     /// Prints the hint, if a value has called for one.
     pub fn print(&self) {
         if let Some(note) = self.note.get() {

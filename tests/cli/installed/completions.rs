@@ -58,7 +58,6 @@ fn operands_of_all_commands() -> Vec<Typed> {
     let mut commands = listed_commands();
     // Its further operands are databases.
     commands.remove("check");
-    commands.insert("edit".to_owned());
     for command in commands {
         let help = stdout_of(&command.split(' ').chain(["--help"]).collect::<Vec<_>>());
         let usage = help.lines().find(|line| line.starts_with("Usage:")).unwrap();
@@ -67,8 +66,9 @@ fn operands_of_all_commands() -> Vec<Typed> {
         let mut before = format!("{command} cluster.db");
         for operand in operands.take_while(|word| !word.contains("--")) {
             let name = operand.trim_matches(|c: char| !c.is_ascii_uppercase());
-            for _ in 0..if operand.ends_with("...") { 2 } else { 1 } {
-                lines.push(typed(&before, path, !OTHERS.contains(&name)));
+            for index in 0..if operand.ends_with("...") { 2 } else { 1 } {
+                let is_nested_name = index > 0 && ["buckets", "keys", "get"].contains(&&*command);
+                lines.push(typed(&before, path, !OTHERS.contains(&name) && !is_nested_name));
                 before.push_str(" x");
             }
         }

@@ -17,6 +17,8 @@ const LIMITS: &str = "ulimit -d 150000 -t 60 -f 200000 -c 0";
 /// The forms that walk a whole tree, where the example in the help does not.
 const RECURSIVE: &[&str] = &[
     "boltfs ls -R db",
+    "boltfs ls db '*' --from 10 --to a/k",
+    "script -qec 'boltfs tree db' /dev/null",
     "boltfs cat db '*/*/*/*'",
     "boltfs diff empty db",
     "boltfs diff db empty",
@@ -54,6 +56,7 @@ fn assert_all_commands_end(name: &str, database: &[u8]) {
     for line in &*LINES {
         let output = case.sh(&format!(
             "rm -rf work; mkdir work; cp db empty work; cd work; cp db original; touch note.txt f
+             export EDITOR=true
              {LIMITS}
              {{ {line}; }} >/dev/null"
         ));

@@ -219,7 +219,7 @@ fn the_warning_on_json_over_gob_names_the_option() {
 #[test]
 fn a_hint_names_the_option_once_and_only_at_a_terminal() {
     let counts = run_on_jobs(
-        r#"count() { grep -c 'hint: add --values all' || true; }
+        r#"count() { grep -c ' add --values all' || true; }
            for line in "cat db jobs/*" "grep db Status.:..failed jobs" "edit db $k" "cat --values all db $k" "grep db a users"; do
                { NO_COLOR=1 EDITOR=true script -qec "boltfs $line" /dev/null || true; } | count
            done

@@ -1,0 +1,170 @@
+//! Decides whether the bound of a range has the form of the keys that it is compared with.
+//!
+//! Keys are compared byte by byte, so the text `10` is above every small binary number. The form
+//! of a bucket's keys is inferred from a sample.
+
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::Offset;
+
+use super::binary_number::{ByteOrder, NumberLayout, timestamp_unit};
+use super::decoded::numbers::{YEAR_1_TO_1970, go_unix_time};
+use super::gob;
+use crate::bolt::text::is_text;
+
+const NANOS_PER_SECOND: u64 = 1_000_000_000;
+
+/// The way in which a bound was typed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Spelling {
+    /// As plain text.
+    Text,
+    /// In hex, or with escapes for bytes that are no text.
+    Bytes,
+}
+
+/// The end of a range that a bound limits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RangeEnd {
+    /// The lowest key.
+    Lower,
+    /// The highest key.
+    Upper,
+}
+
+/// A bound whose comparison with the keys would not select what it seems to.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Mismatch<'a> {
+    /// One of the keys.
+    pub example: &'a [u8],
+    /// The number or time of the bound, in the form of the keys.
+    pub intended: Option<Vec<u8>>,
+    /// The keys are little-endian, so their order is not that of their numbers.
+    pub is_little_endian: bool,
+}
+
+/// Compares the form of `bound` with `sample`, which has the bound if that is an existing key.
+pub fn mismatch<'a>(
+    bound: &[u8],
+    spelling: Spelling,
+    end: RangeEnd,
+    sample: &'a [Vec<u8>],
+) -> Option<Mismatch<'a>> {
+    if sample.iter().any(|key| key == bound) {
+        return None;
+    }
+    // Among IDs and a few names, a bound that starts with a digit can only mean an ID.
+    let means_number = spelling == Spelling::Text
+        && starts_with_digit(bound)
+        && !sample.iter().any(|key| is_text(key) && starts_with_digit(key));
+    // The first bytes of a Unix time in 32 bits are letters.
+    let may_be_time = means_number || bound.starts_with(&[0]);
+    let is_short_time = |key: &[u8]| may_be_time && key.len() == 4 && !is_text(key);
+    let keys = sample.iter().map(Vec::as_slice);
+    let numbers: Vec<_> = keys.filter(|key| is_number(key) || is_short_time(key)).collect();
+    let example = *numbers.last()?;
+    let is_wrong = match spelling {
+        Spelling::Text => means_number || numbers.len() * 2 > sample.len(),
+        Spelling::Bytes => has_other_width(bound, &numbers, sample),
+    };
+    let layout = NumberLayout::guess(example.get(..8).unwrap_or(example));
+    let layout = layout.filter(|_| gob::json::compact(example).is_none());
+    is_wrong.then(|| Mismatch {
+        example,
+        intended: respell(bound, spelling, example, layout).map(|mut key| {
+            // A longer key starts with the number.
+            key.resize(example.len(), if end == RangeEnd::Upper { 0xff } else { 0 });
+            key
+        }),
+        is_little_endian: example.len() <= 8
+            && layout.is_some_and(|layout| layout.order == ByteOrder::LittleEndian),
+    })
+}
+
+fn starts_with_digit(text: &[u8]) -> bool {
+    text.strip_prefix(b"-").unwrap_or(text).first().is_some_and(u8::is_ascii_digit)
+}
+
+/// Returns true if the text at the start of `key` has at least `len` bytes.
+fn starts_with_text(key: &[u8], len: usize) -> bool {
+    let text = key.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+    text.find(char::is_control).unwrap_or(text.len()) >= len
+}
+
+/// Returns true if `key` is a binary number, time or UUID, or starts with one.
+fn is_number(key: &[u8]) -> bool {
+    match key.len() {
+        // A third of all bytes are text, so one of them says little.
+        4 | 8 => !starts_with_text(key, 2),
+        _ if starts_with_text(key, 1) => false,
+        1 | 2 | 16 => true,
+        _ => {
+            let is_time = |start| timestamp_unit(ByteOrder::BigEndian.read(start)).is_some();
+            key.starts_with(&[0, 0])
+                || key.get(..8).is_some_and(is_time)
+                || go_unix_time(key).is_some()
+                || gob::json::compact(key).is_some()
+        }
+    }
+}
+
+/// Returns true if `numbers`, the binary keys of `sample`, have one width, and `bound` is a number
+/// of another. The first bytes of a time or of a hash are a proper bound.
+fn has_other_width(bound: &[u8], numbers: &[&[u8]], sample: &[Vec<u8>]) -> bool {
+    let width = numbers.first().map_or(0, |key| key.len());
+    let is_uniform =
+        matches!(width, 2 | 4 | 8) && sample.iter().all(|key| key.len() == width || is_text(key));
+    let is_extreme = [0, 0xff].iter().any(|end| bound.iter().all(|byte| byte == end));
+    let is_successor = bound.len() == width + 1 && bound.ends_with(&[0]);
+    let is_name = numbers.len() < sample.len() && starts_with_text(bound, 2);
+    if !is_uniform || bound.len() == width || is_extreme || is_successor || is_name {
+        return false;
+    }
+    let is_misplaced = |key: &&[u8]| {
+        let order = NumberLayout::guess(key).map_or(ByteOrder::BigEndian, |layout| layout.order);
+        let number = order.read(key);
+        if timestamp_unit(number).is_some() {
+            return key.starts_with(&[0]) != bound.starts_with(&[0]);
+        }
+        // The highest byte of an ID is zero.
+        number >> (8 * (width - 1)) == 0
+    };
+    numbers.iter().copied().filter(is_misplaced).count() * 2 > numbers.len()
+}
+
+/// Returns the number or time in `bound` as the first bytes of a key like `example`.
+fn respell(
+    bound: &[u8],
+    spelling: Spelling,
+    example: &[u8],
+    layout: Option<NumberLayout>,
+) -> Option<Vec<u8>> {
+    let text = str::from_utf8(bound).unwrap_or_default();
+    if go_unix_time(example).is_some() {
+        let nanos = unix_nanos(text)?;
+        let seconds = nanos / NANOS_PER_SECOND + YEAR_1_TO_1970.cast_unsigned();
+        let fraction = ByteOrder::BigEndian.write(nanos % NANOS_PER_SECOND, 4);
+        return Some([example.get(..1)?, &seconds.to_be_bytes(), &fraction].concat());
+    }
+    let NumberLayout { width, order, .. } = layout.filter(|layout| !layout.is_float)?;
+    let unit = timestamp_unit(order.read(example.get(..width)?));
+    let number = match (spelling, unit) {
+        (Spelling::Bytes, _) => (bound.len() <= 8).then(|| ByteOrder::BigEndian.read(bound))?,
+        (Spelling::Text, Some(unit)) => unix_nanos(text)? / (NANOS_PER_SECOND / unit),
+        // In a longer key, the width of the ID is only certain if it has four leading zeros.
+        (Spelling::Text, None) if example.len() == width || example.starts_with(&[0; 4]) => {
+            text.parse().ok()?
+        }
+        (Spelling::Text, None) => return None,
+    };
+    Some(order.write(number, width)).filter(|key| order.read(key) == number)
+}
+
+/// Parses a Unix time in any unit, or a date with an optional time. The default zone is UTC.
+fn unix_nanos(text: &str) -> Option<u64> {
+    if let Ok(number) = text.parse::<u64>() {
+        return number.checked_mul(NANOS_PER_SECOND / timestamp_unit(number)?);
+    }
+    let in_utc = |_| Offset::UTC.to_timestamp(text.parse::<DateTime>()?);
+    text.parse::<Timestamp>().or_else(in_utc).ok()?.as_nanosecond().try_into().ok()
+}
