@@ -1,6 +1,7 @@
 //! Defers a terminating signal from the moment at which a commit can no longer be cancelled, until
 //! the command has saved its undo record and printed its report.
 
+use std::sync::OnceLock;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -27,6 +28,8 @@ enum State {
 }
 
 static STATE: Mutex<State> = Mutex::new(State::Cancellable);
+/// The signals that [`prepare`] has taken over.
+static SIGNALS: OnceLock<SigSet> = OnceLock::new();
 
 /// Takes over the terminating signals, unless the command already waits for them. They keep their
 /// effect until [`begin`]. No other thread may be running that has not blocked them.
@@ -47,6 +50,8 @@ pub fn prepare() {
     };
     if thread::Builder::new().name("deferral".to_owned()).spawn(listen).is_err() {
         let _ = signals.thread_unblock();
+    } else {
+        SIGNALS.get_or_init(|| signals);
     }
 }
 
@@ -54,6 +59,7 @@ pub fn prepare() {
 pub fn begin() {
     let mut state = STATE.lock();
     if let State::Cancellable = *state {
+        deliver_pending();
         *state = State::Committing;
     }
 }
@@ -62,6 +68,14 @@ pub fn begin() {
 pub fn end() {
     if let State::Deferred { signal, .. } = *STATE.lock() {
         deliver(signal);
+    }
+    deliver_pending();
+}
+
+/// Delivers the signals that the listener has not taken yet, and those that were sent to this thread.
+fn deliver_pending() {
+    if let Some(signals) = SIGNALS.get() {
+        let _ = signals.thread_unblock().and_then(|()| signals.thread_block());
     }
 }
 
