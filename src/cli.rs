@@ -55,13 +55,15 @@ pub fn run() -> ExitCode {
     let mut args = std::env::args_os();
     let name = args.next().unwrap_or_default();
     let args: Vec<OsString> = args.collect();
-    ExitCode::from(match args.split_first() {
+    let status = match args.split_first() {
         Some((first, command)) if first == EXECUTE => execute(command),
         Some((first, words)) if first == completions::COMPLETE => {
             completions::listing(words, &definition()).map_or(FAILURE, |ls| run_as_typed(&ls))
         }
         _ => mounted::run_special(&name, &args).unwrap_or_else(|| run_as_typed(&args)),
-    })
+    };
+    crate::host::process::deferral::end();
+    ExitCode::from(status)
 }
 
 /// Runs `boltfs` with the arguments as typed, after resolving aliases and common mistakes. Returns
