@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use super::notes::quote_finding;
 use crate::bolt::check::{Report, Severity};
+use crate::bolt::lost_writes::HintKind;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Snapshot};
 use crate::fs::commit::destination::{Destination, NewFileOption};
 use crate::fs::commit::disks::DryRunDisk;
@@ -182,11 +183,14 @@ impl Job {
         }
         let worst = examination.report.findings.iter().find(|it| it.severity() > Severity::Note);
         let hint = examination.hints.first();
+        let may_be_deletion =
+            worst.is_none() && hint.is_some_and(|it| it.kind == HintKind::Vanished);
         logging::warn(
             Message::warning(format!("{shown}: {}", describe_suspicion(&examination, "")))
                 .with_all(quote_finding(worst))
                 .with_all(hint.map(|hint| Note::detail(format!("{}: {}", hint.place, hint.text))))
-                .with(Note::warning("the unused pages may hold the only copy of those keys")),
+                .with(Note::warning("the unused pages may hold the only copy of those keys"))
+                .with_all(may_be_deletion.then(|| Note::fact("a large deletion looks the same"))),
         );
         let must_ask = self.destination.writes_database() && !force && prompt::is_possible();
         if must_ask && !prompt::confirm(None, "Erase the unused pages") {

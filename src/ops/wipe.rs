@@ -11,7 +11,6 @@ use crate::bolt::wipe::{Unused, overwrite, renew};
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::errors::write_advice;
 use crate::fs::copy::snapshot_hash;
-use crate::fs::database::lost_writes;
 use crate::fs::undo::history::History;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -68,9 +67,7 @@ pub fn wipe(job: &Job, force: bool) -> Result<Wiped> {
     if report.findings.count(Severity::Error) > 0 {
         return Err(damage_refusal(path, report));
     }
-    if !force {
-        lost_writes::refuse_stale(path, base, job.source.program, report)?;
-    }
+    job.guard_unused_pages(force)?;
     remove_leftover(path, dry_run)?;
     let is_snapshot = snapshot_hash::is_snapshot(base);
     let len = snapshot_hash::len_without_hash(base);

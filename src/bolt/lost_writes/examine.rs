@@ -74,9 +74,10 @@ impl Examination {
     /// Searches the other root pages of the file for a far larger tree than that of `state`. Not
     /// for an application that deletes most of its keys regularly. `tick` is called for each page.
     pub fn compare_with_other_roots(&mut self, state: &Snapshot, tick: &dyn Fn()) {
-        let is_suspect = self.has_hint(HintKind::RepeatsRoot);
+        let other = other_state(state);
         if !self.is_tree_damaged()
-            && let Some(hint) = hints::find_shrinkage(state, &self.report, is_suspect, tick)
+            && let Some(hint) =
+                hints::find_shrinkage(state, &self.report, other.as_ref(), &self.hints, tick)
         {
             self.add_hint(hint);
         }

@@ -160,18 +160,21 @@ pub(super) fn keys_if_intact(previous: &Snapshot) -> Option<u64> {
 }
 
 /// Returns a hint if another root page reaches far more than `state`: twice as much, or a quarter
-/// more if the state `is_suspect` already. Applies only to a state without a freelist, in which
-/// cut-off pages do not show as a leak. Searches the whole file if enough of it is free.
+/// more if an `earlier` hint suspects a root page. Applies only to a state without a freelist, in
+/// which cut-off pages do not show as a leak. Searches the whole file if enough of it is free.
+/// `other` is the state of the other meta page.
 pub(super) fn find_shrinkage(
     state: &Snapshot,
     report: &Report,
-    is_suspect: bool,
+    other: Option<&Snapshot>,
+    earlier: &[Hint],
     tick: &dyn Fn(),
 ) -> Option<Hint> {
     /// Small databases double and halve all the time.
     const SLACK: u64 = 8;
+    let has_hint = |kind| earlier.iter().any(|hint| hint.kind == kind);
     let limit = |count: u64| {
-        let margin = if is_suspect { count / 4 } else { count };
+        let margin = if has_hint(HintKind::RepeatsRoot) { count / 4 } else { count };
         count + SLACK + margin
     };
     if state.meta().freelist != NO_FREELIST || state.meta().hwm <= limit(report.reachable.len()) {
@@ -179,12 +182,19 @@ pub(super) fn find_shrinkage(
     }
     let counts = &report.counts;
     let now = counts.keys + counts.buckets + counts.inline_buckets;
-    // The count of a root is an upper bound, because it can include a key several times.
     let mut roots = all_roots(state, tick);
     roots.retain(|root| root.elements > limit(now));
-    roots.sort_by_key(|root| Reverse(root.elements));
+    roots.sort_by_key(|root| Reverse((root.txid, root.elements)));
     let current = LazyCell::new(|| CurrentTree::of(state));
-    let largest = roots.iter().find(|root| current.lacks_more_than(limit(now) - now, root.page))?;
+    let is_intact =
+        |root| other.is_some_and(|it| it.meta().root == root && keys_if_intact(it).is_some());
+    // Unless its state is intact, the count of a root can include a key several times. That is
+    // enough for a hint only in a file that is known to have lost a write.
+    let largest = roots.iter().find(|root| {
+        has_hint(HintKind::Gap)
+            || is_intact(root.page)
+            || current.lacks_more_than(limit(now) - now, root.page)
+    })?;
     Some(Hint {
         kind: HintKind::Vanished,
         place: Place::File,

@@ -1,19 +1,14 @@
 //! The verdict on a database that may have lost writes, and the messages about it that several
 //! commands share.
 
-use std::path::Path;
-
 use crate::bolt::check::{Report, Severity, show_path};
 use crate::bolt::lost_writes::{self, Cure, Evidence, Examination, Rollback};
 use crate::bolt::{Snapshot, salvage};
 use crate::fs::copy::snapshot_hash;
 use crate::fs::program::Program;
-use crate::host::command_line::CommandLine;
-use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::text::plural::count;
-use crate::host::text::quote::Quotable;
 
 /// Returns the warning before an application starts on a database that lacks some of its records.
 /// containerd and Docker delete the data that their database does not mention.
@@ -196,28 +191,4 @@ pub fn describe_id_gaps(state: &Snapshot, skipped: &[u8]) -> Vec<Note> {
         ),
     ];
     warnings.chain(advice.into_iter().filter(|_| is_raft_log)).collect()
-}
-
-/// Refuses to drop the unused pages of a database with a stale page: they hold the true content.
-///
-/// # Errors
-/// A page of `state` is proved to be stale.
-pub fn refuse_stale(
-    path: &Path,
-    state: &Snapshot,
-    program: Option<&dyn Program>,
-    report: &Report,
-) -> Result<()> {
-    let examination = find_stale_pages(state, program, report.duplicate());
-    if !examination.is_tree_damaged() {
-        return Ok(());
-    }
-    let Some(first) = examination.report.findings.iter().next() else {
-        return Ok(());
-    };
-    let shown = path.maybe_quote();
-    Err(Failure::of(format!("{shown} has lost a write"))
-        .with(Note::detail(format!("{}: {}", first.place, first.text)))
-        .with(Note::fact("nothing was written; --force goes on with the stale content"))
-        .with(Note::hint("see what to do").run(CommandLine::on("check", path))))
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::{Database, assert_output, boltfs, bucket, put, users};
+use super::{Database, PAGE, assert_output, boltfs, bucket, put, users};
 use crate::common::TempDir;
 use crate::common::process::sh;
 use crate::common::rng::seeded;
@@ -32,7 +32,7 @@ fn repair_advises_no_compaction_of_a_suspected_file() {
 fn commands_that_erase_unused_pages_warn_and_ask_only_at_a_terminal() {
     let db = with_hidden_keys();
     let suspected = db.bytes();
-    for command in ["boltfs compact --in-place db"] {
+    for command in ["boltfs compact --in-place db", "boltfs wipe db"] {
         for (line, is_erased) in [
             (format!("echo n | script -qec '{command}' /dev/null"), false),
             (format!("echo y | script -qec '{command}' /dev/null"), true),
@@ -44,6 +44,24 @@ fn commands_that_erase_unused_pages_warn_and_ask_only_at_a_terminal() {
             assert_eq!(db.bytes() != suspected, is_erased, "{line}");
         }
     }
+}
+
+// Proves D21.
+#[test]
+fn hidden_keys_count_although_another_bucket_has_the_same_ids() {
+    let db = Database::without_freelist();
+    let names = ["orders", "payments", "index"];
+    let value = "v".repeat(300);
+    db.commit(names.iter().flat_map(|name| [bucket(name), put(name, "100", &value)]).collect());
+    let first_leaf = db.bytes()[db.root_of("orders") as usize * PAGE..][..PAGE].to_vec();
+    for name in names {
+        db.commit((101..200).map(|id| put(name, &id.to_string(), &value)).collect());
+    }
+    db.commit(names.iter().map(|name| put(name, "100", "changed")).collect());
+    for name in &names[..2] {
+        db.change_page(db.root_of(name), |page| page[8..].copy_from_slice(&first_leaf[8..]));
+    }
+    assert_output(&db.boltfs("check db"), 0, WARNING);
 }
 
 /// The shape is Portainer's: many small buckets, and a few records that are rewritten in turn.
