@@ -134,7 +134,7 @@ impl Revert {
         let (path, mut staleness, delta) = match &self.commit {
             CommitRef::Record(path) => (path, history.judge_file(path, state), Delta::read(path)?),
             CommitRef::Transaction(txid) => {
-                let mut records = history.judge(state).into_iter();
+                let mut records = history.latest_per_txid(state).into_iter();
                 let (file, staleness) = records.find(|(file, _)| file.txid() == *txid)?;
                 let Some(delta) = Delta::read(&file.path).filter(|it| it.txid == *txid) else {
                     let shown = file.path.maybe_quote();

@@ -130,7 +130,7 @@ impl UndoArgs {
         let (database, state) = (&self.source.database, &opened.snapshot);
         let (history, last) = (history_of(path), state.meta().txid);
         let previous = state_before(database, state, last);
-        let mut records = history.judge(state);
+        let mut records = history.latest_per_txid(state);
         // A rollback outranks a stale record of the same number.
         records.retain(|(file, stale)| file.txid() != last || stale.is_none() || previous.is_err());
         // The records do not need the older state.

@@ -421,7 +421,9 @@ impl Store {
         let disk = VerifyingDisk::mounted(&file, base, report, prior, &self.progress);
         let before_meta = |meta: &Meta| {
             self.undo.as_ref().map_or(Ok(()), UndoPlan::verify_record)?;
-            deferral::begin();
+            if !self.is_internal {
+                deferral::begin();
+            }
             self.vfs.record_commit(meta, &disk.new_bytes(meta)?)
         };
         let options =

@@ -137,7 +137,8 @@ impl Delta {
         Delta::parse(Map::of(&File::open(path).ok()?).ok()?)
     }
 
-    pub(super) fn parse(record: Map) -> Option<Delta> {
+    /// Parses a record. Returns `None` if it is damaged.
+    pub fn parse(record: Map) -> Option<Delta> {
         let UndoRecord { journal, buckets: marks, .. } = UndoRecord::parse(&record)?;
         let mut reader = Reader::new(journal)?;
         let mut parser = Parser {

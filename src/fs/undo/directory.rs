@@ -64,9 +64,9 @@ impl Stage {
 pub(super) struct RecordName {
     pub txid: u64,
     /// A hash of the database's path.
-    pub path: u64,
+    pub path_hash: u64,
     /// A hash of the database file's identity.
-    pub file: u64,
+    pub file_hash: u64,
     pub anchor: Anchor,
     pub stage: Stage,
 }
@@ -79,8 +79,8 @@ impl RecordName {
         let mut next = |radix| u64::from_str_radix(fields.next()?, radix).ok();
         Some(RecordName {
             txid: next(10)?,
-            path: next(16)?,
-            file: next(16)?,
+            path_hash: next(16)?,
+            file_hash: next(16)?,
             anchor: Anchor {
                 txid: next(10)?,
                 meta_checksum: next(16)?,
@@ -93,8 +93,8 @@ impl RecordName {
 
 impl fmt::Display for RecordName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let RecordName { txid, path, file, anchor, stage } = self;
-        write!(f, "{txid}-{path:x}-{file:x}-")?;
+        let RecordName { txid, path_hash, file_hash, anchor, stage } = self;
+        write!(f, "{txid}-{path_hash:x}-{file_hash:x}-")?;
         let Anchor { txid, meta_checksum, root_crc } = anchor;
         write!(f, "{txid}-{meta_checksum:x}-{root_crc:x}.{}", stage.extension())
     }
@@ -249,7 +249,7 @@ fn evict(records: &mut Vec<RecordFile>, weights: &[u64], limit: u64, new: Option
     }
     let mut databases = HashMap::<u64, (u64, Vec<usize>)>::new();
     for (index, record) in records.iter().enumerate() {
-        let (weight, candidates) = databases.entry(record.name.path).or_default();
+        let (weight, candidates) = databases.entry(record.name.path_hash).or_default();
         *weight += weights[index];
         candidates.extend((Some(record.name) != new).then_some(index));
     }

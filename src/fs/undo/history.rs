@@ -32,9 +32,9 @@ pub enum Staleness {
 /// The hashes by which the name of a record refers to a database.
 #[derive(Default, Clone, Copy)]
 pub(in crate::fs) struct Identity {
-    path: u64,
+    path_hash: u64,
     /// The hash of the file, and its hash in release 0.6.0, which covers the file system's ID too.
-    pub(super) files: [u64; 2],
+    pub(super) file_hashes: [u64; 2],
 }
 
 impl Identity {
@@ -50,18 +50,24 @@ impl Identity {
             _ => file.extend(path_bytes),
         }
         let file_system = rustix::fs::statvfs(&path)?.f_fsid.to_le_bytes();
-        let files = [fnv1a(&file), fnv1a(&[&file_system[..], &file].concat())];
-        Ok(Identity { path: fnv1a(path_bytes), files })
+        let file_hashes = [fnv1a(&file), fnv1a(&[&file_system[..], &file].concat())];
+        Ok(Identity { path_hash: fnv1a(path_bytes), file_hashes })
     }
 
     /// Returns the name for the record of the commit that has left `state`.
     pub(super) fn name_for(self, state: &Snapshot) -> RecordName {
-        let (anchor, [file, _]) = (anchor_of(state), self.files);
-        RecordName { txid: anchor.txid, path: self.path, file, anchor, stage: Stage::Complete }
+        let (anchor, [file_hash, _]) = (anchor_of(state), self.file_hashes);
+        RecordName {
+            txid: anchor.txid,
+            path_hash: self.path_hash,
+            file_hash,
+            anchor,
+            stage: Stage::Complete,
+        }
     }
 
     fn is_file_of(self, name: RecordName) -> bool {
-        self.files.contains(&name.file)
+        self.file_hashes.contains(&name.file_hash)
     }
 }
 
@@ -82,15 +88,15 @@ impl History {
     pub fn of(path: &Path) -> io::Result<History> {
         match directory::locate() {
             Some(directory) => {
-                Ok(History::among(directory::list(&directory)?, Identity::of(path)?))
+                Ok(History::from_records(directory::list(&directory)?, Identity::of(path)?))
             }
             None => Ok(History::default()),
         }
     }
 
-    pub(super) fn among(all: Vec<RecordFile>, identity: Identity) -> History {
+    pub(super) fn from_records(all: Vec<RecordFile>, identity: Identity) -> History {
         let is_related =
-            |r: &RecordFile| r.name.path == identity.path || identity.is_file_of(r.name);
+            |r: &RecordFile| r.name.path_hash == identity.path_hash || identity.is_file_of(r.name);
         let (records, others) = all.into_iter().partition(is_related);
         History { identity, records, others }
     }
@@ -110,7 +116,7 @@ impl History {
         let inodes: HashSet<_> = self.records.iter().map(|record| record.inode).collect();
         let has_other_owner = |record: &RecordFile| {
             database_of(&record.path).is_some_and(|database| match Identity::of(&database) {
-                Ok(identity) => identity.files != self.identity.files,
+                Ok(identity) => identity.file_hashes != self.identity.file_hashes,
                 Err(_) => database.try_exists().unwrap_or(true),
             })
         };
@@ -141,7 +147,7 @@ impl History {
 
     /// Returns the best record of each transaction, from the highest ID down. `state` is the current
     /// state of the database.
-    pub fn judge(&self, state: &Snapshot) -> Vec<(&RecordFile, Option<Staleness>)> {
+    pub fn latest_per_txid(&self, state: &Snapshot) -> Vec<(&RecordFile, Option<Staleness>)> {
         let went_back = self.went_back(state);
         let staleness = |name| self.staleness(name, went_back);
         let finished = self.records.iter().filter(|record| record.name.stage != Stage::Unfinished);
@@ -190,13 +196,13 @@ impl History {
         if self.own().next().is_none() {
             return Ok(());
         }
-        let Identity { path: new_path, files: [file, _] } = Identity::of(successor)?;
+        let Identity { path_hash, file_hashes: [file_hash, _] } = Identity::of(successor)?;
         let state = Snapshot::open(Map::of(&File::open(successor)?)?, OpenOptions::default());
         let anchor = anchor_of(&state.map_err(io::Error::other)?);
         for record in self.own() {
-            let name = RecordName { file, anchor, ..record.name };
+            let name = RecordName { file_hash, anchor, ..record.name };
             let path = record.path.with_file_name(name.to_string());
-            if new_path == self.identity.path {
+            if path_hash == self.identity.path_hash {
                 fs::rename(&record.path, path)?;
             } else {
                 fs::hard_link(&record.path, path)?;

@@ -60,7 +60,7 @@ impl<'a> Index<'a> {
         }
         let mut latest = HashMap::new();
         for RecordFile { name, .. } in records.iter().filter(|r| r.name.stage == Stage::Complete) {
-            let anchor = latest.entry(name.file).or_insert(name.anchor);
+            let anchor = latest.entry(name.file_hash).or_insert(name.anchor);
             if name.anchor.txid > anchor.txid {
                 *anchor = name.anchor;
             }
@@ -97,8 +97,8 @@ impl<'a> Index<'a> {
         let [_, deadline, count, bytes] = decode(&self.rows()[0]);
         let usage = Usage { count, bytes }.with(record);
         let write = || {
-            let number = self.row_number(record.name.file).unwrap_or(self.rows().len());
-            let row = row_of(record.name.file, record.name.anchor);
+            let number = self.row_number(record.name.file_hash).unwrap_or(self.rows().len());
+            let row = row_of(record.name.file_hash, record.name.anchor);
             self.file.write_all_at(&row, (number * ROW) as u64)?;
             self.file.write_all_at(&encode([MAGIC, deadline, usage.count, usage.bytes]), 0)?;
             self.confirm()

@@ -160,7 +160,7 @@ impl UndoPlan {
     }
 
     /// Returns the input of the commit.
-    pub(in crate::fs) fn changes(&self) -> Changes<'_> {
+    pub fn changes(&self) -> Changes<'_> {
         let moved = self.moved_back().filter_map(|(id, _)| self.element_offset(id)).collect();
         Changes { edits: self.edits(ROOT), moved }
     }

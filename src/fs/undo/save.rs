@@ -204,14 +204,14 @@ impl Store {
         let identity = replaced.map_or_else(|| Identity::of(self.target()), Ok)?;
         let previous = self.previous_state(written)?;
         let index = Index::open(&directory);
-        let latest = identity.files.map(|file| index.as_ref()?.latest(file));
+        let latest = identity.file_hashes.map(|file| index.as_ref()?.latest(file));
         let mut is_first = latest == [None, None];
         let must_rename = !is_first
             && (replaced.is_some() || contradicts(&previous, latest.into_iter().flatten()));
         let index = index.filter(|_| !must_rename);
         if index.is_none() {
             let records = directory::list(&directory).map_err(|e| with_path(&directory, &e))?;
-            let mut history = History::among(records, identity);
+            let mut history = History::from_records(records, identity);
             is_first = history.files().iter().all(|record| record.name.stage == Stage::Unfinished);
             history.mark_stale(&previous)?;
             if replaced.is_some() {

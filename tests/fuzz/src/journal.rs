@@ -1,14 +1,17 @@
 //! Journals. Any bytes can be read and replayed without a panic. A mount's journal restores its
 //! edits after a kill. Truncation or corruption loses only the later records, and is detected.
+//! Each journal is also merged and committed as an undo record.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
-use boltfs::bolt::{Map, OpenOptions, Snapshot};
+use boltfs::bolt::{self, CommitOptions, Map, OpenOptions, Snapshot};
 use boltfs::etcd::program::Etcd;
 use boltfs::fs::journal::{DirKey, Journal, Op, Origin, Reader};
 use boltfs::fs::overlay::Selection;
+use boltfs::fs::undo::delta::Delta;
+use boltfs::fs::undo::plan::UndoPlan;
 use boltfs::fs::vfs::{Vfs, VfsOptions};
 
 use super::common::disk::MemDisk;
@@ -69,6 +72,7 @@ fn read(journal: &[u8]) -> (Vec<Op<'_>>, u64) {
 /// Replays a journal as a recovery does, and then discards the edits. Returns the changes that were
 /// pending, or `None` if the journal was skipped or refused.
 fn replay(vfs: &Vfs, journal: &[u8]) -> Option<Vec<String>> {
+    undo(vfs, journal);
     let (ops, _) = read(journal);
     let is_too_long = |op: &Op<'_>| match op {
         Op::Write { offset, data, .. } => offset.saturating_add(data.len() as u64) > MAX_FILE_LEN,
@@ -85,6 +89,22 @@ fn replay(vfs: &Vfs, journal: &[u8]) -> Option<Vec<String>> {
     vfs.discard().unwrap();
     assert_eq!(pending_lines(vfs), Some(Vec::new()));
     replayed.ok().and(pending)
+}
+
+/// Merges and commits the undo record that has `journal`, an empty path, and no bucket fingerprints.
+fn undo(vfs: &Vfs, journal: &[u8]) {
+    let mut record = [b"boltfs undo 1\0\0\0", journal, &[0], &1_u32.to_le_bytes()].concat();
+    record.extend(checksum(&record).to_le_bytes());
+    let Some(delta) = Delta::parse(record.into()) else {
+        return;
+    };
+    let base = vfs.snapshot();
+    let plan = UndoPlan::new(delta, base);
+    plan.conflicts().chain(plan.kept_sequences()).for_each(drop);
+    // A forged record may be refused.
+    let _ = plan.for_each_change(&vfs.options().view, &mut |_| {});
+    let disk = MemDisk::new(base.map().to_vec());
+    let _ = bolt::commit(&disk, base, None, plan.changes(), &CommitOptions::default());
 }
 
 fn pending_lines(vfs: &Vfs) -> Option<Vec<String>> {
