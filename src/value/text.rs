@@ -74,6 +74,8 @@ pub enum Binary {
     },
     /// The value has the encoding of similar values.
     EncodedAlike,
+    /// The value is text like its neighbors, although similar values are binary.
+    LeftAsText,
     /// The encoding is a guess. The reason also says what a forced commit stores.
     Guessed(String),
     /// The content cannot be encoded, for this reason. The value is the content.

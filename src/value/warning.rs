@@ -43,6 +43,8 @@ pub enum Warning {
         /// The kind of the new value.
         found: Misfit,
     },
+    /// JSON with the fields of binary values is stored as text, because its bucket has only text.
+    LeftAsText,
     /// A member of a JSON value has another type.
     Retyped(Retyped),
     /// A text at this offset of a binary value in an unknown format has another length.
@@ -219,6 +221,7 @@ impl Warning {
             | Warning::Unencodable(_)
             | Warning::Misread(_) => Class::Unsafe,
             Warning::OtherFormat { found: Misfit::Other, .. }
+            | Warning::LeftAsText
             | Warning::Retyped(_)
             | Warning::ResizedText(_)
             | Warning::SequenceLowered(_)
@@ -248,6 +251,7 @@ impl Warning {
                 format!("no longer {format}: {place}").into()
             }
             Warning::OtherFormat { format, .. } => format!("other values are {format}").into(),
+            Warning::LeftAsText => "text, though similar values are binary".into(),
             Warning::Retyped(_) => self.problem(),
             Warning::ResizedText(_) => "a text inside has another length".into(),
             Warning::SequenceLowered(_) => "sequence lowered".into(),
@@ -316,6 +320,10 @@ impl Warning {
                     Misfit::Other => "has another format",
                 };
                 format!("{found}, but the other values of its bucket are {format}").into()
+            }
+            Warning::LeftAsText => {
+                "is stored as text like its neighbors, but similar values elsewhere are binary"
+                    .into()
             }
             Warning::Retyped(Retyped { path, was, is }) => {
                 format!("{path} was {was} and is {is} now").into()
@@ -426,6 +434,9 @@ impl Warning {
             }
             Warning::Retyped(_) => {
                 "restore the type if you did not mean it; jq has --argjson for that"
+            }
+            Warning::LeftAsText => {
+                "to keep a value binary, copy it with --raw, and edit it after the commit"
             }
             Warning::ResizedText(_) => "keep the length of a text in a binary value",
             Warning::OfLibrary(library) => {

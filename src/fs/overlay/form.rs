@@ -35,6 +35,9 @@ pub(super) fn warnings(old: Option<&[u8]>, new: &Stored<'_>) -> Vec<Warning> {
         (Some(Binary::Unencodable(why)), _) => vec![Warning::Unencodable(why.clone())],
         (_, Some(emptied)) => vec![emptied],
         (None, None) => warnings_on_bytes(old, &new.bytes, new.note),
+        (Some(Binary::LeftAsText), None) => {
+            [warnings_on_bytes(old, &new.bytes, new.note), vec![Warning::LeftAsText]].concat()
+        }
         (Some(Binary::EncodedAlike), None) => vec![Warning::EncodedAlike],
         (Some(Binary::Encoded { rounded, retyped }), None) => {
             let rounded = rounded.clone().map(Warning::Rounded);
@@ -203,6 +206,12 @@ fn stored_of_json<'a>(
     let previous = earlier.into_first();
     let (bytes, binary) = match outcome {
         SaveOutcome::Other => return text::stored_of(content, previous),
+        SaveOutcome::LeftAsText => {
+            return Stored {
+                binary: Some(Binary::LeftAsText),
+                ..text::stored_of(content, previous)
+            };
+        }
         SaveOutcome::Encoded(bytes) => {
             let old = previous.as_deref().filter(|old| **old != *bytes);
             let rounded = old.and_then(|old| rounded_number(old, &bytes, &content));

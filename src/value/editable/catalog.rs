@@ -67,7 +67,7 @@ enum Signature {
     /// value can prove. gob is found by these, because one type has many shapes: an omitted struct
     /// is shown as null.
     Fields(u64),
-    /// A hash of the key and the JSON type. A gob string, number or slice has no names, so only its
+    /// A hash of the key and the JSON type. A gob string or slice has no names, so only its
     /// key leads to the original of an edited copy.
     Key(u64),
 }
@@ -111,7 +111,7 @@ impl<P> Catalog<P> {
         all.extend(may_be_binary(node).then(|| Signature::Shape(hash((key, shape)))));
         if names(node).next().is_some() {
             all.extend(fields.into_iter().map(Signature::Fields));
-        } else {
+        } else if !is_commonplace {
             all.extend(fields.last().map(|untyped| Signature::Key(hash((untyped, key)))));
         }
         all.extend(may_be_binary(node).then_some(Signature::Shape(shape)));
@@ -247,6 +247,7 @@ impl<P: Clone> Catalog<P> {
             }
             Some((_, Holders::Plain)) => Lookup::Plain,
             Some((_, Holders::Mixed { .. })) => Lookup::Binary,
+            None if query.scope == Scope::Bucket => Lookup::Unknown,
             Some((_, Holders::NotGob)) | None => self.classify_by_names(query.node),
         }
     }

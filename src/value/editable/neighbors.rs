@@ -144,6 +144,10 @@ impl Neighbors {
         self.json_types.iter().copied()
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
     pub(super) fn are_several(&self) -> bool {
         self.count >= 2
     }

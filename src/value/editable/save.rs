@@ -51,6 +51,8 @@ pub enum SaveOutcome {
     },
     /// The content is meant as a binary value, and cannot be encoded for this reason.
     Refused(String),
+    /// The content has the fields of binary values, but stays text like its neighbors.
+    LeftAsText,
     /// The content does not stand for a binary value.
     Other,
 }
@@ -153,7 +155,7 @@ pub fn save(content: &[u8], earlier: &[&[u8]], values: Values, search: &dyn Sear
     };
     let old = earlier.first().copied().filter(|_| values == Values::All);
     match (&outcome, old.and_then(why_not_shown)) {
-        (SaveOutcome::Other | SaveOutcome::Refused(_), Some(why)) => {
+        (SaveOutcome::Other | SaveOutcome::LeftAsText | SaveOutcome::Refused(_), Some(why)) => {
             SaveOutcome::Refused(format!("the stored value is {why}"))
         }
         _ => outcome,
@@ -253,7 +255,10 @@ impl SavedFile<'_> {
                 SaveOutcome::Encoded(original)
             }
             Lookup::Binary if self.content.ends_with(b"\n") => SaveOutcome::no_template(),
-            _ => SaveOutcome::Other,
+            _ => match self.search.lookup(TemplateQuery { node, scope: Scope::Database }) {
+                Lookup::Copy(_) | Lookup::Alike(_) => SaveOutcome::LeftAsText,
+                Lookup::Binary | Lookup::Plain | Lookup::Unknown => SaveOutcome::Other,
+            },
         }
     }
 
@@ -273,7 +278,12 @@ impl SavedFile<'_> {
             Some(template) => SaveOutcome::of(template.encode(node, Purpose::NewValue), certain),
             None => SaveOutcome::no_template(),
         };
-        match self.search.lookup(TemplateQuery { node, scope: Scope::Database }) {
+        // A lone string is more often typed than copied from another bucket and edited, unless it
+        // ends as a mount shows it and is in a new bucket.
+        let may_be_from_afar = catalog::may_be_binary(node)
+            || (self.content.ends_with(b"\"\n") && self.search.neighbors().is_empty());
+        let scope = if may_be_from_afar { Scope::Database } else { Scope::Bucket };
+        match self.search.lookup(TemplateQuery { node, scope }) {
             Lookup::Copy(original) => encode_like(&original, SaveOutcome::Encoded),
             Lookup::Alike(similar) => encode_like(&similar, SaveOutcome::EncodedAlike),
             Lookup::Binary => {

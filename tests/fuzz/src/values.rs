@@ -79,7 +79,9 @@ fn run_in_form(input: &[u8], values: Values) -> bool {
         SaveOutcome::Refused(why) | SaveOutcome::Guessed { doubt: why, .. } => {
             assert!(!why.is_empty())
         }
-        SaveOutcome::Other => assert!(!is_text(&edited) || shown(&edited).is_some()),
+        SaveOutcome::Other | SaveOutcome::LeftAsText => {
+            assert!(!is_text(&edited) || shown(&edited).is_some())
+        }
         SaveOutcome::EncodedAlike(_) => panic!("the key has a template of its own"),
     }
     true

@@ -322,7 +322,8 @@ fn database_for_copies(rng: &mut Rng, record: (Type, &Value), lone: (Type, &Valu
         paths.push(format!("jobs/k{number}"));
         values.push((gob("task"), task(&format!("job {number}"))));
     }
-    let plain: [(&str, &[u8]); 3] = [
+    let plain: [(&str, &[u8]); 4] = [
+        ("a/count", b"\x03\x04\0\x0e"),
         ("a/time", b"\x01\0\0\0\x0e\xdc\xe5\xe8\x01\0\0\x04\xd2\xff\xff"),
         ("text/version", rng.pick(&["3", "v1.2", "true", "some words"]).as_bytes()),
         ("objects/config", br#"{"on":true}"#),
@@ -352,17 +353,19 @@ fn copies_beside_text_among_older_records_and_in_new_buckets_stay_readable() {
             .pick(&[
                 (gob("string"), json!("dark"), json!("grey")),
                 (gob("strings"), json!(["dark"]), json!(["grey"])),
-                (gob("int"), json!(41), json!(42)),
             ])
             .clone();
         let content = database_for_copies(rng, (record_type, &record), (lone_type, &lone));
         let json = Type { format: Format::Json, name: "task" };
         let grown = |name| json!({"Name": name, "N": 1, "Tags": [], "Tries": 2});
-        let mut rows = vec![
+        let rows = [
             ("cp a/record $to", "text/new", BytesOf("a/record")),
             ("cp a/time $to", "text/new", BytesOf("a/time")),
             ("echo {} >$to", "text/new", Text("{}")),
             ("echo 41 >$to", "text/x", Text("41\n")),
+            ("mkdir new; echo 41 >$to", "new/count", Text("41\n")),
+            (r#"mkdir new; printf \"grey\" >$to"#, "new/x", Text(r#""grey""#)),
+            (r#"echo \"grey\" >$to"#, "a/x", Text("\"grey\"\n")),
             ("jq -c . jobs/z >$to", "text/new", Reads(json, grown("zed"))),
             ("cp jobs/z $to", "objects/new", Reads(json, grown("zed"))),
             ("cp jobs/z $to", "jobs/new", BytesOf("jobs/z")),
@@ -373,19 +376,18 @@ fn copies_beside_text_among_older_records_and_in_new_buckets_stay_readable() {
             ("sed s/zed/eve/ jobs/z >$to", "jobs/new", Reads(GROWN, grown("eve"))),
             ("cp -a lone new; $change $to", "new/x", Reads(lone_type, edited.clone())),
             ("$change lone/x; mkdir new; mv lone/x $to", "new/x", Reads(lone_type, edited.clone())),
+            (
+                "mkdir new; cp lone/x $to; $change $to",
+                "new/other",
+                ReadsOrRefused(lone_type, edited),
+            ),
         ];
-        // A number under another key cannot be told from a typed one.
-        if !lone.is_number() {
-            let edit = "mkdir new; cp lone/x $to; $change $to";
-            rows.push((edit, "new/other", ReadsOrRefused(lone_type, edited)));
-        }
         for (edit, to, promise) in rows {
             let case =
                 Case::with(|db| Oracle::shared().create(db, &content, Options::default()).unwrap());
             let form = *rng.pick(&FORMS);
-            let output = case.sh(&format!(
-                "export to={to} change='sed -i s/dark/grey/;s/41/42/'; edit='{edit}'\n{form}"
-            ));
+            let output = case
+                .sh(&format!("export to={to} change='sed -i s/dark/grey/'; edit='{edit}'\n{form}"));
             let stored = || value_at(&case.content(), to);
             let is_kept = match promise {
                 ReadsOrRefused(..) if !output.is_success() => case.content() == content,

@@ -141,6 +141,18 @@ fn no_hint_leads_to_a_value_that_cannot_be_decoded() {
            boltfs value --int 1028 --bytes 4 --little-endian | boltfs put --strict db ints/zero"#);
 }
 
+// Proves V50, V51.
+#[test]
+fn a_record_from_a_backup_that_becomes_text_gets_a_warning() {
+    run(r"raw servers/a '\n\3one\20\1'
+          raw b/server '\n\3two\20\2'
+          cp db backup; boltfs rm db b/server
+          boltfs cat --values all backup b/server | boltfs put --values all db b/server 2>msgs
+          grep '^warning: b/server' msgs
+          boltfs cat --raw backup b/server | boltfs put --raw db b/server
+          has b/server '\n\3two\20\2'");
+}
+
 // Proves V45.
 #[test]
 fn a_new_key_with_broken_json_among_objects_is_unsafe() {
