@@ -168,7 +168,8 @@ impl WalArgs {
 #[derive(Debug, Args)]
 pub struct ForceArgs {
     /// Write even if that destroys a commit whose meta page is damaged, or the keys that a repair
-    /// of an etcd data directory would recover, or if the database gets another owner
+    /// of an etcd data directory would recover, or if the database gets another owner; do not ask
+    /// before erasing keys that a stale page may hide
     #[arg(long, hide_short_help = true)]
     pub force: bool,
 }
