@@ -38,7 +38,7 @@ pub fn prepare(job: &Job, force: bool) -> Result<()> {
 /// The result cannot be written. The content of the database is unchanged.
 pub fn write(job: &Job, fill: u8) -> Result<Written<()>> {
     // A compaction in place overwrites the state that the records are compared with.
-    let mut history = History::of(job.source.file.path()).unwrap_or_default();
+    let mut history = History::load(job.source.file.path()).unwrap_or_default();
     let marked = history.mark_stale(job.base());
     let mut written = write_pages(job, fill)?;
     if let Err(e) = marked.and_then(|()| history.carry_over(job.target())) {

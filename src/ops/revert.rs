@@ -57,7 +57,7 @@ pub struct Revert {
 
 /// Returns the records of the database at `path`. Warns if they cannot be listed.
 pub fn history_of(path: &Path) -> History {
-    History::of(path).unwrap_or_else(|e| {
+    History::load(path).unwrap_or_else(|e| {
         if path.exists() {
             logging::warn(format!("cannot list the undo records of {}: {e}", path.maybe_quote()));
         }
@@ -69,7 +69,7 @@ pub fn history_of(path: &Path) -> History {
 /// record of a deletion fits any database, so only the user can choose one.
 pub fn list_foreign_records(database: &Path, txid: u64) -> Vec<Note> {
     const MAX_LISTED: usize = 10;
-    let history = History::of(database).unwrap_or_default();
+    let history = History::load(database).unwrap_or_default();
     let records = history.others().into_iter().filter(|record| record.txid() == txid);
     let mut lines = records.filter_map(|record| {
         let owner = database_of(&record.path)?;

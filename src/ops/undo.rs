@@ -113,7 +113,7 @@ pub fn undo(
 /// Returns the records of the database at `path`, after marking the stale ones. `state` is any
 /// state of that file.
 fn valid_history(path: &Path, state: &Snapshot) -> Option<History> {
-    let mut history = History::of(path).ok()?;
+    let mut history = History::load(path).ok()?;
     history.mark_stale(&Snapshot::open(state.map().clone(), OpenOptions::default()).ok()?).ok()?;
     Some(history)
 }

@@ -79,7 +79,7 @@ pub fn wipe(job: &Job, force: bool) -> Result<Wiped> {
         return Err(read_failure(path, &Error::lost()));
     }
     // The new file of an etcd snapshot has another identity.
-    let history = History::of(path);
+    let history = History::load(path);
     let mut notes = Vec::new();
     let effect = if unused.free == 0 {
         WipeEffect::NothingToDo

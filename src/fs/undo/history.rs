@@ -85,7 +85,7 @@ impl History {
     ///
     /// # Errors
     /// The database or the directory of the records cannot be read.
-    pub fn of(path: &Path) -> io::Result<History> {
+    pub fn load(path: &Path) -> io::Result<History> {
         match directory::locate() {
             Some(directory) => {
                 Ok(History::from_records(directory::list(&directory)?, Identity::of(path)?))
