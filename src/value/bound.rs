@@ -8,6 +8,7 @@ use jiff::civil::DateTime;
 use jiff::tz::Offset;
 
 use super::binary_number::{ByteOrder, NumberLayout, timestamp_unit};
+use super::codec::hex;
 use super::decoded::numbers::{YEAR_1_TO_1970, go_unix_time};
 use super::gob;
 use crate::bolt::text::is_text;
@@ -53,6 +54,16 @@ pub fn mismatch<'a>(
     if sample.iter().any(|key| key == bound) {
         return None;
     }
+    let pad = |mut key: Vec<u8>, len| {
+        key.resize(len, if end == RangeEnd::Upper { 0xff } else { 0 });
+        key
+    };
+    if spelling == Spelling::Text && are_hashes(sample) {
+        let example = sample.last()?;
+        let digits = String::from_utf8_lossy(bound).to_lowercase().replace('-', "");
+        let intended = hex::decode(digits).map(|key| pad(key, example.len()));
+        return Some(Mismatch { example, intended, is_little_endian: false });
+    }
     // Among IDs and a few names, a bound that starts with a digit can only mean an ID.
     let means_number = spelling == Spelling::Text
         && starts_with_digit(bound)
@@ -71,14 +82,23 @@ pub fn mismatch<'a>(
     let layout = layout.filter(|_| gob::json::compact(example).is_none());
     is_wrong.then(|| Mismatch {
         example,
-        intended: respell(bound, spelling, example, layout).map(|mut key| {
-            // A longer key starts with the number.
-            key.resize(example.len(), if end == RangeEnd::Upper { 0xff } else { 0 });
-            key
-        }),
+        intended: respell(bound, spelling, example, layout).map(|key| pad(key, example.len())),
         is_little_endian: example.len() <= 8
             && layout.is_some_and(|layout| layout.order == ByteOrder::LittleEndian),
     })
+}
+
+/// Returns true if `sample` has hashes or random UUIDs. The keys around a text bound start with
+/// text by chance, so the whole sample decides.
+fn are_hashes(sample: &[Vec<u8>]) -> bool {
+    let [first, .., last] = sample else {
+        return false;
+    };
+    let with_text = sample.iter().filter(|key| starts_with_text(key, 1)).count();
+    matches!(first.len(), 16 | 20 | 32 | 64)
+        && sample.iter().all(|key| key.len() == first.len() && !is_text(key))
+        && first[0].abs_diff(last[0]) > 0x20
+        && with_text * 4 <= sample.len() * 3
 }
 
 fn starts_with_digit(text: &[u8]) -> bool {

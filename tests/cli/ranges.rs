@@ -1,6 +1,7 @@
 //! `boltfs ls` lists ranges of keys as bbolt's cursor does.
 
 use boltfs::value::name::{self, Parent};
+use sha2::{Digest, Sha256};
 
 use crate::common::case::{Case, assert_failed, while_in_use};
 use crate::common::oracle::{Bulk, Options, Oracle, Range};
@@ -224,6 +225,20 @@ fn a_bound_that_fits_the_keys_is_accepted() {
         );
     }
     assert_failed(&case_with_keys((1..=100).map(id)).sh("boltfs ls db b --to m"), 1, "is text");
+}
+
+// Proves U120.
+#[test]
+fn hex_without_its_prefix_is_refused_among_hashes() {
+    for width in [16, 20, 32] {
+        let keys = || (0..300u32).map(|n| Sha256::digest(n.to_be_bytes())[..width].to_vec());
+        let case = case_with_keys(keys());
+        for byte in [0x80, 0xa0, 0xd4] {
+            let refused = case.sh(&format!("boltfs ls db b --from {byte:x}")).expect_failure();
+            let range = format!("b --from {}", refused.advice("use its encoded name"));
+            assert_eq!(count_listed(&case, &range), keys().filter(|key| key[0] >= byte).count());
+        }
+    }
 }
 
 /// Asserts that a line of `ls OPERANDS` splits its output, also after the key has been deleted.

@@ -282,3 +282,21 @@ fn load_accepts_the_ciphertext_that_the_keys_decrypt() {
            boltfs cat --encryption-config keys second $key | cmp - secret.yaml"#,
     );
 }
+
+// Proves K16.
+#[test]
+fn a_move_onto_a_key_with_another_lease_is_unsafe() {
+    let case = Case::cluster();
+    case.sh_ok(
+        r#"lease=$(boltfs keys --format hex db lease)
+           printf '{"path":"/%s","text":"v","lease":"%s"}\n' a $lease b $lease c 0 | boltfs load db"#,
+    );
+    for operands in ["/a /c", "/c /a"] {
+        assert_failed(&case.sh(&format!("boltfs mv --strict db {operands}")), 1, "its own expiry");
+    }
+    case.sh_ok(
+        "boltfs mv --strict db /a /b
+         boltfs rm db /c; boltfs mv --strict db /b /c
+         boltfs ls --json db /c | grep lease",
+    );
+}

@@ -141,7 +141,8 @@ fn ids_above_the_sequence_are_reported_and_the_advice_fixes_them() {
         load(&case, &["--strict", "unused"], with_sequence(0)).expect_success();
         let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
         std::fs::copy(sample, case.join("etcd")).unwrap();
-        load(&case, &["--strict", "etcd"], with_sequence(0)).expect_success();
+        let nested = with_sequence(0).replace(r#""u"#, r#""cluster/u"#);
+        load(&case, &["--strict", "etcd"], nested).expect_success();
     }
 }
 

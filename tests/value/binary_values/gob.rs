@@ -53,17 +53,22 @@ fn every_way_to_edit_stores_gob() {
 }
 
 /// For each command with `--values`: a script in which that command has `--values all`.
-const COMMANDS: [(&str, &str); 11] = [
+const COMMANDS: [(&str, &str); 16] = [
+    ("buckets", "all buckets db | grep jobs"),
     ("cat", "all cat db $k | jq -e '.Status == \"failed\"'"),
     ("diff", "boltfs rm db $k; not all diff first db | grep '^-  \"Status\": \"failed\"'"),
+    ("edit", "EDITOR='sed -i s/failed/new/' all edit db $k; go_reads $k new"),
     ("export", "all export db files; jq -e .Status files/$k"),
+    ("get", "all get db $k | jq -e .Status"),
     ("grep", "all grep db '\"Status\": \"failed\"' $k"),
+    ("keys", "all keys db jobs | grep 0x"),
     ("ls", "all ls --json db $k | jq -e .shown.Status"),
     ("mkdir", "all mkdir db jobs/new; go_reads $k failed"),
     ("mv", "all mv db $k jobs/new; boltfs cat db jobs/new | cmp - <(boltfs cat first $k)"),
     ("put", "echo '{\"Status\": \"new\"}' | all put db $k; go_reads $k new"),
     ("rm", "all rm db $k; not boltfs cat db $k"),
     ("sequence", "all sequence db jobs 9; go_reads $k failed"),
+    ("tree", "all tree --json db $k | jq -e .shown.Status"),
     ("undo", "boltfs rm db $k; all undo db 8; go_reads $k failed"),
 ];
 
