@@ -387,6 +387,7 @@ impl Repair {
         if let Some(old_member) = backups_of(files.directory.member()).pop() {
             let add_input = |command: CommandLine, path| command.path_option("--from", path);
             let again = self.from.iter().fold(CommandLine::on("repair", &old_member), add_input);
+            let again = again.flag_if(self.force_new_cluster, "--force-new-cluster");
             let next = Note::hint("to repeat an earlier repair with it")
                 .run(again.placeholder_option("--output", "NEWDIR"));
             return Err(Failure::new(what, next));

@@ -217,7 +217,7 @@ fn the_hint_for_an_encrypted_journal_recovers_its_edits() {
 fn the_advised_freelist_satisfies_boltdb_and_keeps_the_content() {
     let case = Case::of_fixture("nofreelistsync.db");
     let before = case.content();
-    case.sh_ok(&format!("{FUNCTIONS}ask boltfs repair db; follow 'to add one'"));
+    case.sh_ok(&format!("{FUNCTIONS}ask boltfs repair db; follow 'to add one'; mv OUT db"));
     Oracle::shared().assert_sound_for_original(&case.db());
     assert!(case.content() == before);
 }

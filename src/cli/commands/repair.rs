@@ -217,15 +217,15 @@ fn describe_unchanged(repaired: &RepairedFile) -> Message {
     } else if repaired.has_warnings {
         message.notes.push(Note::hint("its warnings do not affect bbolt; to see them").run(check));
     }
-    // A compaction erases the keys that a stale page hides.
+    // A compaction drops the keys that a stale page hides, and not every stale page shows.
     if repaired.may_need_freelist && repaired.trust == Trust::Verified {
-        let compact = CommandLine::new("compact").flag("--in-place");
-        let compact = compact.database(repaired.output.as_ref().unwrap_or(database));
+        let source = repaired.output.as_ref().unwrap_or(database);
+        let compact = CommandLine::on("compact", source).placeholder("OUT");
         message.notes.extend([
             Note::fact(
                 "the file has no freelist, which applications built with boltdb/bolt 1.3.1 need",
             ),
-            Note::hint("to add one").run(compact),
+            Note::hint("to add one, in a copy").run(compact),
         ]);
     }
     if let Some(output) = &repaired.output

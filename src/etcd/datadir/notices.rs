@@ -122,10 +122,10 @@ pub fn steps_to_start(layout: &Layout, flags: &str, left_out: &LeftOut) -> Vec<N
         None => "NAME --peer-urls=URL".to_owned(),
     };
     notes.extend([
-        Note::warning(
-            "old members that boot again can form a second cluster, which serves stale data and \
-             accepts writes",
-        ),
+        Note::warning(format!(
+            "{condition}old members that boot again can form a second cluster, which serves stale \
+             data and accepts writes"
+        )),
         Note::step(format!(
             "{condition}on each other member, stop etcd and move the data directory and any \
              --wal-dir away; keep etcd stopped there"
@@ -133,15 +133,15 @@ pub fn steps_to_start(layout: &Layout, flags: &str, left_out: &LeftOut) -> Vec<N
         start,
         Note::step(format!("{condition}add one other member"))
             .run(format!("etcdctl member add {add}")),
-        Note::step(format!("start the added member with {JOIN_FLAGS}")),
+        Note::step(format!("{condition}start the added member with {JOIN_FLAGS}")),
         Note::detail("the cluster has no quorum until its second member runs"),
         Note::detail("with their usual flags, the emptied members would form an empty cluster"),
     ]);
     if others.len() != 1 {
-        notes.push(Note::step(
-            "repeat the last two steps for each further member; after \"unhealthy cluster\", wait \
-             5 seconds and try again",
-        ));
+        notes.push(Note::step(format!(
+            "{condition}repeat the last two steps for each further member; after \"unhealthy \
+             cluster\", wait 5 seconds and try again"
+        )));
     }
     notes
 }

@@ -143,7 +143,11 @@ impl Restore {
             })?;
         installed.message.text = self.outcome(keys, target, &cluster);
         if is_restore {
-            installed.message.notes.extend(notes_on_replacement(layout, &kept));
+            installed.message.notes.extend(notes_on_replacement(
+                layout,
+                &kept,
+                later_writes.is_some(),
+            ));
         }
         let later = later_writes.map(|w| self.notes_on_later_writes(w, kept.member.as_deref()));
         installed.warn(later.into_iter().flatten().map(notices::hint_to_offer));
@@ -244,9 +248,9 @@ fn members_ahead(old: &Cluster, source: &RestoreSource) -> usize {
 }
 
 /// Returns the notes on the `kept` directories. A restore that repeats an earlier one, for example
-/// to add `--wal`, has the same way back as that one.
-fn notes_on_replacement(layout: &Layout, kept: &Kept) -> Vec<Note> {
-    let served = kept.last_served(&layout.member);
+/// to add `--wal`, has the same way back as that one, unless the replaced `member` has later writes.
+fn notes_on_replacement(layout: &Layout, kept: &Kept, has_later_writes: bool) -> Vec<Note> {
+    let served = kept.last_served(&layout.member).filter(|_| !has_later_writes);
     let mut notes = notices::after_replacement(layout, served.as_ref().unwrap_or(kept));
     notes.extend(served.and(kept.member.as_ref()).map(|unused| {
         let unused = unused.maybe_quote();

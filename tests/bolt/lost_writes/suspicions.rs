@@ -64,6 +64,37 @@ fn hidden_keys_count_although_another_bucket_has_the_same_ids() {
     assert_output(&db.boltfs("check db"), 0, WARNING);
 }
 
+// Proves R22.
+#[test]
+fn compact_refuses_a_lost_freelist_only_if_a_rollback_restores_keys() {
+    for is_stale in [false, true] {
+        let db = Database::new();
+        db.commit(vec![bucket("users"), put("users", "100", &"u".repeat(300))]);
+        let first_leaf = db.bytes()[db.root_of("users") as usize * PAGE..][..PAGE].to_vec();
+        db.commit(users().split_off(1));
+        db.commit(vec![put("users", "100", "changed")]);
+        db.change_page(db.state().meta().freelist, |page| page.fill(0));
+        if is_stale {
+            db.change_page(db.root_of("users"), |page| page[8..].copy_from_slice(&first_leaf[8..]));
+        }
+        let before = db.bytes();
+        assert_eq!(db.boltfs("compact --in-place db").is_success(), !is_stale);
+        assert_eq!(db.bytes() == before, is_stale);
+    }
+}
+
+#[test]
+fn the_last_hints_of_check_bring_the_hidden_keys_back() {
+    let db = with_hidden_keys();
+    let mut command = "check db".to_owned();
+    for _ in 0..2 {
+        let report = db.boltfs(&command).text();
+        command = report.trim_end().rsplit_once(": boltfs ").expect(&report).1.to_owned();
+    }
+    db.boltfs(&command);
+    assert_eq!(db.content("db").bucket(&[b"users".to_vec()]).unwrap().nodes.len(), 300);
+}
+
 /// The shape is Portainer's: many small buckets, and a few records that are rewritten in turn.
 // Proves D21.
 #[test]

@@ -339,6 +339,15 @@ impl Situation<'_> {
         } else if !self.examination.is_verified() {
             let command = read_only_mount_command(self.path, self.options.state.meta);
             notes.push(Note::hint("compare it with what the application should have").run(command));
+            let has_vanished =
+                self.examination.hints.iter().any(|it| it.kind == HintKind::Vanished);
+            if has_vanished && self.options.state.meta.is_none() {
+                let previous = CommandLine::on("check", self.path)
+                    .without("--snapshot")
+                    .option("--meta", 1 - self.state.slot());
+                notes
+                    .push(Note::hint("if keys are missing, test the previous state").run(previous));
+            }
         }
     }
 

@@ -104,6 +104,21 @@ fn the_steps_after_a_second_task_still_end_at_one_cluster() {
     }
 }
 
+// Proves K19.
+#[test]
+fn the_way_back_of_a_restore_keeps_an_edit_on_which_etcd_has_not_run() {
+    let judge = Judge::new();
+    let accident = stopped_cluster(1, false);
+    let ledger = accident.ledger(judge.recordings.path());
+    let mut operator = Operator::new(&accident, &ledger, judge.recordings.path(), Ending::Files);
+    let (edit, edited) = Task::Edit.plan(&ledger, "m0", "m0");
+    operator.run(&edit).expect_success();
+    let report = operator.run("boltfs etcd restore backup.db m0").text();
+    let (_, way_back) = report.split_once("to go back, stop etcd and run: ").expect(&report);
+    operator.run(way_back).expect_success();
+    assert!(operator.read_state("m0") == edited, "{report}");
+}
+
 // Proves K331.
 #[test]
 fn check_chooses_no_member_while_one_is_in_use() {
