@@ -120,11 +120,11 @@ fn generic_mount_options_are_accepted() {
 
 #[test]
 fn owner_and_permissions() {
-    let given = parse_line("-o uid=12,gid=root,umask=027").unwrap().mount_only;
+    let given = parse_line("-o uid=12,gid=root,umask=027").unwrap().flags.mount_only;
     assert_eq!(given.uid, Some(12));
     assert_eq!(given.gid, Some(0));
     assert_eq!(given.umask, Some(0o27));
-    assert_eq!(parse_line("-o uid=root").unwrap().mount_only.uid, Some(0));
+    assert_eq!(parse_line("-o uid=root").unwrap().flags.mount_only.uid, Some(0));
 }
 
 #[test]
@@ -140,15 +140,15 @@ fn invalid_values_are_refused() {
 
 #[test]
 fn a_value_may_hold_commas() {
-    let backup = |list| parse_line(&format!("-o {list}")).unwrap().backup.unwrap();
+    let backup = |list| parse_line(&format!("-o {list}")).unwrap().flags.backup.unwrap();
     assert_eq!(backup(r"rw,backup=/a\,b\\c,raw"), PathBuf::from(r"/a,b\c"));
     assert_eq!(backup(r#"backup="/a,b",rw"#), PathBuf::from("/a,b"));
     assert_eq!(backup(r#"backup=/a"b,rw"#), PathBuf::from(r#"/a"b"#));
     assert_eq!(backup(r"backup=/a\b=c"), PathBuf::from(r"/a\b=c"));
     assert_eq!(backup("backup=-r"), PathBuf::from("-r"));
-    assert!(parse_line(r#"-o backup="/a,b",ro"#).unwrap().read_only);
+    assert!(parse_line(r#"-o backup="/a,b",ro"#).unwrap().flags.read_only);
     let line = [&b"db"[..], b"mnt", b"-obackup=/\xff"].map(|arg| OsStr::from_bytes(arg).into());
-    let backup = crate::cli::parse(&line).unwrap().0.backup.unwrap();
+    let backup = crate::cli::parse(&line).unwrap().0.flags.backup.unwrap();
     assert_eq!(backup.as_os_str().as_bytes(), b"/\xff");
 }
 
