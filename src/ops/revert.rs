@@ -22,7 +22,7 @@ use crate::fs::undo::plan::{Skipped, SkippedChange, UndoPlan};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging;
-use crate::host::terminal::message::Note;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
@@ -153,6 +153,10 @@ impl Revert {
         if let (CommitRef::Transaction(txid), Some(_)) = (&self.commit, staleness)
             && state_before(database, state, *txid).is_ok()
         {
+            let what = format!("the undo record of transaction {txid} is stale, and is not used");
+            let instead =
+                "the rollback is of this file's transaction, which may be the application's";
+            logging::warn(Message::warning(what).with(Note::detail(instead)));
             return None;
         }
         Some(Found { path: path.clone(), plan, staleness })

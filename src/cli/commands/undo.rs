@@ -153,11 +153,14 @@ impl UndoArgs {
             } else {
                 "the changes above".to_owned()
             };
-            format!("{last}  {:19}  {changes}", "(no undo record)")
+            (last, format!("{:19}  {changes}", "(no undo record)"))
         });
         let listed = records.iter().take(if is_terminal { MAX_LISTED } else { usize::MAX });
-        let listed = listed.map(|&(file, staleness)| describe_record(file, staleness, &view));
-        let lines = unrecorded.clone().into_iter().chain(listed);
+        let listed =
+            listed.map(|&(file, staleness)| (file.txid(), describe_record(file, staleness, &view)));
+        let width = last.to_string().len();
+        let rows = unrecorded.clone().into_iter().chain(listed);
+        let lines = rows.map(|(txid, text)| format!("{txid:<width$}  {text}"));
         let mut message = Message::outcome(match records.len() as u64 {
             0 => "only the changes of the last transaction can be undone".to_owned(),
             commits => format!("{} can be undone", count(commits, "recorded commit")),
@@ -175,6 +178,14 @@ impl UndoArgs {
             message = message
                 .with(Note::warning(format!("transaction {last} may be the application's")))
                 .with(Note::detail("any commit, also an undo, ends the chance to roll it back"));
+        }
+        if let Some(directory) = history.others().first().and_then(|record| record.path.parent())
+            && records.is_empty()
+        {
+            let shown = directory.maybe_quote();
+            let text =
+                format!("if you have edited a copy, undo takes the path of its record in {shown}");
+            message = message.with(Note::fact(text));
         }
         let undo = |text| Note::hint(text).run(undo_command(database, last));
         let hints = if records.is_empty() {
@@ -270,7 +281,7 @@ fn describe_record(file: &RecordFile, staleness: Option<Staleness>, view: &ViewO
         Some(Staleness::WentBack) => "  (before the file's history went back)",
     };
     let changes = summary::of_record(&file.path, view);
-    format!("{}  {}  {changes}{doubt}", file.txid(), time.strftime("%F %T"))
+    format!("{}  {changes}{doubt}", time.strftime("%F %T"))
 }
 
 /// Counts the keys that a rollback has changed: "1 key restored, 2 removed in users".

@@ -70,6 +70,7 @@ fn the_record_of_an_edited_copy_is_found_and_needs_force() {
     case.sh_ok(&format!("not boltfs undo db {RECORDS}/3-*; not 2 boltfs undo db missing"));
     application_commits(&case, b'1');
 
+    assert!(case.sh_ok("boltfs undo db").stderr.contains(RECORDS));
     let refusal = case.refuses(&["undo", "db", "3"]);
     assert!(!refusal.stderr.contains("--force"), "{refusal}");
     let record = refusal.stderr.lines().find_map(|line| line.strip_prefix("  copy: ")).unwrap();

@@ -218,10 +218,11 @@ fn a_stale_record_needs_force() {
 fn the_last_transaction_outranks_a_stale_record() {
     let case = Case::new().with_undo_records();
     let before = case.content();
-    case.sh_ok(
+    let output = case.sh_ok(
         "cp db backup; boltfs rm db b/k; cp backup db
          printf v | BOLTFS_UNDO=0 boltfs put db b/x; boltfs undo db 3 --force",
     );
+    assert!(output.stderr.contains("stale"), "{output}");
     before.assert_same(&case.content(), "after the rollback");
 }
 
