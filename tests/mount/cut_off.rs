@@ -155,18 +155,21 @@ fn the_command_after_a_signal_waits_for_the_commit() {
     }
 }
 
-/// Each loop uses one descriptor number for the file that it reads and for one that it writes.
+/// The lookups keep the mount busy without an open file. The other loop uses one descriptor number
+/// for the file that it reads and for one that it writes.
 // Proves T130.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_loop_that_only_reads_prevents_no_commit() {
     let case = new_case();
-    for round in 0..20 {
+    let lookups = "test -e mnt/b/k; do test -e mnt/b/$((++i)) || test -e log$n || : >log$n";
+    let reads = "exec 3<mnt/b/k; do read -n 1 -u 3; exec 3>log$n";
+    for (round, body) in [lookups, reads].repeat(5).into_iter().enumerate() {
         case.sh_ok(&format!(
             "{MOUNT} printf {round} >mnt/b/k
              for n in 1 2; do
                  rm -f log$n
-                 while exec 3<mnt/b/k; do read -n 1 -u 3; exec 3>log$n; done 2>/dev/null &
+                 i=0; while {body}; done 2>/dev/null &
                  until test -e log$n; do sleep 0.01; done
              done
              kill $daemon; wait $daemon; wait"
