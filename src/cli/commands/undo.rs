@@ -268,7 +268,10 @@ impl UndoArgs {
 fn commit_ref(operand: PathBuf) -> Result<CommitRef, &'static str> {
     match operand.to_str().and_then(|text| text.parse().ok()) {
         Some(txid) => Ok(CommitRef::Transaction(txid)),
-        None if operand.is_file() => Ok(CommitRef::Record(operand)),
+        // A database here means that the operands are swapped.
+        None if operand.is_file() && open::peek(&operand).is_none() => {
+            Ok(CommitRef::Record(operand))
+        }
         None => Err("expected a number, or the path of an undo record"),
     }
 }

@@ -66,7 +66,8 @@ fn the_record_of_an_edited_copy_is_found_and_needs_force() {
     let case = Case::new().with_undo_records();
     case.sh_ok("cp db copy; boltfs rm copy b/k; cp copy db; rm copy");
     // The transaction is the last one, but a path never means a rollback.
-    assert_refused(&case, "undo db db --force", "no undo record");
+    case.sh_ok("not 2 boltfs undo db db --force; echo words >text");
+    assert_refused(&case, "undo db text --force", "no undo record");
     case.sh_ok(&format!("not boltfs undo db {RECORDS}/3-*; not 2 boltfs undo db missing"));
     application_commits(&case, b'1');
 
