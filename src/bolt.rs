@@ -39,7 +39,7 @@
 //!
 //! These pages leave out the components from which `boltfs` builds its commands: `Snapshot`,
 //! `commit`, and modules such as `repair`, `salvage`, `compact` and `stats`. They are documented in
-//! the source, and those of earlier releases remain public. `docs/format.md` in the repository
+//! the source, and those of earlier releases remain public. `docs/reference/format.md` in the repository
 //! describes the file format.
 
 #![warn(missing_debug_implementations)]

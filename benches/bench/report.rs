@@ -1,4 +1,4 @@
-//! The results as a table for docs/measurements.md, and as a plot.
+//! The results as a table for benches/README.md, and as a plot.
 
 use super::measure::Sample;
 use super::runner::{Metric, Outcome};

@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | boltfs(1) | the options of a mount, and `manual/boltfs.md` |
 //! | boltfs-COMMAND(1) | the command's help, and its section of `manual/commands.md`, if any |
-//! | boltfs-semantics(7) | docs/semantics.md and docs/semantics-etcd.md |
+//! | boltfs-semantics(7) | docs/reference/semantics.md and docs/reference/semantics-etcd.md |
 
 use std::io::{self, Write};
 
@@ -16,8 +16,10 @@ use super::version::VERSION;
 
 const OVERVIEW: &str = include_str!("manual/boltfs.md");
 const COMMAND_NOTES: &str = include_str!("manual/commands.md");
-const SEMANTICS: [&str; 2] =
-    [include_str!("../../docs/semantics.md"), include_str!("../../docs/semantics-etcd.md")];
+const SEMANTICS: [&str; 2] = [
+    include_str!("../../docs/reference/semantics.md"),
+    include_str!("../../docs/reference/semantics-etcd.md"),
+];
 
 /// The first section of the overview that follows the options and commands.
 const AFTER_COMMANDS: &str = "\n# MOUNT OPTIONS\n";

@@ -11,7 +11,7 @@
 //!
 //! [`parse`] returns the bytes that [`write`](mod@write) was given, for every key and value. The
 //! tokens of a JSON value are copied, never converted, so a number of any size keeps its digits.
-//! `docs/dump.md` describes the format for users.
+//! `docs/reference/dump.md` describes the format for users.
 
 pub mod parse;
 pub mod path;

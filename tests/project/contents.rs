@@ -4,7 +4,8 @@ use std::fs;
 
 use crate::sources::root;
 
-const PAGES: [&str; 3] = ["docs/guide.md", "docs/semantics.md", "docs/semantics-etcd.md"];
+const PAGES: [&str; 3] =
+    ["docs/guide.md", "docs/reference/semantics.md", "docs/reference/semantics-etcd.md"];
 
 /// Returns the line that the table of contents must have for `line`, if `line` is a heading.
 fn entry_for(line: &str) -> Option<String> {

@@ -6,7 +6,7 @@ use std::fs;
 
 use crate::sources::{self, root};
 
-const PAGES: [&str; 2] = ["docs/semantics.md", "docs/semantics-etcd.md"];
+const PAGES: [&str; 2] = ["docs/reference/semantics.md", "docs/reference/semantics-etcd.md"];
 
 fn read_page(page: &str) -> String {
     fs::read_to_string(root().join(page)).unwrap()

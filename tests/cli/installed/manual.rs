@@ -144,8 +144,8 @@ fn the_man_page_has_its_sections_and_examples() {
 fn the_semantics_page_has_every_statement() {
     let text = &PAGES["boltfs-semantics.7"];
     let semantics = concat!(
-        include_str!("../../../docs/semantics.md"),
-        include_str!("../../../docs/semantics-etcd.md"),
+        include_str!("../../../docs/reference/semantics.md"),
+        include_str!("../../../docs/reference/semantics-etcd.md"),
     );
     let labels: Vec<_> = semantics
         .lines()
