@@ -12,7 +12,7 @@
 use std::cell::OnceCell;
 use std::collections::HashSet;
 
-use super::buckets::{ALL_BUCKETS, KEY_BUCKET, LEASE_BUCKET, META_BUCKET, bucket};
+use super::buckets::{ALL_BUCKETS, KEY_BUCKET, LEASE_BUCKET, META_BUCKET};
 use super::meta::{CONSISTENT_INDEX, FINISHED, SCHEDULED};
 use super::mvcc::index::Index;
 use super::mvcc::record::RecordKey;
@@ -76,6 +76,6 @@ impl RawEdits for EtcdRawEdits<'_> {
     }
 
     fn is_foreign_bucket(&self, name: &[u8]) -> bool {
-        !ALL_BUCKETS.contains(&name) && matches!(bucket(self.snapshot, name), Ok(None))
+        !ALL_BUCKETS.contains(&name)
     }
 }

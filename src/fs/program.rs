@@ -102,7 +102,7 @@ pub trait RawEdits {
     /// `path`; `None` if its clients would see their keys as before.
     fn effect(&self, path: &[Vec<u8>]) -> Option<&'static str>;
 
-    /// Returns true if the top-level bucket `name` is neither stored nor one of the application's.
+    /// Returns true if the top-level bucket `name` is not one of the application's.
     fn is_foreign_bucket(&self, name: &[u8]) -> bool;
 }
 

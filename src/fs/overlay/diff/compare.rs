@@ -54,6 +54,7 @@ pub fn compare(
     let program_checks = new.base.program().map(|program| ProgramChecks {
         program,
         raw_edits: program.raw_edits(new.base.snapshot()),
+        old,
     });
     let open_dir = |subdir, depth| -> Result<OpenDir<'_>> {
         let pair = Box::new(DirPair::new(old, new, subdir, rules)?);
@@ -123,6 +124,7 @@ pub fn compare(
 struct ProgramChecks<'a> {
     program: &'a dyn Program,
     raw_edits: Box<dyn RawEdits + 'a>,
+    old: Merged<'a>,
 }
 
 impl ProgramChecks<'_> {
@@ -144,8 +146,9 @@ impl ProgramChecks<'_> {
         let [name] = &*pending.path else {
             return None;
         };
-        let is_new =
-            pending.bucket && matches!(pending.kind, ChangeKind::Added | ChangeKind::Moved);
+        let is_new = pending.bucket
+            && matches!(pending.kind, ChangeKind::Added | ChangeKind::Moved)
+            && matches!(self.old.find(Ino::ROOT, name), Ok(None));
         let is_leftover = pending.warnings.iter().any(Warning::is_leftover);
         (is_new && !is_leftover && self.raw_edits.is_foreign_bucket(name)).then(|| {
             Warning::Misread(format!(
