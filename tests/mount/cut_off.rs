@@ -156,16 +156,18 @@ fn the_command_after_a_signal_waits_for_the_commit() {
 }
 
 /// The lookups keep the mount busy without an open file. The other loop uses one descriptor number
-/// for the file that it reads and for one that it writes.
+/// for the file that it reads and for one that it writes. In a namespace of its own, no other test can
+/// copy the mount and keep it alive, as a hidden writer would.
 // Proves T130.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn a_loop_that_only_reads_prevents_no_commit() {
+fn a_loop_that_only_reads_prevents_no_commit_as_root() {
+    needs_root!();
     let case = new_case();
     let lookups = "test -e mnt/b/k; do test -e mnt/b/$((++i)) || test -e log$n || : >log$n";
     let reads = "exec 3<mnt/b/k; do read -n 1 -u 3; exec 3>log$n";
     for (round, body) in [lookups, reads].repeat(5).into_iter().enumerate() {
-        case.sh_ok(&format!(
+        case.sh_in_namespace(&format!(
             "{MOUNT} printf {round} >mnt/b/k
              for n in 1 2; do
                  rm -f log$n
@@ -173,7 +175,8 @@ fn a_loop_that_only_reads_prevents_no_commit() {
                  until test -e log$n; do sleep 0.01; done
              done
              kill $daemon; wait $daemon; wait"
-        ));
+        ))
+        .expect_success();
         assert_eq!(case.value("b", "k"), Some(round.to_string()));
     }
 }

@@ -162,16 +162,18 @@ fn no_escape_sequence_of_the_data_reaches_a_terminal() {
     fs::write(case.join("value"), "\x1b[2Jy").unwrap();
     fs::write(case.join("long"), "é".repeat(1 << 20) + "\x1b[2J").unwrap();
     case.sh_ok("boltfs put db b/0x1b5b324a value; boltfs put db b/long long");
-    for line in [
-        "etcd decode value",
-        "key 0x1b5b324a",
-        "key %1B[2Jtexts",
-        "value --int 458961482 --bytes 4",
-        "cat db b/0x1b5b324a",
-        "cat db b/long",
+    for (line, status) in [
+        ("etcd decode value", 1),
+        ("key 0x1b5b324a", 1),
+        ("key %1B[2Jtexts", 1),
+        ("value --int 458961482 --bytes 4", 1),
+        ("cat --raw db b/0x1b5b324a", 1),
+        ("cat --raw db b/long", 1),
+        ("cat db b/0x1b5b324a", 0),
+        ("cat db b/long", 0),
     ] {
         let output = case.sh(&format!("script -qec 'boltfs {line}' /dev/null </dev/null"));
-        assert_eq!(output.code(), Some(1), "{output}");
+        assert_eq!(output.code(), Some(status), "{output}");
         assert!(!output.text().contains("\x1b[2J"), "{line}");
         let piped = case.sh_ok(&format!("boltfs {line}"));
         assert!(piped.text().contains("\x1b[2J"), "{line}");

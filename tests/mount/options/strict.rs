@@ -88,7 +88,8 @@ fn a_command_fails_if_its_edits_are_unsafe() {
 #[test]
 fn record_4913_is_not_taken_for_the_test_file_of_vim() {
     Case::cluster().sh_ok(
-        "printf x | boltfs put --strict -p db records/4913
+        "for bucket in records buckets set other; do boltfs mkdir db $bucket; done
+         printf x | boltfs put --strict -p db records/4913
          printf x | boltfs put --strict -p db buckets/4913/name
          printf x | boltfs put --strict -p db /records/4913
          : >empty
