@@ -2,7 +2,10 @@
 
 use std::fs;
 
-use super::{RELEASED, assert_commits_the_edits_of_0_4_0, assert_commits_the_edits_of_0_5_0};
+use super::{
+    RELEASED, assert_commits_the_edits_of_0_4_0, assert_commits_the_edits_of_0_5_0,
+    assert_commits_the_edits_of_0_6_0,
+};
 use crate::common::case::Case;
 use crate::common::steps::at_each_step;
 
@@ -102,4 +105,9 @@ fn an_export_of_0_5_0_encodes_its_json_again() {
         &export_of("0.5.0"),
         r#"jq -e '.format == 4 and .values == "all"' out/.boltfs/origin; boltfs apply out"#,
     );
+}
+
+#[test]
+fn an_export_of_0_6_0_is_applied() {
+    assert_commits_the_edits_of_0_6_0(&export_of("0.6.0"), "boltfs apply out");
 }

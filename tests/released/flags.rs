@@ -48,3 +48,9 @@ fn the_options_of_0_4_0_are_accepted() {
 fn the_options_of_0_5_0_are_accepted() {
     assert_eq!(rejected_flags(include_str!("0.5.0/flags.txt")), [""; 0]);
 }
+
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_options_of_0_6_0_are_accepted() {
+    assert_eq!(rejected_flags(include_str!("0.6.0/flags.txt")), [""; 0]);
+}

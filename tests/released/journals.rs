@@ -4,7 +4,10 @@
 
 use std::fs;
 
-use super::{RELEASED, assert_commits_the_edits_of_0_4_0, assert_commits_the_edits_of_0_5_0};
+use super::{
+    RELEASED, assert_commits_the_edits_of_0_4_0, assert_commits_the_edits_of_0_5_0,
+    assert_commits_the_edits_of_0_6_0,
+};
 use crate::common::case::Case;
 
 /// Returns a database and its journal, as a killed mount of `version` left them.
@@ -97,5 +100,13 @@ fn a_journal_of_0_5_0_encodes_its_json_again() {
              boltfs umount mnt"
         );
         assert_commits_the_edits_of_0_5_0(&killed_mount("0.5.0"), &lines);
+    }
+}
+
+#[test]
+fn a_journal_of_0_6_0_is_recovered() {
+    for recover in ["--recover", "--recover-partial"] {
+        let lines = format!("boltfs {recover} --values all db mnt; boltfs umount mnt");
+        assert_commits_the_edits_of_0_6_0(&killed_mount("0.6.0"), &lines);
     }
 }

@@ -35,3 +35,8 @@ fn the_json_keys_of_0_4_0_are_printed() {
 fn the_json_keys_of_0_5_0_are_printed() {
     assert_keys_are_printed("0.5.0", include_str!("0.5.0/json-keys.txt"));
 }
+
+#[test]
+fn the_json_keys_of_0_6_0_are_printed() {
+    assert_keys_are_printed("0.6.0", include_str!("0.6.0/json-keys.txt"));
+}

@@ -10,7 +10,7 @@
 //! | c657931 | 0.3.0 | `0.3.0`: also a dump, and format 3 of exports |
 //! | 63d6d7b | 0.4.0 | `0.4.0`: its journal and export have `--values json` and an edited gob value |
 //! | 341d64d | 0.5.0 | `0.5.0`: also a dump; its journal and export (format 4) have `--values all` |
-//! | 6dbdc80 | 0.6.0 | `0.6.0`: its rendering of every format, and undo records |
+//! | 6dbdc80 | 0.6.0 | `0.6.0`: the same, its rendering of every format, and undo records |
 
 // Quick tier: needs bbolt.
 mod dumps;
@@ -68,4 +68,12 @@ fn assert_commits_the_edits_of_0_5_0(case: &Case, lines: &str) {
     let go = oracle::program().display();
     let settings = case.sh_ok(&format!("echo '{request}' | '{go}' gob-convert"));
     assert!(settings.text().contains(r#""On":false,"Limit":5,"#), "{settings}");
+}
+
+/// Runs `lines`, which must commit the edits of `0.6.0/edits.sh`. bbolt must find the same bytes as
+/// after the commit by 0.6.0 itself.
+fn assert_commits_the_edits_of_0_6_0(case: &Case, lines: &str) {
+    let expected = Case::copy_of(format!("{RELEASED}/0.6.0/committed.db").as_ref()).content();
+    case.sh_ok(lines);
+    expected.assert_same(&case.content(), "after the commit");
 }
