@@ -42,4 +42,4 @@ pub use opened::{Opened, to_check, to_replace};
 pub use options::{Access, Depth, Options, WalMode};
 pub use rebuilt_file::directory_with_wal;
 pub use source::{SnapshotRead, advice_for_damage_in_use, is_in_use};
-pub use store::transaction;
+pub use store::{Coverage, transaction};

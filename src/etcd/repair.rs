@@ -178,10 +178,14 @@ impl Repair {
         };
         // A copy of the file has no WAL next to it.
         let is_copied = self.output.is_some() || self.backup.is_some();
-        let covers_wal =
-            !is_copied && open::whole_directory(&self.database, &self.options).is_some();
+        let coverage =
+            if !is_copied && open::whole_directory(&self.database, &self.options).is_some() {
+                open::Coverage::DatabaseAndWal
+            } else {
+                open::Coverage::Database
+            };
         let wal = self.options.wal.clone();
-        let (path, opened, destination) = open::transaction(&request, wal, covers_wal)?;
+        let (path, opened, destination) = open::transaction(&request, wal, coverage)?;
         let job = Job::start(&path, opened.locked(Etcd::of(&opened.snapshot)), destination)?;
         let salvage =
             || Forecast::of(opened.file.path(), &opened.snapshot, &self.options).command();

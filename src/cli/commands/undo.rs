@@ -238,7 +238,7 @@ impl UndoArgs {
         };
         // The number is compared under the lock that the rollback is written under.
         let (path, mut opened, destination) =
-            open::transaction(&request, self.source.view.wal.options(), false)?;
+            open::transaction(&request, self.source.view.wal.options(), open::Coverage::Database)?;
         opened.snapshot = state_before(&request.database, &opened.snapshot, txid)
             .map_err(|failure| failure.with_all(list_foreign_records(&path, txid)))?;
         refuse_rollback_past_wal(&request, &opened)?;

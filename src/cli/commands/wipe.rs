@@ -65,7 +65,8 @@ impl WipeArgs {
             wait: self.lock.wait,
         };
         let wal = self.wal.options();
-        let (path, opened, destination) = open::transaction(&request, wal.clone(), false)?;
+        let (path, opened, destination) =
+            open::transaction(&request, wal.clone(), open::Coverage::Database)?;
         let job = Job::start(&path, opened.locked(program_of(&opened.snapshot)), destination)?;
         let mut wiped = wipe(&job, request.force)?;
         wiped.notes.extend(remaining_values::notes(job.target(), job.base(), &wal, Scope::DataDir));

@@ -118,16 +118,24 @@ impl Opened {
     }
 }
 
+/// The files that the command of a [`transaction`] covers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Coverage {
+    /// Only the database file.
+    Database,
+    /// The whole data directory: see [`Options::covers_wal`].
+    DatabaseAndWal,
+}
+
 /// Opens a database for one transaction on its pages. A WAL stays valid, and is left as it is.
 /// Returns the path of the database, the database, and the destination.
-/// `covers_wal` is [`Options::covers_wal`].
 ///
 /// # Errors
 /// The database cannot be used, or a requested file cannot be created.
 pub fn transaction(
     request: &TransactionRequest,
     wal: WalOptions,
-    covers_wal: bool,
+    coverage: Coverage,
 ) -> Result<(PathBuf, Opened, Destination)> {
     let path = find_file(&request.database)?;
     let backup = request.backup.clone();
@@ -145,7 +153,7 @@ pub fn transaction(
         wal,
         overwrite_lost_commit: request.force || request.backup.is_some(),
         force: request.force,
-        covers_wal,
+        covers_wal: coverage == Coverage::DatabaseAndWal,
         ..Options::default()
     };
     let access = if destination.writes_database() { Access::Rewrite } else { Access::Read };

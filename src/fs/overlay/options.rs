@@ -46,8 +46,8 @@ pub struct ViewOptions {
     pub owner: Owner,
     /// The kernel may cache no attributes, so that it asks the mount daemon at every permission
     /// check. This is for `allow_root`: the kernel admits every user then, and the daemon refuses
-    /// the requests of all but two. A file is opened, and read from the page cache, without any
-    /// other request.
+    /// everyone except the owner and root. A file is opened, and read from the page cache, without
+    /// any other request.
     pub uncached_attributes: bool,
 }
 
