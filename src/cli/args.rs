@@ -126,7 +126,7 @@ pub struct EditorArgs {
 #[command(
     mut_arg("raw", |raw| raw.hide_short_help(true)),
     // In a mount, `raw` overrides `values`.
-    mut_arg("values", |values| values.conflicts_with(Resettable::Reset)),
+    mut_arg("values", |values| values.conflicts_with(Resettable::Reset).hide_short_help(true)),
     mut_arg("wait", |wait| wait.hide_short_help(true))
 )]
 pub struct MountFlags {

@@ -50,7 +50,6 @@ table::commands!(Command {
         Tree(tree::TreeArgs),
         Cat(cat::CatArgs),
         Grep(grep::GrepArgs) TROUBLE,
-        Dump(dump::DumpArgs),
         Diff(diff::DiffArgs) TROUBLE,
         Stats(stats::StatsArgs) TROUBLE,
         /// The same as stats
@@ -71,22 +70,25 @@ table::commands!(Command {
         Mv(mv::MvArgs),
         Rm(rm::RmArgs),
         Mkdir(mkdir::MkdirArgs),
-        Load(load::LoadArgs),
         Export(export::ExportArgs),
         Apply(apply::ApplyArgs),
         Commit(commit::CommitArgs),
         Discard(discard::DiscardArgs),
         Umount(umount::UmountArgs),
+        Undo(undo::UndoArgs),
+    }
+    "Copy" {
+        Snapshot(snapshot::SnapshotArgs),
+        Compact(compact::CompactArgs),
+        Redact(redact::RedactArgs),
+        Dump(dump::DumpArgs),
+        Load(load::LoadArgs),
     }
     "Repair" {
         Check(check::CheckArgs) TROUBLE,
         Repair(repair::RepairArgs),
-        Undo(undo::UndoArgs),
         Salvage(salvage::SalvageArgs) TROUBLE,
-        Snapshot(snapshot::SnapshotArgs),
-        Compact(compact::CompactArgs),
         Wipe(wipe::WipeArgs),
-        Redact(redact::RedactArgs),
     }
     "etcd" {
         /// Work on etcd's own keys

@@ -6,16 +6,17 @@ use std::ffi::OsString;
 use clap::{Command, CommandFactory};
 
 use super::args::Cli;
+use super::commands::args::RANGE_HEADING;
 use super::version::VERSION;
 use super::{commands, mount_options};
 
 /// The introduction of `-h`, which must fit on one screen.
-const SHORT_INTRO: &str = "\
-Mount, edit, unmount: all edits are committed in one transaction, or none.
+const SHORT_INTRO: &str = "    \
     boltfs db mnt                mount it on a directory; edit it with any tool
-    boltfs umount mnt            commit all edits in one transaction
-    boltfs db --shell            both, with a shell in between
-    boltfs edit db BUCKET/KEY    both, with $EDITOR in between
+    boltfs --values all db mnt   also show gob, protobuf and MessagePack as JSON
+    boltfs umount mnt            commit all edits in one transaction, or none
+    boltfs db --shell            mount, run a shell, and unmount
+    boltfs edit db BUCKET/KEY    edit one value in $EDITOR
     boltfs cat db BUCKET/KEY     a single read or change needs no mount";
 
 /// The introduction of `--help`.
@@ -47,9 +48,6 @@ const ETCD: Section = (
      encryption-config wal-dir include-uncommitted keep-later ignore-wal",
 );
 
-/// The heading of the options that select a range of keys.
-pub const RANGE_HEADING: &str = "Range options";
-
 /// The name of a command and its one-line description.
 struct Entry {
     name: String,
@@ -76,7 +74,7 @@ pub fn definition() -> Command {
     boltfs
         .mut_arg("options", |options| options.help(options_help))
         .mut_subcommands(with_sections)
-        .before_help(format!("{SHORT_INTRO}\n{short_list}"))
+        .before_help(format!("{SHORT_INTRO}{short_list}"))
         .before_long_help(format!("{LONG_INTRO}{long_list}"))
 }
 

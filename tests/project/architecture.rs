@@ -12,6 +12,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
+use regex::Regex;
 use syn::visit::{self, Visit};
 
 /// The top-level modules, from the lowest to the highest. So nothing below `k8s` knows Kubernetes
@@ -241,14 +242,31 @@ struct Paths<'a> {
     module: &'a Module,
 }
 
-impl<'ast> Visit<'ast> for Paths<'_> {
-    fn visit_path(&mut self, path: &'ast syn::Path) {
-        let segments: Vec<String> = path.segments.iter().map(|s| s.ident.to_string()).collect();
+impl Paths<'_> {
+    fn add(&mut self, segments: &[String]) {
         let known = segments.first().and_then(|first| self.source.names.get(first));
-        let found = absolute_path(&segments, self.module)
+        let found = absolute_path(segments, self.module)
             .or_else(|| Some(known?.iter().chain(&segments[1..]).cloned().collect()));
         self.source.paths.extend(found);
+    }
+
+    /// Adds the paths in printed tokens that have a syntax of their own, such as the command table.
+    fn add_tokens(&mut self, tokens: &str) {
+        static PATH: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\w+( :: \w+)+").unwrap());
+        for path in PATH.find_iter(tokens) {
+            self.add(&path.as_str().split(" :: ").map(str::to_owned).collect::<Vec<_>>());
+        }
+    }
+}
+
+impl<'ast> Visit<'ast> for Paths<'_> {
+    fn visit_path(&mut self, path: &'ast syn::Path) {
+        self.add(&path.segments.iter().map(|s| s.ident.to_string()).collect::<Vec<_>>());
         visit::visit_path(self, path);
+    }
+
+    fn visit_meta_list(&mut self, attribute: &'ast syn::MetaList) {
+        self.add_tokens(&attribute.tokens.to_string());
     }
 
     fn visit_macro(&mut self, node: &'ast syn::Macro) {
@@ -257,6 +275,8 @@ impl<'ast> Visit<'ast> for Paths<'_> {
             for argument in &arguments {
                 self.visit_expr(argument);
             }
+        } else {
+            self.add_tokens(&node.tokens.to_string());
         }
     }
 

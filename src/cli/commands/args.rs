@@ -26,6 +26,9 @@ use crate::ops::direct::commit::edit_and_commit;
 use crate::ops::direct::{DatabaseSource, selection};
 use crate::value::name::NameStyle;
 
+/// The heading of the options that select a range of keys.
+pub const RANGE_HEADING: &str = "Range options";
+
 // Doc comments of these types would become the help of the commands.
 
 // View options, shared by mounts and by the commands that work without a mount.
@@ -45,8 +48,7 @@ pub struct ViewArgs {
         long,
         value_name = "FORM",
         value_parser = values_parser(),
-        conflicts_with = "raw",
-        hide_short_help = true
+        conflicts_with = "raw"
     )]
     pub values: Option<Values>,
 

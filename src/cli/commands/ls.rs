@@ -11,10 +11,9 @@ use clap::builder::Resettable;
 use clap::{ArgAction, Args};
 use serde_json::json;
 
-use super::args::{RESERVE_HELP, SnapshotFlag, SourceArgs};
+use super::args::{RANGE_HEADING, RESERVE_HELP, SnapshotFlag, SourceArgs};
 use crate::bolt::live::{Below, KeyRange};
 use crate::cli::exit::{FAILURE, SUCCESS};
-use crate::cli::help::RANGE_HEADING;
 use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
 use crate::host::failure::{Failure, Result};
