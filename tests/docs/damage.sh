@@ -9,3 +9,11 @@ copy_without_page() { # NUMBER
     dd if=/dev/zero of=db bs=4096 seek="$1" count=1 conv=notrunc
     cp db "$scratch/damaged"
 }
+
+# Copies the sample to db, and lets the real bbolt delete users/bob.
+copy_without_bob() {
+    cp examples/app.db db
+    echo '[[{"do": "delete", "path": ["7573657273"], "key": "626f62"}]]' >"$scratch/edits"
+    "$oracle" edit db "$scratch/edits"
+    not boltfs cat db users/bob
+}

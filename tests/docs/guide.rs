@@ -23,11 +23,15 @@ transcripts! {
     #[test]
     binary_values: "Binary values",
     #[test]
-    bulk_edits_and_copies: "Bulk edits and copies",
+    catch_broken_edits: "Catch broken edits",
+    #[test]
+    copy_a_bucket: "Copy a bucket",
     #[test]
     without_a_mount: "Without a mount",
     #[test]
-    count_select_and_compare: "Count, select and compare",
+    count_and_select: "Count and select",
+    #[test]
+    compare_databases: "Compare databases",
     // Quick tier: needs bbolt, jq.
     #[test]
     a_running_application: "A running application",
@@ -36,7 +40,4 @@ transcripts! {
     // Quick tier: needs bbolt, fuse, jq.
     #[test]
     in_scripts: "In scripts",
-    // Quick tier: needs bbolt, fuse, jq.
-    #[test]
-    the_journal: "The journal",
 }

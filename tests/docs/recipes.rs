@@ -19,8 +19,7 @@ transcripts! {
     #[test]
     move_the_data_to_sqlite: "Move the data to SQLite",
     #[test]
-    #[ignore = "slow: scripts/test --all"]
-    merge_or_split_etcd_key_spaces: "Merge or split etcd key spaces",
+    share_a_database: "Share a database without its private data",
     #[test]
     reset_a_login: "Reset a login",
 }

@@ -58,25 +58,6 @@ copy_with_an_undated_comment() {
     cp db "$scratch/db"
 }
 
-# The records have the shape of Remark42's.
-make_remark42_database() {
-    local url=https://example.org/c/ name=https:%2F%2Fexample.org%2Fc%2F query=?fbclid=IwAR1
-    boltfs load remark.db <<END
-{"path":"info/$name","json":{"url":"$url","count":1}}
-{"path":"info/$name$query","json":{"url":"$url$query","count":1}}
-{"path":"last/2025-01-01T00:00:00Z","text":"$url!!0f6c"}
-{"path":"last/2025-01-02T00:00:00Z","text":"$url$query!!7d21"}
-{"path":"posts/$name/0f6c","json":{"id":"0f6c","locator":{"url":"$url"}}}
-{"path":"posts/$name$query/7d21","json":{"id":"7d21","locator":{"url":"$url$query"}}}
-END
-    cp remark.db "$scratch/remark.db"
-}
-
-the_comments_are_joined() {
-    bbolt_finds remark.db "$scratch/remark.db" \
-        '/fbclid=IwAR1\/?\t/d; s/\?fbclid=IwAR1//g; s/"count":1/"count":2/'
-}
-
 # A double cannot hold this number.
 add_a_large_integer() { # FILE
     printf '{"id":9007199254740993,"text":"a \\u0026 \\"b\\""}' | boltfs put "$1" settings/large
@@ -90,37 +71,6 @@ for row in json.load(sys.stdin):
     value = base64.b64decode(row["base64"]) if row["base64"] else row["value"].encode()
     print(urllib.parse.unquote(row["path"]), value, sep="\t")' | sort >"$scratch/rows"
     bbolt_records "$2" | grep -vP '/\t' | diff - "$scratch/rows"
-}
-
-# a.db is the sample with a hash. b.db is from a real etcd, and has a key with a lease and a key that
-# a.db has too.
-make_two_snapshots() {
-    { cat examples/cluster.db; openssl dgst -sha256 -binary examples/cluster.db; } >"$scratch/a.db"
-    printf old | boltfs put "$scratch/a.db" .etcd/app/config --output a.db
-    with_etcd "$(mktemp -d -p "$scratch")/data" save_application_snapshot
-}
-
-save_application_snapshot() {
-    etcdctl put /app/config '{"a":1}'
-    etcdctl put /app/events/1 started
-    etcdctl put /app/events/2 stopped
-    etcdctl put /app/leader one --lease "$(etcdctl lease grant 3600 | cut -d ' ' -f 2)"
-    etcdctl snapshot save b.db
-}
-
-# These restore without --skip-hash-check, so etcd verifies the hashes too.
-etcd_serves_both() { # MERGED A B
-    etcd_records "$2" | grep -vP '^/app/config\t' >"$scratch/expected"
-    etcd_records "$3" >>"$scratch/expected"
-    etcd_records "$1" | sort >"$scratch/merged"
-    sort "$scratch/expected" | diff - "$scratch/merged"
-}
-
-the_snapshot_is_split() {
-    etcd_records events.db | sort | diff - <(grep ^/app/events/ "$scratch/merged")
-    etcd_records rest.db | sort | diff - <(grep -v ^/app/events/ "$scratch/merged")
-    not grep -q stopped rest.db
-    not grep -qF 10.0.0.99 events.db
 }
 
 only_the_password_is_new() { # PASSWORD

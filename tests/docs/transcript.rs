@@ -40,6 +40,10 @@ const REPOSITORY: &str = env!("CARGO_MANIFEST_DIR");
 /// A line of output that stands for any number of lines.
 const ELLIPSIS: &str = "…";
 
+/// The start of the note after the first commit to a database. A transcript may leave it out, so
+/// that the manual does not repeat it in every section.
+const UNDO_NOTE: &str = "note: undo records keep deleted data";
+
 /// Defines one test for each section of a page, and a test that no section is left out. The heading
 /// of the text before the first section is `""`. `not_run` has the start of each `sh` block.
 ///
@@ -288,14 +292,19 @@ fn execute(directory: &Case, steps: &[Step], functions: &Path) -> Vec<Outcome> {
         fs::read(scratch.join(&name)).ok().map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
     };
     let masks = read(".masks".to_owned()).unwrap_or_default();
-    let outcome = |index| {
+    let outcome = |index: usize| {
         let text = read(format!(".step-{index}"))?;
         let text = text.replace(directory.dir().to_str().unwrap(), "/home/me");
         let mut text = mask_times(&deterministic(&text), &minutes);
         for (pattern, shown) in masks.lines().filter_map(|line| line.split_once('\t')) {
             text = Regex::new(pattern).unwrap().replace_all(&text, shown).into_owned();
         }
-        let lines = text.lines().map(|line| line.trim_end().to_owned()).collect();
+        let mut lines: Vec<_> = text.lines().map(|line| line.trim_end().to_owned()).collect();
+        if let Some(shown) = &steps[index].shown
+            && !shown.outcome.lines.iter().any(|line| line.starts_with(UNDO_NOTE))
+        {
+            lines.retain(|line| !line.starts_with(UNDO_NOTE));
+        }
         // A step without a status has ended the shell.
         let status = read(format!(".step-{index}.status"));
         Some(Outcome { lines, status: status.map_or(-1, |text| text.trim().parse().unwrap()) })
@@ -436,8 +445,10 @@ fn a_hidden_line_that_fails_ends_the_section_and_leaves_no_mount() {
 
 #[test]
 fn every_page_with_a_transcript_has_tests() {
-    let docs = fs::read_dir(Path::new(REPOSITORY).join("docs")).unwrap();
-    let pages = docs.map(|file| format!("docs/{}", file.unwrap().file_name().display()));
+    let pages = ["docs", "docs/reference", "benches"].into_iter().flat_map(|directory| {
+        let files = fs::read_dir(Path::new(REPOSITORY).join(directory)).unwrap();
+        files.map(move |file| format!("{directory}/{}", file.unwrap().file_name().display()))
+    });
     let modules = include_str!("mod.rs");
     for page in pages.filter(|page| page.ends_with(".md")).chain(["README.md".to_owned()]) {
         if super::read_page(&page).contains("```console") {

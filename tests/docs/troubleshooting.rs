@@ -10,6 +10,7 @@ transcripts! {
     #[test]
     #[ignore = "slow: scripts/test --all"]
     snapshots_that_etcd_refuses: "Errors of etcd snapshots",
+    // Quick tier: needs bbolt, fuse, jq.
     #[test]
     a_killed_mount: "Errors of boltfs and its mounts",
 }
