@@ -132,7 +132,7 @@ pub struct Committed {
     written: Arc<PageSet>,
     /// The sets of earlier transactions over the same base that somebody still holds.
     held: Vec<Weak<PageSet>>,
-    /// The pages that are free in the new state, where the base's were proven and a list is stored.
+    /// The pages that are free in the new state, if those of the base were proven.
     pub(super) free: Option<FreePages>,
     /// The two meta pages now in the file.
     metas: [Option<Meta>; 2],

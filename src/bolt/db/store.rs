@@ -103,3 +103,37 @@ impl Store {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::bolt::meta::{Meta, NO_FREELIST};
+    use crate::bolt::{Db, empty_database};
+
+    #[test]
+    fn a_commit_without_a_freelist_passes_on_the_pages_that_a_check_finds_free() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("db");
+        let mut bytes = empty_database(4096);
+        let meta = Meta { freelist: NO_FREELIST, txid: 2, ..Meta::read(&bytes).unwrap() };
+        bytes.splice(..4096, meta.to_page(0));
+        std::fs::write(&path, bytes).unwrap();
+        let mut db = Db::open(&path).unwrap();
+        for round in 0..20_u8 {
+            db.update(|root| {
+                if round % 5 == 4 {
+                    return root.delete_bucket(b"b").map(drop);
+                }
+                let mut bucket = root.create_bucket_if_missing(b"b")?;
+                bucket.create_bucket(&[round, 0])?.put(b"large", &[round; 20_000])?;
+                (round..round + 50).try_for_each(|key| bucket.put(&[key], &[round; 500]))
+            })
+            .unwrap();
+            let Some(Proof::Inherited(free)) = &db.store.proof else {
+                panic!("the commit after round {round} would check the whole file");
+            };
+            assert!(free.iter().eq(db.check().free.unwrap().iter()), "round {round}");
+            assert_eq!(db.store.snapshot.meta().freelist, NO_FREELIST);
+        }
+    }
+}

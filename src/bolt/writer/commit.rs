@@ -325,18 +325,14 @@ impl<'a> Commit<'a, '_> {
         }
 
         // 3. The freelist: all pages that neither the new tree nor the freelist itself uses.
-        let mut listed = None;
-        let (freelist, pages_unlisted) = match self.free_pages(&tx) {
-            Some(mut free) => {
-                let pgid = tx.sink.write_freelist(&mut free)?;
-                let unlisted = self.count_unlisted(&tx, &free);
-                if self.options.free.is_some() {
-                    listed = Some(free);
-                }
-                (pgid, unlisted)
+        let mut free = self.free_pages(&tx);
+        let (freelist, pages_unlisted) = match &mut free {
+            Some(free) if self.stores_freelist() => {
+                (tx.sink.write_freelist(free)?, self.count_unlisted(&tx, free))
             }
-            None => (NO_FREELIST, 0),
+            _ => (NO_FREELIST, 0),
         };
+        let proven_free = free.filter(|_| self.options.free.is_some());
         let mut stats = tx.stats;
         stats.pages_freed = tx.freed().len();
         let Written { pages: written, hwm, probes } = tx.sink.finish()?;
@@ -347,7 +343,7 @@ impl<'a> Commit<'a, '_> {
 
         // 4. Sync the pages and the file length.
         let len = self.grow_and_sync(&meta, old_len)?;
-        Ok(Prepared { meta, stats, written, probes, pages_unlisted, free: listed, len })
+        Ok(Prepared { meta, stats, written, probes, pages_unlisted, free: proven_free, len })
     }
 
     /// Extends the file to hold the state `meta`, and syncs it. Returns the length that the file
@@ -413,14 +409,17 @@ impl Commit<'_, '_> {
         self.options.free.is_some() && (self.options.renew_freelist || is_old)
     }
 
-    /// Returns the pages for the new freelist, or `None` if no freelist is to be stored or none can
-    /// be trusted.
+    /// Returns true if the new state gets a freelist, provided that its free pages are known.
+    fn stores_freelist(&self) -> bool {
+        self.base.meta().freelist != NO_FREELIST || self.renews_freelist()
+    }
+
+    /// Returns the pages that are free in the new state, or `None` if no list can be trusted.
     fn free_pages(&self, tx: &Transaction<'_>) -> Option<PageSet> {
         let base = self.base.meta();
         let renew = self.renews_freelist();
         let is_abandoned = self.options.abandon_freelist || self.base.newer().is_some();
-        let has_usable_list = base.freelist != NO_FREELIST && !is_abandoned;
-        if !(renew || has_usable_list) || tx.is_shared() {
+        if (is_abandoned && !renew) || tx.is_shared() {
             return None;
         }
 
