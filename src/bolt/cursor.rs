@@ -170,6 +170,12 @@ impl<'a> Cursor<'a> {
         Ok(())
     }
 
+    /// Steps up to the parent of the current page.
+    fn leave(&mut self) {
+        self.stack.pop();
+        self.bounds.pop();
+    }
+
     fn push(&mut self, page: Page<'a>, bounds: Bounds<'a>) {
         let Bounds { low, high } = bounds;
         let is_outside = || match (page.key(0), page.key(page.count() - 1)) {
@@ -207,8 +213,7 @@ impl<'a> Cursor<'a> {
                     *next += 1; // report it only once
                     return Some(Err(e));
                 }
-                self.stack.pop();
-                self.bounds.pop();
+                self.leave();
                 continue;
             }
             let index = *next;
@@ -267,17 +272,34 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Skips the rest of the subtree in which both cursors are at the same position, if there is
-    /// one. The cursors belong to two intact states of one file.
+    /// Skips the pages that both cursors would read next, without entering them. The cursors belong
+    /// to two intact states of one file, in which one page ID stands for one subtree.
     #[cfg(feature = "cli")]
     #[inline]
     pub(crate) fn skip_shared(&mut self, other: &mut Cursor<'a>) {
-        let top =
-            |cursor: &Cursor<'a>| cursor.stack.last().map(|(page, next)| (page.offset(), *next));
-        while !self.stack.is_empty() && top(self) == top(other) {
-            for cursor in [&mut *self, &mut *other] {
-                cursor.stack.pop();
-                cursor.bounds.pop();
+        let is_finished =
+            |page: &Page<'_>, next| next >= page.count() && page.verify_count().is_ok();
+        let child = |page: &Page<'_>, next| {
+            let has_child = !page.is_leaf() && next < page.count();
+            has_child.then(|| Some(page.child(next).ok()?.pgid))?
+        };
+        while let (Some((page, next)), Some((other_page, other_next))) =
+            (self.stack.last_mut(), other.stack.last_mut())
+        {
+            if page.offset() == other_page.offset() && next == other_next {
+                self.leave();
+                other.leave();
+            } else if is_finished(page, *next) {
+                self.leave();
+            } else if is_finished(other_page, *other_next) {
+                other.leave();
+            } else if child(page, *next)
+                .is_some_and(|id| child(other_page, *other_next) == Some(id))
+            {
+                *next += 1;
+                *other_next += 1;
+            } else {
+                break;
             }
         }
     }
@@ -314,5 +336,37 @@ impl<'a> Iterator for Cursor<'a> {
 impl fmt::Debug for Cursor<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Cursor").field("bucket", &self.bucket).finish_non_exhaustive()
+    }
+}
+
+#[cfg(all(test, feature = "cli"))]
+mod tests {
+    use crate::bolt::Db;
+
+    #[test]
+    fn shared_leaves_are_not_entered() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut db = Db::create(directory.path().join("db")).unwrap();
+        let mut put = |step, value: &[u8]| {
+            db.update(|root| {
+                let mut bucket = root.create_bucket_if_missing(b"b")?;
+                (0..4000_u16)
+                    .step_by(step)
+                    .try_for_each(|key| bucket.put(&key.to_be_bytes(), value))
+            })
+            .unwrap();
+            db.snapshot().clone()
+        };
+        let states = [put(1, &[1; 400]), put(999, &[2; 400])];
+        let [mut old, mut new] =
+            states.each_ref().map(|state| state.root().bucket(b"b").unwrap().unwrap().iter());
+        let budget = old.page_budget;
+        let mut changed = 0;
+        while let (Some(a), Some(b)) = (old.next(), new.next()) {
+            changed += u32::from(a.unwrap().value != b.unwrap().value);
+            old.skip_shared(&mut new);
+        }
+        assert_eq!(changed, 5);
+        assert!(budget - old.page_budget < 25, "{} pages", budget - old.page_budget);
     }
 }
