@@ -7,6 +7,9 @@
 //! so no more than that is lost if nothing comes, and only while requests come that close to each
 //! other. An idle mount uses no processor.
 //!
+//! On a loaded machine, the program waits for a processor, and polls are fruitless. Each fruitless
+//! poll doubles a pause in the polling, and each successful one halves it.
+//!
 //! Only one thread polls. If the others slept in their `read(2)` meanwhile, each request would wake
 //! one in vain, at the caller's expense. So they are [parked](PARK_TIME) until a slow request
 //! comes, or for a few milliseconds, in case a request turns out to be slow.
@@ -16,7 +19,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::num::NonZero;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -29,6 +32,38 @@ const BURST_GAP: Duration = Duration::from_micros(150);
 /// they are. If a request takes long unexpectedly, the next request may have to wait this long.
 const PARK_TIME: Duration = Duration::from_millis(5);
 
+/// Decides after which answers to poll.
+#[derive(Default)]
+struct Backoff {
+    /// The excess of fruitless polls over successful ones, up to [`Self::MAX_LEVEL`].
+    level: u32,
+    /// The number of answers until the next poll.
+    pause: u32,
+}
+
+impl Backoff {
+    /// The level of the first pause. On an idle machine too, a program is late now and then.
+    const FIRST_PAUSE_LEVEL: u32 = 3;
+    /// The level of the longest pause, which is 128 answers.
+    const MAX_LEVEL: u32 = 10;
+
+    /// Counts an answer. Returns true if a poll is to follow it.
+    fn allows_poll(&mut self) -> bool {
+        let is_over = self.pause == 0;
+        self.pause = self.pause.saturating_sub(1);
+        is_over
+    }
+
+    fn record_success(&mut self) {
+        self.level = self.level.saturating_sub(1);
+    }
+
+    fn record_failure(&mut self) {
+        self.level = (self.level + 1).min(Self::MAX_LEVEL);
+        self.pause = (1 << self.level) >> Self::FIRST_PAUSE_LEVEL;
+    }
+}
+
 /// The state of busy polling, shared by the event loops.
 pub struct BusyPoll {
     /// The FUSE device; `None` if polling would take the processor from the program that is to send
@@ -37,8 +72,8 @@ pub struct BusyPoll {
     start: Instant,
     /// When a request was answered last, in nanoseconds after `start`.
     last_answer_nanos: AtomicU64,
-    /// A thread is polling.
-    is_polling: AtomicBool,
+    /// Held by the thread that polls. No thread waits for this lock.
+    backoff: Mutex<Backoff>,
     /// Number of threads that are parked.
     parked_threads: Mutex<usize>,
     unpark: Condvar,
@@ -53,7 +88,7 @@ impl BusyPoll {
             device: if processors > 1 { device } else { None },
             start: Instant::now(),
             last_answer_nanos: AtomicU64::default(),
-            is_polling: AtomicBool::default(),
+            backoff: Mutex::default(),
             parked_threads: Mutex::new(0),
             unpark: Condvar::new(),
         }
@@ -78,18 +113,22 @@ impl BusyPoll {
         if now.saturating_sub(previous_answer) > BURST_GAP {
             return;
         }
-        if self.is_polling.swap(true, Ordering::Acquire) {
-            self.park(device, now);
+        let Some(mut backoff) = self.backoff.try_lock() else {
+            return self.park(device, now);
+        };
+        let mut fds = [PollFd::new(device, PollFlags::IN)];
+        // The end of the connection counts as a request.
+        let mut has_request = || poll(&mut fds, Some(&Timespec::default())) != Ok(0);
+        // A request that is waiting already says nothing about the use of polling.
+        if !backoff.allows_poll() || has_request() {
             return;
         }
-        let mut fds = [PollFd::new(device, PollFlags::IN)];
-        // The end of the connection also ends the loop.
-        while poll(&mut fds, Some(&Timespec::default())) == Ok(0) {
-            if self.start.elapsed().saturating_sub(now) > POLL_TIME {
-                break;
+        while self.start.elapsed().saturating_sub(now) <= POLL_TIME {
+            if has_request() {
+                return backoff.record_success();
             }
         }
-        self.is_polling.store(false, Ordering::Release);
+        backoff.record_failure();
     }
 
     /// Sleeps for a few milliseconds, or until it is woken. `since` is the time of this thread's
@@ -115,4 +154,29 @@ impl BusyPoll {
 fn has_ended(device: &OwnedFd) -> bool {
     let mut fds = [PollFd::new(device, PollFlags::empty())];
     poll(&mut fds, Some(&Timespec::default())) != Ok(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Counts the polls after 10,000 answers. `is_prompt` says after which a request follows in time.
+    fn count_polls(backoff: &mut Backoff, is_prompt: fn(u32) -> bool) -> u32 {
+        let mut polls = 0;
+        for answer in 0..10_000 {
+            if backoff.allows_poll() {
+                polls += 1;
+                if is_prompt(answer) { backoff.record_success() } else { backoff.record_failure() }
+            }
+        }
+        polls
+    }
+
+    #[test]
+    fn polling_pauses_under_load_and_resumes_afterwards() {
+        let mut backoff = Backoff::default();
+        assert_eq!(count_polls(&mut backoff, |answer| answer % 4 > 0), 10_000);
+        assert!(count_polls(&mut backoff, |_| false) < 100);
+        assert!(count_polls(&mut backoff, |answer| answer % 4 > 0) > 9_500);
+    }
 }
