@@ -13,6 +13,9 @@ use crate::host::failure::Result;
 /// Commit pending edits and stay mounted
 ///
 /// If the commit is refused, the edits stay pending.
+///
+/// Each commit of a mount also writes the edits of all its earlier commits again, which takes time
+/// and disk space. After a large commit, unmount and mount again.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs commit mnt")]
 pub struct CommitArgs {

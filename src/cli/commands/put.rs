@@ -21,6 +21,9 @@ use crate::ops::direct::steps::read_all;
 ///
 /// Needs no mount. Stores the value as a mount would, in one transaction. Exit status: 0 done; 1
 /// nothing was changed.
+///
+/// Each commit checks the whole file first. Instead of a loop, use `boltfs load`, or run the
+/// loop in one mount: `boltfs DB -- COMMAND`.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs put db cluster/note note.txt")]
 pub struct PutArgs {

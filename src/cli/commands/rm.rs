@@ -20,6 +20,9 @@ use crate::value::path_list;
 ///
 /// Needs no mount, and uses one transaction: if one path does not exist, nothing is deleted. Exit
 /// status: 0 done; 1 nothing was changed.
+///
+/// Each commit checks the whole file first. Instead of a loop, pass all paths at once, or run the
+/// loop in one mount: `boltfs DB -- COMMAND`. To store many values, use `boltfs load`.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs rm db members/dd212e7b59732e04")]
 pub struct RmArgs {
