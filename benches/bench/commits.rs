@@ -25,7 +25,7 @@ fn sample(answer: &[u8]) -> Sample {
     }
 }
 
-/// Measures the commit of a `change` that was made in a mount, and bbolt's transaction for `spec`.
+/// Measures `boltfs umount` after a `change` among JSON values, and bbolt's transaction for `spec`.
 /// Adds one row for the time and one for the memory.
 fn commit_row(
     place: &Place,
@@ -38,7 +38,7 @@ fn commit_row(
     if !runner.wants(&[name, &memory]) {
         return;
     }
-    let database = place.large();
+    let database = place.database("json", place.many, 450);
     let mine = place.disk("ours.copy");
     let theirs = place.disk("theirs.copy");
     let mut our_samples = Vec::new();
@@ -49,7 +49,7 @@ fn commit_row(
             place.copy(&database, &mine);
             let mount = Mount::new(&mine, &[]);
             change(&mount);
-            our_samples.push(time_and_watch(mount.pid, || mount.commit()));
+            our_samples.push(time_and_watch(mount.pid, || mount.unmount()));
             drop(mount);
             let _ = fs::remove_file(&mine);
         };
@@ -76,7 +76,7 @@ fn commit_row(
 pub fn committing(place: &Place, runner: &mut Runner<'_>) {
     let keys = thousand(place.keys);
     let many = thousand(place.many);
-    let change = format!("commit of {keys} scattered changes in {many} keys");
+    let change = format!("umount with {keys} scattered JSON edits in {many} keys");
     let stride = 7919; // a prime: the keys come in no order
     commit_row(
         place,
@@ -89,11 +89,14 @@ pub fn committing(place: &Place, runner: &mut Runner<'_>) {
             for n in 0..place.keys {
                 let key = u64::from(n) * stride % u64::from(place.many);
                 let path = mount.bucket().join(format!("key-{key:08}"));
-                fs::write(path, changed_value(n, 450)).unwrap();
+                // A tool such as `sed` keeps the indentation that the mount shows.
+                let value: serde_json::Value =
+                    serde_json::from_slice(&changed_value(n, 450)).unwrap();
+                fs::write(path, format!("{value:#}\n")).unwrap();
             }
         },
     );
-    let empty = format!("commit that deletes all of {many} keys");
+    let empty = format!("umount that deletes all of {many} keys");
     commit_row(
         place,
         runner,
@@ -104,10 +107,37 @@ pub fn committing(place: &Place, runner: &mut Runner<'_>) {
             sh(&format!("find {} -mindepth 1 -delete", text(&mount.bucket())));
         },
     );
-    let drop = format!("commit that deletes a bucket of {many} keys");
+    let drop = format!("umount that deletes a bucket of {many} keys");
     commit_row(place, runner, &drop, &serde_json::json!({"drop": true}), &|mount| {
         sh(&format!("rm -r {}", text(&mount.bucket())));
     });
+}
+
+/// One `put`, which checks the whole file before it writes.
+pub fn putting(place: &Place, runner: &mut Runner<'_>) {
+    let name = format!("boltfs put of one of {} keys", thousand(place.many));
+    if !runner.wants(&[&name]) {
+        return;
+    }
+    let (copy, value) = (place.disk("ours.copy"), place.shm("value"));
+    place.copy(&place.large(), &copy);
+    let spec = serde_json::json!({"change": 1, "of": place.many, "stride": 1, "value": 450});
+    let mut round = 0;
+    runner.row(
+        &name,
+        &mut || {
+            round += 1;
+            fs::write(&value, changed_value(round, 450)).unwrap();
+            let key = Path::new("bucket-000000/key-00000500");
+            time(None, || drop(run(Command::new(BOLTFS).arg("put").args([&copy, key, &value]))))
+        },
+        Some(("bbolt", &mut || {
+            time(None, || {
+                update(place, &copy, &spec);
+            })
+        })),
+    );
+    fs::remove_file(&copy).unwrap();
 }
 
 pub fn sparse(place: &Place, runner: &mut Runner<'_>) {

@@ -213,7 +213,9 @@ impl Drop for Place {
     }
 }
 
-/// Returns the n-th new value of a large commit; tests/oracle/bench.go writes the same.
+/// Returns the n-th new value of a large commit: a JSON object of about `len` bytes.
+/// tests/oracle/bench.go writes the same.
 pub fn changed_value(n: u32, len: usize) -> Vec<u8> {
-    format!("changed {n:08} ").bytes().cycle().take(len).collect()
+    let payload = "x".repeat(len - 45);
+    format!(r#"{{"id":{n},"name":"edit-{n}","payload":"{payload}"}}"#).into_bytes()
 }

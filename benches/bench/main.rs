@@ -43,6 +43,7 @@ const GROUPS: &[fn(&data::Place, &mut runner::Runner<'_>)] = &[
     mounts::mounting,
     mounts::memory,
     commits::committing,
+    commits::putting,
     commits::sparse,
     commits::checking,
     commits::copying,

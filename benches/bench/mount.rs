@@ -4,8 +4,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// The program that is measured.
-pub const BOLTFS: &str = env!("CARGO_BIN_EXE_boltfs");
+/// The program that is measured: this build, or the one at the path in `BOLTFS_PROGRAM`.
+pub const BOLTFS: &str = match option_env!("BOLTFS_PROGRAM") {
+    Some(path) => path,
+    None => env!("CARGO_BIN_EXE_boltfs"),
+};
 
 /// A live mount; its edits are discarded on drop.
 pub struct Mount {
@@ -58,6 +61,11 @@ impl Mount {
         &self.point
     }
 
+    /// Unmounts as a user does, and waits for the commit.
+    pub fn unmount(&self) {
+        run(Command::new(BOLTFS).arg("umount").arg(&self.point));
+    }
+
     /// Commits what is staged, without an unmount.
     pub fn commit(&self) {
         fs::write(self.point.join(".boltfs/control"), "commit").expect("the commit succeeds");
@@ -70,7 +78,7 @@ impl Drop for Mount {
         unmount.args(["umount", "--discard"]).arg(&self.point);
         let done = unmount.stdout(Stdio::null()).stderr(Stdio::null()).status();
         if !done.is_ok_and(|status| status.success()) {
-            let _ = Command::new("fusermount3").args(["-u", "-z"]).arg(&self.point).status();
+            let _ = Command::new("fusermount3").args(["-u", "-z"]).arg(&self.point).output();
         }
         let _ = fs::remove_dir(&self.point);
     }

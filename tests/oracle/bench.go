@@ -31,8 +31,7 @@ type measured struct {
 
 // changedValue is the n-th new value; benches/bench writes the same.
 func changedValue(n, size int) []byte {
-	text := fmt.Sprintf("changed %08d ", n)
-	return []byte(strings.Repeat(text, size/len(text)+1)[:size])
+	return []byte(fmt.Sprintf(`{"id":%d,"name":"edit-%d","payload":"%s"}`, n, n, strings.Repeat("x", size-45)))
 }
 
 func benchUpdate(req request) (interface{}, error) {
