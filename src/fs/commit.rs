@@ -2,9 +2,10 @@
 
 pub mod destination;
 pub mod disks;
-mod edit_notes;
+pub(super) mod edit_notes;
 pub mod errors;
 pub mod finish;
+mod inspect;
 pub mod lost_commit;
 pub mod output_lock;
 pub mod proof;

@@ -41,9 +41,7 @@ const MAX_IN_BACKGROUND: u64 = 1 << 30;
 /// time.
 pub fn first_commit_reads_all(store: &Store) -> bool {
     let vfs = store.vfs();
-    vfs.committed_txid().is_none()
-        && store.staged_count() != Some(0)
-        && !doubt::is_small(vfs.snapshot())
+    vfs.committed_txid().is_none() && store.may_have_changes() && !doubt::is_small(vfs.snapshot())
 }
 
 impl Store {

@@ -12,6 +12,7 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 
 use super::commit::destination::Destination;
+use super::commit::edit_notes::Inspection;
 use super::commit::output_lock::{self, OutputLock};
 use super::commit::request::CommitPolicy;
 use super::copy::snapshot_hash::{self, SnapshotHash};
@@ -60,6 +61,8 @@ pub struct Store {
     pub(super) doubts: Doubts,
     /// Warnings about unsafe edits that the staged edits alone do not show.
     pub(super) known_unsafe: Mutex<Vec<String>>,
+    /// The last inspection of the staged edits. Locked only to clone or replace it.
+    pub(super) inspection: Mutex<Option<Arc<Inspection>>>,
     /// Reserves the output file for this mount.
     claim: Mutex<Option<OutputLock>>,
     /// The cached result of [`snapshot_hash::of`] for the mounted state.
@@ -174,6 +177,7 @@ impl Store {
             base_check: OnceLock::new(),
             doubts,
             known_unsafe: Mutex::default(),
+            inspection: Mutex::default(),
             is_load: AtomicBool::default(),
             undo: None,
             is_internal: false,
@@ -409,6 +413,14 @@ impl Store {
     /// Returns the number of staged changes, for a message; `None` if counting would be slow.
     pub fn staged_count(&self) -> Option<u64> {
         self.undo.as_ref().map(UndoPlan::change_count).or_else(|| self.vfs.quick_pending_count())
+    }
+
+    /// Returns true unless a quick comparison shows that there is nothing to commit.
+    pub fn may_have_changes(&self) -> bool {
+        match &self.undo {
+            Some(plan) => plan.change_count() > 0,
+            None => self.vfs.may_have_changes(),
+        }
     }
 
     /// Returns the path of the journal, if the next mount can recover the edits from it.

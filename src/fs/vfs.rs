@@ -63,7 +63,7 @@ pub mod xattr;
 
 pub use attr::{Attr, SetAttr, SetTime, StatFs};
 pub use cache::Invalidations;
-pub use commit::{BucketMove, Committing, StagedSnapshot};
+pub use commit::{BucketMove, Committing, PendingVersion, StagedSnapshot};
 pub use control_nodes::{is_control, is_fixed};
 pub use dir::DirEntry;
 pub use discard::Leftover;

@@ -121,9 +121,7 @@ impl Respond for ControlHandler {
 
     fn refusal(&self, policy: CommitPolicy) -> Option<Message> {
         // An unmount without edits writes nothing, so it cannot overwrite a lost commit.
-        if self.store.staged_count() == Some(0)
-            && self.store.refuse_overwriting_lost_commit().is_err()
-        {
+        if !self.store.may_have_changes() && self.store.refuse_overwriting_lost_commit().is_err() {
             return None;
         }
         self.store.refusal(&self.vfs.staged_snapshot(), policy).map(Message::from)

@@ -348,7 +348,7 @@ fn ask_if_needed<'a>(
     let (situation, policy, on_discard) = match decision {
         Decision::Run(action) => return (action, None),
         Decision::Keep(reason) => return (reason.action(), Some(reason)),
-        Decision::AskAfterFailure(_) if store.staged_count() == Some(0) => {
+        Decision::AskAfterFailure(_) if !store.may_have_changes() => {
             return (FinalAction::CommandFailed, None);
         }
         Decision::AskAfterFailure(exit) => {

@@ -5,8 +5,7 @@ use std::path::Path;
 
 use crate::bolt::writer::Stats;
 use crate::fs::overlay::Pending;
-use crate::fs::store::Store;
-use crate::fs::vfs::StagedSnapshot;
+use crate::fs::vfs::PendingVersion;
 use crate::host::command_line::CommandLine;
 use crate::host::terminal::message::Note;
 use crate::host::text::plural;
@@ -30,8 +29,21 @@ pub enum EditOrigin<'a> {
     Command,
 }
 
+/// The warnings on one version of the pending changes.
+pub struct Inspection {
+    pub version: PendingVersion,
+    /// All changes.
+    pub all: NoteCollector,
+    /// The changes that the application would misread.
+    pub unsafe_edits: NoteCollector,
+    /// The changes that the application could not use at all.
+    pub unusable: NoteCollector,
+    /// The counts since the previous commit of this mount, or the error that ended the inspection.
+    pub outcome: Result<Option<Stats>, String>,
+}
+
 /// Collects the warnings on staged changes.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct NoteCollector {
     /// The unsafe edits that only their origin reveals, one line each.
     known_unsafe: Vec<String>,
@@ -47,7 +59,7 @@ pub struct NoteCollector {
 }
 
 /// The first change with each kind of warning, and the total number of changes.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Examples {
     shown: Vec<Example>,
     count: u64,
@@ -55,6 +67,7 @@ struct Examples {
     omitted: u64,
 }
 
+#[derive(Clone)]
 struct Example {
     path: String,
     warning: Warning,
@@ -128,9 +141,9 @@ pub struct CommitNotes {
 }
 
 impl NoteCollector {
-    /// Starts with `warnings`, each about one unsafe edit.
-    pub fn with_unsafe(warnings: &[String]) -> NoteCollector {
-        NoteCollector { known_unsafe: warnings.to_vec(), ..NoteCollector::default() }
+    /// Returns a copy that starts with `warnings`, each about one unsafe edit.
+    pub fn with_unsafe(&self, warnings: &[String]) -> NoteCollector {
+        NoteCollector { known_unsafe: warnings.to_vec(), ..self.clone() }
     }
 
     /// Adds one change.
@@ -196,7 +209,7 @@ impl NoteCollector {
     }
 
     /// Returns the notes for a commit to `target`. `mount_point` is given if the mount continues.
-    fn finish(self, target: &Path, mount_point: Option<&str>) -> CommitNotes {
+    pub fn finish(self, target: &Path, mount_point: Option<&str>) -> CommitNotes {
         let mut notes = self.unsafe_lines(Note::warning);
         notes.extend(self.risky_edits.lines(Note::warning));
         notes.extend(self.cautions.lines(Note::fact));
@@ -295,48 +308,4 @@ fn setfattr_command(point: &str, bucket: &str, id: u64) -> String {
 pub fn inspection_failed(why: &str) -> CommitNotes {
     let note = Note::warning(format!("the check for unsafe edits failed ({why})"));
     CommitNotes { notes: vec![note], has_unsafe_edit: false, stats_since_last_commit: None }
-}
-
-impl Store {
-    /// Collects the warnings for the report. After the first commit of a mount, also counts the
-    /// changes since the last one.
-    pub(super) fn survey(&self, staged: &StagedSnapshot) -> CommitNotes {
-        let mut collector = NoteCollector::with_unsafe(&self.known_unsafe.lock());
-        let survey_result =
-            self.vfs.survey_at(staged, &mut |change| collector.add(&change.pending));
-        let mut commit_notes = collector.finish(self.target(), self.live_mount_point());
-        match survey_result {
-            Ok(stats) => commit_notes.stats_since_last_commit = stats,
-            Err(e) => commit_notes.notes.extend(inspection_failed(&e.to_string()).notes),
-        }
-        commit_notes
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::fs::commit::destination::Destination;
-    use crate::fs::database;
-    use crate::fs::database::doubt::Doubts;
-    use crate::fs::overlay::{Ino, ViewOptions};
-
-    #[test]
-    fn a_repeated_warning_is_one_example_and_a_count() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("db");
-        let opened = database::create(&path).unwrap().open(&path, Default::default()).unwrap();
-        let (view, doubts) = (ViewOptions::default(), Doubts::about(&path));
-        let store =
-            Store::new(view, Destination::DryRun, Path::new(""), opened, doubts, None).unwrap();
-        for name in ["a~", "b~", "c~"] {
-            store.vfs().bucket_by_key(Ino::ROOT, name.as_bytes()).unwrap();
-        }
-        let expected = [
-            Note::warning("a~/: looks like an editor's leftover"),
-            Note::detail("and 2 more changes like it"),
-            Note::hint("delete the leftover if you did not mean it"),
-        ];
-        assert_eq!(store.survey(&store.vfs().staged_snapshot()).notes, expected);
-    }
 }

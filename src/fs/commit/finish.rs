@@ -96,7 +96,7 @@ fn commit_or_copy(store: &Store, policy: CommitPolicy) -> Result<CommitReport> {
 
 /// Keeps the edits in the journal.
 fn keep_edits(store: &Store) -> CommitReport {
-    if store.staged_count() == Some(0) {
+    if !store.may_have_changes() {
         return discard(store);
     }
     CommitReport::failed(with_target("nothing was committed", store).with_all(locate_edits(store)))
@@ -104,7 +104,7 @@ fn keep_edits(store: &Store) -> CommitReport {
 
 /// Keeps the edits of a mount that was cut off.
 fn keep_unfinished(store: &Store) -> CommitReport {
-    if store.staged_count() == Some(0) {
+    if !store.may_have_changes() {
         store.drop_edits();
         return CommitReport::failed(with_target("nothing was pending", store));
     }
@@ -121,7 +121,7 @@ pub fn list_pending(store: &Store) -> String {
         let Pending { kind, .. } = &change.pending;
         names.push(format!("{} {}", kind.name(), change.pending.shown_path()));
     };
-    match store.vfs().pending(Selection::All, &mut add_name) {
+    match store.vfs().pending(Selection::WithoutWarnings, &mut add_name) {
         Ok(()) => plural::names(&names),
         Err(e) => format!("which cannot be listed: {e}"),
     }

@@ -13,8 +13,6 @@ use std::sync::atomic::Ordering;
 use super::destination::Destination;
 use super::edit_notes::{EditOrigin, NoteCollector};
 use super::request::CommitPolicy;
-use crate::bolt;
-use crate::fs::overlay::Selection;
 use crate::fs::store::Store;
 use crate::fs::vfs::StagedSnapshot;
 use crate::host::command_line::CommandLine;
@@ -22,7 +20,6 @@ use crate::host::failure::Failure;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
-use crate::value::warning::Warning;
 
 impl Store {
     /// Adds `warnings` about unsafe edits that only the origin of the staged edits reveals.
@@ -34,7 +31,7 @@ impl Store {
     /// no commit reports them.
     pub fn unsafe_without_change(&self) -> Vec<String> {
         let warnings = self.known_unsafe.lock().clone();
-        let is_unreported = !warnings.is_empty() && self.staged_count() == Some(0);
+        let is_unreported = !warnings.is_empty() && !self.may_have_changes();
         if is_unreported { warnings } else { Vec::new() }
     }
 
@@ -68,7 +65,7 @@ impl Store {
         let staged = self.vfs.staged_snapshot();
         // The commit reports edits that cannot be inspected.
         let collected = self.collect_unsafe(&staged).ok()?;
-        let target = self.commit_target.as_ref().filter(|_| self.staged_count() != Some(0));
+        let target = self.commit_target.as_ref().filter(|_| self.may_have_changes());
         let risk = target.and_then(|target| target.risk_to_confirm());
         let risk = risk.or_else(|| self.undo_forecast(&staged));
         let has_unsafe = collected.unsafe_count() > 0;
@@ -120,10 +117,10 @@ impl Store {
         if !self.vfs.options().view.shows_json() && self.vfs.program().is_none() {
             return None;
         }
+        let inspection = self.inspect(staged);
+        let collected = &inspection.unusable;
         // After an error, the commit reports the corruption and its location.
-        let collected =
-            self.collect_matching(staged, Warning::is_refusal, NoteCollector::default()).ok()?;
-        if collected.unsafe_count() == 0 {
+        if inspection.outcome.is_err() || collected.unsafe_count() == 0 {
             return None;
         }
         // `--force` would store the JSON text in place of the binary value.
@@ -134,7 +131,7 @@ impl Store {
         };
         Some(
             Failure::of("the application could not use these edits")
-                .with_all(self.unsafe_list(&collected, self.live_mount_point()))
+                .with_all(self.unsafe_list(collected, self.live_mount_point()))
                 .with(Note::hint(hint)),
         )
     }
@@ -158,33 +155,19 @@ impl Store {
                         .with(other_way),
                 )
             }
-            Err(e) => Some(
+            Err(why) => Some(
                 Failure::of("--strict commits nothing that cannot be inspected")
-                    .with(Note::detail(e.to_string()))
+                    .with(Note::detail(why))
                     .with(Note::hint("find the cause").run(CommandLine::on("check", self.path())))
                     .with(Note::hint(format!("or commit{way}"))),
             ),
         }
     }
 
-    fn collect_unsafe(&self, staged: &StagedSnapshot) -> Result<NoteCollector, bolt::Error> {
-        let known = NoteCollector::with_unsafe(&self.known_unsafe.lock());
-        self.collect_matching(staged, Warning::is_unsafe, known)
-    }
-
-    /// Adds to `collected` the `staged` changes that have a warning for which `is_match` is true.
-    fn collect_matching(
-        &self,
-        staged: &StagedSnapshot,
-        is_match: fn(&Warning) -> bool,
-        mut collected: NoteCollector,
-    ) -> Result<NoteCollector, bolt::Error> {
-        let selection = Selection::WithoutDeletions;
-        self.vfs.pending_at(staged, selection, &mut |change| {
-            if change.pending.warnings.iter().any(is_match) {
-                collected.add(&change.pending);
-            }
-        })?;
-        Ok(collected)
+    /// Returns the unsafe edits, or the reason why the edits cannot be inspected.
+    fn collect_unsafe(&self, staged: &StagedSnapshot) -> Result<NoteCollector, String> {
+        let inspection = self.inspect(staged);
+        inspection.outcome.clone()?;
+        Ok(inspection.unsafe_edits.with_unsafe(&self.known_unsafe.lock()))
     }
 }

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 
 use super::{StagedSnapshot, Vfs};
 use crate::bolt::{Edit, Source};
-use crate::fs::overlay::{self, Change, Ino, NodeKind, Position, Selection};
+use crate::fs::overlay::{self, Ino, NodeKind, Position};
 
 /// A key or bucket that a commit adds, changes or deletes.
 pub struct Affected<'a> {
@@ -30,7 +30,7 @@ impl Vfs {
                 || (change.deleted_bucket)
                     .is_some_and(|bucket| self.visit_deleted(snapshot, bucket, each).is_break())
         });
-        if !is_stopped && self.has_bulk_content() {
+        if !is_stopped.unwrap_or(false) && self.has_bulk_content() {
             let _ = self.visit_streamed(snapshot, each);
         }
     }
@@ -42,22 +42,12 @@ impl Vfs {
         };
         let records = program.names().records.as_bytes();
         self.pending_revision_bump().is_some()
-            || self.any_change(snapshot, |change| {
-                let top = change.pending.path.first();
-                top.is_some_and(|top| top == records || crate::fs::program::is_tree(top))
-            })
-    }
-
-    fn any_change(
-        &self,
-        snapshot: &StagedSnapshot,
-        mut is_match: impl FnMut(&Change<'_>) -> bool,
-    ) -> bool {
-        let mut is_found = false;
-        let _ = self.pending_at(snapshot, Selection::All, &mut |change| {
-            is_found = is_found || is_match(&change);
-        });
-        is_found
+            || self
+                .any_change(snapshot, |change| {
+                    let top = change.pending.path.first();
+                    top.is_some_and(|top| top == records || crate::fs::program::is_tree(top))
+                })
+                .unwrap_or(false)
     }
 
     fn visit_deleted(

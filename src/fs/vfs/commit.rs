@@ -27,6 +27,23 @@ pub struct StagedSnapshot {
     is_first_commit: bool,
 }
 
+/// Identifies the pending changes of a mount. Every edit, discard and commit makes a new version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PendingVersion {
+    staged: u64,
+    committed: u64,
+}
+
+impl StagedSnapshot {
+    /// Returns the version of the changes in this snapshot.
+    pub fn version(&self) -> PendingVersion {
+        PendingVersion {
+            staged: self.staged.version(),
+            committed: self.last_commit.staged().version(),
+        }
+    }
+}
+
 /// A commit that holds the edit lock. Edits wait until it is dropped; readers do not.
 pub struct Committing<'a> {
     vfs: &'a Vfs,
@@ -209,6 +226,22 @@ impl Vfs {
         if self.snapshot().map().has_lost_since(losses) { Err(bolt::Error::lost()) } else { Ok(()) }
     }
 
+    /// Returns true if `is_match` accepts a change in `snapshot`. Stops at the first match, and
+    /// computes no warnings.
+    pub(super) fn any_change(
+        &self,
+        snapshot: &StagedSnapshot,
+        mut is_match: impl FnMut(&Change<'_>) -> bool,
+    ) -> Result<bool, bolt::Error> {
+        let StagedSnapshot { staged, last_commit, .. } = snapshot;
+        let mut is_found = false;
+        self.for_each_difference(last_commit, staged, Selection::WithoutWarnings, &mut |change| {
+            is_found = is_found || is_match(&change);
+            if is_found { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })?;
+        Ok(is_found)
+    }
+
     /// Takes a snapshot of the staged tree and the last commit.
     pub fn staged_snapshot(&self) -> StagedSnapshot {
         let is_first_commit = self.committed_txid().is_none();
@@ -271,20 +304,26 @@ impl Vfs {
     /// Damage in an edited part of the base.
     pub fn pending_count(&self) -> Result<u64, bolt::Error> {
         let mut count = 0;
-        self.pending(Selection::All, &mut |_| count += 1)?;
+        self.pending(Selection::WithoutWarnings, &mut |_| count += 1)?;
         Ok(count)
     }
 
     /// Like [`pending_count`](Self::pending_count), if it can be found quickly. Returns `None` if
     /// too much would have to be read back from the journal, or if reading fails.
     pub fn quick_pending_count(&self) -> Option<u64> {
-        /// Bytes that can be read without a noticeable wait.
+        self.is_quick_to_compare().then(|| self.pending_count().ok())?
+    }
+
+    /// Returns true unless a quick comparison shows that no change is pending.
+    pub fn may_have_changes(&self) -> bool {
+        !self.is_quick_to_compare()
+            || self.any_change(&self.staged_snapshot(), |_| true).unwrap_or(true)
+    }
+
+    fn is_quick_to_compare(&self) -> bool {
+        /// Bytes that can be read from the journal without a noticeable wait.
         const MAX_READ: usize = 64 << 20;
-        let bytes_to_read = self.sum_changed_lengths(|content| content.in_memory().is_none());
-        if bytes_to_read > MAX_READ {
-            return None;
-        }
-        self.pending_count().ok()
+        self.sum_changed_lengths(|content| content.in_memory().is_none()) <= MAX_READ
     }
 
     /// Returns the total size in bytes of the values that the next commit writes.
@@ -343,13 +382,10 @@ impl Vfs {
     pub fn settle(&self) -> Result<bool, bolt::Error> {
         // No edit may come between the comparison and the removal.
         let _edit_guard = self.edit_lock.take_long();
-        let StagedSnapshot { staged, last_commit, .. } = self.staged_snapshot();
-        let mut is_unchanged = true;
-        self.for_each_difference(&last_commit, &staged, Selection::All, &mut |_| {
-            is_unchanged = false;
-            ControlFlow::Break(())
-        })?;
+        let snapshot = self.staged_snapshot();
+        let is_unchanged = !self.any_change(&snapshot, |_| true)?;
         if is_unchanged {
+            let StagedSnapshot { staged, last_commit, .. } = snapshot;
             let staged = self.align_with_commit(&staged, last_commit.appended());
             self.end_journal(None, &staged);
             if !Arc::ptr_eq(&staged, last_commit.staged()) {

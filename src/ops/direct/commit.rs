@@ -60,9 +60,7 @@ pub fn refused(store: &Store, policy: CommitPolicy) -> Option<CommitReport> {
     let refusal = store.refusal(&store.vfs().staged_snapshot(), policy);
     match refusal {
         // Without changes there is no commit to refuse.
-        Some(refusal) if store.staged_count() != Some(0) => {
-            Some(CommitReport::not_committed(&refusal))
-        }
+        Some(refusal) if store.may_have_changes() => Some(CommitReport::not_committed(&refusal)),
         _ => declined(store, policy),
     }
 }

@@ -82,7 +82,7 @@ pub fn edit(store: &Store, request: &EditRequest<'_>) -> Result<EditOutcome> {
     let give_up = || drop(finish::finish(store, FinalAction::CommandFailed));
     let (entry, text) = find_entry(store, request).inspect_err(|_| give_up())?;
     if entry.is_bucket() {
-        let has_recovered = store.staged_count() != Some(0);
+        let has_recovered = store.may_have_changes();
         give_up();
         return Ok(EditOutcome::Bucket { path: entry.path, has_recovered });
     }
@@ -95,7 +95,7 @@ pub fn edit(store: &Store, request: &EditRequest<'_>) -> Result<EditOutcome> {
             return Err(failure.with_all(editor.close(Saved::Unstored)));
         }
     };
-    let has_saved_nothing = store.staged_count() == Some(0) && !editor.draft.is_changed();
+    let has_saved_nothing = !store.may_have_changes() && !editor.draft.is_changed();
     let wait_hint = (status == 0 && has_saved_nothing && start.elapsed() < SHORTEST_EDIT)
         .then(|| Note::hint("the editor must wait, as in EDITOR='code --wait'"));
     let action = match ending {
@@ -290,7 +290,7 @@ impl<'a> Editor<'a> {
     /// edit that would be refused, or would be unsafe.
     fn decide(&self, status: u8, events: &Receiver<Event>) -> Next {
         let store = self.store;
-        if !prompt::is_possible() || store.staged_count() == Some(0) {
+        if !prompt::is_possible() || !store.may_have_changes() {
             return Next::Finish(if status == 0 { Ending::Commit } else { Ending::EditorFailed });
         }
         let refusal = store.refusal(&store.vfs().staged_snapshot(), CommitPolicy::default());

@@ -99,3 +99,26 @@ fn record_4913_is_not_taken_for_the_test_file_of_vim() {
          not boltfs put --strict -p db /other/4913 empty",
     );
 }
+
+/// The unmount reuses the inspection for its question only if nothing was edited meanwhile.
+#[test]
+fn an_edit_between_the_question_and_the_unmount_is_inspected() {
+    for (edit, expected, obsolete) in [
+        ("rm mnt/b/4913; : >mnt/b/late~", "b/late~: looks like", "4913"),
+        ("printf x | dd of=mnt/b/doc conv=notrunc", "b/doc: ", "late~"),
+        ("boltfs discard mnt >&2; printf new >mnt/b/k", "1 key changed", "4913"),
+    ] {
+        let output = Case::new().sh_ok(&format!(
+            r#"echo '{{"a":1}}' | boltfs put db b/doc
+               boltfs db mnt
+               : >mnt/b/4913
+               sed -i s/1/2/ mnt/b/doc
+               {{ until grep -qs y/N out; do sleep 0.02; done; {edit}; echo y; }} |
+                   script -qec 'boltfs umount mnt' /dev/null >out
+               cat out"#
+        ));
+        let text = output.text();
+        let (_, report) = text.split_once("[y/N]").unwrap();
+        assert!(report.contains(expected) && !report.contains(obsolete), "{edit}: {output}");
+    }
+}

@@ -51,13 +51,14 @@ pub fn compare(
     selection: Selection,
     each: &mut ChangeVisitor<'_>,
 ) -> Result<()> {
-    let program_checks = new.base.program().map(|program| ProgramChecks {
+    let program = new.base.program().filter(|_| selection != Selection::WithoutWarnings);
+    let program_checks = program.map(|program| ProgramChecks {
         program,
         raw_edits: program.raw_edits(new.base.snapshot()),
         old,
     });
     let open_dir = |subdir, depth| -> Result<OpenDir<'_>> {
-        let pair = Box::new(DirPair::new(old, new, subdir, rules)?);
+        let pair = Box::new(DirPair::new(old, new, subdir, rules, selection)?);
         Ok(OpenDir { pair, depth })
     };
     // The keys from the root to the current entry. Each directory on the stack is above that
@@ -273,6 +274,7 @@ pub(super) struct DirPair<'a> {
     dir: Ino,
     original: Option<OriginalDir<'a>>,
     is_leftover: bool,
+    selection: Selection,
     /// Read for the first new key.
     ids: OnceCell<KnownIds>,
     /// Read for the first new value that could be a broken copy.
@@ -292,6 +294,7 @@ impl<'a> DirPair<'a> {
         new: Merged<'a>,
         subdir: Subdir,
         rules: StoreRules<'a>,
+        selection: Selection,
     ) -> Result<DirPair<'a>> {
         let dir = subdir.ino;
         let open = |original| OriginalDir::open(old, original, rules).ok();
@@ -302,6 +305,7 @@ impl<'a> DirPair<'a> {
             dir,
             original: subdir.original.and_then(open),
             is_leftover: subdir.is_leftover,
+            selection,
             ids: OnceCell::new(),
             neighbors: OnceCell::new(),
             format: OnceCell::new(),
@@ -572,7 +576,7 @@ impl<'b> KeyPair<'_, 'b> {
             pending.warnings = vec![Warning::Leftover];
         }
         // A leftover file should be deleted, so its content needs no warning.
-        if !self.is_leftover(&pending) {
+        if !self.is_leftover(&pending) && self.dirs.selection != Selection::WithoutWarnings {
             pending.warnings.extend(match old {
                 Some(_) => warnings(old, new),
                 None => self.warnings_on_added(new),

@@ -1,0 +1,98 @@
+//! Inspects the pending changes once for the question, the refusals and the report of a commit.
+
+use std::sync::Arc;
+
+use super::edit_notes::{CommitNotes, Inspection, NoteCollector, inspection_failed};
+use crate::fs::store::Store;
+use crate::fs::vfs::StagedSnapshot;
+use crate::value::warning::Warning;
+
+impl Store {
+    /// Returns the warnings on the `staged` changes. Reuses the last inspection only if it was
+    /// complete, and no edit, discard or commit has happened since.
+    pub(super) fn inspect(&self, staged: &StagedSnapshot) -> Arc<Inspection> {
+        let version = staged.version();
+        let last = self.inspection.lock().clone();
+        if let Some(last) = last.filter(|last| last.version == version && last.outcome.is_ok()) {
+            return last;
+        }
+        let mut all = NoteCollector::default();
+        let mut unsafe_edits = NoteCollector::default();
+        let mut unusable = NoteCollector::default();
+        let outcome = self.vfs.survey_at(staged, &mut |change| {
+            let pending = &change.pending;
+            all.add(pending);
+            if pending.warnings.iter().any(Warning::is_unsafe) {
+                unsafe_edits.add(pending);
+            }
+            if pending.warnings.iter().any(Warning::is_refusal) {
+                unusable.add(pending);
+            }
+        });
+        let outcome = outcome.map_err(|e| e.to_string());
+        let inspection = Arc::new(Inspection { version, all, unsafe_edits, unusable, outcome });
+        *self.inspection.lock() = Some(Arc::clone(&inspection));
+        inspection
+    }
+
+    /// Collects the warnings for the report. After the first commit of a mount, also counts the
+    /// changes since the last one.
+    pub(super) fn survey(&self, staged: &StagedSnapshot) -> CommitNotes {
+        let inspection = self.inspect(staged);
+        let collected = inspection.all.with_unsafe(&self.known_unsafe.lock());
+        let mut commit_notes = collected.finish(self.target(), self.live_mount_point());
+        match &inspection.outcome {
+            Ok(stats) => commit_notes.stats_since_last_commit = *stats,
+            Err(why) => commit_notes.notes.extend(inspection_failed(why).notes),
+        }
+        commit_notes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::fs::commit::destination::Destination;
+    use crate::fs::database;
+    use crate::fs::database::doubt::Doubts;
+    use crate::fs::overlay::{Ino, ViewOptions};
+    use crate::host::terminal::message::Note;
+
+    fn store_with_leftovers(directory: &Path) -> Store {
+        let path = directory.join("db");
+        let opened = database::create(&path).unwrap().open(&path, Default::default()).unwrap();
+        let (view, doubts) = (ViewOptions::default(), Doubts::about(&path));
+        let store =
+            Store::new(view, Destination::DryRun, Path::new(""), opened, doubts, None).unwrap();
+        for name in ["a~", "b~", "c~"] {
+            store.vfs().bucket_by_key(Ino::ROOT, name.as_bytes()).unwrap();
+        }
+        store
+    }
+
+    #[test]
+    fn a_repeated_warning_is_one_example_and_a_count() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = store_with_leftovers(directory.path());
+        let expected = [
+            Note::warning("a~/: looks like an editor's leftover"),
+            Note::detail("and 2 more changes like it"),
+            Note::hint("delete the leftover if you did not mean it"),
+        ];
+        assert_eq!(store.survey(&store.vfs().staged_snapshot()).notes, expected);
+    }
+
+    #[test]
+    fn an_inspection_is_reused_until_the_next_edit_or_discard() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = store_with_leftovers(directory.path());
+        let inspect = || store.inspect(&store.vfs().staged_snapshot());
+        assert!(Arc::ptr_eq(&inspect(), &inspect()));
+        store.vfs().bucket_by_key(Ino::ROOT, b"d~").unwrap();
+        assert_eq!(inspect().unsafe_edits.unsafe_count(), 4);
+        store.vfs().discard().unwrap();
+        assert_eq!(inspect().unsafe_edits.unsafe_count(), 0);
+    }
+}
