@@ -20,6 +20,11 @@ use super::process::{
 use super::temp::TempDir;
 use super::tree::Tree;
 
+/// The first command in a new mount namespace. Where unmounts do not propagate, the namespace's
+/// copies of the mounts of other tests would keep those mounts alive.
+pub const RELEASE_OTHER_MOUNTS: &str = r#"grep " fuse.boltfs " /proc/self/mounts | cut -d" " -f2 |
+    grep -vF "/${PWD##*/}/" | xargs -rd"\n" umount -cinl 2>/dev/null || true"#;
+
 /// A test directory. Dropping it kills its mount daemons and removes its mounts.
 pub struct Case {
     dir: TempDir,
@@ -142,11 +147,10 @@ impl Case {
         self.sh(lines).expect_success()
     }
 
-    /// Runs a bash script in a new mount namespace, which requires root. Unmounts propagate into
-    /// the namespace, so that it does not keep the mounts of other tests alive.
+    /// Runs a bash script in a new mount namespace, which requires root.
     #[track_caller]
     pub fn sh_in_namespace(&self, lines: &str) -> Output {
-        let script = script(lines);
+        let script = script(&format!("{RELEASE_OTHER_MOUNTS}\n{lines}"));
         let mut words = vec!["-m", "--propagation", "slave", "bash", "-euo", "pipefail"];
         words.extend(["-c", &script]);
         run(self.command("unshare").args(words))
