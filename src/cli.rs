@@ -5,6 +5,7 @@ mod args;
 mod command_fallback;
 mod commands;
 mod completions;
+mod confinement;
 mod edit;
 mod exit;
 mod generate;
@@ -27,7 +28,7 @@ mod without_mounts;
 use std::ffi::{OsStr, OsString};
 use std::process::ExitCode;
 
-use clap::{ArgMatches, FromArgMatches};
+use clap::{ArgMatches, Command, FromArgMatches};
 
 use crate::bolt::survive_lost_bytes;
 use crate::host::command_line::CommandLine;
@@ -80,14 +81,21 @@ pub fn run_as_typed(args: &[OsString]) -> u8 {
 }
 
 fn parse(args: &[OsString]) -> clap::error::Result<(Cli, ArgMatches)> {
-    let matches = mount_options::parse(help::definition_for(args), args)?;
+    parse_with(confinement::confine_paths(help::definition_for(args)), args)
+}
+
+fn parse_with(boltfs: Command, args: &[OsString]) -> clap::error::Result<(Cli, ArgMatches)> {
+    let matches = mount_options::parse(boltfs, args)?;
     Ok((Cli::from_arg_matches(&matches)?, matches))
 }
 
 /// Returns true if `args` would run a command or print its help.
 fn is_valid(args: &[OsString]) -> bool {
     match suggestions::interpret(args, &definition()) {
-        Meaning::Run(args) => parse(&args).err().is_none_or(|e| !e.use_stderr()),
+        // No path is resolved: a mount daemon could wait for itself.
+        Meaning::Run(args) => {
+            parse_with(help::definition_for(&args), &args).err().is_none_or(|e| !e.use_stderr())
+        }
         Meaning::Mistake(_) => false,
     }
 }

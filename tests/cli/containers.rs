@@ -109,6 +109,33 @@ fn each_new_file_is_created_in_the_container_as_root() {
     assert_eq!(container.value_in("volume/db"), "exported");
 }
 
+/// Each name is behind a link that the kernel would follow to the host's `data`.
+// Proves R53.
+#[test]
+fn new_names_and_inputs_behind_an_absolute_link_stay_in_the_container_as_root() {
+    needs_root!();
+    let container = Container::with_databases();
+    fs::copy(Case::cluster().db(), container.case.join("cluster.db")).unwrap();
+    container.case.sh_ok("boltfs dump db >volume/lines; ln -s $PWD/data/new volume/dangling");
+    for command in [
+        "create $in/new",
+        "create $data/up/new",
+        "load $in/new $in/lines",
+        "load $data/dangling $in/lines",
+        "put $in/db b/k $in/lines --output=$in/new",
+        "export $in/db $in/new/",
+        "etcd restore cluster.db $in/new/below",
+        "--create $in/new -- true",
+        "$in/db mnt -o backup=$in/new -- mkdir mnt/c",
+    ] {
+        let lines = format!("in=$data/absolute; boltfs {command}; rm -r volume/new");
+        container.sh(&lines).expect_success();
+    }
+    container.sh("cd $data; boltfs load absolute/new - <lines").expect_success();
+    Oracle::shared().assert_sound(&container.case.join("volume/new"));
+    container.sh("ln -s $PWD/data/loop volume; boltfs create $data/loop/x").expect_failure();
+}
+
 // Proves R53.
 #[test]
 fn a_mount_has_its_journal_in_the_container_and_rescues_edits_after_its_end_as_root() {

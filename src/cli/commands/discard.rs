@@ -52,7 +52,9 @@ fn database_without_daemon(path: &Path) -> Option<PathBuf> {
     }
     let Ok(database) = find_file(path) else {
         // The file of `--output` has a journal before it exists.
-        return resolve::absolute(path).ok().filter(|output| path_of(output).exists());
+        return resolve::absolute(&resolve::confined(path))
+            .ok()
+            .filter(|output| path_of(output).exists());
     };
     let journal = path_of(&database);
     let is_mounted = table.iter().any(|mount| mount.is_ours() && mount.source == database);

@@ -38,14 +38,19 @@ pub fn canonical_or_same(path: &Path) -> PathBuf {
     canonical(path).unwrap_or_else(|_| path.to_owned())
 }
 
-/// Returns the path by which to open `path`: its canonical path if a link in a container would
-/// lead the kernel to the host, and otherwise `path` itself.
+/// Returns the path by which to open or create `path`: its resolved form if a link in a container
+/// would lead the kernel to the host, and otherwise `path` itself. The path need not exist.
 pub fn confined(path: &Path) -> PathBuf {
-    match Walk::through_container(path) {
-        // After an error, the walk has stopped at the entry that the container lacks.
-        Ok(Some((walk, _))) if path.exists() && !is_same_file(path, &walk.current) => walk.current,
-        Ok(Some((walk, Ok(())))) if !path.exists() => walk.current,
-        _ => path.to_owned(),
+    let Ok(Some((mut walk, _))) = Walk::through_container(path) else {
+        return path.to_owned();
+    };
+    if path.as_os_str().as_encoded_bytes().ends_with(b"/") {
+        walk.current.push("");
+    }
+    if walk.differs_from_kernel && !is_same_file(path, &walk.current) {
+        walk.current
+    } else {
+        path.to_owned()
     }
 }
 
@@ -157,9 +162,11 @@ fn is_in_proc(_entry: &Path) -> bool {
 struct Walk {
     /// The directory at which absolute links start: `/`, or the last foreign link.
     root: PathBuf,
-    /// The resolved part of the path, at or below `root`.
+    /// The resolved part of the path, at or below `root`. After an error, the rest follows as it is.
     current: PathBuf,
     links: usize,
+    /// An absolute link or `..` was resolved at a container's root, which the kernel does not do.
+    differs_from_kernel: bool,
 }
 
 impl Walk {
@@ -167,23 +174,32 @@ impl Walk {
     /// `realpath(3)` gets every other path right.
     fn through_container(path: &Path) -> io::Result<Option<(Walk, io::Result<()>)>> {
         let start = if path.is_absolute() { PathBuf::new() } else { working_directory()? };
-        let mut walk = Walk { root: "/".into(), current: "/".into(), links: 0 };
+        let mut walk =
+            Walk { root: "/".into(), current: "/".into(), links: 0, differs_from_kernel: false };
         let result = walk.follow(&start.join(path));
         Ok((walk.root != Path::new("/")).then_some((walk, result)))
     }
 
     fn follow(&mut self, path: &Path) -> io::Result<()> {
-        for component in path.components() {
-            match component {
-                Component::Normal(name) => self.enter(self.current.join(name))?,
-                Component::RootDir => self.current.clone_from(&self.root),
-                Component::ParentDir if self.current != self.root => drop(self.current.pop()),
-                // The parent of a directory without a name has no name either.
-                Component::ParentDir if self.root.file_name().is_some_and(|it| it != "root") => {
-                    return Err(Errno::NOENT.into());
-                }
-                Component::ParentDir | Component::CurDir | Component::Prefix(_) => {}
+        let mut components = path.components();
+        let result = components.try_for_each(|component| self.step(component));
+        self.current.extend(components);
+        result
+    }
+
+    fn step(&mut self, component: Component<'_>) -> io::Result<()> {
+        match component {
+            Component::Normal(name) => self.enter(self.current.join(name))?,
+            Component::ParentDir if self.current != self.root => drop(self.current.pop()),
+            // The parent of a directory without a name has no name either.
+            Component::ParentDir if self.root.file_name().is_some_and(|it| it != "root") => {
+                return Err(Errno::NOENT.into());
             }
+            Component::RootDir | Component::ParentDir => {
+                self.current.clone_from(&self.root);
+                self.differs_from_kernel |= self.root != Path::new("/");
+            }
+            Component::CurDir | Component::Prefix(_) => {}
         }
         Ok(())
     }
