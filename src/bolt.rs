@@ -69,7 +69,7 @@ pub(crate) mod layered;
 #[doc(hidden)]
 pub mod live;
 pub(crate) mod map;
-mod memory;
+pub(crate) mod memory;
 pub(crate) mod nesting;
 pub(crate) mod range;
 #[cfg(feature = "cli")]

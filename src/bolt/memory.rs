@@ -15,7 +15,7 @@ const V1_USAGE: [&str; 2] = ["total_rss", "total_shmem"];
 
 /// Returns the bytes that are available for caching files; `None` if the system does not tell.
 /// `root` is the directory that contains `proc` and the mount points of the cgroups.
-pub(super) fn available(root: &Path) -> Option<u64> {
+pub(crate) fn available(root: &Path) -> Option<u64> {
     let meminfo = read(&root.join("proc/meminfo"));
     let mut available = field(&meminfo, "MemAvailable:")?.saturating_mul(1024);
     let total = field(&meminfo, "MemTotal:")?.saturating_mul(1024);
@@ -34,6 +34,27 @@ pub(super) fn available(root: &Path) -> Option<u64> {
         available = available.min(limit.saturating_sub(used.or(sum(V2_USAGE)).unwrap_or(0)));
     }
     Some(available)
+}
+
+/// Returns the bytes of swap space that this process can still use. `root` is as for [`available`].
+#[cfg(feature = "cli")]
+pub(crate) fn free_swap(root: &Path) -> u64 {
+    let meminfo = read(&root.join("proc/meminfo"));
+    let free = field(&meminfo, "SwapFree:").unwrap_or(0).saturating_mul(1024);
+    if free == 0 {
+        return 0;
+    }
+    let left_in = |cgroup: &PathBuf| {
+        let number = |name| read(&cgroup.join(name)).trim().parse::<u64>().ok();
+        if let Some(limit) = number("memory.swap.max") {
+            return Some(limit.saturating_sub(number("memory.swap.current")?));
+        }
+        // cgroup v1 limits the sum of memory and swap. Without a limit, it shows nearly 2^63.
+        let sum = number("memory.memsw.limit_in_bytes").filter(|&sum| sum < 1 << 62)?;
+        let used = field(&read(&cgroup.join("memory.stat")), "total_swap")?;
+        Some(sum.saturating_sub(number("memory.limit_in_bytes")?).saturating_sub(used))
+    };
+    enclosing_cgroups(root).iter().filter_map(left_in).fold(free, u64::min)
 }
 
 /// Returns the directories of the memory cgroup of this process and of its visible ancestors,

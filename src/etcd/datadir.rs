@@ -6,6 +6,7 @@ pub mod commit;
 pub mod deleted;
 pub mod diagnosis;
 pub mod displaced;
+pub mod exchange;
 mod generations;
 pub mod history;
 mod identity;

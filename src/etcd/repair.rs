@@ -35,6 +35,7 @@ use super::open::{self, Options};
 use super::program::Etcd;
 use super::restore::{Bump, MemberOptions, Purpose, Restore};
 use super::salvage::forecast::Forecast;
+use crate::etcd::datadir::exchange::{self, Replacement};
 use crate::fs::commit::destination::NewFileOption;
 use crate::fs::copy;
 use crate::fs::database::{OpenDatabase, OpenMode};
@@ -199,7 +200,8 @@ impl Repair {
     fn repair_directory(&self, directory: DataDir) -> Result<DirectoryOutcome> {
         let is_replaced = self.output.is_none() && !self.dry_run;
         let mode = if is_replaced { OpenMode::Write } else { OpenMode::Read };
-        let files = open::directory_files(directory, mode, &self.options)?;
+        let options = Options { force: self.force, ..self.options.clone() };
+        let files = open::directory_files(directory, mode, &options)?;
         let progress = Progress::shown(&self.database);
         let diagnosis = files.diagnose(&files.read_wal()?, &progress);
         let is_split = self.force_new_cluster && diagnosis.members.iter().count() > 1;
@@ -222,6 +224,9 @@ impl Repair {
         }
 
         self.refuse_existing_output()?;
+        if self.output.is_none() {
+            exchange::verify(&files.directory, Replacement::Repair)?;
+        }
         let inputs = self.open_inputs(&files.directory)?;
         // The result is copied into the new `member`, so it is built on the same disk.
         let place = self.output.as_deref().unwrap_or(files.directory.member());

@@ -30,7 +30,7 @@ use crate::bolt::page::HEADER;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Layered, Meta, Snapshot};
 use crate::host::failure::{self, Failure};
 use crate::host::file::new_file::{self, NewFile, PutError, Replace};
-use crate::host::file::space::NoRoom;
+use crate::host::file::space::{NoRoom, Room};
 use crate::host::file::xattr;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
@@ -161,7 +161,7 @@ pub fn resume(
         locked(copied.for_path(path), path)?
     } else {
         let new = start_empty(path)?;
-        copy_content(&new.unnamed, source, progress).map_err(&failed)?;
+        copy_content(&new.unnamed, path, source, progress).map_err(&failed)?;
         new
     };
     if new.file.size().map_err(&failed)? < min_len {
@@ -180,8 +180,15 @@ pub fn abandoned(e: CommitError) -> CommitError {
     }
 }
 
-/// Fills `new` with the content of `source`.
-fn copy_content(new: &NewFile, source: &DbFile, progress: &Progress) -> io::Result<()> {
+/// Fills `new`, which will be named `path`, with the content of `source`.
+fn copy_content(
+    new: &NewFile,
+    path: &Path,
+    source: &DbFile,
+    progress: &Progress,
+) -> io::Result<()> {
+    let size = source.file().metadata()?;
+    Room::within_memory(path).verify(size.len().min(size.blocks().saturating_mul(512)))?;
     new.fill(source.file(), &mut progress.of(Phase::Copying))?;
     add_layer(new, source, progress)
 }
@@ -404,7 +411,7 @@ pub fn unchanged(
 ) -> failure::Result<()> {
     let copy = || {
         let new = NewFile::start(path).map_err(PutError::NotNamed)?;
-        copy_content(&new, source, progress).map_err(PutError::NotNamed)?;
+        copy_content(&new, path, source, progress).map_err(PutError::NotNamed)?;
         new.put_as_copy(source.file())
     };
     copy().map_err(|e| {

@@ -18,7 +18,7 @@ use rustix::io::Errno;
 use super::commit::lost_commit::damaged_newer_meta;
 use crate::bolt::{DbFile, Disk, Map, Metas, OpenOptions, Snapshot, empty_database};
 use crate::host::failure::{Failure, Result};
-use crate::host::file::resolve;
+use crate::host::file::{openers, resolve};
 
 use crate::host::command_line::CommandLine;
 use crate::host::file::lock::{self, LockError, Lockable};
@@ -157,6 +157,23 @@ pub fn lock(path: &Path, mode: OpenMode, patience: Duration) -> Result<DbFile, L
         if file.is_in_place().unwrap_or(true) {
             return Ok(file);
         }
+    }
+}
+
+/// Like [`lock`](fn@lock) for a write, and also waits for an application whose lock is invisible.
+///
+/// # Errors
+/// The file cannot be opened or locked; or as [`openers::refuse_writer`].
+pub fn lock_unused(path: &Path, patience: Duration) -> Result<DbFile, LockError> {
+    let started = Instant::now();
+    loop {
+        let file = lock(path, OpenMode::Write, patience.saturating_sub(started.elapsed()))?;
+        match openers::refuse_writer(file.file(), path) {
+            Ok(()) => return Ok(file),
+            Err(failure) if started.elapsed() >= patience => return Err(failure.into()),
+            Err(_) => drop(file),
+        }
+        std::thread::sleep(lock::RETRY_INTERVAL);
     }
 }
 

@@ -6,6 +6,7 @@ pub mod new_file;
 pub mod openers;
 pub mod permissions;
 pub mod private_dir;
+pub mod rename;
 pub mod resolve;
 pub mod side_file;
 pub mod space;

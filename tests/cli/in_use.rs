@@ -1,6 +1,7 @@
 //! `--snapshot`: every command that only reads works on a database in use. A new command fails this
 //! test until it has a row.
 
+mod memory;
 mod reserve;
 
 use std::collections::BTreeSet;

@@ -3,11 +3,13 @@
 pub mod cluster;
 mod commands;
 mod concurrent_restart;
+mod exchange;
 mod generations;
 mod large;
 mod layout;
 mod load;
 mod nospace;
+mod overlay;
 mod refusals;
 mod releases;
 

@@ -170,8 +170,8 @@ impl WalArgs {
 #[derive(Debug, Args)]
 pub struct ForceArgs {
     /// Write even if that destroys a commit whose meta page is damaged, or the keys that a repair
-    /// of an etcd data directory would recover, or if the database gets another owner; do not ask
-    /// before erasing keys that a stale page may hide
+    /// of an etcd data directory would recover, if the database gets another owner, or if a process
+    /// uses it without a visible lock; do not ask before erasing keys that a stale page may hide
     #[arg(long, hide_short_help = true)]
     pub force: bool,
 }
@@ -215,7 +215,8 @@ pub struct PolicyArgs {
     ///
     /// Commits edits that etcd or kube-apiserver could not read, and gives up a newer commit whose
     /// meta page is damaged. In an etcd data directory it also drops the keys of the v2 store, and
-    /// ignores edits of cluster members. It does not ask about unsafe edits.
+    /// ignores edits of cluster members. It does not ask about unsafe edits, and writes even if a
+    /// process uses the database without a visible lock.
     #[arg(long)]
     force: bool,
 }
@@ -327,7 +328,8 @@ pub struct SnapshotFlag {
     /// Read a temporary copy (in TMPDIR) of a DB that is in use
     ///
     /// On the file system of the running application, a copy leaves a reserve: half of the free
-    /// space, and at most 1 GiB. --force gives up the reserve.
+    /// space, and at most 1 GiB. On a tmpfs, the copy must also fit into the available memory, of
+    /// which it leaves a quarter. --force gives up the reserves.
     #[arg(long)]
     snapshot: bool,
 }
@@ -391,6 +393,7 @@ pub fn force_long_help(extra_cases: &str) -> String {
          - etcd or kube-apiserver could not read the result\n\
          - a Kubernetes object is at the wrong key, or needs a running kube-apiserver\n\
          - a newer commit whose meta page is damaged would be destroyed\n\
+         - a process uses the database without a visible lock, as through an overlay\n\
          - an etcd snapshot would be replaced by a file of another owner\n\
          - an etcd data directory is damaged, and needs boltfs repair\n\
          - the database is from a release of etcd that boltfs was not tested with\n\

@@ -82,8 +82,8 @@ pub struct RepairArgs {
     dry_run: bool,
 
     /// Repair even if the database, WAL entries or v2 keys are lost, a commit with a damaged meta
-    /// page is overwritten, a rollback loses many keys or does not match etcd's WAL, or the
-    /// original cannot be kept
+    /// page is overwritten, a rollback loses many keys or does not match etcd's WAL, the original
+    /// cannot be kept, or a process uses DB without a visible lock
     #[arg(long)]
     force: bool,
 

@@ -26,6 +26,7 @@ use crate::fs::undo::history::Staleness;
 use crate::fs::undo::summary;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::file::resolve;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::print;
@@ -81,7 +82,7 @@ pub struct UndoArgs {
     partial: bool,
 
     /// Undo even if the record may belong to another file, the previous state may have a stale
-    /// page, or DB.old-DATE cannot be kept
+    /// page, DB.old-DATE cannot be kept, or a process uses DB without a visible lock
     #[arg(long, requires = "transaction")]
     force: bool,
 }
@@ -266,6 +267,7 @@ impl UndoArgs {
 }
 
 fn commit_ref(operand: PathBuf) -> Result<CommitRef, &'static str> {
+    let operand = resolve::confined(&operand);
     match operand.to_str().and_then(|text| text.parse().ok()) {
         Some(txid) => Ok(CommitRef::Transaction(txid)),
         // A database here means that the operands are swapped.

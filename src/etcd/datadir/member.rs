@@ -14,6 +14,9 @@
 //! 4. A process that has the old database open would pair it with the new WAL. The file that it
 //!    holds is invalidated before the exchange, and again after it.
 //!
+//! A file system without the exchange, such as NFS, gets a new directory only in place of a missing
+//! or empty one. [`exchange`](super::exchange) refuses the other cases before the work.
+//!
 //! Before the first exchange, a failure removes the new directories. After it they are needed, and
 //! a failure to sync or to put the WAL in place is reported as [`CommitError::Unknown`]. So is
 //! a failure of the second attempt in step 4: the invariant then does not cover a process that has
@@ -27,7 +30,7 @@ use std::os::unix::fs::{
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use rustix::fs::{CWD, FallocateFlags, RenameFlags, fallocate, renameat_with};
+use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 
 use super::displaced::Displaced;
@@ -43,8 +46,8 @@ use crate::fs::database::directory::verify_writable;
 use crate::fs::journal;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file::{self, OwnerLost, PutError, Replace};
-use crate::host::file::resolve;
 use crate::host::file::side_file::backup_name;
+use crate::host::file::{rename, resolve};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::Progress;
@@ -260,14 +263,8 @@ impl StagedDirectory {
     /// Gives the directory the name that the old one will have: then one exchange does the rest.
     fn move_aside(&mut self) -> io::Result<()> {
         let aside = backup_name(&self.place);
-        renameat_with(CWD, &self.path, CWD, &aside, RenameFlags::NOREPLACE)?;
+        rename::without_replacing(&self.path, &aside)?;
         self.path = aside;
-        Ok(())
-    }
-
-    fn exchange(&mut self) -> io::Result<()> {
-        renameat_with(CWD, &self.path, CWD, &self.place, RenameFlags::EXCHANGE)?;
-        self.keep_on_drop = true;
         Ok(())
     }
 
@@ -276,11 +273,16 @@ impl StagedDirectory {
         match self.place.symlink_metadata() {
             Ok(_) => {
                 self.move_aside()?;
-                self.exchange()?;
-                Ok(Some(self.path.clone()))
+                let is_exchanged = rename::try_exchange(&self.path, &self.place)?;
+                if !is_exchanged {
+                    // This fails unless the old directory is empty.
+                    fs::rename(&self.path, &self.place)?;
+                }
+                self.keep_on_drop = true;
+                Ok(is_exchanged.then(|| self.path.clone()))
             }
             Err(e) if e.kind() == io::ErrorKind::NotFound => {
-                renameat_with(CWD, &self.path, CWD, &self.place, RenameFlags::NOREPLACE)?;
+                rename::without_replacing(&self.path, &self.place)?;
                 self.keep_on_drop = true;
                 Ok(None)
             }
@@ -306,8 +308,10 @@ impl StagedDirectory {
 
     /// Puts the guarded WAL directory in place, and links the old one into `old_member`, so that
     /// the backup is complete. Returns the new path of the old one, unless it was empty.
-    fn put_wal(mut self, old_member: Option<&Path>) -> io::Result<Option<PathBuf>> {
-        self.exchange()?;
+    fn put_wal(self, old_member: Option<&Path>) -> io::Result<Option<PathBuf>> {
+        if !rename::try_exchange(&self.path, &self.place)? {
+            return self.fill_empty_wal().map(|()| None);
+        }
         sync_parent(&self.place)?;
         fs::remove_file(self.path.join(GUARD))?;
         if let Some(link) = old_member.map(|member| member.join("wal")) {
@@ -317,6 +321,22 @@ impl StagedDirectory {
         }
         let was_empty = fs::remove_dir(&self.path).is_ok();
         Ok((!was_empty).then(|| self.path.clone()))
+    }
+
+    /// Links the new segment into the old WAL directory, which must hold only the guard. The new
+    /// directory stays complete for as long as the guard points to it.
+    fn fill_empty_wal(mut self) -> io::Result<()> {
+        if fs::read_dir(&self.place)?.count() > 1 {
+            return Err(Errno::NOTEMPTY.into());
+        }
+        fs::hard_link(self.path.join(FIRST_SEGMENT), self.place.join(FIRST_SEGMENT))?;
+        let place = File::open(&self.place)?;
+        let owner = Owner { etcd: None, directory: fs::metadata(&self.path)? };
+        inherit_owner_and_mode(&place, Some(&self.path), &owner)?;
+        fs::remove_file(self.place.join(GUARD))?;
+        place.sync_all()?;
+        self.keep_on_drop = false;
+        Ok(())
     }
 }
 

@@ -80,8 +80,8 @@ pub fn to_check(user_path: &Path, options: &Options) -> Result<Opened> {
 ///
 /// # Errors
 /// The file cannot be opened, or another process has the lock.
-pub fn to_replace(path: &Path, wait: Duration) -> Result<DbFile> {
-    database::lock(path, OpenMode::Write, wait).map_err(deleted::lock_failure)
+pub fn to_replace(path: &Path, wait: Duration, force: bool) -> Result<DbFile> {
+    Options { wait, force, ..Options::default() }.acquire(path, OpenMode::Write)
 }
 
 impl Opened {

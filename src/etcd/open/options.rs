@@ -94,7 +94,8 @@ pub struct Options {
     pub depth: Depth,
     /// Lets a command write to a damaged data directory, edit an inexact copy of its state, write
     /// the database of an untested release of etcd, or replace a file by one of another owner. Lets a
-    /// copy take the space that is reserved for a running application.
+    /// copy take the space that is reserved for a running application, and a write ignore an
+    /// application whose lock is invisible.
     pub force: bool,
 }
 
@@ -103,6 +104,9 @@ impl Options {
     pub(super) fn acquire(&self, path: &Path, mode: OpenMode) -> Result<DbFile> {
         match self.temporary_copy(path, mode) {
             Some(copy) => copy.map(|copy| copy.file),
+            None if mode == OpenMode::Write && !self.force => {
+                database::lock_unused(path, self.wait).map_err(deleted::lock_failure)
+            }
             None => database::lock(path, mode, self.wait).map_err(deleted::lock_failure),
         }
     }

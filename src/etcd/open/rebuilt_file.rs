@@ -14,6 +14,7 @@ use crate::etcd::program::Etcd;
 use crate::etcd::repair::rebuild::salvage::SalvagedRecords;
 use crate::etcd::repair::rebuild::{self, LOST_AND_FOUND, Rebuilder};
 use crate::etcd::salvage::missing_revisions;
+use crate::fs::commit::disks::LimitedDisk;
 use crate::fs::commit::proof::{VerifyingDisk, accept_all};
 use crate::fs::copy;
 use crate::fs::copy::salvaged::{self, SalvageLosses, Salvaged};
@@ -21,6 +22,7 @@ use crate::fs::database::OpenMode;
 use crate::fs::database::doubt::Doubts;
 use crate::host::failure::Result;
 use crate::host::file::resolve;
+use crate::host::file::space::Room;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::text::{plural, visible};
 
@@ -99,7 +101,8 @@ fn rebuild_records(
             fill: 90,
         };
         let tick = progress.each(Phase::Salvaging, records.content.records.len() as u64);
-        let disk = VerifyingDisk::empty(&new.file, &accept_all, progress);
+        let disk = LimitedDisk { file: &new.file, room: &Room::within_memory(place) };
+        let disk = VerifyingDisk::empty(&disk, &accept_all, progress);
         let meta = write_whole(&disk, shape, records.content.edits(), &mut || tick());
         let meta = disk.explain_refusal(meta.map_err(CommitError::from))?;
         let written = state_of(&new.file)?;

@@ -6,6 +6,7 @@ use super::data_dir::{is_foreign_member, peek};
 use super::{Access, Opened, Options, SnapshotRead, WalMode, open, whole_directory};
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::etcd::datadir::commit::DataDirTarget;
+use crate::etcd::datadir::exchange::{self, Replacement};
 use crate::etcd::datadir::key_files::read_keys_for;
 use crate::etcd::datadir::member::backups_of;
 use crate::etcd::datadir::path::{directory_refusal, find_file};
@@ -95,6 +96,10 @@ impl Opened {
         let mut commit_target: Option<Box<dyn CommitTarget>> = None;
         if is_edited && let Some(member) = self.member {
             let is_dry_run = destination == Destination::DryRun;
+            match exchange::verify(&member.directory, Replacement::Edit) {
+                Err(failure) if is_dry_run && self.force => warn_of_dry_run_refusal(&failure),
+                result => result?,
+            }
             match DataDirTarget::new(member, &self.snapshot, self.early_copy, is_dry_run) {
                 Ok(target) => commit_target = Some(Box::new(target)),
                 Err(failure) if is_dry_run => warn_of_dry_run_refusal(&failure),

@@ -12,6 +12,7 @@ use super::source::{
 use super::write::{Installed, KeySummary, Purpose, explain, write_member};
 use crate::bolt::DbFile;
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
+use crate::etcd::datadir::exchange::{self, Replacement};
 use crate::etcd::datadir::member::{Kept, Layout};
 use crate::etcd::datadir::notices::{self, LeftOut, hint_to_step};
 use crate::etcd::datadir::path::find_file;
@@ -57,7 +58,7 @@ impl Restore {
         if !database.exists() {
             return Ok(None);
         }
-        open::to_replace(&database, self.wait).map(Some)
+        open::to_replace(&database, self.wait, self.force).map(Some)
     }
 
     /// Makes `target` a data directory with the state `source`, which was read from `path`.
@@ -339,6 +340,7 @@ impl Restore {
     /// The data directory is unchanged, unless the message says otherwise.
     pub fn run(&self) -> Result<RestoreOutcome> {
         let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
+        exchange::verify(&target, Replacement::Restore { operand: &self.directory })?;
         let mut is_inexact = false;
         if let Some(Diagnosed { files, damage: Some(recovered) }) = self.diagnose_source(&target)? {
             let plan = &recovered.plan;
@@ -373,8 +375,12 @@ impl Restore {
             return Ok(None);
         };
         let is_in_place = source_dir.member() == target.member();
-        let mut options =
-            open::Options { wait: self.wait, wal: self.wal.clone(), ..open::Options::default() };
+        let mut options = open::Options {
+            wait: self.wait,
+            wal: self.wal.clone(),
+            force: self.force,
+            ..open::Options::default()
+        };
         options.wal.dir = self.wal_dir_of_source(&source_dir, target);
         let source_dir = source_dir.with_wal_dir(options.wal.dir.as_deref());
         let temporary_file = copy::temporary();

@@ -173,6 +173,13 @@ pub(in crate::fs) fn replaced_failure(path: &Path) -> Failure {
 
 /// Returns the advice for a file that could not grow or get its owner; `None` for any other error.
 pub fn write_advice(e: &io::Error) -> Option<Note> {
+    if let Some(NoRoom::Memory { is_reserved, .. }) = NoRoom::of(e) {
+        let or_force =
+            if is_reserved { ", or give up the application's reserve with --force" } else { "" };
+        return Some(Note::hint(format!(
+            "write to a disk (for temporary files, try TMPDIR=/var/tmp){or_force}"
+        )));
+    }
     if let Some(NoRoom::Reserved { .. }) = NoRoom::of(e) {
         return Some(Note::hint(format!(
             "{MAKE_ROOM}, write to another disk, or give up the reserve with --force"

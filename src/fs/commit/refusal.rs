@@ -17,6 +17,7 @@ use crate::fs::store::Store;
 use crate::fs::vfs::StagedSnapshot;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;
+use crate::host::file::openers;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
@@ -101,6 +102,13 @@ impl Store {
     }
 
     fn refusal_without_force(&self, staged: &StagedSnapshot) -> Option<Failure> {
+        // An application that cannot see the lock may have started since the database was opened.
+        let database = self.original.as_ref().unwrap_or(&self.base);
+        if self.destination.writes_database()
+            && let Err(refusal) = openers::refuse_writer(database.file(), self.path())
+        {
+            return Some(refusal);
+        }
         if let Err(refusal) = self.refuse_overwriting_lost_commit() {
             return Some(refusal);
         }

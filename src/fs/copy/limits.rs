@@ -7,6 +7,7 @@ use super::mirror;
 use crate::bolt::{DbFile, Error};
 use crate::fs::copy;
 use crate::host::failure::Result;
+use crate::host::file::openers;
 use crate::host::file::space::Reserve;
 
 /// The limits of a copy.
@@ -51,7 +52,14 @@ impl CopyLimits {
     }
 }
 
-/// Returns true if another process has the exclusive lock of the database at `path`.
+/// Returns true if another process has the exclusive lock of the database at `path`, even if the
+/// lock is invisible at that path.
 pub fn is_locked(path: &Path) -> bool {
-    DbFile::open(path, false).is_ok_and(|file| matches!(file.try_lock(), Ok(false)))
+    DbFile::open(path, false).is_ok_and(|file| {
+        if matches!(file.try_lock(), Ok(false)) {
+            return true;
+        }
+        let _ = file.file().unlock();
+        openers::find_writer(file.file(), path).is_some()
+    })
 }

@@ -10,6 +10,7 @@ use crate::bolt::lost_writes::Examination;
 use crate::bolt::salvage::search::Search;
 use crate::bolt::salvage::{self, Doubt, Kind, Missing, Options, Salvage, Start, Stray};
 use crate::bolt::{CommitError, DbFile, Disk, Error, Map, Meta, OpenError, OpenOptions, Snapshot};
+use crate::fs::commit::disks::LimitedDisk;
 use crate::fs::commit::proof::{VerifyingDisk, accept_all};
 use crate::fs::copy;
 use crate::fs::database::advice::{ANOTHER, unusable};
@@ -17,6 +18,7 @@ use crate::fs::database::doubt::Doubts;
 use crate::fs::database::{self, OpenDatabase, OpenMode, lost_writes};
 use crate::fs::program::Program;
 use crate::host::failure::{Failure, Result};
+use crate::host::file::space::Room;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::text::plural;
@@ -196,7 +198,8 @@ impl Job<'_> {
     fn write(&self, salvage: Salvage<'_>, start: &Start) -> Result<Written, CommitError> {
         let tick = self.progress.each(Phase::Salvaging, salvage.elements);
         let new = copy::start_empty(self.place)?;
-        let disk = Unsynced(&new.file);
+        let room = Room::within_memory(self.place);
+        let disk = Unsynced(LimitedDisk { file: &new.file, room: &room });
         let disk = VerifyingDisk::empty(&disk, &accept_all, self.progress);
         let meta = salvage.write(&disk, &mut || tick());
         let meta = disk.explain_refusal(meta.map_err(CommitError::from))?;
@@ -293,7 +296,7 @@ fn no_state_failure(path: &Path, map: &Map, meta: Option<u8>, e: &Error) -> Fail
 }
 
 /// A `Disk` that skips syncs: the file is synced when it gets its name, if ever.
-struct Unsynced<'a>(&'a DbFile);
+struct Unsynced<'a>(LimitedDisk<'a>);
 
 impl Disk for Unsynced<'_> {
     fn size(&self) -> io::Result<u64> {

@@ -25,6 +25,7 @@ use crate::fs::database::advice::{other_temp_dir, warn_of_dry_run_refusal};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::file::new_file::NewFile;
+use crate::host::file::space::Room;
 use crate::host::process::signals;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
@@ -614,16 +615,20 @@ fn extract_member(
         return Err(Problem::TooLarge);
     }
     signals::survive_limits();
-    let file = create_unnamed_file().map_err(Problem::Unwritable)?;
+    let place = std::env::temp_dir().join(format!("boltfs-unpacked-{}", std::process::id()));
+    let file = create_unnamed_file(&place).map_err(Problem::Unwritable)?;
     let disk = rustix::fs::fstatvfs(&file);
     let free = disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
     if needed > free {
         return Err(Problem::NoSpace { needed, free });
     }
+    let room = Room::within_memory(&place);
+    room.verify(bytes_in_use).map_err(Problem::Unwritable)?;
     let zeros = vec![0; CHUNK as usize];
     let mut len = 0;
     while !chunk.is_empty() {
         if chunk != zeros {
+            room.take(chunk.len() as u64).map_err(Problem::Unwritable)?;
             file.write_all_at(&chunk, len).map_err(Problem::Unwritable)?;
         }
         len += chunk.len() as u64;
@@ -638,9 +643,8 @@ fn extract_member(
 }
 
 /// Creates a file with mode 0600. On a file system without `O_TMPFILE` it loses its name at once.
-fn create_unnamed_file() -> io::Result<File> {
-    let place = std::env::temp_dir().join(format!("boltfs-unpacked-{}", std::process::id()));
-    NewFile::start(&place)?.file().try_clone()
+fn create_unnamed_file(place: &Path) -> io::Result<File> {
+    NewFile::start(place)?.file().try_clone()
 }
 
 // The shell command that unpacks an archive, also a truncated one, as far as possible.

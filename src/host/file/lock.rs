@@ -28,7 +28,7 @@ const IDENTIFY_ONLY: OFlags = OFlags::PATH;
 const IDENTIFY_ONLY: OFlags = OFlags::NONBLOCK;
 
 /// How long to wait between two tries, as bbolt does.
-const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+pub const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A file that can be locked.
 pub trait Lockable {

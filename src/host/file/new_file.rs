@@ -9,10 +9,9 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::{io, thread};
 
-use rustix::fs::{AtFlags, CWD, OFlags, RenameFlags};
-use rustix::io::Errno;
+use rustix::fs::{AtFlags, CWD, OFlags};
 
-use super::{side_file, xattr};
+use super::{rename, side_file, xattr};
 use crate::host::file::blocks::{copy_range, next_data, reopen, share_blocks};
 use crate::host::file::resolve::file_id;
 use crate::host::file::xattr::POSIX_ACL;
@@ -268,14 +267,7 @@ impl NewFile {
         match replace_rule {
             Replace::Anything => fs::rename(hidden, &self.destination),
             Replace::This(old) => replace(old, &self.destination, hidden),
-            Replace::Nothing => {
-                if try_rename(hidden, &self.destination, RenameFlags::NOREPLACE)? {
-                    return Ok(());
-                }
-                // A link refuses an existing name as well.
-                fs::hard_link(hidden, &self.destination)?;
-                fs::remove_file(hidden)
-            }
+            Replace::Nothing => rename::without_replacing(hidden, &self.destination),
         }
     }
 
@@ -294,20 +286,11 @@ impl Drop for NewFile {
     }
 }
 
-/// Renames with `flags`. Returns `false` if the file system does not support them.
-fn try_rename(from: &Path, to: &Path, flags: RenameFlags) -> io::Result<bool> {
-    match rustix::fs::renameat_with(CWD, from, CWD, to, flags) {
-        Ok(()) => Ok(true),
-        Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP) => Ok(false),
-        Err(e) => Err(e.into()),
-    }
-}
-
 /// Replaces `old` by the file `new`. Another program may put a file there at any moment, so the two
 /// paths are exchanged, and the file that comes out is verified to be `old`.
 fn replace(old: &File, destination: &Path, new: &Path) -> io::Result<()> {
     let old_id = file_id(&old.metadata()?);
-    let is_exchanged = try_rename(new, destination, RenameFlags::EXCHANGE)?;
+    let is_exchanged = rename::try_exchange(new, destination)?;
     let replaced = if is_exchanged { new } else { destination };
     // The caller takes an error to mean that `destination` is unchanged. So a failure of this call
     // is returned only after the exchange is undone.
@@ -319,7 +302,7 @@ fn replace(old: &File, destination: &Path, new: &Path) -> io::Result<()> {
         return Ok(());
     }
     if is_exchanged {
-        try_rename(new, destination, RenameFlags::EXCHANGE)?;
+        rename::try_exchange(new, destination)?;
     }
     replaced_id?;
     let what = "another file was put there meanwhile";
@@ -361,6 +344,7 @@ pub fn count_other_links(file: &File) -> u64 {
 #[cfg(target_os = "linux")]
 fn create_unnamed(directory: &Path) -> io::Result<Option<File>> {
     use rustix::fs::Mode;
+    use rustix::io::Errno;
 
     if !Path::new("/proc/self/fd").exists() {
         return Ok(None);

@@ -1,9 +1,19 @@
 //! Finds out whether other processes have a file open.
 
-use std::fs::File;
+use std::fs::{self, File, Metadata};
+use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::time::Duration;
 
-use crate::host::process::procfs;
+use super::{resolve, space};
+use crate::host::failure::{Failure, FailureKind, Result};
+use crate::host::process::{procfs, timeout};
+use crate::host::terminal::message::Note;
+use crate::host::text::quote::Quotable;
+
+/// Time limit for examining a file of another process, whose file system may hang.
+const STAT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns true if `file`, at `path`, may be open elsewhere too.
 pub fn is_open_elsewhere(file: &File, path: &Path) -> bool {
@@ -22,6 +32,60 @@ pub fn names(path: &Path) -> String {
     }
 }
 
+/// Finds another process that has `file`, at `path`, open for writing and mapped, as bbolt has once
+/// it holds the lock. A reader lacks the first, and a process that waits for the lock the second.
+///
+/// The lock itself can be invisible: an application in a container takes it on the inode of the
+/// overlay, which is not the inode of the same file in the upper directory.
+pub fn find_writer(file: &File, path: &Path) -> Option<u32> {
+    if can_lease(file) == Some(true) {
+        return None;
+    }
+    let inode = file.metadata().ok()?.ino();
+    let path = resolve::canonical_or_same(path);
+    let name = path.file_name()?;
+    procfs::other_pids().into_iter().find(|&pid| {
+        let mapped = procfs::shared_mappings(pid, name);
+        !mapped.is_empty()
+            && procfs::writable_descriptors(pid, name).into_iter().any(|link| {
+                let path = path.clone();
+                timeout::within(STAT_TIMEOUT, move || leads_to(&link, &path).unwrap_or(false))
+                    .unwrap_or(mapped.contains(&inode))
+            })
+    })
+}
+
+/// Returns true if the descriptor `link` is for the file at `path`, through any file system.
+fn leads_to(link: &Path, path: &Path) -> io::Result<bool> {
+    let (before, theirs, after) = (fs::metadata(path)?, fs::metadata(link)?, fs::metadata(path)?);
+    if theirs.dev() != before.dev() && space::is_on_overlay(link) {
+        // A file that was copied up keeps the inode number of the lower file, but shows the times
+        // of the upper one. The application may write between the three calls.
+        let changed = |file: &Metadata| (file.ctime(), file.ctime_nsec());
+        return Ok(theirs.created().ok() == before.created().ok()
+            && (changed(&before)..=changed(&after)).contains(&changed(&theirs)));
+    }
+    // The snapshot of a volume has other files with the same inode numbers.
+    Ok(theirs.ino() == before.ino() && (theirs.dev() == before.dev() || !space::is_native(link)))
+}
+
+/// Refuses a write to the locked `file`, at `path`, if an application uses it all the same.
+///
+/// # Errors
+/// [`find_writer`] finds a process.
+pub fn refuse_writer(file: &File, path: &Path) -> Result<()> {
+    let Some(pid) = find_writer(file, path) else {
+        return Ok(());
+    };
+    let name = procfs::name(pid);
+    Err(Failure::of(format!("{} is in use by {name} (pid {pid})", path.maybe_quote()))
+        .with_kind(FailureKind::InUse)
+        .with(Note::fact("no lock shows at this path, as in the upper directory of an overlay"))
+        .with(Note::hint(format!(
+            "stop {name} first; --force writes anyway, which can corrupt the database"
+        ))))
+}
+
 fn pids_from_proc(path: &Path) -> Vec<u32> {
     procfs::other_pids().into_iter().filter(|&pid| procfs::has_open(pid, path)).collect()
 }
@@ -32,7 +96,6 @@ fn pids_from_proc(path: &Path) -> Vec<u32> {
 #[cfg(target_os = "linux")]
 #[allow(unsafe_code)]
 fn can_lease(file: &File) -> Option<bool> {
-    use std::io;
     use std::os::fd::AsRawFd;
 
     /// From `asm-generic/fcntl.h`.

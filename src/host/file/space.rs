@@ -2,6 +2,9 @@
 //!
 //! An application can exit on a single ENOSPC, as etcd does. So the size of a copy is compared with
 //! the free space before the first write, and again as the copy grows.
+//!
+//! The free space of a tmpfs is only a quota. Its files take memory that the kernel cannot reclaim,
+//! and the OOM killer then ends the largest process. So the available memory is a second limit.
 
 use std::fs;
 use std::io;
@@ -9,10 +12,14 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::bolt::memory;
 use crate::host::text::size::size;
 
 /// The largest reserve, in bytes. On a fuller file system, half of the free space is reserved.
 const MAX_RESERVE: u64 = 1 << 30;
+
+/// The most memory that files leave for the heap of this process, in bytes.
+const MAX_HEAP_MARGIN: u64 = 64 << 20;
 
 /// The number of bytes that may be written before the free space is measured again.
 const MEASURE_EVERY: u64 = 4 << 20;
@@ -25,13 +32,15 @@ pub struct Reserve(Vec<FileSystem>);
 #[derive(Debug)]
 pub struct Room {
     directory: PathBuf,
-    /// The bytes that must stay free.
-    reserved: u64,
+    /// The bytes that must stay free; `None` if the file system itself is left to report ENOSPC.
+    reserved: Option<u64>,
+    /// The second limit, if the directory is in memory.
+    memory: Option<MemoryRoom>,
     /// The bytes that may be written before the next measurement.
     credit: AtomicU64,
 }
 
-/// The reason why a file does not fit. It is the source of an [`io::ErrorKind::StorageFull`].
+/// The reason why a file does not fit. It is the source of an [`io::Error`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NoRoom {
     /// The file is larger than the free space.
@@ -48,6 +57,53 @@ pub enum NoRoom {
         /// The reserve in bytes.
         reserved: u64,
     },
+    /// The file would take too much memory.
+    #[error("files there take memory, and only {} can be spared", size(*.spare))]
+    Memory {
+        /// The bytes that new files could take at the start.
+        spare: u64,
+        /// The file might fit without the reserve of the running application.
+        is_reserved: bool,
+    },
+}
+
+/// The memory that new files on a tmpfs may take.
+#[derive(Debug)]
+struct MemoryRoom {
+    /// An application runs. It keeps a quarter of the available memory, and swap does not count.
+    has_reserve: bool,
+    /// The bytes that must stay available.
+    kept: u64,
+    /// The bytes that new files could take at the start.
+    spare: u64,
+}
+
+impl MemoryRoom {
+    /// Returns `None` if `directory` is on a disk, or the system does not report its memory.
+    fn measure(directory: &Path, has_reserve: bool) -> Option<MemoryRoom> {
+        if !is_in_memory(directory) {
+            return None;
+        }
+        let usable = usable_memory(has_reserve)?;
+        let kept =
+            if has_reserve { MAX_RESERVE.min(usable / 4) } else { MAX_HEAP_MARGIN.min(usable / 8) };
+        Some(MemoryRoom { has_reserve, kept, spare: usable - kept })
+    }
+
+    fn verify(&self, needed: u64) -> io::Result<u64> {
+        let usable = usable_memory(self.has_reserve).unwrap_or(u64::MAX);
+        usable.saturating_sub(self.kept).checked_sub(needed).ok_or_else(|| {
+            let is_reserved = self.has_reserve && Some(needed) < usable_memory(false);
+            let why = NoRoom::Memory { spare: self.spare, is_reserved };
+            io::Error::new(io::ErrorKind::OutOfMemory, why)
+        })
+    }
+}
+
+fn usable_memory(has_reserve: bool) -> Option<u64> {
+    let root = Path::new("/");
+    let swap = if has_reserve { 0 } else { memory::free_swap(root) };
+    Some(memory::available(root)?.saturating_add(swap))
 }
 
 /// A file system, at the time of the measurement.
@@ -94,6 +150,7 @@ const BTRFS: u32 = 0x9123_683E;
 const EXT: u32 = 0xEF53;
 const F2FS: u32 = 0xF2F5_2010;
 const OVERLAYFS: u32 = 0x794C_7630;
+const RAMFS: u32 = 0x8584_58F6;
 const TMPFS: u32 = 0x0102_1994;
 const XFS: u32 = 0x5846_5342;
 const ZFS: u32 = 0x2FC1_2FC1;
@@ -101,6 +158,29 @@ const ZFS: u32 = 0x2FC1_2FC1;
 fn kind_of(file_system: &rustix::fs::StatFs) -> u32 {
     // The kernel's numbers have 32 bits, and some architectures extend their sign.
     file_system.f_type as u32
+}
+
+fn is_on(path: &Path, kinds: &[u32]) -> bool {
+    rustix::fs::statfs(path).is_ok_and(|file_system| kinds.contains(&kind_of(&file_system)))
+}
+
+fn is_in_memory(path: &Path) -> bool {
+    is_on(path, &[TMPFS, RAMFS])
+}
+
+/// Returns true if `path` is on an overlayfs.
+pub(super) fn is_on_overlay(path: &Path) -> bool {
+    is_on(path, &[OVERLAYFS])
+}
+
+/// Returns true if `path` is on one of Linux's own local file systems. These show no file of
+/// another file system, and support the flags of `renameat2`.
+pub(super) fn is_native(path: &Path) -> bool {
+    is_on(path, &[EXT, XFS, BTRFS, TMPFS, F2FS, BCACHEFS])
+}
+
+fn directory_of(path: &Path) -> &Path {
+    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 /// Returns true if `file` is on a local file system, where every process sees the same locks, and
@@ -118,24 +198,31 @@ impl Reserve {
 
     /// Returns the room for the new file or directory `path`.
     pub fn room_for(&self, path: &Path) -> Room {
-        let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-        let directory = parent.unwrap_or(Path::new(".")).to_owned();
+        let directory = directory_of(path).to_owned();
         let shared = FileSystem::of(&directory)
             .and_then(|own| self.0.iter().find(|other| own.shares_space_with(other)));
         let reserved = shared.map_or(0, |shared| MAX_RESERVE.min(shared.available / 2).max(1));
-        Room { directory, reserved, credit: AtomicU64::new(0) }
+        let memory = MemoryRoom::measure(&directory, !self.0.is_empty());
+        Room { directory, reserved: Some(reserved), memory, credit: AtomicU64::new(0) }
     }
 }
 
 impl Room {
-    /// Returns true if the directory is on a file system of the application.
+    /// Returns the room for the new file or directory `path` that only the memory limits.
+    pub fn within_memory(path: &Path) -> Room {
+        let directory = directory_of(path).to_owned();
+        let memory = MemoryRoom::measure(&directory, false);
+        Room { directory, reserved: None, memory, credit: AtomicU64::new(0) }
+    }
+
+    /// Returns true if new files compete with the application for its file system or for memory.
     pub fn has_reserve(&self) -> bool {
-        self.reserved > 0
+        self.reserved > Some(0) || self.memory.as_ref().is_some_and(|memory| memory.has_reserve)
     }
 
     /// Returns true if the new file `path` would take space from this room.
     pub fn also_holds(&self, path: &Path) -> bool {
-        Reserve::on([self.directory.as_path()]).room_for(path).has_reserve()
+        Reserve::on([self.directory.as_path()]).room_for(path).reserved > Some(0)
     }
 
     /// Verifies that `needed` bytes fit now. Returns the number of bytes that would remain.
@@ -143,17 +230,22 @@ impl Room {
     /// # Errors
     /// [`NoRoom`].
     pub fn verify(&self, needed: u64) -> io::Result<u64> {
+        let on_disk = self.reserved.map_or(Ok(u64::MAX), |kept| self.verify_space(needed, kept))?;
+        let in_memory = self.memory.as_ref().map_or(Ok(u64::MAX), |room| room.verify(needed))?;
+        Ok(on_disk.min(in_memory))
+    }
+
+    fn verify_space(&self, needed: u64, reserved: u64) -> io::Result<u64> {
         let Some(now) = FileSystem::of(&self.directory) else {
             return Ok(u64::MAX);
         };
         let free = if rustix::process::geteuid().is_root() { now.free } else { now.available };
-        let spare =
-            if self.has_reserve() { now.available.saturating_sub(self.reserved) } else { free };
+        let spare = if reserved > 0 { now.available.saturating_sub(reserved) } else { free };
         spare.checked_sub(needed).ok_or_else(|| {
             let why = if needed > free {
                 NoRoom::Full { needed, free }
             } else {
-                NoRoom::Reserved { reserved: self.reserved }
+                NoRoom::Reserved { reserved }
             };
             io::Error::new(io::ErrorKind::StorageFull, why)
         })

@@ -2,6 +2,7 @@
 //! that this user may not see are left out.
 
 use std::collections::BTreeSet;
+use std::ffi::OsStr;
 use std::fmt::Display;
 use std::fs;
 use std::os::fd::{AsFd, AsRawFd};
@@ -154,6 +155,29 @@ pub(in crate::host) fn has_open(pid: u32, path: &Path) -> bool {
     let path = split_root(path).map_or(path.to_owned(), |(_, inside)| inside);
     let points_to_path = |(_, link): (_, PathBuf)| fs::read_link(link).is_ok_and(|to| to == path);
     descriptors(pid).into_iter().any(points_to_path)
+}
+
+/// Lists the inode numbers of the files called `name` of which the process has a shared mapping. A
+/// line of `maps` reads `7f00-7f80 r--s 00000000 00:2a 5678   /data/db`.
+pub(in crate::host) fn shared_mappings(pid: u32, name: &OsStr) -> Vec<u64> {
+    let maps = fs::read(format!("/proc/{pid}/maps")).unwrap_or_default();
+    let end = format!("/{}", name.to_string_lossy().replace('\n', "\\012"));
+    let inode = |line: &str| match line.split(' ').collect::<Vec<_>>()[..] {
+        [_, mode, _, _, inode, ..] if mode.ends_with('s') => inode.parse().ok(),
+        _ => None,
+    };
+    let maps = String::from_utf8_lossy(&maps);
+    maps.lines().filter(|line| line.ends_with(&end)).filter_map(inode).collect()
+}
+
+/// Lists the entries in `/proc/PID/fd` of the files called `name` that are open for writing.
+pub(in crate::host) fn writable_descriptors(pid: u32, name: &OsStr) -> Vec<PathBuf> {
+    let is_match = |(number, link): &(String, PathBuf)| {
+        fs::read_link(link).is_ok_and(|target| target.file_name() == Some(name))
+            && descriptor_info(&format!("/proc/{pid}/fdinfo/{number}"))
+                .is_some_and(|info| info.is_writable)
+    };
+    descriptors(pid).into_iter().filter(is_match).map(|(_, link)| link).collect()
 }
 
 /// Returns true if this user may see which files the process has open.

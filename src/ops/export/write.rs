@@ -64,17 +64,14 @@ pub fn export_to(
         force: source.force,
     };
     let room = limits.reserve(store.path()).room_for(directory);
+    let room = if room.has_reserve() { room } else { Room::within_memory(directory) };
     let doubt = store.doubts().of_copy(is_inexact);
     let wanted = resolve_buckets(&store, buckets)?;
     let partial = side_file::path(directory, PARTIAL);
     // Up to here there is nothing to clean up, so signals keep their default action.
     let interrupt = Interrupt::listen().map_err(|e| write_failure(directory, &e))?;
     let _locked = create_locked_directory(&partial).map_err(|e| write_failure(directory, &e))?;
-    let options = ExportOptions {
-        source,
-        interrupt: &interrupt,
-        room: Some(&room).filter(|room| room.has_reserve()),
-    };
+    let options = ExportOptions { source, interrupt: &interrupt, room: &room };
     let result = write_export(&store, &options, &wanted, &partial).and_then(|counts| {
         interrupt
             .check()
@@ -126,15 +123,15 @@ pub struct Exported {
 struct ExportOptions<'a> {
     source: &'a DatabaseSource,
     interrupt: &'a Interrupt,
-    /// The limit of the export, on the file system of a running application.
-    room: Option<&'a Room>,
+    /// The limit of the export, in memory or on the file system of a running application.
+    room: &'a Room,
 }
 
 impl ExportOptions<'_> {
     /// Accounts for a file or directory of `len` bytes, which takes whole blocks and an inode.
     fn take_room(&self, len: u64) -> io::Result<()> {
         const OVERHEAD: u64 = 8 << 10;
-        self.room.map_or(Ok(()), |room| room.take(len.saturating_add(OVERHEAD)))
+        self.room.take(len.saturating_add(OVERHEAD))
     }
 }
 
@@ -189,7 +186,8 @@ fn write_export(
         [] => vec![Vec::new()],
         wanted => wanted.iter().map(|bucket| bucket.keys.clone()).collect(),
     };
-    let elements = write_base(store, &metadata_dir, BASE, &keys, options.interrupt, options.room)?;
+    let elements =
+        write_base(store, &metadata_dir, BASE, &keys, options.interrupt, Some(options.room))?;
     // Export from the base copy, so that the files match it even if the database changes now.
     let mut base = DatabaseSource {
         database: metadata_dir.path().join(BASE),

@@ -156,7 +156,7 @@ const TABLE: &[(&str, &str, Expected)] = &[
 ];
 
 /// Returns the commands that `--help` lists, and `mount`.
-fn all_commands(dirs: &DataDirs) -> BTreeSet<String> {
+pub(super) fn all_commands(dirs: &DataDirs) -> BTreeSet<String> {
     let help = dirs.sh("boltfs --help | sed -n '/^Look:/,/^Usage:/s/^  //p' | sed 's/  .*//'");
     help.lines().chain(["mount"]).map(str::to_owned).collect()
 }

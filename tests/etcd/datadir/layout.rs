@@ -58,7 +58,7 @@ fn a_kill_between_member_and_wal_dir_never_mixes_them() {
     dirs.sh("mv d killed; mv wal killed-wal");
     // For each kill that left etcd unable to start: true if the remedy led to the new state.
     let mut guarded = Vec::new();
-    for (call, count) in [("renameat2", 1..=5), ("?unlink,unlinkat", 1..=6)] {
+    for (call, count) in [("renameat2", 1..=7), ("?unlink,unlinkat", 1..=6)] {
         for number in count {
             let report = dirs.sh(&format!(
                 r"rm -rf d wal wal.old-* .wal.*

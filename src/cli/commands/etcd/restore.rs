@@ -70,7 +70,8 @@ pub struct RestoreArgs {
 
     /// Restore even if v2 keys are lost, a member ID is reused, a record or an object cannot be
     /// decoded, most keys are in lost+found, the WAL of DIR is not found, the release of etcd is
-    /// untested, or the files of OLDDIR refute the replay or have no tie to SNAPSHOT
+    /// untested, the files of OLDDIR refute the replay or have no tie to SNAPSHOT, or a process
+    /// uses DIR without a visible lock
     #[arg(long)]
     force: bool,
 

@@ -43,9 +43,11 @@ use crate::etcd::wal::continuity::{Continuity, Mismatch};
 use crate::etcd::wal::frame::FrameError;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::replay::{self, ReplayError};
+use crate::fs::commit::disks::LimitedDisk;
 use crate::fs::copy;
 use crate::fs::database::OpenDatabase;
 use crate::host::failure::Result;
+use crate::host::file::space::Room;
 use crate::host::terminal::progress::{Phase, Progress};
 
 /// A source to try.
@@ -475,7 +477,8 @@ impl<'a> Sources<'a> {
             let shape = Shape { page_size: 4096, txid: 2, fill: 90 };
             let records = content.records.len() as u64;
             let tick = self.progress.each(Phase::Writing, records);
-            write_whole(&file, shape, content.edits(), &mut || tick())?;
+            let disk = LimitedDisk { file: &file, room: &Room::within_memory(place) };
+            write_whole(&disk, shape, content.edits(), &mut || tick())?;
             let file =
                 file.file().try_clone().map_err(|e| Error::io("open the new database", e))?;
             let file = DbFile::from_file(file, &self.files.directory.database());
