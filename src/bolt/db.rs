@@ -21,7 +21,7 @@ use super::writer::CommitError;
 pub use bounds::KeyBounds;
 pub use bucket_mut::BucketMut;
 pub use read::{ReadBucket, ReadTransaction};
-use store::Store;
+use store::LockedDb;
 pub use write::{WriteBucket, WriteTransaction};
 
 /// An open database. Holds bbolt's file lock until it is dropped.
@@ -58,7 +58,7 @@ pub use write::{WriteBucket, WriteTransaction};
 /// })?;
 #[doc = example!(end)]
 pub struct Db {
-    store: Store,
+    store: LockedDb,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -84,7 +84,7 @@ impl Db {
         let io_error = |e| Error::io(format!("create {}", path.display()), e);
         let file = create_file(path).map_err(io_error)?;
         let map = file.map().map_err(io_error)?;
-        Ok(Db { store: Store::open(file, map)? })
+        Ok(Db { store: LockedDb::open(file, map)? })
     }
 
     /// Opens a database for reading and writing, with an exclusive lock. Does not wait for the lock.
@@ -124,7 +124,7 @@ impl Db {
             return Err(io_error(io::Error::new(io::ErrorKind::WouldBlock, why)));
         }
         let map = file.map().map_err(io_error)?;
-        Ok(Db { store: Store::open(file, map)? })
+        Ok(Db { store: LockedDb::open(file, map)? })
     }
 
     /// Begins a read-only transaction.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::bounds::KeyBounds;
 use super::scan::{BothWays, End, Item, KeyValue, Scan};
-use super::staged::{BucketId, Entry, Staged};
+use super::staged::{BucketId, Entry, TxChanges};
 use crate::bolt::error::{EditError, Error, Result};
 use crate::bolt::example::example;
 use crate::bolt::limits::{self, LongKey};
@@ -18,7 +18,7 @@ use crate::bolt::snapshot::Bucket;
 pub struct BucketMut<'t, 'a> {
     /// The bucket before the transaction; `None` for a new bucket.
     pub(super) base: Option<Bucket<'a>>,
-    pub(super) staged: &'t mut Staged,
+    pub(super) staged: &'t mut TxChanges,
     pub(super) id: BucketId,
 }
 

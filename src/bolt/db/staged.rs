@@ -28,7 +28,7 @@ pub(super) enum Entry {
 }
 
 /// The uncommitted changes of all buckets.
-pub(super) struct Staged {
+pub(super) struct TxChanges {
     buckets: Vec<StagedBucket>,
 }
 
@@ -52,9 +52,9 @@ enum State {
     Deleted,
 }
 
-impl Staged {
-    pub fn new() -> Staged {
-        let mut staged = Staged { buckets: Vec::new() };
+impl TxChanges {
+    pub fn new() -> TxChanges {
+        let mut staged = TxChanges { buckets: Vec::new() };
         staged.add(BucketId::ROOT, b"", State::Unchanged);
         staged
     }

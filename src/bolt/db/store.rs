@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::io;
 
-use super::staged::{BucketId, Staged};
+use super::staged::{BucketId, TxChanges};
 use crate::bolt::check::{Report, check};
 use crate::bolt::edit::Changes;
 use crate::bolt::error::{Error, Result};
@@ -17,7 +17,7 @@ use crate::bolt::writer::{CommitError, CommitOptions, Committed, commit};
 ///
 /// Invariant: no transaction reads a page that a commit reuses. Transactions borrow the snapshot,
 /// and [`commit`](Self::commit) needs the only reference to the store.
-pub(super) struct Store {
+pub(super) struct LockedDb {
     file: DbFile,
     snapshot: Snapshot,
     proof: Option<Proof>,
@@ -33,11 +33,11 @@ enum Proof {
     Inherited(FreePages),
 }
 
-impl Store {
+impl LockedDb {
     /// Opens the current state in `map`, the content of the locked `file`.
-    pub fn open(file: DbFile, map: Map) -> Result<Store> {
+    pub fn open(file: DbFile, map: Map) -> Result<LockedDb> {
         let snapshot = Snapshot::open(map, OpenOptions::default())?;
-        Ok(Store { file, snapshot, proof: None, must_reopen: false })
+        Ok(LockedDb { file, snapshot, proof: None, must_reopen: false })
     }
 
     pub fn file(&self) -> &DbFile {
@@ -62,7 +62,7 @@ impl Store {
     }
 
     /// Commits `staged` durably, and switches to the new state.
-    pub fn commit(&mut self, staged: &Staged) -> Result<(), CommitError> {
+    pub fn commit(&mut self, staged: &TxChanges) -> Result<(), CommitError> {
         if staged.is_unchanged() {
             return Ok(());
         }
@@ -81,7 +81,7 @@ impl Store {
         }
     }
 
-    fn write(&self, staged: &Staged, proof: &Proof) -> Result<Committed, CommitError> {
+    fn write(&self, staged: &TxChanges, proof: &Proof) -> Result<Committed, CommitError> {
         let options = match proof {
             Proof::Checked(report) => CommitOptions::proven_by(report),
             Proof::Inherited(free) => {

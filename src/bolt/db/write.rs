@@ -8,8 +8,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use super::bounds::KeyBounds;
 use super::bucket_mut::{BucketMut, Lookup};
 use super::scan::{BothWays, End, Item, KeyValue, Scan};
-use super::staged::{BucketId, Staged};
-use super::store::Store;
+use super::staged::{BucketId, TxChanges};
+use super::store::LockedDb;
 use crate::bolt::error::{EditError, Error, Result};
 use crate::bolt::example::example;
 use crate::bolt::snapshot::Bucket;
@@ -21,17 +21,17 @@ use crate::bolt::writer::CommitError;
 /// example by `?` or by a panic, is rolled back.
 #[must_use = "a write transaction is rolled back unless `commit` is called"]
 pub struct WriteTransaction<'db> {
-    store: &'db mut Store,
-    staged: Mutex<Staged>,
+    store: &'db mut LockedDb,
+    staged: Mutex<TxChanges>,
     /// The map's count of losses at the start.
     losses: usize,
 }
 
 impl<'db> WriteTransaction<'db> {
-    pub(super) fn begin(store: &'db mut Store) -> Result<WriteTransaction<'db>> {
+    pub(super) fn begin(store: &'db mut LockedDb) -> Result<WriteTransaction<'db>> {
         store.verify_current("change the database")?;
         let losses = store.snapshot().map().losses();
-        Ok(WriteTransaction { store, staged: Mutex::new(Staged::new()), losses })
+        Ok(WriteTransaction { store, staged: Mutex::new(TxChanges::new()), losses })
     }
 
     /// Returns the top-level bucket with this name, if it exists.
@@ -180,7 +180,7 @@ impl fmt::Debug for WriteTransaction<'_> {
 #[doc = example!(end)]
 #[derive(Clone, Copy)]
 pub struct WriteBucket<'tx> {
-    staged: &'tx Mutex<Staged>,
+    staged: &'tx Mutex<TxChanges>,
     /// The bucket before the transaction; `None` for a new bucket.
     base: Option<Bucket<'tx>>,
     id: BucketId,
@@ -421,7 +421,7 @@ impl<'tx> WriteBucket<'tx> {
     }
 
     /// Locks the staged changes. Fails if this bucket has been deleted.
-    fn lock(&self) -> Result<MutexGuard<'tx, Staged>> {
+    fn lock(&self) -> Result<MutexGuard<'tx, TxChanges>> {
         let staged = self.staged.lock().unwrap_or_else(PoisonError::into_inner);
         staged.verify_exists(self.id)?;
         Ok(staged)

@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use super::delta::{BucketId, Delta, Entry, PlaceId, ROOT};
 use super::merge::{Counterpart, Decision, Merged, MergedBucket, Reason, merge};
 use crate::bolt::{BucketEdit, Changes, Edit, Edits, Error, Result, Snapshot, Source};
+use crate::fs::overlay::diff::pending::SequenceChange;
 use crate::fs::overlay::{Change, ChangeKind, Pending, ViewOptions};
 use crate::fs::vfs::BucketMove;
 
@@ -256,7 +257,7 @@ impl UndoPlan {
             Counterpart::Stored { at, .. } => (ChangeKind::Changed, at.sequence),
             _ => (ChangeKind::Added, 0),
         };
-        let sequence = self.new_sequence(id).map(|new| [current, new]);
+        let sequence = self.new_sequence(id).map(|new| SequenceChange { old: current, new });
         let pending = Pending { kind, sequence, from: self.delta.moved_to(id), ..pending };
         (is_restored || sequence.is_some()).then(|| Change::of(pending))
     }

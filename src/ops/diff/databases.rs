@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use crate::fs::overlay::diff::pending::{ChangeValue, ShownChange, ShownKind};
+use crate::fs::overlay::diff::pending::{ChangeValue, SequenceChange, ShownChange, ShownKind};
 use crate::fs::overlay::{Values, ViewOptions};
 use crate::fs::program::TREE;
 use crate::fs::store::Store;
@@ -206,7 +206,10 @@ fn describe_change(
         Some(entry) if entry.is_bucket() => sequence(vfs, entry),
         _ => Ok(None),
     };
-    let sequences = [sequence_of(old, a)?, sequence_of(new, b)?].map(|number| number.unwrap_or(0));
+    let sequences = SequenceChange {
+        old: sequence_of(old, a)?.unwrap_or(0),
+        new: sequence_of(new, b)?.unwrap_or(0),
+    };
     let kind = match (a, b) {
         (None, _) => ShownKind::Added,
         (_, None) => ShownKind::Deleted,
@@ -219,7 +222,7 @@ fn describe_change(
         from: None,
         old_len: None,
         new_len: None,
-        sequence: (b.is_some() && sequences[0] != sequences[1]).then_some(sequences),
+        sequence: (b.is_some() && sequences.old != sequences.new).then_some(sequences),
         warnings: Vec::new(),
     })
 }

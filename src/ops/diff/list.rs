@@ -6,7 +6,7 @@ use similar::ChangeTag;
 
 use super::unified::{compare_lines, split_lines, text_of};
 use crate::fs::overlay::Form;
-use crate::fs::overlay::diff::pending::{ChangeValue, ShownChange, ShownKind};
+use crate::fs::overlay::diff::pending::{ChangeValue, SequenceChange, ShownChange, ShownKind};
 use crate::host::text::plural::{count, subject};
 
 /// Maximum number of changes that are listed.
@@ -62,7 +62,7 @@ fn details(change: &ShownChange) -> Vec<String> {
     if let Some(from) = &change.from {
         details.push(format!("from {from}"));
     }
-    if let Some([old, new]) = change.sequence {
+    if let Some(SequenceChange { old, new }) = change.sequence {
         details.push(format!("sequence {old} → {new}"));
     }
     details.extend(change.warnings.iter().cloned());
@@ -117,7 +117,7 @@ impl Stat {
 fn describe_bucket(change: &ShownChange) -> String {
     match (&change.from, &change.sequence) {
         (Some(from), _) => format!("moved from {from}"),
-        (None, Some([old, new])) if change.kind == ShownKind::Changed => {
+        (None, Some(SequenceChange { old, new })) if change.kind == ShownKind::Changed => {
             format!("sequence {old} → {new}")
         }
         _ => format!("bucket {}", change.kind),

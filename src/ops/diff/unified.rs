@@ -10,7 +10,7 @@ use std::time::Duration;
 use similar::{ChangeTag, TextDiff};
 
 use crate::fs::overlay::Form;
-use crate::fs::overlay::diff::pending::{ChangeValue, ShownChange, ShownKind};
+use crate::fs::overlay::diff::pending::{ChangeValue, SequenceChange, ShownChange, ShownKind};
 use crate::host::text::plural::count;
 use crate::host::text::visible::visible;
 use crate::value::decoded::render_structure;
@@ -113,7 +113,7 @@ impl<W: Write> Diff<W> {
         if let Some(text) = text {
             self.write_line(Part::Header, &text)?;
         }
-        if let Some([old, new]) = change.sequence {
+        if let Some(SequenceChange { old, new }) = change.sequence {
             let text = format!("Sequence of bucket b/{path} is {new}, was {old}");
             self.write_line(Part::Header, &text)?;
         }

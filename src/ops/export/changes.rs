@@ -66,7 +66,7 @@ impl Change {
             is_bucket: pending.bucket,
             path: path + if pending.bucket { "/" } else { "" },
             from: pending.from.as_deref().map(|from| naming::path_in_mount(from, view)),
-            sequence: pending.sequence.map(|[_, new]| new).or(has_explicit_zero.then_some(0)),
+            sequence: pending.sequence.map(|change| change.new).or(has_explicit_zero.then_some(0)),
             etcd_key: view.keys_only.then(|| step::key(steps)),
             encoded: change.new.filter(is_encoded).map(<[u8]>::to_vec),
         }

@@ -9,7 +9,7 @@ use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
 use super::library::LibraryUse;
-use super::pending::{Change, ChangeKind, ChangeVisitor, Pending, Selection};
+use super::pending::{Change, ChangeKind, ChangeVisitor, Pending, Selection, SequenceChange};
 use super::sequence::{self, sequence};
 use super::source::{
     BucketIndex, NewKey, OriginalBucket, OriginalDir, Pool, SourceSearch, SourceValue,
@@ -605,7 +605,7 @@ impl<'b> KeyPair<'_, 'b> {
             return Ok(CONTINUE);
         }
         Ok(each(Change::of(Pending {
-            sequence: Some([old_sequence, new_sequence]),
+            sequence: Some(SequenceChange { old: old_sequence, new: new_sequence }),
             warnings: sequence::check_change(new, ino, old_sequence, new_sequence)
                 .into_iter()
                 .collect(),
@@ -646,7 +646,7 @@ impl<'b> KeyPair<'_, 'b> {
             StoredEntry::Bucket(replaced) => sequence(old, replaced).ok(),
             _ => original.filter(|it| it.is_replaced).and_then(|it| sequence(old, it.ino).ok()),
         };
-        let before = sequence_before.max(pending.sequence.map(|[before, _]| before));
+        let before = sequence_before.max(pending.sequence.map(|change| change.old));
         if pending.warnings.is_empty() && !is_leftover {
             let higher = before.filter(|&before| before > new_sequence);
             pending.warnings.extend(higher.map(Warning::SequenceLowered));
@@ -668,8 +668,8 @@ impl<'b> KeyPair<'_, 'b> {
 }
 
 /// Returns the old and the new sequence of a bucket, if they differ.
-fn sequence_change(old: u64, new: u64) -> Option<[u64; 2]> {
-    (old != new).then_some([old, new])
+fn sequence_change(old: u64, new: u64) -> Option<SequenceChange> {
+    (old != new).then_some(SequenceChange { old, new })
 }
 
 // Counts the keys and buckets by which two trees differ, by the same rules as the writer, which

@@ -60,7 +60,7 @@ pub struct Pending<'a> {
     pub from: Option<Vec<Vec<u8>>>,
     /// The sequence number that a bucket has in the database and the one to be stored, where they
     /// differ.
-    pub sequence: Option<[u64; 2]>,
+    pub sequence: Option<SequenceChange>,
     /// The view options, for formatting names.
     pub view: &'a ViewOptions,
 }
@@ -90,7 +90,7 @@ impl Pending<'_> {
         if let Some(from) = self.shown_from() {
             details.push(format!("from {from}"));
         }
-        if let Some([old, new]) = self.sequence {
+        if let Some(SequenceChange { old, new }) = self.sequence {
             details.push(format!("sequence {new} (was {old})"));
         }
         details
@@ -313,6 +313,15 @@ impl fmt::Display for ShownKind {
     }
 }
 
+/// A change of the sequence number of a bucket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SequenceChange {
+    /// The number in the database.
+    pub old: u64,
+    /// The number to be stored.
+    pub new: u64,
+}
+
 /// A change, as commands show it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShownChange {
@@ -329,7 +338,7 @@ pub struct ShownChange {
     /// Length of the value to be stored, in bytes.
     pub new_len: Option<u64>,
     /// Old and new sequence number of a bucket, where they differ.
-    pub sequence: Option<[u64; 2]>,
+    pub sequence: Option<SequenceChange>,
     /// Warnings about the content.
     pub warnings: Vec<String>,
 }
@@ -360,7 +369,7 @@ pub fn to_json(pending: &Pending) -> Value {
         "from": pending.shown_from(),
         "old_len": pending.old_len,
         "new_len": pending.new_len,
-        "sequence": pending.sequence,
+        "sequence": pending.sequence.map(|change| [change.old, change.new]),
         "remarks": pending.short_warnings(),
     })
 }
@@ -370,7 +379,9 @@ pub fn to_json(pending: &Pending) -> Value {
 pub fn from_json(value: &Value) -> Option<ShownChange> {
     let text = |value: &Value| value.as_str().map(|text| line(text).into_owned());
     let sequence = match &value["sequence"] {
-        Value::Array(pair) => Some([pair.first()?.as_u64()?, pair.get(1)?.as_u64()?]),
+        Value::Array(pair) => {
+            Some(SequenceChange { old: pair.first()?.as_u64()?, new: pair.get(1)?.as_u64()? })
+        }
         _ => None,
     };
     Some(ShownChange {
@@ -448,7 +459,7 @@ mod tests {
             new_len: Some(7),
             warnings: vec![Warning::NoLongerJson],
             from: Some(vec![b"o/d".to_vec()]),
-            sequence: Some([3, u64::MAX]),
+            sequence: Some(SequenceChange { old: 3, new: u64::MAX }),
             view: &ViewOptions::default(),
         };
         let parsed = from_json(&to_json(&pending)).unwrap();
@@ -459,7 +470,7 @@ mod tests {
             from: Some("o%2Fd/".to_owned()),
             old_len: None,
             new_len: Some(7),
-            sequence: Some([3, u64::MAX]),
+            sequence: Some(SequenceChange { old: 3, new: u64::MAX }),
             warnings: vec!["no longer JSON".to_owned()],
         };
         assert_eq!(parsed, wanted);
