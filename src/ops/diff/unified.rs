@@ -487,13 +487,13 @@ mod tests {
         );
         let mut moved = change("moved", "n/");
         moved.from = Some("o/".to_owned());
-        moved.sequence = Some([0, 3]);
+        moved.sequence = Some(SequenceChange { old: 0, new: 3 });
         assert_eq!(
             render(&moved),
             "Bucket a/o/ is moved to b/n/\nSequence of bucket b/n/ is 3, was 0\n"
         );
         let mut changed = change("changed", "n/");
-        changed.sequence = Some([4, 3]);
+        changed.sequence = Some(SequenceChange { old: 4, new: 3 });
         assert_eq!(render(&changed), "Sequence of bucket b/n/ is 3, was 4\n");
     }
 
