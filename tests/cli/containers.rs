@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use crate::common::case::{Case, Running};
+use crate::common::case::{Case, RELEASE_OTHER_MOUNTS, Running};
 use crate::common::process::{Output, WAIT_LIMIT, needs_root, wait_until};
 use crate::common::{Etcd, Oracle};
 use crate::etcd::support::data_dirs::RARE_COMMITS;
@@ -19,7 +19,9 @@ impl Container {
     fn start(case: Case, setup: &str) -> Container {
         let lines =
             format!("mount --bind volume data; cd data; {setup}; : >../ready; exec sleep 999");
-        let process = case.start(&format!("unshare -m --propagation slave sh -ec '{lines}'"));
+        let process = case.start(&format!(
+            "unshare -m --propagation slave sh -ec '{RELEASE_OTHER_MOUNTS}; {lines}'"
+        ));
         wait_until("the container runs", WAIT_LIMIT, || case.join("ready").exists());
         Container { process, case }
     }

@@ -6,7 +6,7 @@ use std::fs;
 
 use super::commands::all_commands;
 use super::{ALL_KEYS, key_names, killed_etcd};
-use crate::common::case::{Case, signal, while_in_use};
+use crate::common::case::{Case, RELEASE_OTHER_MOUNTS, signal, while_in_use};
 use crate::common::process::{WAIT_LIMIT, needs_root, wait_until};
 use crate::etcd::support::assert_contains;
 
@@ -80,7 +80,7 @@ fn etcd_is_seen_and_awaited_after_a_copy_up_as_root() {
     needs_root!();
     let dirs = killed_etcd(&[]);
     dirs.sh("mkdir lower; cp -a d lower");
-    let lines = format!("{OVERLAY}; : >ready; exec sleep 999");
+    let lines = format!("{RELEASE_OTHER_MOUNTS}; {OVERLAY}; : >ready; exec sleep 999");
     let container = dirs.case.start(&format!("unshare -m --propagation slave sh -ec '{lines}'"));
     wait_until("the overlay is mounted", WAIT_LIMIT, || dirs.case.join("ready").exists());
     let merged = format!("/proc/{}/root{}", container.id(), dirs.case.join("merged/d").display());
