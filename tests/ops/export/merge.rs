@@ -1,8 +1,16 @@
 //! `boltfs apply --merge` when the database has deleted or moved something that the directory has
 //! changed. The advice of each refusal must resolve the conflict.
 
+use std::time::UNIX_EPOCH;
+
 use crate::common::case::Case;
 use crate::ops::assert_refused;
+
+/// Returns true if the file system records birth times, as tmpfs does only since Linux 5.18.
+/// Without them, a moved directory counts as one deleted and one new bucket (U35).
+fn has_birth_times(case: &Case) -> bool {
+    case.dir().metadata().unwrap().created().is_ok_and(|time| time > UNIX_EPOCH)
+}
 
 // Proves U4.
 #[test]
@@ -31,6 +39,13 @@ fn a_bucket_moved_on_both_sides_is_a_conflict() {
     {
         let case = Case::rich();
         case.sh_ok(&format!("boltfs export db out; mv out/c/deep out/x2; {theirs}"));
+        if !has_birth_times(&case) {
+            // Both sides have deleted `c/deep`, and each keeps its new bucket.
+            let output =
+                case.sh_ok("boltfs apply --merge out; boltfs ls -R db | grep '^[cx]' | sort");
+            assert_eq!(output.text(), format!("c/\nx2/\nx2/k\n{left}"), "{theirs}");
+            continue;
+        }
         assert_refused(&case, "apply --merge out", "back to out/c/deep/");
         let output = case.sh("mv out/x2/ out/c/deep/
              boltfs apply --merge out
@@ -45,12 +60,19 @@ fn a_bucket_moved_on_both_sides_is_a_conflict() {
 #[test]
 fn a_bucket_deleted_on_both_sides_can_be_replaced() {
     let case = Case::rich();
-    let output = case.sh("boltfs export db out
+    case.sh_ok(
+        "boltfs export db out
          rm -r out/c
          mv out/b out/c
          printf F > out/c/new
-         boltfs rm -r db c
-         boltfs apply --merge out
+         boltfs rm -r db c",
+    );
+    if !has_birth_times(&case) {
+        // The moved keys count as new keys in the deleted bucket.
+        assert_refused(&case, "apply --merge out", "move out/c/ out of");
+        case.sh_ok("mv out/c saved; boltfs apply --merge out; mv saved out/c");
+    }
+    let output = case.sh("boltfs apply --merge out
          boltfs ls db
          boltfs cat db c/new");
     assert_eq!(output.expect_success().text(), "c/\nd/\nF");
