@@ -4,12 +4,17 @@ use std::fs;
 
 use crate::common::case::Case;
 use crate::common::mount::lock_kernel_caches;
+use crate::common::oracle::{Options, Oracle};
+use crate::common::tree::Tree;
 
 const FILES: usize = 10_000;
 
 /// Returns a case whose bucket `b` has many small files.
 fn many_files() -> Case {
-    let case = Case::with(|_| {});
+    load_many_files(Case::with(|_| {}))
+}
+
+fn load_many_files(case: Case) -> Case {
     let lines = (0..FILES).map(|n| format!(r#"{{"path":"b/{n:05}","text":"{n:0200}"}}"#) + "\n");
     fs::write(case.join("dump"), lines.collect::<String>()).unwrap();
     case.sh_ok("boltfs load db < dump");
@@ -72,7 +77,12 @@ fn few_files_are_read_by_request_in_any_order() {
 
 #[test]
 fn reading_one_file_loads_only_its_neighbours() {
-    let case = many_files();
+    // A window grows by the files of a leaf page at a time. With the system's page size, which may
+    // be 16 KiB, the window could be full before it has files on both sides.
+    let options = Options { page_size: Some(4096), ..Options::default() };
+    let case = load_many_files(Case::with(|db| {
+        Oracle::shared().create(db, &Tree::default(), options).unwrap();
+    }));
     // The READ is answered after the whole first window.
     let command = "ls mnt/b > /dev/null
                    cat mnt/b/05000 > /dev/null
