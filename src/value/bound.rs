@@ -70,7 +70,17 @@ pub fn mismatch<'a>(
         && !sample.iter().any(|key| is_text(key) && starts_with_digit(key));
     // The first bytes of a Unix time in 32 bits are letters.
     let may_be_time = means_number || bound.starts_with(&[0]);
-    let is_short_time = |key: &[u8]| may_be_time && key.len() == 4 && !is_text(key);
+    let means_time = str::from_utf8(bound).ok().and_then(unix_nanos).is_some()
+        && !sample.iter().any(|key| starts_with_digit(key));
+    let is_short_time = |key: &[u8]| match key.split_first_chunk::<4>() {
+        Some((_, [])) => may_be_time && !is_text(key),
+        Some((time, _)) => {
+            means_time
+                && !starts_with_text(key, 4)
+                && timestamp_unit(ByteOrder::BigEndian.read(time)).is_some()
+        }
+        None => false,
+    };
     let keys = sample.iter().map(Vec::as_slice);
     let numbers: Vec<_> = keys.filter(|key| is_number(key) || is_short_time(key)).collect();
     let example = *numbers.last()?;
@@ -78,7 +88,8 @@ pub fn mismatch<'a>(
         Spelling::Text => means_number || numbers.len() * 2 > sample.len(),
         Spelling::Bytes => has_other_width(bound, &numbers, sample),
     };
-    let layout = NumberLayout::guess(example.get(..8).unwrap_or(example));
+    let width = if is_short_time(example) && !is_number(example) { 4 } else { 8 };
+    let layout = NumberLayout::guess(example.get(..width).unwrap_or(example));
     let layout = layout.filter(|_| gob::json::compact(example).is_none());
     is_wrong.then(|| Mismatch {
         example,

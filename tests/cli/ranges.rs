@@ -163,7 +163,7 @@ fn day(number: u64) -> u64 {
 fn the_hint_for_a_bound_of_another_form_selects_the_intended_keys() {
     let go_time =
         |n| [&[1][..], &(day(n) + 62_135_596_800).to_be_bytes(), b"\0\0\0\0\xff\xff"].concat();
-    let forms: [(KeyOf, &[&str]); 8] = [
+    let forms: [(KeyOf, &[&str]); 9] = [
         (|n| n.to_be_bytes().into(), &["10", "b/10", "0x0a", "0x0000000a"]),
         (|n| (n as u32).to_be_bytes().into(), &["10", "$(boltfs name --int 10)"]),
         (|n| if n < 20 { n.to_be_bytes().into() } else { format!("name{n}").into() }, &["10"]),
@@ -176,6 +176,10 @@ fn the_hint_for_a_bound_of_another_form_selects_the_intended_keys() {
         (
             |n| (day(n) * 1_000_000_000).to_be_bytes().into(),
             &["2026-01-10T01:00+01:00", "1768003200"],
+        ),
+        (
+            |n| [&(day(n) as u32).to_be_bytes()[..], b"sensor"].concat(),
+            &["2026-01-10", "1768003200"],
         ),
         (go_time, &["2026-01-10"]),
     ];
