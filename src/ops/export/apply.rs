@@ -112,7 +112,7 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
 }
 
 /// Returns the warning that the files lack the `missing` changes of the database.
-fn outdated_notes(exported: &ExportedDir, store: &Store, missing: &[TheirChange]) -> [Note; 2] {
+fn outdated_notes(exported: &ExportedDir, store: &Store, missing: &[TheirChange]) -> Vec<Note> {
     let warning = format!(
         "{} differs from the files in {}, because of other commits or an undo: {}",
         store.path().maybe_quote(),
@@ -120,7 +120,14 @@ fn outdated_notes(exported: &ExportedDir, store: &Store, missing: &[TheirChange]
         name_changes(missing)
     );
     let export = export_command(store.path(), &store.vfs().options().view);
-    [Note::warning(warning), Note::hint("to edit these keys, export again").run(export)]
+    let mut notes = vec![Note::warning(warning)];
+    if git::is_managed(&exported.directory) {
+        notes.push(Note::detail(
+            "files that Git has reverted together with .boltfs/ are not stored",
+        ));
+    }
+    notes.push(Note::hint("to edit these keys, export again").run(export));
+    notes
 }
 
 /// Returns the path of the database of an exported directory.

@@ -85,7 +85,7 @@ fn innermost_empty_buckets(vfs: &Vfs, path: &Path) -> Option<Vec<PathBuf>> {
 }
 
 /// Returns true if `directory` is the root of a Git work tree, or has files that Git tracks.
-fn is_managed(directory: &Path) -> bool {
+pub fn is_managed(directory: &Path) -> bool {
     let Ok(directory) = resolve::canonical(directory) else {
         return false;
     };

@@ -48,3 +48,19 @@ fn buckets_and_keys_named_like_git_files_are_applied() {
     assert_eq!(output.text(), "Nothing was changed in it.\n2222");
     assert!(output.stderr.contains("nothing to commit"), "{output}");
 }
+
+#[test]
+fn a_revert_in_git_is_named_and_the_restore_of_the_guide_is_stored() {
+    let case = Case::new();
+    let output = case.sh_ok(
+        "boltfs export db out; cd out
+         git init -q; git config user.name test; git config user.email test@example.com
+         git add .; git commit -qm start
+         printf wrong >b/k; boltfs apply .; git commit -qam edit
+         git revert --no-edit HEAD; boltfs apply .
+         git reset --hard HEAD~
+         git restore --source HEAD~ -- ':!.boltfs'; boltfs apply .",
+    );
+    assert_eq!(output.stderr.matches("Git has reverted").count(), 1, "{output}");
+    assert_eq!(case.value("b", "k").as_deref(), Some("value"));
+}
