@@ -13,7 +13,7 @@ use crate::bolt::check::{Report, Severity};
 use crate::bolt::lost_writes::{Cure, HintKind};
 use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Snapshot};
 use crate::fs::commit::destination::{Destination, NewFileOption};
-use crate::fs::commit::disks::DryRunDisk;
+use crate::fs::commit::disks::{DryRunDisk, LimitedDisk};
 use crate::fs::commit::errors::{kind_of, may_be_written, write_advice};
 use crate::fs::commit::output_lock::{self, OutputLock};
 use crate::fs::commit::proof::{ExtraCheck, VerifyingDisk};
@@ -29,6 +29,7 @@ use crate::fs::recovery::{refuse_if_journal_exists, warn_of_edits};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file;
+use crate::host::file::space::Room;
 use crate::host::process::signals;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::Progress;
@@ -254,11 +255,12 @@ impl Job {
 
         let verified = |file: &DbFile| {
             let progress = &self.progress;
+            let limited = LimitedDisk { file, room: &Room::within_memory(file.path()) };
             let disk = match start {
                 Start::Database => {
                     VerifyingDisk::over(file, base, &self.report, extra_check, progress)
                 }
-                Start::Empty => VerifyingDisk::empty(file, extra_check, progress),
+                Start::Empty => VerifyingDisk::empty(&limited, extra_check, progress),
             };
             let written = disk.explain_refusal(transaction(&disk))?;
             // Bytes that another program has cut off were copied as zeros. A commit to an existing

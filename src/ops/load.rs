@@ -22,6 +22,7 @@ use crate::bolt::limits::MAX_KEY;
 use crate::bolt::writer::{Shape, write_whole};
 use crate::bolt::{self, Bucket, CommitError, Edit, Edits, Snapshot, Source};
 use crate::fs::commit::destination::Destination;
+use crate::fs::commit::disks::LimitedDisk;
 use crate::fs::commit::proof::VerifyingDisk;
 use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::CommitPolicy;
@@ -33,6 +34,7 @@ use crate::fs::vfs::{self, BulkContent, Vfs};
 use crate::fs::{copy, program};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::file::space::Room;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::{Phase, Progress};
@@ -177,7 +179,8 @@ fn write_database(path: &Path, spool: &Spool) -> std::result::Result<(), CommitE
         Err("the numbers of keys and buckets differ from the input".to_owned())
     };
     write(Target::New(new), &progress, |file| {
-        let disk = VerifyingDisk::empty(file, &verify_counts, &progress);
+        let disk = LimitedDisk { file, room: &Room::within_memory(path) };
+        let disk = VerifyingDisk::empty(&disk, &verify_counts, &progress);
         let meta = write_whole(&disk, shape, spool.root().edits(), &mut tick);
         Ok((disk.explain_refusal(meta.map_err(CommitError::from))?, ()))
     })

@@ -42,6 +42,8 @@ fn no_copy_exceeds_the_limit_of_the_cgroup_as_root() {
         "ls db.gz",
         "-o salvage db mnt -- true",
         "snapshot db memory/copy",
+        "compact db memory/copy",
+        "redact db memory/copy b/k",
         "rm db b/k --output memory/copy",
         "export db memory/files",
     ] {
