@@ -19,7 +19,7 @@ use crate::etcd::directory::DataDir;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::file::lock::{InUse, LockError};
-use crate::host::file::resolve;
+use crate::host::file::{openers, resolve};
 use crate::host::process::{procfs, timeout};
 use crate::host::terminal::message::Note;
 use crate::host::text::plural;
@@ -121,8 +121,14 @@ impl Place {
     /// A container can mount the directory at another path, or another directory at the same path.
     fn path_in_namespace<'d>(&self, pid: u32, database: &'d Path) -> Option<&'d Path> {
         let ours = fs::metadata(&self.existing).ok()?;
+        let is_through_overlay = |path: &Path| {
+            path.file_name() == self.existing.file_name()
+                && openers::leads_to(&procfs::path_in_root(pid, path), &self.existing)
+                    .unwrap_or(false)
+        };
         let is_same_directory = |path: &Path| match fs::metadata(procfs::path_in_root(pid, path)) {
             Ok(theirs) if (theirs.dev(), theirs.ino()) == (ours.dev(), ours.ino()) => true,
+            Ok(_) if is_through_overlay(path) => true,
             // The directory that is mounted into the container was deleted, and perhaps made anew.
             _ => path == self.existing && !self.is_reachable(pid, path),
         };

@@ -16,7 +16,7 @@ use super::mirror::{self, Mirror, Sink};
 use crate::bolt::live::RawMetas;
 use crate::bolt::{DbFile, Error};
 use crate::host::failure::{Failure, Result};
-use crate::host::file::lock;
+use crate::host::file::{lock, openers};
 use crate::host::process::freeze::Frozen;
 use crate::host::process::procfs;
 use crate::host::text::quote::Quotable;
@@ -57,6 +57,9 @@ impl Holders {
         let started = Instant::now();
         loop {
             let mut holders = lock::holders_of(file);
+            if holders.is_empty() {
+                holders.extend(openers::find_writer(file.file(), file.path()));
+            }
             if !holders.is_empty() || is_free(file) {
                 holders.retain(|&pid| procfs::name(pid) != "boltfs");
                 return Ok(Holders(holders));

@@ -20,7 +20,7 @@ use crate::fs::copy;
 use crate::fs::database::{self, OpenMode};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
-use crate::host::file::space;
+use crate::host::file::{openers, space};
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::text::plural;
@@ -99,14 +99,15 @@ impl Original {
     fn open(path: &Path) -> Result<Original> {
         let is_deleted = database::is_deleted(path);
         let file = database::open_file(path, OpenMode::Read)?;
-        let is_idle = file.try_lock().unwrap_or(false);
+        let is_unlocked = file.try_lock().unwrap_or(false);
         let is_local = space::is_local(file.file());
         if is_local {
             // An application that starts meanwhile must not wait for the copy.
             let _ = file.file().unlock();
-        } else if !is_idle {
+        } else if !is_unlocked {
             return Err(remote::in_use_failure(path));
         }
+        let is_idle = is_unlocked && openers::find_writer(file.file(), path).is_none();
         Ok(Original { file, is_idle, is_local, is_deleted, progress: Progress::shown(path) })
     }
 

@@ -55,8 +55,12 @@ pub fn find_writer(file: &File, path: &Path) -> Option<u32> {
     })
 }
 
-/// Returns true if the descriptor `link` is for the file at `path`, through any file system.
-fn leads_to(link: &Path, path: &Path) -> io::Result<bool> {
+/// Returns true if `link`, a path in `/proc`, leads to the file or directory at `path`, through any
+/// file system. The caller has compared their names.
+///
+/// # Errors
+/// One of the two cannot be examined.
+pub fn leads_to(link: &Path, path: &Path) -> io::Result<bool> {
     let (before, theirs, after) = (fs::metadata(path)?, fs::metadata(link)?, fs::metadata(path)?);
     if theirs.dev() != before.dev() && space::is_on_overlay(link) {
         // A file that was copied up keeps the inode number of the lower file, but shows the times

@@ -86,7 +86,8 @@ fn etcd_is_seen_and_awaited_after_a_copy_up_as_root() {
     let merged = format!("/proc/{}/root{}", container.id(), dirs.case.join("merged/d").display());
     let etcd = dirs.start(&merged);
     assert_contains(&dirs.refused("boltfs rm upper/d /old/1"), &format!("(pid {})", etcd.pid()));
-    dirs.sh("boltfs cat --snapshot upper/d /old/1; boltfs snapshot upper/d copy");
+    dirs.sh("boltfs cat --snapshot upper/d /old/1");
+    assert_contains(&dirs.sh("boltfs snapshot --freeze upper/d copy 2>&1"), "was stopped");
     // Another database of the same name is free, even while a reader has it open.
     dirs.sh("boltfs rm d /old/1 7<d/member/snap/db");
 
@@ -95,6 +96,21 @@ fn etcd_is_seen_and_awaited_after_a_copy_up_as_root() {
     etcd.stop();
     assert_eq!(waiting.end().0, 0);
     assert_eq!(key_names(&dirs.start("upper/d")), ALL_KEYS[..4]);
+}
+
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_deleted_database_of_a_running_etcd_is_rescued_as_root() {
+    needs_root!();
+    let dirs = killed_etcd(&[]);
+    dirs.sh(&format!("mkdir upper; cp -a d upper; {OVERLAY}"));
+    let etcd = dirs.start("merged/d");
+    let lines = "trap 'umount -l merged' EXIT; rm merged/d/member/snap/db; boltfs repair upper/d";
+    let refusal = dirs.case.sh(lines).expect_failure().stderr;
+    let rescue = refusal.lines().find_map(|line| line.get(line.find("kill -STOP")?..));
+    dirs.sh(rescue.expect(&refusal));
+    drop(etcd);
+    assert_eq!(key_names(&dirs.start("upper/d")), ALL_KEYS);
 }
 
 // Proves R181.
