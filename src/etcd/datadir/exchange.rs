@@ -5,6 +5,7 @@
 
 use std::ffi::OsString;
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use crate::etcd::directory::DataDir;
@@ -17,7 +18,7 @@ use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 /// The work that would replace `member`.
-#[derive(Debug, Clone, Copy)]
+#[derive(Clone, Copy)]
 pub enum Replacement<'a> {
     /// A commit of edits.
     Edit,
@@ -27,6 +28,9 @@ pub enum Replacement<'a> {
     Restore {
         /// The operand for the data directory.
         operand: &'a Path,
+        /// Returns the revision bump that the old `member` needs, unless the user has chosen one.
+        /// A restore into a new directory would reuse the revisions of that `member`.
+        bump: &'a dyn Fn() -> Option<i64>,
     },
 }
 
@@ -82,10 +86,14 @@ fn steps(member: &Path, separate_wal: Option<&Path>, work: Replacement<'_>) -> O
         }
         // A restore replaces its --wal-dir, whichever data directory it writes.
         Replacement::Restore { .. } if separate_wal.is_some() => return None,
-        Replacement::Restore { operand } => {
+        Replacement::Restore { operand, bump } => {
             let position = operand_position(&args, operand)?;
             args[position] = invocation::reader().path(&new).into_owned().into();
-            vec![(TO_NEW, CommandLine::of_args(args))]
+            let mut restore = CommandLine::of_args(args);
+            if let Some(by) = bump() {
+                restore = restore.option("--bump-revision", by);
+            }
+            vec![(TO_NEW, restore)]
         }
     };
     if !commands.iter().all(|(_, command)| command.is_valid()) {
@@ -94,7 +102,12 @@ fn steps(member: &Path, separate_wal: Option<&Path>, work: Replacement<'_>) -> O
     let last = Note::step("make sure that etcd stays stopped, and put the result in place")
         .run(renames(&new.join("member"), member, separate_wal));
     let steps = commands.into_iter().map(|(text, command)| Note::step(text).run(command));
-    Some(steps.chain([last]).collect())
+    let loss = matches!(work, Replacement::Restore { .. }).then(|| {
+        Note::warning("without --wal, a restore drops all writes after its source was saved")
+    });
+    let start =
+        Note::step("only then start etcd, with its usual flags and its usual data directory");
+    Some(loss.into_iter().chain(steps).chain([last, start]).collect())
 }
 
 /// Returns a path next to `member` that is free, also with the extension `db`.
@@ -122,7 +135,13 @@ fn renames(new: &Path, member: &Path, separate_wal: Option<&Path>) -> String {
     let run =
         |program, from: &Path, to: &Path| format!("{program} {} {}", quoted(from), quoted(to));
     let kept = backup_name(member);
-    let mut commands = vec![format!("test -d {}", quoted(new)), run("mv -T", member, &kept)];
+    let mut commands = vec![format!("test -d {}", quoted(new))];
+    if let Ok(old) = fs::metadata(member)
+        && old.uid() != rustix::process::geteuid().as_raw()
+    {
+        commands.push(format!("chown -R {}:{} {}", old.uid(), old.gid(), quoted(new)));
+    }
+    commands.push(run("mv -T", member, &kept));
     if let Some(wal) = separate_wal {
         let (kept_wal, new_wal) = (backup_name(wal), new.join("wal"));
         commands.extend([run("mv -T", wal, &kept_wal), run("mv -T", &new_wal, wal)]);

@@ -340,7 +340,17 @@ impl Restore {
     /// The data directory is unchanged, unless the message says otherwise.
     pub fn run(&self) -> Result<RestoreOutcome> {
         let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
-        exchange::verify(&target, Replacement::Restore { operand: &self.directory })?;
+        // The source is not read yet. This bump suffices whatever its revision.
+        let bump = || {
+            (self.bump == Bump::Automatic)
+                .then(|| ReplacedDirectory::read(&target).bump_after(0, 0))
+        };
+        let work = Replacement::Restore { operand: &self.directory, bump: &bump };
+        if let Err(refusal) = exchange::verify(&target, work) {
+            // The steps of the refusal are not for a running etcd.
+            self.lock_replaced(&target)?;
+            return Err(refusal);
+        }
         let mut is_inexact = false;
         if let Some(Diagnosed { files, damage: Some(recovered) }) = self.diagnose_source(&target)? {
             let plan = &recovered.plan;

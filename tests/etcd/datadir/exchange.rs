@@ -4,6 +4,7 @@ use super::{ALL_KEYS, key_names, killed_etcd};
 use crate::common::process::needs_root;
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;
+use crate::etcd::support::keys::served_revision;
 
 /// Makes `boltfs` a function under which `renameat2` fails.
 const WITHOUT_FLAGS: &str = r#"boltfs() {
@@ -75,4 +76,21 @@ fn sshfs_gets_a_new_directory_and_no_replacement_as_root() {
     assert_contains(&dirs.case.sh_in_namespace(lines).expect_success().stderr, "cannot exchange");
     assert_eq!(dirs.sh("ls -A server/d"), "member\n");
     assert_eq!(key_names(&dirs.start("server/d")), ALL_KEYS);
+}
+
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_steps_of_a_second_restore_keep_the_owner_and_reuse_no_revision_as_root() {
+    needs_root!();
+    let dirs = killed_etcd(&[]);
+    let restore = "etcd restore before.db d";
+    dirs.sh(&format!("boltfs {restore}"));
+    let etcd = dirs.start("d");
+    let served = served_revision(&etcd);
+    assert_contains(&dirs.sh(&format!("{WITHOUT_FLAGS}; not boltfs {restore}")), "in use");
+    etcd.stop();
+    dirs.sh("chown -R 65534 d");
+    follow_refusal(&dirs, restore);
+    assert_eq!(dirs.sh("find d/member ! -uid 65534"), "");
+    assert!(served_revision(&dirs.start("d")) > served);
 }
