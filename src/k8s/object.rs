@@ -156,6 +156,12 @@ pub fn is_known(schema: &Schema, node: &Node) -> bool {
     }
 }
 
+/// Returns the first field of a built-in object whose value kube-apiserver could not decode.
+pub fn invalid_field(schema: &Schema, node: &Node) -> Option<ValidationError> {
+    let id = schema.kind(node.text_at(&["apiVersion"]), node.text_at(&["kind"]))?;
+    Encoder::pruning(schema).encode_message(id, node, &FieldPath::Object, &[]).err()
+}
+
 /// Returns true if Kubernetes itself defines `kind` in the API group of `api_version`.
 pub fn is_built_in(api_version: &str, kind: &str) -> bool {
     Resource::of_kind(api_version, kind).is_some()

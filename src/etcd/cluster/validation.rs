@@ -69,7 +69,12 @@ pub fn review(
         }
         let stored = position.and_then(|position| index.get(snapshot, position));
         let concerns = match validator.encryption(key, value, stored.map(|kv| kv.value)) {
-            Ok(Encryption::Ciphertext) => Vec::new(),
+            // AES-CBC and secretbox also decrypt the object of another key.
+            Ok(Encryption::Ciphertext(plaintext)) => Vec::from_iter(validator.check_placement(
+                &String::from_utf8_lossy(key),
+                &plaintext,
+                before,
+            )),
             Ok(encryption) => validator.check(key, value, before, encryption),
             Err(concern) => vec![concern],
         };
@@ -95,14 +100,14 @@ pub fn review(
 }
 
 /// The way in which a written value is stored.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(PartialEq, Eq)]
 enum Encryption {
     /// The value is stored as plaintext.
     None,
     /// The commit encrypts the value.
     AtCommit,
-    /// The value is acceptable ciphertext, which needs no further checks.
-    Ciphertext,
+    /// The value is the ciphertext of this object.
+    Ciphertext(Vec<u8>),
 }
 
 /// The state of one validation run.
@@ -135,7 +140,7 @@ impl Validator<'_> {
             };
         }
         match keys.decrypt(key, value) {
-            Ok(_) => Ok(Encryption::Ciphertext),
+            Ok(plaintext) => Ok(Encryption::Ciphertext(plaintext.into_owned())),
             Err(_) if keys.is_empty() => Err(Concern::EncryptedElsewhere),
             Err(error) => Err(Concern::Undecryptable(error)),
         }
@@ -322,8 +327,12 @@ fn decoding_error(value: &[u8], before: Option<&[u8]>, must_be_object: bool) -> 
         let unreadable = verify(Schema::get(), value).err()?;
         return Some(format!("kube-apiserver could not decode it: {unreadable}"));
     }
-    if custom_resources::read(value).is_some() {
-        return None;
+    if let Some(node) = custom_resources::read(value) {
+        let invalid_field = |node| object::invalid_field(Schema::get(), &node);
+        let error = invalid_field(node).filter(|_| must_be_object)?;
+        // The server that stored the old object may have had another schema.
+        let was_valid = before.and_then(custom_resources::read).and_then(invalid_field).is_none();
+        return was_valid.then(|| error.to_string());
     }
     // The value was stored as written, without encoding.
     match display::save(value, before) {

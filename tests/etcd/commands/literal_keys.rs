@@ -271,6 +271,7 @@ fn load_accepts_the_ciphertext_that_the_keys_decrypt() {
            sed "s/secret: .*/secret: $(printf %032d 1 | base64)/" keys >other
            not boltfs load target lines
            not boltfs load --encryption-config other target lines
+           sed s,/shop/,/default/, lines | not boltfs load --encryption-config keys target
            boltfs load --strict --encryption-config keys target lines
            cmp <(boltfs cat --raw db $key) <(boltfs cat --raw target $key)
            boltfs load --encryption-config keys target lines 2>&1 | grep 'nothing to commit'
@@ -281,6 +282,23 @@ fn load_accepts_the_ciphertext_that_the_keys_decrypt() {
            boltfs cat --raw second $key | grep -a ^k8s:enc:
            boltfs cat --encryption-config keys second $key | cmp - secret.yaml"#,
     );
+}
+
+#[test]
+fn a_built_in_object_that_is_stored_as_json_needs_valid_fields() {
+    let case = Case::cluster();
+    let load = |fields: &str, option: &str| {
+        let head =
+            r#""apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"x","namespace":"shop"}"#;
+        let line =
+            format!(r#"{{"path":"/registry/configmaps/shop/x","json":{{{head},{fields}}}}}"#);
+        case.sh(&format!("echo '{line}' | boltfs load -n {option} db"))
+    };
+    load(r#""binaryData":{"p":"eA=="},"fieldOfALaterRelease":1"#, "").expect_success();
+    for fields in [r#""binaryData":{"p":"!!"}"#, r#""data":{"p":8080}"#] {
+        assert_failed(&load(fields, ""), 1, "could not use");
+        load(fields, "--force").expect_success();
+    }
 }
 
 // Proves K16.
