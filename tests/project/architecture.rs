@@ -252,7 +252,7 @@ impl Paths<'_> {
 
     /// Adds the paths in printed tokens that have a syntax of their own, such as the command table.
     fn add_tokens(&mut self, tokens: &str) {
-        static PATH: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\w+( :: \w+)+").unwrap());
+        static PATH: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"(?-u)\w+( :: \w+)+").unwrap());
         for path in PATH.find_iter(tokens) {
             self.add(&path.as_str().split(" :: ").map(str::to_owned).collect::<Vec<_>>());
         }
