@@ -26,8 +26,10 @@ mod version;
 mod without_mounts;
 
 use std::ffi::{OsStr, OsString};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
+use clap::error::ErrorKind;
 use clap::{ArgMatches, Command, FromArgMatches};
 
 use crate::bolt::survive_lost_bytes;
@@ -71,8 +73,10 @@ pub fn run() -> ExitCode {
 /// the exit status. Public for the tests that count the allocations of a command.
 #[doc(hidden)]
 pub fn run_as_typed(args: &[OsString]) -> u8 {
-    match suggestions::interpret(args, &definition()) {
-        Meaning::Run(args) => run_with(&args, Process::Caller),
+    // Building the definition takes most of the time of a small command.
+    let boltfs = definition();
+    match suggestions::interpret(args, &boltfs) {
+        Meaning::Run(args) => run_with(boltfs, &args, Process::Caller),
         Meaning::Mistake(message) => {
             say(message);
             USAGE
@@ -80,29 +84,45 @@ pub fn run_as_typed(args: &[OsString]) -> u8 {
     }
 }
 
-fn parse(args: &[OsString]) -> clap::error::Result<(Cli, ArgMatches)> {
-    parse_with(confinement::confine_paths(help::definition_for(args)), args)
+fn parse(boltfs: Command, args: &[OsString]) -> clap::error::Result<(Cli, ArgMatches)> {
+    let matches = mount_options::parse(boltfs, args)?;
+    refuse_dash_as_new_file(&matches)?;
+    Ok((Cli::from_arg_matches(&matches)?, matches))
 }
 
-fn parse_with(boltfs: Command, args: &[OsString]) -> clap::error::Result<(Cli, ArgMatches)> {
-    let matches = mount_options::parse(boltfs, args)?;
-    Ok((Cli::from_arg_matches(&matches)?, matches))
+/// Refuses to create a file named `-`: `boltfs snapshot db - >backup` would leave an empty backup.
+fn refuse_dash_as_new_file(matches: &ArgMatches) -> clap::error::Result<()> {
+    if let Some((_, subcommand)) = matches.subcommand() {
+        return refuse_dash_as_new_file(subcommand);
+    }
+    let is_dash = |id| matches!(matches.try_get_one::<PathBuf>(id), Ok(Some(path)) if path.as_os_str() == "-");
+    let is_forced = matches!(matches.try_get_one("force"), Ok(Some(true)));
+    if is_forced
+        || !["output", "new_file", "named_file", "backup", "report"].into_iter().any(is_dash)
+    {
+        return Ok(());
+    }
+    let text = "this file cannot be written to standard output: give a file name in place of '-'\n\n\
+        For a file that is named '-', give ./- or add --force.\n";
+    Err(clap::Error::raw(ErrorKind::ValueValidation, text))
 }
 
 /// Returns true if `args` would run a command or print its help.
 fn is_valid(args: &[OsString]) -> bool {
-    match suggestions::interpret(args, &definition()) {
+    let boltfs = definition();
+    match suggestions::interpret(args, &boltfs) {
         // No path is resolved: a mount daemon could wait for itself.
         Meaning::Run(args) => {
-            parse_with(help::definition_for(&args), &args).err().is_none_or(|e| !e.use_stderr())
+            parse(help::definition_for(boltfs, &args), &args).err().is_none_or(|e| !e.use_stderr())
         }
         Meaning::Mistake(_) => false,
     }
 }
 
 /// Runs `boltfs` with these arguments. Returns its exit status.
-fn run_with(args: &[OsString], process: Process) -> u8 {
-    let (cli, matches) = match parse(args) {
+fn run_with(boltfs: Command, args: &[OsString], process: Process) -> u8 {
+    let boltfs = confinement::confine_paths(help::definition_for(boltfs, args));
+    let (cli, matches) = match parse(boltfs, args) {
         Ok(parsed) => parsed,
         Err(e) => {
             let hint = e.use_stderr().then(|| suggestions::after_failure(args)).flatten();

@@ -78,10 +78,9 @@ pub fn definition() -> Command {
         .before_long_help(format!("{LONG_INTRO}{long_list}"))
 }
 
-/// Returns the definition for parsing `args`. With `--help`, it lists the options of a mount under
+/// Adapts the [`definition`] to parse `args`. With `--help`, it lists the options of a mount under
 /// headings, and leaves their details to the man page.
-pub fn definition_for(args: &[OsString]) -> Command {
-    let boltfs = definition();
+pub fn definition_for(boltfs: Command, args: &[OsString]) -> Command {
     if !args.iter().any(|arg| arg == "--help") {
         return boltfs;
     }

@@ -5,6 +5,7 @@ use std::ffi::{OsStr, OsString};
 
 use super::commands::mounted::umount;
 use super::exit::{FAILURE, SUCCESS, reported};
+use super::help::definition;
 pub use super::mount::mount;
 use super::mount_helper;
 use crate::cli::command_fallback::Process;
@@ -25,7 +26,7 @@ pub fn run_special(name: &OsStr, args: &[OsString]) -> Option<u8> {
     match args.split_first() {
         Some((first, args)) if first == background::SERVING => {
             background::close_inherited_files();
-            Some(run_with(args, Process::Server))
+            Some(run_with(definition(), args, Process::Server))
         }
         Some((first, place)) if first == ready::ASK => Some(ready::ask(place)),
         Some((first, arguments)) if first == LEARN => {
@@ -44,7 +45,9 @@ fn run_helper(helper: Helper, args: Vec<OsString>) -> u8 {
     };
     match helper {
         Helper::Mount => match mount_helper::mount_args(args) {
-            Ok(Some(args)) => mount_helper::translate_status(run_with(&args, Process::Caller)),
+            Ok(Some(args)) => {
+                mount_helper::translate_status(run_with(definition(), &args, Process::Caller))
+            }
             Ok(None) => mount_helper::SUCCESS,
             Err(message) => report_usage_error(message),
         },

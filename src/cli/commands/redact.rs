@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use clap::builder::Resettable;
 
 use super::args::{KeyFileArgs, LockArgs, SnapshotArgs, WalArgs};
 use crate::cli::exit::finish_copy;
@@ -37,6 +38,7 @@ use crate::host::text::visible::line;
 /// of a snapshot with a wrong SHA-256.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs redact db to-send.db")]
+#[command(mut_arg("force", |arg| arg.requires(Resettable::Reset)))]
 pub struct RedactArgs {
     /// Database file, etcd snapshot or etcd data directory
     #[arg(value_name = "DB")]

@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use clap::builder::Resettable;
 
 use super::args::{LockArgs, SnapshotArgs, WalArgs};
 use crate::bolt::check::show_path;
@@ -41,6 +42,7 @@ const MAX_SHOWN_ITEMS: usize = 10;
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs salvage db saved.db --report missing.json")]
 #[command(mut_arg("snapshot", |arg| arg.conflicts_with_all(["meta", "root"])))]
+#[command(mut_arg("force", |arg| arg.requires(Resettable::Reset)))]
 pub struct SalvageArgs {
     /// Database file, etcd snapshot or etcd data directory
     #[arg(value_name = "DB")]

@@ -395,3 +395,23 @@ fn unchanged_copies_have_the_modification_time_of_the_database() {
          stat -c %Y out backup");
     assert_eq!(output.expect_success().text(), "1000000000\n1000000000\n");
 }
+
+#[test]
+fn a_dash_is_not_silently_taken_for_the_name_of_a_new_file() {
+    for (command, operands) in [
+        ("snapshot", "db -"),
+        ("compact", "db -"),
+        ("compact", "-o - db"),
+        ("salvage", "db -"),
+        ("salvage", "db out --report -"),
+        ("redact", "db - members"),
+        ("rm", "-r db alarm --output -"),
+        ("rm", "-r db alarm --backup -"),
+        ("etcd compact", "db --output -"),
+        ("", "db --output - -- true"),
+    ] {
+        let case = Case::cluster();
+        assert_failed(&case.sh(&format!("boltfs {command} {operands}")), 2, "standard output");
+        case.sh_ok(&format!("test ! -e ./-; boltfs {command} --force {operands}; test -s ./-"));
+    }
+}
