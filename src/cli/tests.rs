@@ -19,7 +19,7 @@ fn help_fits_a_screen() {
 
 fn parse(args: &str) -> Cli {
     let args: Vec<_> = args.split(' ').skip(1).map(OsString::from).collect();
-    super::parse(&args).unwrap().0
+    super::parse(definition(), &args).unwrap().0
 }
 
 #[test]

@@ -6,7 +6,8 @@ use crate::cli::help::definition;
 
 fn parse_line(options: &str) -> Result<Cli> {
     let line = ["db", "mnt"].into_iter().chain(options.split_whitespace());
-    crate::cli::parse(&line.map(OsString::from).collect::<Vec<_>>()).map(|(cli, _)| cli)
+    crate::cli::parse(definition(), &line.map(OsString::from).collect::<Vec<_>>())
+        .map(|(cli, _)| cli)
 }
 
 /// Returns the parsed options without the text of `-o`, or the kind of error.
@@ -148,7 +149,7 @@ fn a_value_may_hold_commas() {
     assert_eq!(backup("backup=-r"), PathBuf::from("-r"));
     assert!(parse_line(r#"-o backup="/a,b",ro"#).unwrap().flags.read_only);
     let line = [&b"db"[..], b"mnt", b"-obackup=/\xff"].map(|arg| OsStr::from_bytes(arg).into());
-    let backup = crate::cli::parse(&line).unwrap().0.flags.backup.unwrap();
+    let backup = crate::cli::parse(definition(), &line).unwrap().0.flags.backup.unwrap();
     assert_eq!(backup.as_os_str().as_bytes(), b"/\xff");
 }
 
