@@ -7,8 +7,8 @@
 //! so no more than that is lost if nothing comes, and only while requests come that close to each
 //! other. An idle mount uses no processor.
 //!
-//! On a loaded machine, the program waits for a processor, and polls are fruitless. Each fruitless
-//! poll doubles a pause in the polling, and each successful one halves it.
+//! On a loaded machine, the program waits for a processor, and polls are fruitless. The polling
+//! then [pauses](Backoff).
 //!
 //! Only one thread polls. If the others slept in their `read(2)` meanwhile, each request would wake
 //! one in vain, at the caller's expense. So they are [parked](PARK_TIME) until a slow request
@@ -35,17 +35,17 @@ const PARK_TIME: Duration = Duration::from_millis(5);
 /// Decides after which answers to poll.
 #[derive(Default)]
 struct Backoff {
-    /// The excess of fruitless polls over successful ones, up to [`Self::MAX_LEVEL`].
-    level: u32,
+    /// The excess of fruitless polls over successful ones, since the last pause.
+    misses: u32,
     /// The number of answers until the next poll.
     pause: u32,
 }
 
 impl Backoff {
-    /// The level of the first pause. On an idle machine too, a program is late now and then.
-    const FIRST_PAUSE_LEVEL: u32 = 3;
-    /// The level of the longest pause, which is 128 answers.
-    const MAX_LEVEL: u32 = 10;
+    /// The misses that start a pause. On an idle machine too, one step of a loop can be slow.
+    const MAX_MISSES: u32 = 8;
+    /// The length of a pause, in answers.
+    const PAUSE: u32 = 256;
 
     /// Counts an answer. Returns true if a poll is to follow it.
     fn allows_poll(&mut self) -> bool {
@@ -55,12 +55,14 @@ impl Backoff {
     }
 
     fn record_success(&mut self) {
-        self.level = self.level.saturating_sub(1);
+        self.misses = self.misses.saturating_sub(1);
     }
 
     fn record_failure(&mut self) {
-        self.level = (self.level + 1).min(Self::MAX_LEVEL);
-        self.pause = (1 << self.level) >> Self::FIRST_PAUSE_LEVEL;
+        self.misses += 1;
+        if self.misses == Self::MAX_MISSES {
+            *self = Backoff { misses: 0, pause: Self::PAUSE };
+        }
     }
 }
 
@@ -161,7 +163,7 @@ mod tests {
     use super::*;
 
     /// Counts the polls after 10,000 answers. `is_prompt` says after which a request follows in time.
-    fn count_polls(backoff: &mut Backoff, is_prompt: fn(u32) -> bool) -> u32 {
+    fn count_polls(backoff: &mut Backoff, is_prompt: impl Fn(u32) -> bool) -> u32 {
         let mut polls = 0;
         for answer in 0..10_000 {
             if backoff.allows_poll() {
@@ -174,9 +176,12 @@ mod tests {
 
     #[test]
     fn polling_pauses_under_load_and_resumes_afterwards() {
-        let mut backoff = Backoff::default();
-        assert_eq!(count_polls(&mut backoff, |answer| answer % 4 > 0), 10_000);
-        assert!(count_polls(&mut backoff, |_| false) < 100);
-        assert!(count_polls(&mut backoff, |answer| answer % 4 > 0) > 9_500);
+        for period in 2..20 {
+            let mut backoff = Backoff::default();
+            let when_idle = |answer| answer % period > 0;
+            assert_eq!(count_polls(&mut backoff, when_idle), 10_000, "period {period}");
+            assert!(count_polls(&mut backoff, |_| false) < 500);
+            assert!(count_polls(&mut backoff, when_idle) > 9_500, "period {period}");
+        }
     }
 }
