@@ -120,8 +120,8 @@ impl Respond for ControlHandler {
     }
 
     fn refusal(&self, policy: CommitPolicy) -> Option<Message> {
-        // An unmount without edits writes nothing, so it cannot overwrite a lost commit.
-        if !self.store.may_have_changes() && self.store.refuse_overwriting_lost_commit().is_err() {
+        // An unmount that writes nothing has no commit to refuse.
+        if !self.store.may_have_changes() && self.vfs.pending_revision_bump().is_none() {
             return None;
         }
         self.store.refusal(&self.vfs.staged_snapshot(), policy).map(Message::from)

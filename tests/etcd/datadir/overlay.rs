@@ -121,6 +121,8 @@ fn a_reader_does_not_block_a_commit_and_a_later_writer_does_as_root() {
     let output = case.sh_in_namespace(&format!(
         "mkdir upper app; cp db upper; {OVERLAY}; trap 'umount -l app mnt || true' EXIT
         boltfs -r merged/db app; boltfs mkdir upper/db one; boltfs umount app
+        boltfs upper/db mnt; rm -f upper/db.boltfs-journal; boltfs merged/db app
+        boltfs umount mnt; boltfs umount app
         boltfs upper/db mnt; rm -f upper/db.boltfs-journal; boltfs merged/db app; mkdir mnt/two
         not boltfs commit mnt; not boltfs umount mnt
         boltfs umount --force mnt; boltfs ls upper/db"
