@@ -58,8 +58,7 @@ fn a_revert_in_git_is_named_and_the_restore_of_the_guide_is_stored() {
          git add .; git commit -qm start
          printf wrong >b/k; boltfs apply .; git commit -qam edit
          git revert --no-edit HEAD; boltfs apply .
-         git reset --hard HEAD~
-         git restore --source HEAD~ -- ':!.boltfs'; boltfs apply .",
+         git restore --source HEAD~ .boltfs; boltfs apply .",
     );
     assert_eq!(output.stderr.matches("Git has reverted").count(), 1, "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
