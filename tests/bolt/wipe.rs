@@ -219,8 +219,6 @@ fn stale_data_in_live_pages_is_reported() {
     let end = page.offset() + page.bytes().len() as u64;
     let file = File::options().write(true).open(&path).unwrap();
     file.write_all_at(SECRET, end - SECRET.len() as u64).unwrap();
-    // With both, this process would count as a running application.
-    drop((file, snapshot));
     let output = wipe(&[&path]);
     assert_stderr(&output, 1, "boltfs: error: 1 page in use");
     let next = format!("boltfs compact --in-place {}", path.display());

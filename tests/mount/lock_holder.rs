@@ -3,6 +3,8 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
+use boltfs::bolt::{DbFile, Disk};
+
 use crate::common::case::{Case, Running, assert_failed, signal};
 use crate::common::process::{WAIT_LIMIT, needs_root, run_within, wait_until};
 
@@ -48,6 +50,20 @@ fn the_holder_of_the_lock_is_named() {
     drop(holder);
     assert_eq!(waiting.end(), (0, String::new()));
     case.boltfs(&["umount", "mnt"]).expect_success();
+}
+
+/// A mount daemon is in this state between the end of its mount and its exit.
+// Proves R181.
+#[test]
+fn a_process_that_has_released_the_lock_does_not_block() {
+    let case = Case::new();
+    let file = DbFile::open(&case.db(), true).unwrap();
+    assert!(file.try_lock().unwrap());
+    let _map = file.map().unwrap();
+    case.sh_ok("not boltfs mkdir db one");
+    file.file().unlock().unwrap();
+    case.sh_ok("boltfs mkdir db one; boltfs db mnt; printf new >mnt/one/k; boltfs umount mnt");
+    assert_eq!(case.value("one", "k").as_deref(), Some("new"));
 }
 
 /// After a plain `umount`, the daemon still has to commit.

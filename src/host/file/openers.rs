@@ -32,10 +32,10 @@ pub fn names(path: &Path) -> String {
     }
 }
 
-/// Finds another process that has `file`, at `path`, open for writing and mapped, as bbolt has once
-/// it holds the lock. A reader lacks the first, and a process that waits for the lock the second.
+/// Finds another process that has `file`, at `path`, mapped and exclusively locked, as bbolt has.
+/// The mapping alone proves nothing: a mount daemon releases its lock before it exits.
 ///
-/// The lock itself can be invisible: an application in a container takes it on the inode of the
+/// The lock can be invisible at `path`: an application in a container takes it on the inode of the
 /// overlay, which is not the inode of the same file in the upper directory.
 pub fn find_writer(file: &File, path: &Path) -> Option<u32> {
     if can_lease(file) == Some(true) {
@@ -47,7 +47,7 @@ pub fn find_writer(file: &File, path: &Path) -> Option<u32> {
     procfs::other_pids().into_iter().find(|&pid| {
         let mapped = procfs::shared_mappings(pid, name);
         !mapped.is_empty()
-            && procfs::writable_descriptors(pid, name).into_iter().any(|link| {
+            && procfs::locked_descriptors(pid, name).into_iter().any(|link| {
                 let path = path.clone();
                 timeout::within(STAT_TIMEOUT, move || leads_to(&link, &path).unwrap_or(false))
                     .unwrap_or(mapped.contains(&inode))

@@ -170,12 +170,13 @@ pub(in crate::host) fn shared_mappings(pid: u32, name: &OsStr) -> Vec<u64> {
     maps.lines().filter(|line| line.ends_with(&end)).filter_map(inode).collect()
 }
 
-/// Lists the entries in `/proc/PID/fd` of the files called `name` that are open for writing.
-pub(in crate::host) fn writable_descriptors(pid: u32, name: &OsStr) -> Vec<PathBuf> {
+/// Lists the entries in `/proc/PID/fd` of the files called `name` that have an exclusive flock(2).
+/// A lock of this process is left out: a child shares that lock between its fork and its exec.
+pub(in crate::host) fn locked_descriptors(pid: u32, name: &OsStr) -> Vec<PathBuf> {
     let is_match = |(number, link): &(String, PathBuf)| {
         fs::read_link(link).is_ok_and(|target| target.file_name() == Some(name))
-            && descriptor_info(&format!("/proc/{pid}/fdinfo/{number}"))
-                .is_some_and(|info| info.is_writable)
+            && fs::read_to_string(format!("/proc/{pid}/fdinfo/{number}"))
+                .is_ok_and(|info| info.lines().any(|line| other_exclusive_locker(line).is_some()))
     };
     descriptors(pid).into_iter().filter(is_match).map(|(_, link)| link).collect()
 }
@@ -238,21 +239,20 @@ pub fn holders(pids: impl IntoIterator<Item = u32>, lock_id: &str) -> Vec<Holder
     pids.into_iter().filter_map(find_holder).collect()
 }
 
-/// Lists the other processes that have taken an exclusive flock(2) on any file. A line of
-/// `/proc/locks` reads `1: FLOCK  ADVISORY  WRITE 1234 fd:01:5678 0 EOF`.
+/// Lists the other processes that have taken an exclusive flock(2) on any file.
 pub fn exclusive_lockers() -> BTreeSet<u32> {
     let table = fs::read_to_string("/proc/locks").unwrap_or_default();
-    let mut lockers = BTreeSet::new();
-    for line in table.lines() {
-        let fields: Vec<_> = line.split_whitespace().collect();
-        if let [_, "FLOCK", _, "WRITE", pid, ..] = fields[..]
-            && let Ok(pid) = pid.parse::<u32>()
-            && pid != std::process::id()
-        {
-            lockers.insert(pid);
-        }
-    }
-    lockers
+    table.lines().filter_map(other_exclusive_locker).collect()
+}
+
+/// Returns the PID in a line that describes an exclusive flock(2) of another process. The line reads
+/// `1: FLOCK  ADVISORY  WRITE 1234 fd:01:5678 0 EOF` in `/proc/locks`, and has a prefix in `fdinfo`.
+fn other_exclusive_locker(line: &str) -> Option<u32> {
+    let fields: Vec<_> = line.trim_start_matches("lock:").split_whitespace().collect();
+    let [_, "FLOCK", _, "WRITE", pid, ..] = fields[..] else {
+        return None;
+    };
+    pid.parse().ok().filter(|&pid| pid != std::process::id())
 }
 
 /// Returns a path to the file that the process sees at the absolute `path`.

@@ -194,8 +194,6 @@ fn a_damaged_database_is_not_compacted() {
     let disk = std::fs::File::options().write(true).open(&file).unwrap();
     // The element headers follow the page header of 16 bytes.
     disk.write_all_at(&[0xff; 64], page * snapshot.page_size() as u64 + 16).unwrap();
-    // With both, this process would count as a running application.
-    drop((disk, snapshot));
     let refused = run_etcd_command(&["compact"], &file).expect_failure();
     assert!(refused.stderr.contains("is damaged"), "{refused}");
     assert!(refused.stderr.contains("boltfs check"), "{refused}");
