@@ -1,5 +1,6 @@
 //! Takes back a commit by merging its [undo record](crate::fs::undo) as a new commit.
 
+use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 
 use super::diff::Printer;
@@ -182,7 +183,18 @@ impl Revert {
         let save = CommandLine::new("journal").path(path).placeholder_option("--save", "DIR");
         let has_values = plan.conflicts().any(|it| matches!(it.change, SkippedChange::Entry));
         let save = has_values.then(|| Note::hint("to save the old values as files").run(save));
-        let moves = plan.conflicts().filter_map(|conflict| self.advise_on_move(store, &conflict));
+        // After a swap, the bucket that is in the way must itself go back, not away.
+        let destinations: HashSet<_> = plan
+            .conflicts()
+            .filter_map(|conflict| match conflict.change {
+                SkippedChange::Move(new_path) => Some(new_path),
+                _ => None,
+            })
+            .collect();
+        let moves = plan
+            .conflicts()
+            .filter(|conflict| !destinations.contains(&conflict.path))
+            .filter_map(|conflict| self.advise_on_move(store, &conflict));
         let advice = save.into_iter().chain(moves.take(self.list_limit()));
         if self.partial && plan.has_effect() {
             notes.push(Note::warning(format!("not undone: {amount}")));

@@ -132,6 +132,15 @@ fn the_advice_brings_back_a_moved_bucket_that_conflicts() {
     expected.content().assert_same(&case.content(), "after the advice");
 }
 
+#[test]
+fn no_advice_moves_swapped_buckets_away() {
+    let case = Case::rich().with_undo_records();
+    case.sh_ok("boltfs export db x; (cd x; mv b swap; mv d b; mv swap d); boltfs apply x");
+    bbolt_commits(&case, put("d", "later", b"v"));
+    let refusal = case.refuses(&["undo", "db", "3"]).stderr;
+    assert!(refusal.contains("b (moved to d)") && !refusal.contains("move it away"), "{refusal}");
+}
+
 // Proves U80.
 #[cfg(feature = "mount")]
 #[test]
