@@ -31,8 +31,10 @@ pub struct KeyGlob {
 pub enum MatchedBy {
     /// The bytes of the key match.
     Bytes,
-    /// Only the hex digits in the name match, as those of `0x0042` or `a%2F`.
+    /// Only the hex digits in the name match, as those of `0x0042`.
     HexDigits,
+    /// The name matches only because of a part of an escape, as `a%2F` matches `*2*`.
+    Escape,
 }
 
 /// The kind of a glob, by its spelling.
@@ -121,7 +123,8 @@ impl KeyGlob {
             Form::Name | Form::Hex => None,
             _ if self.matches_key(key) => Some(MatchedBy::Bytes),
             _ if self.has_suffix(name, key) => None,
-            _ => Some(MatchedBy::HexDigits),
+            _ if name.starts_with(b"0x") => Some(MatchedBy::HexDigits),
+            _ => Some(MatchedBy::Escape),
         }
     }
 

@@ -129,6 +129,17 @@ fn commands_seek_unless_a_check_has_found_damage() {
     }
 }
 
+// Proves U65.
+#[test]
+fn a_destination_that_matches_a_bucket_as_a_glob_is_unsafe() {
+    let case = Case::new();
+    case.sh_ok("boltfs mkdir db archive-2025; boltfs mkdir db b/old");
+    assert_refused(&case, "mv --strict db b archive-*", "not the bucket archive-2025");
+    assert_refused(&case, "mv --strict db b/k b/o?d", "not the bucket b/old");
+    case.sh_ok("boltfs mv --strict db b/k b/www.org; boltfs mv --strict db b/www.org 'b/*.org'");
+    assert_eq!(case.value("b", "*.org").as_deref(), Some("value"));
+}
+
 // Proves U68.
 #[test]
 fn a_pattern_that_matches_bytes_and_hex_digits_is_unsafe() {
@@ -138,10 +149,10 @@ fn a_pattern_that_matches_bytes_and_hex_digits_is_unsafe() {
     let mut content = with_keys(keys);
     content.nodes.insert("to".into(), Node::Bucket(Tree::default()));
     let case = case_of(&content);
-    for line in ["rm db b/*42*", "rm db b/0*", "rm db b/*2F*", "mv db b/*42* to"] {
+    for line in ["rm db b/*42*", "rm db b/0*", "rm db b/*2F*", "rm db b/a*2*b", "mv db b/*42* to"] {
         assert_refused(&case, &format!("{line} --strict"), "hex digits");
     }
-    for pattern in ["b/*", "b/0042*", "b/0x*42", "b/*01", "b/*%342*", "b/a*"] {
+    for pattern in ["b/*", "b/0042*", "b/0x*42", "b/*01", "b/*%342*", "b/a*", "b/a%2F*"] {
         case.boltfs(&["rm", "-n", "--strict", "db", pattern]).expect_success();
     }
     let output = case.boltfs(&["rm", "db", "b/*42*"]).expect_success();

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use super::etcd_key::{self, Takes};
 use super::path::{
     PathEntry, creation_failure, encoded_name_advice, ends_in_dot, find_exact, find_literal,
-    find_to_edit, foreign_bucket, list_advice, lookup_child, not_found_failure, path_components,
-    requires_bucket, resolve_etcd_key, root, tree_name,
+    find_matches, find_to_edit, foreign_bucket, list_advice, lookup_child, not_found_failure,
+    path_components, requires_bucket, resolve_etcd_key, root, tree_name,
 };
 use super::steps::{copy_all, make_bucket, remove_all, store_value};
 use super::vfs_failure;
@@ -292,8 +292,24 @@ fn find_destination(
     match lookup_child(&store.vfs(), &parent, name) {
         Ok(existing) if existing.is_bucket() => Ok((existing, None)),
         Ok(existing) => Ok((parent, Some(existing.name))),
-        Err(Error::NotFound) => Ok((parent, Some(name.to_vec()))),
+        Err(Error::NotFound) => {
+            warn_of_glob_as_destination(store, to);
+            Ok((parent, Some(name.to_vec())))
+        }
         Err(e) => Err(creation_failure(store, &to.to_string_lossy(), &e)),
+    }
+}
+
+/// Makes the move unsafe if a shell would have expanded the new path `to` to a bucket.
+fn warn_of_glob_as_destination(store: &Store, to: &OsStr) {
+    // An invalid glob is a valid name.
+    let matches = find_matches(store, to).unwrap_or_default();
+    if let Some(bucket) = matches.iter().find(|entry| entry.is_bucket()) {
+        store.add_unsafe(vec![format!(
+            "{}: a destination is no glob, so this is a new name, and not the bucket {}",
+            line(&to.to_string_lossy()),
+            line(&bucket.display_path())
+        )]);
     }
 }
 
