@@ -358,6 +358,7 @@ impl<'a> AuditEvidence<'a> {
         // An empty etcd is at revision 1, and each write adds at most 1.
         let max_revision = self.requests.writes.saturating_add(1);
         self.wal.begins_with_cluster()
+            && self.wal.forced_cuts().is_empty()
             && self.wal.range().is_some_and(is_whole)
             && live.revision <= max_revision
     }

@@ -216,7 +216,10 @@ impl<'a> Walk<'a> {
         let mut has_newest_put = false;
         // The last entry that tries to update a live key.
         let mut last_update_index = None;
+        let last_cut_off = wal.last_cut_off(*indexes.end());
         for entry in indexes.rev().filter_map(|index| wal.entry(index)) {
+            // An entry that was cut off can have undone any earlier write.
+            self.can_refuse_all |= entry.index <= last_cut_off;
             let EntryData::Request(data) = entry.content else {
                 continue;
             };

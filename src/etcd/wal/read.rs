@@ -4,11 +4,11 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::entry::{HardState, Metadata, RaftEntry};
+use super::entry::{EntryData, HardState, Metadata, RaftEntry};
 use super::frame::{
     self, FrameError, LastCommitted, RecordSearch, RecordType, UNIT, WalRecord, can_follow,
 };
-use crate::etcd::proto::{ConfState, WalSnapshot};
+use crate::etcd::proto::{ConfChange, ConfState, WalSnapshot};
 use crate::value::codec::protobuf::WireError;
 
 /// The bound on the entries in a damaged place whose size is unknown.
@@ -45,6 +45,8 @@ pub struct Wal<'a> {
     runs: Arc<Vec<Run>>,
     /// The position in `runs` of the run that is replayed.
     selected: usize,
+    /// The entries that each `etcd --force-new-cluster` has cut off, in index order.
+    forced_cuts: Vec<IndexRange>,
     /// The damage since the last entry.
     unread: Option<Unread>,
     /// The first entry may have been applied to an existing database: damage before the first
@@ -59,6 +61,13 @@ pub struct IndexRange {
     pub first: u64,
     /// The index of the last entry.
     pub last: u64,
+}
+
+impl IndexRange {
+    /// Returns the number of entries.
+    pub fn count(self) -> u64 {
+        self.last.saturating_sub(self.first).saturating_add(1)
+    }
 }
 
 /// Entries with consecutive indexes; at least one.
@@ -288,6 +297,7 @@ impl<'a> Wal<'a> {
     /// useless. After a gap that damage has left, the entry starts a new run.
     fn add_entry(&mut self, entry: &RaftEntry<'_>, location: Location) {
         let unread = self.unread.take();
+        self.record_forced_cut(entry);
         self.truncate(entry.index);
         // A new leader may have replaced uncommitted entries with those that are unreadable.
         if let Some(unread) = unread.filter(|unread| unread.entries > 0)
@@ -344,6 +354,7 @@ impl<'a> Wal<'a> {
             snap_file: None,
             damage: self.damage.clone(),
             snapshots: self.snapshots.clone(),
+            forced_cuts: self.forced_cuts.clone(),
             runs: Arc::clone(&self.runs),
             metadata: self.metadata,
             hard_state: self.hard_state,
@@ -472,6 +483,44 @@ fn verify_crc(record: &WalRecord<'_>, checksum: &mut Option<u32>) -> Result<(), 
     }
     *checksum = Some(expected);
     Ok(())
+}
+
+// `etcd --force-new-cluster` replaces the entries after the WAL's committed index by ConfChanges
+// that remove the other members. etcd does not sync that index, so after a crash the database can
+// have applied the replaced entries. It then has writes that the raft log lacks, and etcd skips the
+// new entries of the same indexes. The WAL does not show whether that has happened.
+
+impl Wal<'_> {
+    /// Records the entries that `entry` replaces, if `etcd --force-new-cluster` has written it.
+    fn record_forced_cut(&mut self, entry: &RaftEntry<'_>) {
+        // Every proposed ConfChange has a request ID.
+        if let EntryData::ConfChange(data) = entry.content
+            && ConfChange::from_bytes_lossy(data).id == 0
+            && let Some(last) = self.runs.last().map(Run::last)
+            && (entry.index..=last).contains(&self.hard_state.commit.saturating_add(1))
+            && self.forced_cuts.last().is_none_or(|cut| cut.first < entry.index)
+        {
+            self.forced_cuts.push(IndexRange { first: entry.index, last });
+        }
+    }
+
+    /// Returns the entries that each `etcd --force-new-cluster` has cut off, in index order.
+    pub(in crate::etcd) fn forced_cuts(&self) -> &[IndexRange] {
+        &self.forced_cuts
+    }
+
+    /// Returns the last index at which a database with the `consistent_index` `applied` may reflect
+    /// an entry that was cut off, or 0.
+    pub(in crate::etcd) fn last_cut_off(&self, applied: u64) -> u64 {
+        let cuts = self.forced_cuts.iter().filter(|cut| cut.first <= applied);
+        cuts.map(|cut| cut.last).max().unwrap_or(0)
+    }
+
+    /// Returns the index after which a database with the `consistent_index` `applied` must reflect
+    /// exactly the entries of this WAL.
+    pub(in crate::etcd) fn last_unverifiable(&self, applied: u64) -> u64 {
+        self.last_superseded().max(self.last_cut_off(applied))
+    }
 }
 
 // The snapshot records of a WAL: `walpb.Snapshot`.

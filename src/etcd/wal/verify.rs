@@ -67,9 +67,9 @@ impl<'a> Verifier<'a> {
 
     /// Returns the index of an applied entry that the database contradicts.
     pub fn first_unreflected(&self, wal: &Wal<'a>, applied: &AppliedState) -> Option<u64> {
-        let superseded = wal.last_superseded();
+        let skipped = wal.last_unverifiable(applied.index);
         let first = wal.range().filter(|run| applied.index <= run.last)?.first;
-        let indexes = (first.max(superseded.saturating_add(1))..=applied.index).rev();
+        let indexes = (first.max(skipped.saturating_add(1))..=applied.index).rev();
         let requests = indexes.filter_map(|index| request_of(wal.entry(index)?));
         let mut later = LaterChanges::default();
         // Before a change of alarms or permissions, etcd may have refused any request.
@@ -600,13 +600,13 @@ fn find_changed<'a>(
 
 impl<'a> Attempts<'a> {
     fn read(wal: &Wal<'a>) -> Attempts<'a> {
-        let superseded = wal.last_superseded();
+        let skipped = wal.last_unverifiable(u64::MAX);
         let is_first_run = wal.range().is_some_and(|run| run.first == 1);
         let mut attempts = Attempts {
-            starts_empty: wal.starts_from_empty() && is_first_run,
+            starts_empty: wal.begins_with_cluster() && is_first_run && skipped == 0,
             ..Attempts::default()
         };
-        for entry in wal.after(superseded) {
+        for entry in wal.after(skipped) {
             let EntryData::Request(data) = entry.content else {
                 continue;
             };

@@ -4,7 +4,8 @@ use std::thread;
 
 use super::damage::{MemberFiles, remove};
 use super::{
-    WAIT_LIMIT, assert_exact, assert_healthy, exits, exits_unchanged, fill, put, read, read_keys,
+    WAIT_LIMIT, assert_exact, assert_healthy, boltfs, exits, exits_unchanged, fill, put, read,
+    read_keys, save,
 };
 use crate::common::Etcd;
 use crate::common::process::{free_port, wait_until};
@@ -60,6 +61,56 @@ fn killed_members_and_members_with_a_leader_snapshot_are_healthy() {
     // This WAL starts at the cluster's first entry, but lacks the entries of the snapshot.
     remove(&MemberFiles(cluster.case.join("m2")).db());
     exits_unchanged(&cluster.case, "m2", 1, "repair m2 --force-new-cluster");
+}
+
+/// etcd records the commit of the last write only with the next entry. After a kill,
+/// `--force-new-cluster` therefore cuts that write from the WAL, and the database keeps it.
+// Proves K41, K43.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_write_that_etcds_forced_new_cluster_cuts_from_the_wal_is_kept_or_reported() {
+    for last_write in [&["put", "/key", "new"][..], &["del", "/key"]] {
+        let cluster = Cluster::new(&[]);
+        let case = &cluster.case;
+        let members = cluster.grow(cluster.start(0));
+        fill(&Gateway::new(&members[0]), 0..20);
+        save(&members[0], "older.db");
+        members[0].ask(&["put", "/key", "old"]);
+        members[0].ask(last_write);
+        // A snapshot commits the database.
+        save(&members[0], "last.db");
+        drop(members);
+        let flags = ["--force-new-cluster"];
+        let etcd = Etcd::start_existing_with(&case.join("m0"), "m0", &cluster.peers[0], &flags);
+        fill(&Gateway::new(&etcd), 20..23);
+        save(&etcd, "newer.db");
+        fill(&Gateway::new(&etcd), 23..26);
+        let (truth, seen) = read(&Gateway::new(&etcd));
+        etcd.stop();
+        // etcd 3.5 also skips a removal in bucket `members`, which is a warning.
+        exits(case, 0, "check m0");
+        cluster.sh("mv m0 forced");
+
+        let zero_metas =
+            "dd if=/dev/zero of=m0/member/snap/db bs=$(getconf PAGESIZE) count=2 conv=notrunc";
+        let lose_database = "rm m0/member/snap/db";
+        for (damage, inputs, has_the_write) in [
+            (zero_metas, "--from older.db", true),
+            (lose_database, "--from newer.db", true),
+            (lose_database, "--from older.db", false),
+            (lose_database, "", false),
+        ] {
+            cluster.sh(&format!("rm -rf m0; cp -a --sparse=always forced m0; {damage}"));
+            let repair = boltfs(case, &format!("repair m0 {inputs}"));
+            let (keys, revision) = read(&Gateway::new(&cluster.start(0)));
+            if repair.is_success() {
+                assert_exact(&truth, &keys);
+            } else {
+                assert!(!has_the_write && revision > seen, "{repair}");
+                assert_contains(&repair.to_string(), "--force-new-cluster has cut");
+            }
+        }
+    }
 }
 
 // Proves K243.

@@ -163,8 +163,8 @@ pub fn certain_puts<'a>(
     auth: &Auth,
 ) -> HashMap<&'a [u8], &'a [u8]> {
     let mut values = HashMap::new();
-    let superseded = wal.last_superseded();
-    for entry in wal.after(superseded).take_while(|entry| entry.index <= last_index) {
+    let skipped = wal.last_unverifiable(last_index);
+    for entry in wal.after(skipped).take_while(|entry| entry.index <= last_index) {
         match request_of(entry) {
             Some((data, Request::Put(put))) if cannot_fail(&put) && auth.permits_request(data) => {
                 values.insert(put.key, put.value);

@@ -137,8 +137,12 @@ impl<'a> Sources<'a> {
             if candidate.audit.is_clean() {
                 return Ok(self.add_directory_doubts(candidate, diagnosis));
             }
-            // etcd also starts a WAL at entry 1 beside an existing database.
-            if candidate.source == StateSource::WalAlone && candidate.audit.is_refuted_by_pages() {
+            // etcd also starts a WAL at entry 1 beside an existing database. A forced cut is the
+            // other reason for pages with more writes.
+            if candidate.source == StateSource::WalAlone
+                && candidate.audit.is_refuted_by_pages()
+                && self.wal.forced_cuts().is_empty()
+            {
                 self.wal = self.wal.without_beginning();
                 self.is_new_wal = true;
             }
@@ -390,6 +394,15 @@ impl<'a> Sources<'a> {
         ambiguities.retain(|open| confirmed_assumptions.is_none() || open.entry > self.applied);
         let mut report = RebuildReport::default();
         let doubts = &mut report.unproved;
+        if source != StateSource::Database {
+            // Up to the index of the pages, the audit finds a missing write.
+            let audited = base_applied.max(self.applied).max(self.rebuilder.applied());
+            let cuts = wal.forced_cuts().iter();
+            let cuts = cuts.filter(|cut| audited < cut.first && cut.first <= replayed.applied);
+            doubts.extend(
+                cuts.map(|cut| Unproved::ForcedCut { first: cut.first, entries: cut.count() }),
+            );
+        }
         if self.goal == Goal::Best {
             doubts.extend(ambiguities.into_iter().map(Unproved::Ambiguous));
             doubts.extend(self.doubts_about_end(replayed.applied, replayed.uncommitted));

@@ -292,6 +292,18 @@ pub enum Unproved {
     /// etcd has cut entries from the WAL.
     #[error("the entries that etcd has discarded from the WAL are left out")]
     DiscardedEntries,
+    /// `etcd --force-new-cluster` has cut off entries that the lost database may have applied.
+    #[error(
+        "etcd --force-new-cluster has cut {} from the WAL at raft index {first}; writes that \
+         etcd had applied there are lost",
+        plural::count(*.entries, "record")
+    )]
+    ForcedCut {
+        /// The first entry.
+        first: u64,
+        /// The number of entries.
+        entries: u64,
+    },
     /// etcd has run after it cut entries from the WAL.
     #[error(
         "etcd has run with the truncated WAL, so the database may lack the writes of the damaged \

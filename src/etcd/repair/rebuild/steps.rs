@@ -104,6 +104,7 @@ impl<'a> Steps<'a> {
 
     fn with_entries(mut self, wal: &Wal<'a>, last_index: u64) -> Steps<'a> {
         let last_skipped_index = wal.last_superseded().max(self.previous_index.unwrap_or(0));
+        let cuts = wal.forced_cuts();
         let entries = wal.all_entries().skip_while(|entry| entry.index <= last_skipped_index);
         for entry in entries.take_while(|entry| entry.index <= last_index) {
             if let Some(previous_index) = self.previous_index
@@ -113,6 +114,11 @@ impl<'a> Steps<'a> {
                 let missing_entries =
                     u32::try_from(entry.index - previous_index - 1).unwrap_or(u32::MAX);
                 self.push_step(entry.index - 1, None, missing_entries);
+            }
+            if let Ok(at) = cuts.binary_search_by_key(&entry.index, |cut| cut.first) {
+                // So can each entry that was cut off.
+                let cut_off = u32::try_from(cuts[at].count()).unwrap_or(u32::MAX);
+                self.push_step(entry.index, None, cut_off);
             }
             if let EntryData::Request(encoded) = entry.content {
                 self.add_request(entry.index, encoded);
