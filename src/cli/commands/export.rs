@@ -20,7 +20,7 @@ use crate::ops::export::write::export_to;
 ///
 /// Needs no mount. The files are those that a mount would show. Edit them, then commit with `boltfs
 /// apply`. Exit status: 0 done; 1 the directory was not created, or it is a copy of a damaged
-/// etcd data directory, or of a snapshot with a wrong SHA-256.
+/// database or etcd data directory, or of a snapshot with a wrong SHA-256.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs export db files")]
 pub struct ExportArgs {

@@ -27,7 +27,7 @@ use crate::ops::snapshot::Output;
 /// /proc/PID/fd/N.
 ///
 /// Exit status: 0 done; 1 refused or failed, and no file was created; or the file is a copy of a
-/// damaged database in use, of a damaged etcd data directory, or of a snapshot with a wrong SHA-256.
+/// damaged database, of a damaged etcd data directory, or of a snapshot with a wrong SHA-256.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs snapshot db copy.db")]
 pub struct SnapshotArgs {

@@ -11,12 +11,13 @@ use super::original::{Method, Original};
 use super::snapshot_hash::{self, SnapshotHash};
 use crate::bolt::limits::MIN_FILE;
 use crate::bolt::live::{self, Selection};
-use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Metas, OpenOptions, Snapshot};
+use crate::bolt::{CommitError, DbFile, Disk, Error, Map, Meta, Metas, OpenOptions, Snapshot};
 use crate::fs::commit::proof::{cause_of, require_sound};
 use crate::fs::copy;
 use crate::fs::database;
 use crate::fs::database::advice::unusable;
 use crate::fs::database::doubt::{self, Doubts};
+use crate::fs::database::lost_writes::add_stale_page_errors;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::space;
@@ -105,7 +106,7 @@ pub fn take(
     }
     let meta = *state.meta();
     trim(&new.file, state).map_err(|e| copy::failed(place, &e))?;
-    let damage = verify(&new.file, &doubts, &progress).err().map(|e| cause_of(&e));
+    let damage = verify(&new.file, &map, &doubts, &progress).err().map(|e| cause_of(&e));
     if is_idle && let Some(e) = damage {
         let shown = path.maybe_quote();
         return Err(Failure::of(format!("{shown} itself is damaged, and there is no copy"))
@@ -133,10 +134,24 @@ fn trim(copy: &DbFile, state: Snapshot) -> std::result::Result<(), CommitError> 
     Ok(trimmed.map_err(|e| Error::io("write the copy", e))?)
 }
 
-/// Checks `copy` for damage, and adds to the `doubts` about its source.
-fn verify(copy: &DbFile, doubts: &Doubts, progress: &Progress) -> std::result::Result<(), Error> {
+/// Checks `copy` for damage, and adds to the `doubts` about its `source`.
+fn verify(
+    copy: &DbFile,
+    source: &Map,
+    doubts: &Doubts,
+    progress: &Progress,
+) -> std::result::Result<(), Error> {
     let map = copy.map().map_err(|e| Error::io("map the copy", e))?;
-    require_sound(&doubts.check(&Snapshot::open(map, OpenOptions::default())?, progress))
+    let state = Snapshot::open(map, OpenOptions::default())?;
+    let report = doubts.check(&state, progress);
+    require_sound(&report)?;
+    // The proof of a stale page needs the older state and the unused pages, which a copy can lack.
+    if let Ok(original) = Snapshot::open(source.clone(), OpenOptions::default())
+        && original.meta() == state.meta()
+    {
+        doubts.add_from_tree(&add_stale_page_errors(&original, report));
+    }
+    Ok(())
 }
 
 /// Makes a temporary copy of the database at `path` that has at least the `selection`.

@@ -48,6 +48,8 @@ pub enum Doubt {
     WrongHash,
     /// The freelist does not match the B+tree, so a page of the tree may be stale.
     LostFreelist,
+    /// A page of the B+tree is proved to be stale or corrupt.
+    DamagedTree,
 }
 
 impl Doubt {
@@ -55,6 +57,7 @@ impl Doubt {
     pub fn effect(self) -> &'static str {
         match self {
             Doubt::WrongHash => "may have damaged values",
+            Doubt::DamagedTree => "may lack keys",
             Doubt::DamagedDirectory | Doubt::LostCommit | Doubt::LostFreelist => "may lack writes",
         }
     }
@@ -66,6 +69,7 @@ impl Doubt {
             Doubt::LostCommit => "the meta page of the last commit is damaged",
             Doubt::WrongHash => WRONG_HASH,
             Doubt::LostFreelist => "the freelist does not match the B+tree",
+            Doubt::DamagedTree => "a page is stale or corrupt, so keep the original for a repair",
         }
     }
 
@@ -110,14 +114,19 @@ impl Doubts {
     /// Returns the doubt that gives a copy of the database exit status 1. `is_inexact` means that
     /// the state is that of a damaged data directory, and may lack writes.
     ///
-    /// A copy has no SHA-256 and no WAL, so a later check of the copy cannot find these two doubts.
+    /// A copy has no SHA-256, no WAL and no older state, so a later check of the copy may not find
+    /// these doubts.
     pub fn of_copy(&self, is_inexact: bool) -> Option<Doubt> {
         if is_inexact { Some(Doubt::DamagedDirectory) } else { self.of_exact_copy() }
     }
 
     /// Returns [`Doubts::of_copy`] for a state that lacks no write.
     pub fn of_exact_copy(&self) -> Option<Doubt> {
-        self.found.lock().iter().copied().find(|&doubt| doubt == Doubt::WrongHash)
+        self.found
+            .lock()
+            .iter()
+            .copied()
+            .find(|doubt| matches!(doubt, Doubt::WrongHash | Doubt::DamagedTree))
     }
 
     /// Returns true if the database was checked, and has errors.
@@ -156,6 +165,13 @@ impl Doubts {
         // A truncated or unreadable file is reported as such, and explains its freelist.
         if !state.is_cut() && !state.map().has_lost_any() && is_freelist_lost(state, report) {
             self.warn_of_effect(Doubt::LostFreelist);
+        }
+    }
+
+    /// Adds [`Doubt::DamagedTree`] if `report`, which includes stale pages, shows such damage.
+    pub fn add_from_tree(&self, report: &Report) {
+        if report.free.is_none() {
+            self.warn_of_effect(Doubt::DamagedTree);
         }
     }
 

@@ -65,8 +65,8 @@ pub fn export_to(
     };
     let room = limits.reserve(store.path()).room_for(directory);
     let room = if room.has_reserve() { room } else { Room::within_memory(directory) };
-    let doubt = store.doubts().of_copy(is_inexact);
     let wanted = resolve_buckets(&store, buckets)?;
+    let is_whole = buckets.is_empty();
     let partial = side_file::path(directory, PARTIAL);
     // Up to here there is nothing to clean up, so signals keep their default action.
     let interrupt = Interrupt::listen().map_err(|e| write_failure(directory, &e))?;
@@ -86,6 +86,11 @@ pub fn export_to(
     });
     match result {
         Ok(Counts { buckets, keys, encrypted }) => {
+            if is_whole {
+                // A cursor alone misses a stale page.
+                store.doubts().add_from_tree(store.check());
+            }
+            let doubt = store.doubts().of_copy(is_inexact);
             let warning = encrypted.warning("exported as stored");
             Ok(Exported { buckets, keys, warning, doubt, interrupt })
         }

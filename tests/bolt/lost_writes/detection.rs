@@ -32,6 +32,24 @@ fn commands_that_drop_unused_pages_refuse_a_stale_page() {
     }
 }
 
+// Proves R22.
+#[test]
+fn a_copy_of_a_database_with_a_stale_page_does_not_exit_with_0() {
+    let stale_bucket = Database::new();
+    stale_bucket.fill_like_containerd();
+    stale_bucket
+        .make_stale(stale_bucket.root_of("v1/containers"), stale_bucket.root_of("v1/leases"));
+    let stale_root = Database::without_freelist();
+    stale_root.fill_like_containerd();
+    stale_root.make_stale(stale_root.state().meta().root, stale_root.root_of("v1/leases"));
+    for db in [stale_bucket, stale_root] {
+        for command in ["snapshot", "export"] {
+            assert_output(&db.boltfs(&format!("{command} db {command}")), 1, "keep the original");
+            assert!(db.directory.join(command).exists());
+        }
+    }
+}
+
 // Proves D10.
 #[test]
 fn a_commit_keeps_the_pages_that_a_stale_page_cuts_off() {
@@ -60,6 +78,8 @@ fn a_top_level_key_that_bbolt_has_written_is_a_warning() {
     let assert_kept = |db: &Database, path: &str| {
         assert_output(&db.boltfs("check db"), 0, "warning: root bucket");
         assert_output(&db.boltfs("compact db compacted"), 0, "");
+        db.boltfs("snapshot db copy").expect_success();
+        db.boltfs("export db files").expect_success();
         db.boltfs("salvage db saved");
         assert_output(&db.boltfs(&format!("ls saved {path}")), 0, path);
     };
