@@ -119,8 +119,8 @@ impl KeyGlob {
     /// Returns the reason why the glob has selected `key`. Returns `None` if the glob can only
     /// mean a name.
     pub fn matched_by(&self, name: &[u8], key: &[u8]) -> Option<MatchedBy> {
-        match self.form {
-            Form::Name | Form::Hex => None,
+        match self.name.as_str() {
+            typed if typed.starts_with("0x") || typed.contains("%~") => None,
             _ if self.matches_key(key) => Some(MatchedBy::Bytes),
             _ if self.has_suffix(name, key) => None,
             _ if name.starts_with(b"0x") => Some(MatchedBy::HexDigits),

@@ -129,6 +129,26 @@ fn commands_seek_unless_a_check_has_found_damage() {
     }
 }
 
+#[test]
+fn edit_creates_a_key_that_matches_others_as_a_glob_only_with_force() {
+    let case = Case::new();
+    let edit = "EDITOR='printf new >' boltfs edit db 'b/k*'";
+    let refusal = case.sh(edit).expect_failure();
+    assert!(refusal.stderr.contains("such as b/k\n"), "{refusal}");
+    case.sh_ok(&format!("{edit} --force"));
+    assert_eq!(case.value("b", "k*").as_deref(), Some("new"));
+}
+
+#[test]
+fn rm_f_warns_once_of_keys_that_exist_under_their_encoded_names() {
+    let case = case_of(&with_keys(["a/1".into(), "a/2".into()]));
+    for line in ["boltfs rm -f db b/a/3 b/a/1 b/a/2", "echo b/a/1 | boltfs rm -f db --files-from -"]
+    {
+        let stderr = case.sh_ok(line).stderr;
+        assert!(stderr.matches("warning").count() == 1 && stderr.contains("b/a%2F1"), "{stderr}");
+    }
+}
+
 // Proves U65.
 #[test]
 fn a_destination_that_matches_a_bucket_as_a_glob_is_unsafe() {
@@ -149,7 +169,14 @@ fn a_pattern_that_matches_bytes_and_hex_digits_is_unsafe() {
     let mut content = with_keys(keys);
     content.nodes.insert("to".into(), Node::Bucket(Tree::default()));
     let case = case_of(&content);
-    for line in ["rm db b/*42*", "rm db b/0*", "rm db b/*2F*", "rm db b/a*2*b", "mv db b/*42* to"] {
+    for line in [
+        "rm db b/*42*",
+        "rm db b/0*",
+        "rm db b/*2F*",
+        "rm db b/a*2*b",
+        "rm db b/*%*",
+        "mv db b/*42* to",
+    ] {
         assert_refused(&case, &format!("{line} --strict"), "hex digits");
     }
     for pattern in ["b/*", "b/0042*", "b/0x*42", "b/*01", "b/*%342*", "b/a*", "b/a%2F*"] {

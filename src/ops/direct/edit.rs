@@ -17,7 +17,7 @@ use crate::fs::store::Store;
 use crate::fs::vfs::{Error, RenameMode};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging;
-use crate::host::terminal::message::Note;
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::value::path_list::BYTE_ORDER_MARK;
@@ -394,14 +394,29 @@ pub fn remove(
 ) -> Result<()> {
     let mut entries = Vec::new();
     let takes = if options.recursive { Takes::KeysAndPrefixes } else { Takes::Keys };
+    let mut has_warned = false;
+    let mut add = |typed: &OsStr, matches: Vec<PathEntry>| {
+        if matches.is_empty()
+            && !has_warned
+            && let Some(advice) = encoded_name_advice(store, typed)
+        {
+            has_warned = true;
+            let what = format!(
+                "{} is skipped as missing, like any path that is not encoded",
+                line(&typed.to_string_lossy())
+            );
+            logging::warn(Message::warning(what).with(advice));
+        }
+        entries.extend(matches);
+    };
     for typed in paths {
         let find = |path: &OsStr| find_to_edit(store, path);
-        entries.extend(select(store, typed, takes, options.ignore_missing, find)?);
+        add(typed, select(store, typed, takes, options.ignore_missing, find)?);
     }
     for typed in listed {
         let typed = without_byte_order_mark(store, typed).as_ref();
         let find = |path: &OsStr| find_literal(store, path).map(Vec::from_iter);
-        entries.extend(select(store, typed, takes, options.ignore_missing, find)?);
+        add(typed, select(store, typed, takes, options.ignore_missing, find)?);
     }
     for entry in entries {
         let shown = entry.display_path();

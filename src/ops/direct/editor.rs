@@ -21,8 +21,8 @@ use super::commit::finish_with_progress;
 use super::edit::{MissingBucket, put};
 use super::etcd_key::{self, Takes};
 use super::path::{
-    PathEntry, find_exact, find_existing, not_found_failure, path_components, requires_bucket,
-    resolve_etcd_key,
+    PathEntry, find_exact, find_existing, find_matches, not_found_failure, path_components,
+    requires_bucket, resolve_etcd_key,
 };
 use super::steps::read_all;
 use super::value::{EncryptedValues, ValuesHint, read_value};
@@ -386,9 +386,17 @@ fn find_entry(store: &Store, request: &EditRequest<'_>) -> Result<(PathEntry, Op
         return Ok((entry, text));
     }
     let is_mistyped = || !requires_bucket(&path) && find_existing(&vfs, path.as_bytes()).is_some();
-    if !request.force && is_mistyped() {
-        let hint = Note::hint("to create a key with exactly this name, add --force");
-        return Err(not_found_failure(store, &path).with(hint));
+    if !request.force {
+        let create = Note::hint("to create a key with exactly this name, add --force");
+        if is_mistyped() {
+            return Err(not_found_failure(store, &path).with(create));
+        }
+        // An invalid glob is a valid name.
+        if let Some(entry) = find_matches(store, &path).unwrap_or_default().first() {
+            let what = format!("{}: edit expands no wildcards", line(&typed.to_string_lossy()));
+            let next = format!("give a whole path, such as {}", entry.path.maybe_quote());
+            return Err(Failure::new(what, next).with(create));
+        }
     }
     // Create the key on trial, so that a path that cannot be stored fails before the user types.
     put(store, &path, Vec::new(), MissingBucket::Refuse)?;
