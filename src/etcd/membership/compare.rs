@@ -8,7 +8,8 @@
 //! Members that have diverged form *sides*. Numbers do not show which side is right: two members
 //! that start from empty directories are a quorum too. So a majority outvotes only a member that has
 //! no writes of its own, and otherwise the user chooses. Members with the same raft log have no
-//! writes of their own: if their databases differ, one of them is inconsistent.
+//! writes of their own: if their databases differ, one of them is inconsistent. The exception is a
+//! member from whose WAL `etcd --force-new-cluster` has cut entries: later members never got those.
 
 use std::cmp::{Ordering, Reverse};
 
@@ -135,7 +136,9 @@ impl MemberComparison {
                 }
                 if let Some(mut divergence) = compare_records(members, pair) {
                     if !comparison.is_split(pair) && share_request(members, pair, 0) {
-                        divergence.has_own_writes = [false; 2];
+                        divergence.has_own_writes = [0, 1].map(|side| {
+                            divergence.has_own_writes[side] && members[pair[side]].has_forced_cut()
+                        });
                         divergence.inconsistent = only_damaged(members, pair);
                     }
                     comparison.records.push(divergence);
@@ -486,6 +489,10 @@ impl<'a> MemberState<'a> {
         self.entry(index).is_none()
             || self.health == Health::Lossy
             || entries.any(|entry| Write::of(entry).is_some())
+    }
+
+    fn has_forced_cut(&self) -> bool {
+        self.wal.as_ref().is_some_and(|wal| !wal.forced_cuts().is_empty())
     }
 
     fn is_superseded(&self, index: u64) -> bool {

@@ -8,6 +8,7 @@ use super::entry::{EntryData, HardState, Metadata, RaftEntry};
 use super::frame::{
     self, FrameError, LastCommitted, RecordSearch, RecordType, UNIT, WalRecord, can_follow,
 };
+use super::request::Request;
 use crate::etcd::proto::{ConfChange, ConfState, WalSnapshot};
 use crate::value::codec::protobuf::WireError;
 
@@ -46,7 +47,7 @@ pub struct Wal<'a> {
     /// The position in `runs` of the run that is replayed.
     selected: usize,
     /// The entries that each `etcd --force-new-cluster` has cut off, in index order.
-    forced_cuts: Vec<IndexRange>,
+    forced_cuts: Vec<ForcedCut>,
     /// The damage since the last entry.
     unread: Option<Unread>,
     /// The first entry may have been applied to an existing database: damage before the first
@@ -61,13 +62,6 @@ pub struct IndexRange {
     pub first: u64,
     /// The index of the last entry.
     pub last: u64,
-}
-
-impl IndexRange {
-    /// Returns the number of entries.
-    pub fn count(self) -> u64 {
-        self.last.saturating_sub(self.first).saturating_add(1)
-    }
 }
 
 /// Entries with consecutive indexes; at least one.
@@ -490,6 +484,24 @@ fn verify_crc(record: &WalRecord<'_>, checksum: &mut Option<u32>) -> Result<(), 
 // have applied the replaced entries. It then has writes that the raft log lacks, and etcd skips the
 // new entries of the same indexes. The WAL does not show whether that has happened.
 
+/// The entries that one `etcd --force-new-cluster` has cut off.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::etcd) struct ForcedCut {
+    /// The index of the first entry.
+    pub first: u64,
+    /// The index of the last entry.
+    pub last: u64,
+    /// An entry changes users, roles or the authentication setting.
+    pub changes_auth: bool,
+}
+
+impl ForcedCut {
+    /// Returns the number of entries.
+    pub fn count(self) -> u64 {
+        self.last.saturating_sub(self.first).saturating_add(1)
+    }
+}
+
 impl Wal<'_> {
     /// Records the entries that `entry` replaces, if `etcd --force-new-cluster` has written it.
     fn record_forced_cut(&mut self, entry: &RaftEntry<'_>) {
@@ -500,12 +512,17 @@ impl Wal<'_> {
             && (entry.index..=last).contains(&self.hard_state.commit.saturating_add(1))
             && self.forced_cuts.last().is_none_or(|cut| cut.first < entry.index)
         {
-            self.forced_cuts.push(IndexRange { first: entry.index, last });
+            let changes_auth =
+                (entry.index..=last).map_while(|index| self.entry(index)).any(|cut| {
+                    matches!(cut.content, EntryData::Request(data)
+                    if matches!(Request::read(data), Ok(Request::Auth(_))))
+                });
+            self.forced_cuts.push(ForcedCut { first: entry.index, last, changes_auth });
         }
     }
 
     /// Returns the entries that each `etcd --force-new-cluster` has cut off, in index order.
-    pub(in crate::etcd) fn forced_cuts(&self) -> &[IndexRange] {
+    pub(in crate::etcd) fn forced_cuts(&self) -> &[ForcedCut] {
         &self.forced_cuts
     }
 

@@ -63,8 +63,61 @@ fn killed_members_and_members_with_a_leader_snapshot_are_healthy() {
     exits_unchanged(&cluster.case, "m2", 1, "repair m2 --force-new-cluster");
 }
 
-/// etcd records the commit of the last write only with the next entry. After a kill,
-/// `--force-new-cluster` therefore cuts that write from the WAL, and the database keeps it.
+/// Kills three members after `last_write`, and starts `m0` with `--force-new-cluster`. etcd syncs
+/// the commit of a write only with the next entry, so it cuts `last_write` from the WAL, unless an
+/// election came in between. The database keeps the write.
+fn force_new_cluster_after(cluster: &Cluster, last_write: &[&str]) -> Etcd {
+    let members = cluster.grow(cluster.start(0));
+    fill(&Gateway::new(&members[0]), 0..20);
+    save(&members[0], "older.db");
+    members[0].ask(&["put", "/key", "old"]);
+    members[0].ask(last_write);
+    // A snapshot commits the database.
+    save(&members[0], "last.db");
+    drop(members);
+    let flags = ["--force-new-cluster", "--strict-reconfig-check=false"];
+    Etcd::start_existing_with(&cluster.case.join("m0"), "m0", &cluster.peers[0], &flags)
+}
+
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn later_members_do_not_outvote_the_member_of_etcds_forced_new_cluster() {
+    let cluster = Cluster::new(&[]);
+    let first = force_new_cluster_after(&cluster, &["put", "/only", "here"]);
+    cluster.sh("rm -r m1 m2");
+    let members = cluster.grow(first);
+    for member in &members {
+        fill(&Gateway::new(member), 20..23);
+        save(member, "committed.db");
+    }
+    drop(members);
+    let report = boltfs(&cluster.case, "check m0 m1 m2");
+    assert!(report.is_success() || report.text().contains("only the side of m0"), "{report}");
+}
+
+// Proves K43.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_zeroed_page_after_etcds_forced_new_cluster_loses_nothing_unreported() {
+    for (last_write, query, warning) in [
+        (["put", "/only", "bob"], ["get", "/only"], "--from"),
+        (["user", "add", "bob:secret"], ["user", "list"], "--force-new-cluster has cut"),
+    ] {
+        let cluster = Cluster::new(&[]);
+        let etcd = force_new_cluster_after(&cluster, &last_write);
+        fill(&Gateway::new(&etcd), 20..60);
+        let revision = put(&Gateway::new(&etcd), "/last", "x");
+        etcd.ask(&["compact", "--physical", &revision.to_string()]);
+        etcd.stop();
+        let on_lost_page = if last_write[0] == "put" { "/only" } else { "value040" };
+        MemberFiles(cluster.case.join("m0")).zero_pages_with(on_lost_page);
+        let repair = boltfs(&cluster.case, "repair m0");
+        let is_kept = cluster.start(0).ctl(&query).text().contains("bob");
+        let is_reported = !repair.is_success() && repair.to_string().contains(warning);
+        assert!(is_kept || is_reported, "{repair}");
+    }
+}
+
 // Proves K41, K43.
 #[test]
 #[ignore = "slow: scripts/test --all"]
@@ -72,16 +125,7 @@ fn a_write_that_etcds_forced_new_cluster_cuts_from_the_wal_is_kept_or_reported()
     for last_write in [&["put", "/key", "new"][..], &["del", "/key"]] {
         let cluster = Cluster::new(&[]);
         let case = &cluster.case;
-        let members = cluster.grow(cluster.start(0));
-        fill(&Gateway::new(&members[0]), 0..20);
-        save(&members[0], "older.db");
-        members[0].ask(&["put", "/key", "old"]);
-        members[0].ask(last_write);
-        // A snapshot commits the database.
-        save(&members[0], "last.db");
-        drop(members);
-        let flags = ["--force-new-cluster"];
-        let etcd = Etcd::start_existing_with(&case.join("m0"), "m0", &cluster.peers[0], &flags);
+        let etcd = force_new_cluster_after(&cluster, last_write);
         fill(&Gateway::new(&etcd), 20..23);
         save(&etcd, "newer.db");
         fill(&Gateway::new(&etcd), 23..26);

@@ -137,12 +137,8 @@ impl<'a> Sources<'a> {
             if candidate.audit.is_clean() {
                 return Ok(self.add_directory_doubts(candidate, diagnosis));
             }
-            // etcd also starts a WAL at entry 1 beside an existing database. A forced cut is the
-            // other reason for pages with more writes.
-            if candidate.source == StateSource::WalAlone
-                && candidate.audit.is_refuted_by_pages()
-                && self.wal.forced_cuts().is_empty()
-            {
+            // etcd also starts a WAL at entry 1 beside an existing database.
+            if candidate.source == StateSource::WalAlone && candidate.audit.is_refuted_by_pages() {
                 self.wal = self.wal.without_beginning();
                 self.is_new_wal = true;
             }
@@ -394,15 +390,19 @@ impl<'a> Sources<'a> {
         ambiguities.retain(|open| confirmed_assumptions.is_none() || open.entry > self.applied);
         let mut report = RebuildReport::default();
         let doubts = &mut report.unproved;
-        if source != StateSource::Database {
-            // Up to the index of the pages, the audit finds a missing write.
-            let audited = base_applied.max(self.applied).max(self.rebuilder.applied());
-            let cuts = wal.forced_cuts().iter();
-            let cuts = cuts.filter(|cut| audited < cut.first && cut.first <= replayed.applied);
-            doubts.extend(
-                cuts.map(|cut| Unproved::ForcedCut { first: cut.first, entries: cut.count() }),
-            );
-        }
+        // etcd itself would replay across a forced cut from its own database.
+        let mut cuts = wal.forced_cuts().to_vec();
+        cuts.retain(|cut| {
+            source != StateSource::Database
+                && base_applied < cut.first
+                && cut.first <= replayed.applied
+        });
+        // Up to the index of the pages, the audit finds a missing write, but only that of a key.
+        let on_pages = self.applied.max(self.rebuilder.applied());
+        let unaudited = cuts.iter().filter(|cut| on_pages < cut.first || cut.changes_auth);
+        doubts.extend(
+            unaudited.map(|cut| Unproved::ForcedCut { first: cut.first, entries: cut.count() }),
+        );
         if self.goal == Goal::Best {
             doubts.extend(ambiguities.into_iter().map(Unproved::Ambiguous));
             doubts.extend(self.doubts_about_end(replayed.applied, replayed.uncommitted));
@@ -428,6 +428,10 @@ impl<'a> Sources<'a> {
         });
         let evidence = earlier_evidence.as_ref().unwrap_or(self.evidence);
         let candidate = Candidate::new(source, &file, &snapshot, &live, report, evidence);
+        // etcd has applied the cut entries, so the replay has compared wrong revisions after them.
+        if self.goal == Goal::Best && !cuts.is_empty() && candidate.audit.is_refuted_by_pages() {
+            return Ok(Err(NotReplayed::Gap));
+        }
         let unproved_end = unproved_end(base, &index, &wal, options, &replayed);
         Ok(Ok(Candidate { unproved_end, ..candidate }))
     }

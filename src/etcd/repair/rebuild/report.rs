@@ -292,10 +292,10 @@ pub enum Unproved {
     /// etcd has cut entries from the WAL.
     #[error("the entries that etcd has discarded from the WAL are left out")]
     DiscardedEntries,
-    /// `etcd --force-new-cluster` has cut off entries that the lost database may have applied.
+    /// `etcd --force-new-cluster` has cut off entries that the database may have applied.
     #[error(
-        "etcd --force-new-cluster has cut {} from the WAL at raft index {first}; writes that \
-         etcd had applied there are lost",
+        "etcd --force-new-cluster has cut {} from the WAL at raft index {first}; etcd may have \
+         applied writes there that the result lacks",
         plural::count(*.entries, "record")
     )]
     ForcedCut {
