@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::notes::quote_finding;
 use crate::bolt::check::{Report, Severity};
-use crate::bolt::lost_writes::{Cure, HintKind};
+use crate::bolt::lost_writes::HintKind;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Snapshot};
 use crate::fs::commit::destination::{Destination, NewFileOption};
 use crate::fs::commit::disks::{DryRunDisk, LimitedDisk};
@@ -22,7 +22,7 @@ use crate::fs::copy::snapshot_hash::{self, SnapshotHash};
 use crate::fs::copy::{self, Model, Placement};
 use crate::fs::database::doubt::Doubts;
 use crate::fs::database::lost_writes::{
-    choose_cure, describe_suspicion, find_stale_pages, search_other_roots,
+    describe_suspicion, find_stale_pages, has_lost_write, search_other_roots,
 };
 use crate::fs::program::Program;
 use crate::fs::recovery::{refuse_if_journal_exists, warn_of_edits};
@@ -170,12 +170,7 @@ impl Job {
         let shown = self.path.maybe_quote();
         let see_check = Note::hint("see what to do").run(CommandLine::on("check", &self.path));
         let mut examination = find_stale_pages(state, program, self.report.duplicate());
-        // With a lost freelist, the proof is an earlier state that has more keys.
-        let needs_rollback = || {
-            let cure = choose_cure(state, program, &examination, None, &self.progress);
-            !matches!(cure, Cure::Keep)
-        };
-        if !force && (examination.is_tree_damaged() || needs_rollback()) {
+        if !force && has_lost_write(state, program, &examination, &self.progress) {
             return Err(Failure::of(format!("{shown} has lost a write"))
                 .with_all(quote_finding(examination.report.findings.iter().next()))
                 .with(Note::fact("nothing was written; --force goes on with the stale content"))

@@ -7,6 +7,7 @@ use clap::Args;
 
 use super::args::{SnapshotArgs, SourceArgs};
 use crate::cli::exit::finish_copy;
+use crate::fs::database::doubt::Doubt;
 use crate::host::failure::Result;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
@@ -53,7 +54,8 @@ impl ExportArgs {
         source.view.keys_only = self.etcd;
         let exported = export_to(&source, &self.directory, &self.buckets)?;
         let shown = self.directory.maybe_quote();
-        let extent = if self.buckets.is_empty() { "all" } else { "a part" };
+        let is_whole = self.buckets.is_empty() && exported.doubt != Some(Doubt::DamagedTree);
+        let extent = if is_whole { "all" } else { "a part" };
         let outcome = Message::outcome(format!(
             "{shown} has {extent} of {}: {}, {}",
             source.database.maybe_quote(),

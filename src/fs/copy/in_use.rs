@@ -148,8 +148,9 @@ fn verify(
     // The proof of a stale page needs the older state and the unused pages, which a copy can lack.
     if let Ok(original) = Snapshot::open(source.clone(), OpenOptions::default())
         && original.meta() == state.meta()
+        && add_stale_page_errors(&original, report).free.is_none()
     {
-        doubts.add_from_tree(&add_stale_page_errors(&original, report));
+        doubts.add_damaged_tree();
     }
     Ok(())
 }

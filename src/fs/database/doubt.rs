@@ -69,7 +69,7 @@ impl Doubt {
             Doubt::LostCommit => "the meta page of the last commit is damaged",
             Doubt::WrongHash => WRONG_HASH,
             Doubt::LostFreelist => "the freelist does not match the B+tree",
-            Doubt::DamagedTree => "a page is stale or corrupt, so keep the original for a repair",
+            Doubt::DamagedTree => "a page is stale or lost, so keep the original for a repair",
         }
     }
 
@@ -168,11 +168,9 @@ impl Doubts {
         }
     }
 
-    /// Adds [`Doubt::DamagedTree`] if `report`, which includes stale pages, shows such damage.
-    pub fn add_from_tree(&self, report: &Report) {
-        if report.free.is_none() {
-            self.warn_of_effect(Doubt::DamagedTree);
-        }
+    /// Adds [`Doubt::DamagedTree`].
+    pub fn add_damaged_tree(&self) {
+        self.warn_of_effect(Doubt::DamagedTree);
     }
 
     /// Adds [`Doubt::WrongHash`].

@@ -103,6 +103,18 @@ pub fn choose_cure(
     }
 }
 
+/// Returns true if `state` has provably lost a write. With a lost freelist, the proof is an earlier
+/// state that has more keys.
+pub fn has_lost_write(
+    state: &Snapshot,
+    program: Option<&dyn Program>,
+    examination: &Examination,
+    progress: &Progress,
+) -> bool {
+    examination.is_tree_damaged()
+        || !matches!(choose_cure(state, program, examination, None, progress), Cure::Keep)
+}
+
 /// Says how far the keys of a state that is not verified can be trusted. `scope` follows "keys".
 pub fn describe_suspicion(examination: &Examination, scope: &str) -> String {
     let keys = count(examination.report.counts.keys, "key");

@@ -66,7 +66,7 @@ fn hidden_keys_count_although_another_bucket_has_the_same_ids() {
 
 // Proves R22.
 #[test]
-fn compact_refuses_a_lost_freelist_only_if_a_rollback_restores_keys() {
+fn compact_and_export_fail_for_a_lost_freelist_only_if_a_rollback_restores_keys() {
     for is_stale in [false, true] {
         let db = Database::new();
         db.commit(vec![bucket("users"), put("users", "100", &"u".repeat(300))]);
@@ -78,6 +78,7 @@ fn compact_refuses_a_lost_freelist_only_if_a_rollback_restores_keys() {
             db.change_page(db.root_of("users"), |page| page[8..].copy_from_slice(&first_leaf[8..]));
         }
         let before = db.bytes();
+        assert_eq!(db.boltfs("export db files").is_success(), !is_stale);
         assert_eq!(db.boltfs("compact --in-place db").is_success(), !is_stale);
         assert_eq!(db.bytes() == before, is_stale);
     }
