@@ -200,7 +200,8 @@ fn overflow_pages_are_read_once_for_each_pass_as_root() {
     let spec = json!({"keys": 600, "value": 100_000, "kind": "text", "scatter": true});
     let bench = Bench::new(&spec, LARGE_WINDOW);
     bench.assert_all_commands(|_, _| ());
-    for (line, passes) in [("boltfs cat db '*/*'", 1), ("boltfs export db out", 2)] {
+    // An export makes its base copy, writes the files, and checks for stale pages.
+    for (line, passes) in [("boltfs cat db '*/*'", 1), ("boltfs export db out", 3)] {
         assert_large_requests(line, &bench.assert_passes(line, passes));
     }
     // A reader of keys leaves the values on the disk.
