@@ -8,7 +8,7 @@ use super::{
     read_keys, save,
 };
 use crate::common::Etcd;
-use crate::common::process::{free_port, wait_until};
+use crate::common::process::{free_port, free_url, wait_until};
 use crate::etcd::datadir::cluster::{Cluster, run_under_load};
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;
@@ -82,9 +82,11 @@ fn force_new_cluster_after(cluster: &Cluster, last_write: &[&str]) -> Etcd {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn later_members_do_not_outvote_the_member_of_etcds_forced_new_cluster() {
-    let cluster = Cluster::new(&[]);
+    let mut cluster = Cluster::new(&[]);
     let first = force_new_cluster_after(&cluster, &["put", "/only", "here"]);
     cluster.sh("rm -r m1 m2");
+    // A member ID is a hash of the peer URL and the time in seconds, and a removed ID is refused.
+    cluster.peers[1..].fill_with(free_url);
     let members = cluster.grow(first);
     for member in &members {
         fill(&Gateway::new(member), 20..23);
