@@ -279,6 +279,8 @@ fn a_leading_slash_means_a_bucket_only_if_etcd_has_no_such_keys() {
          boltfs rm db /members/dd212e7b59732e04",
     );
     assert_refused(&case, "rm -r db /auth", "leading slash");
+    let repeated = case.sh_ok("boltfs rm -rf db /auth");
+    assert!(!repeated.stderr.contains("encoded name"), "{repeated}");
     for bucket in ["auth", "cluster"].map(str::as_bytes) {
         assert_eq!(case.content().nodes[bucket], before.nodes[bucket]);
     }

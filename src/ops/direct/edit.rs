@@ -306,7 +306,7 @@ fn warn_of_glob_as_destination(store: &Store, to: &OsStr) {
     let matches = find_matches(store, to).unwrap_or_default();
     if let Some(bucket) = matches.iter().find(|entry| entry.is_bucket()) {
         store.add_unsafe(vec![format!(
-            "{}: a destination is no glob, so this is a new name, and not the bucket {}",
+            "{}: wildcards in a destination are not expanded; this is a new name, not the bucket {}",
             line(&to.to_string_lossy()),
             line(&bucket.display_path())
         )]);
@@ -398,11 +398,13 @@ pub fn remove(
     let mut add = |typed: &OsStr, matches: Vec<PathEntry>| {
         if matches.is_empty()
             && !has_warned
+            // The deleted etcd key `/auth` is no other spelling of the raw bucket `auth`.
+            && resolve_etcd_key(store, typed) == typed
             && let Some(advice) = encoded_name_advice(store, typed)
         {
             has_warned = true;
             let what = format!(
-                "{} is skipped as missing, like any path that is not encoded",
+                "{} is not deleted: -f skips paths that lack their encoding",
                 line(&typed.to_string_lossy())
             );
             logging::warn(Message::warning(what).with(advice));
