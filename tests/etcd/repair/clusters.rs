@@ -4,8 +4,8 @@ use std::thread;
 
 use super::damage::{MemberFiles, remove};
 use super::{
-    WAIT_LIMIT, assert_exact, assert_healthy, boltfs, exits, exits_unchanged, fill, put, read,
-    read_keys, save,
+    WAIT_LIMIT, assert_exact, assert_healthy, boltfs, exits, exits_unchanged, fill, printed_after,
+    put, read, read_keys, save,
 };
 use crate::common::Etcd;
 use crate::common::process::{free_port, free_url, wait_until};
@@ -92,9 +92,13 @@ fn later_members_do_not_outvote_the_member_of_etcds_forced_new_cluster() {
         fill(&Gateway::new(member), 20..23);
         save(member, "committed.db");
     }
+    let have_diverged = !members[1].ctl(&["get", "/only"]).expect_success().text().contains("here");
     drop(members);
-    let report = boltfs(&cluster.case, "check m0 m1 m2");
-    assert!(report.is_success() || report.text().contains("only the side of m0"), "{report}");
+    let report = exits(&cluster.case, i32::from(have_diverged), "check m0 m1 m2");
+    if have_diverged {
+        cluster.sh(&format!("not {}", printed_after(&report, "only the side of m0")));
+        assert_contains(&cluster.start(0).ctl(&["get", "/only"]).text(), "here");
+    }
 }
 
 // Proves K43.

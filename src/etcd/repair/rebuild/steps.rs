@@ -116,7 +116,7 @@ impl<'a> Steps<'a> {
                 self.push_step(entry.index - 1, None, missing_entries);
             }
             if let Ok(at) = cuts.binary_search_by_key(&entry.index, |cut| cut.first) {
-                // So can each entry that was cut off.
+                // Each entry that was cut off can have created one revision.
                 let cut_off = u32::try_from(cuts[at].count()).unwrap_or(u32::MAX);
                 self.push_step(entry.index, None, cut_off);
             }
