@@ -59,17 +59,22 @@ pub struct DbFile {
 }
 
 impl DbFile {
-    /// Opens an existing database for reading, or for reading and writing. Takes no lock.
+    /// Opens an existing database for reading, or for reading and writing. Takes no lock. Waits
+    /// for a lease, such as that of a mount that is committing.
     ///
     /// # Errors
     /// Any error from `open(2)`.
     pub fn open(path: &Path, write: bool) -> io::Result<DbFile> {
+        let open = |flags: OFlags| {
+            let flags = (flags | OFlags::CLOEXEC).bits().cast_signed();
+            OpenOptions::new().read(true).write(write).custom_flags(flags).open(path)
+        };
         // O_NONBLOCK: a FIFO must be rejected later by its file type, not block here.
-        let file = OpenOptions::new()
-            .read(true)
-            .write(write)
-            .custom_flags((OFlags::NONBLOCK | OFlags::CLOEXEC).bits().cast_signed())
-            .open(path)?;
+        let file = match open(OFlags::NONBLOCK) {
+            // Another process has a lease, which only a regular file can have.
+            Err(e) if e.kind() == io::ErrorKind::WouldBlock => open(OFlags::empty())?,
+            opened => opened?,
+        };
         Ok(DbFile {
             file: Arc::new(file),
             path: path.to_owned(),

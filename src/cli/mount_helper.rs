@@ -7,7 +7,7 @@
 //!
 //! `umount MOUNTPOINT` runs `umount.fuse.boltfs MOUNTPOINT [-nlfvr] [-N NAMESPACE] [-t TYPE]` and
 //! waits for it, so it returns when the edits are committed. Without the helper, `umount` returns
-//! earlier.
+//! earlier. So does root's `umount` of an absolute path, for which util-linux 2.38 skips the helper.
 //!
 //! Exit statuses are those of mount(8).
 

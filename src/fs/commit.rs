@@ -5,6 +5,7 @@ pub mod disks;
 pub(super) mod edit_notes;
 pub mod errors;
 pub mod finish;
+pub(super) mod handover;
 mod inspect;
 pub mod lost_commit;
 pub mod output_lock;

@@ -2,6 +2,7 @@
 //! refuses the mount because they do not fit the database.
 
 pub mod command;
+pub mod committed;
 pub mod content;
 pub mod discard;
 pub mod journal_file;
@@ -12,6 +13,7 @@ pub mod refusals;
 mod resume;
 pub mod uncommitted;
 
+use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
@@ -44,7 +46,8 @@ pub use uncommitted::{refuse_if_journal_exists, warn_of_edits};
 pub fn prepare(store: &Store, decision: Option<Decision>) -> Result<()> {
     let vfs = store.vfs();
     let mut own_path = path_of(store.target());
-    let leftover = find_leftover(store, &own_path, decision);
+    let leftover = find_leftover(store, &own_path, decision)
+        .or_else(|| find_committed(store, &own_path, decision));
     if vfs.options().view.read_only || *store.destination() == Destination::DryRun {
         if let Some(leftover) = leftover {
             warn_of_hidden(store.path(), &leftover.path, Some(vfs.snapshot()));
@@ -99,6 +102,29 @@ fn find_leftover(
         }
     }
     Some(LeftoverJournal { path: journal, is_read_only })
+}
+
+/// Finds a kept journal whose commit the database lacks. If the user asks for a recovery, makes it
+/// the journal at `own_path`; otherwise only warns.
+fn find_committed(
+    store: &Store,
+    own_path: &Path,
+    decision: Option<Decision>,
+) -> Option<LeftoverJournal> {
+    if !store.destination().writes_database() {
+        return None;
+    }
+    let kept = committed::review(store)?;
+    if !asks_for_recovery(decision) {
+        committed::warn_of_lacking(store.path(), &kept);
+        return None;
+    }
+    // Only under its usual name does a journal protect the edits of a mount that is killed.
+    let path = match fs::rename(&kept, own_path) {
+        Ok(()) => own_path.to_owned(),
+        Err(_) => kept,
+    };
+    Some(LeftoverJournal { path, is_read_only: false })
 }
 
 /// Recovers or drops the edits of a journal. If the edits are pending again, returns the journal to

@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 
 use super::commit::destination::Destination;
 use super::commit::edit_notes::Inspection;
+use super::commit::handover::Handover;
 use super::commit::output_lock::{self, OutputLock};
 use super::commit::request::CommitPolicy;
 use super::copy::snapshot_hash::{self, SnapshotHash};
@@ -63,6 +64,8 @@ pub struct Store {
     pub(super) known_unsafe: Mutex<Vec<String>>,
     /// The last inspection of the staged edits. Locked only to clone or replace it.
     pub(super) inspection: Mutex<Option<Arc<Inspection>>>,
+    /// The lease and the renames after the unmount.
+    pub(super) handover: Handover,
     /// Reserves the output file for this mount.
     claim: Mutex<Option<OutputLock>>,
     /// The cached result of [`snapshot_hash::of`] for the mounted state.
@@ -180,6 +183,7 @@ impl Store {
             inspection: Mutex::default(),
             is_load: AtomicBool::default(),
             undo: None,
+            handover: Handover::default(),
             is_internal: false,
             trailer: OnceLock::new(),
             first_segments: Mutex::default(),
@@ -325,7 +329,7 @@ impl Store {
 
     /// Returns the path of the database.
     pub fn path(&self) -> &Path {
-        self.base.path()
+        self.handover.new_path().unwrap_or(self.base.path())
     }
 
     /// Returns the path of the file that commits create or change.
@@ -346,6 +350,8 @@ impl Store {
 
     /// Returns true unless the file at the database's path is known to have lost the mounted state.
     pub(super) fn has_base(&self) -> bool {
+        // The commit is over, and this `open` would wait for the lease.
+        self.admit_readers();
         let map = OpenMode::Read.open(self.path()).and_then(|file| file.map());
         let metas = map.ok().and_then(|map| Metas::find(&map).ok());
         let base = Some(*self.vfs.snapshot().meta());
@@ -451,8 +457,8 @@ impl Store {
         self.vfs.drop_journal();
     }
 
-    /// Releases the locks on the journal and the database. Nothing may be read or written after
-    /// that.
+    /// Releases the locks on the journal and the database, and then the lease. Nothing may be read or
+    /// written after that.
     pub fn release(&self) {
         self.vfs.close_journal();
         drop(self.claim.lock().take());
@@ -466,6 +472,7 @@ impl Store {
                 ));
             }
         }
+        self.admit_readers();
     }
 }
 

@@ -1,6 +1,7 @@
 //! Files: paths, permissions, extended attributes, locks, free space and atomic creation.
 
 pub mod blocks;
+pub mod lease;
 pub mod lock;
 pub mod new_file;
 pub mod openers;

@@ -14,6 +14,8 @@ use crate::host::terminal::message::Note;
 pub struct Facts<'a> {
     /// The request of `boltfs umount`; the default after any other end.
     pub request: UnmountRequest,
+    /// A command such as `boltfs umount` waits for the report.
+    pub has_waiter: bool,
     /// The reason why the edits may be unfinished.
     pub cut_off: Option<&'a CutOff>,
     /// The end of the command, if the mount has one.
@@ -91,8 +93,10 @@ pub fn decide<'a>(facts: &Facts<'a>) -> Decision<'a> {
         Decision::AskAfterFailure(exit)
     } else if facts.can_prompt && is_at_terminal {
         Decision::ConfirmUnsafe(facts.request.policy)
-    } else {
+    } else if facts.has_waiter || facts.exit.is_some() {
         Decision::Run(FinalAction::Commit(facts.request.policy))
+    } else {
+        Decision::Run(FinalAction::CommitUnawaited(facts.request.policy))
     }
 }
 
@@ -108,6 +112,7 @@ mod tests {
         for word in words.split_whitespace() {
             match word {
                 "--strict" => facts.request.policy = STRICT,
+                "waiter" => facts.has_waiter = true,
                 "--discard" => facts.request.discard = true,
                 "interrupted" => facts.request.keep = true,
                 "SIGINT" | "SIGTERM" => facts.signal = word.parse().ok(),
@@ -131,19 +136,21 @@ mod tests {
     #[test]
     fn only_finished_work_is_committed() {
         let commit = Decision::Run(FinalAction::Commit(CommitPolicy::default()));
+        let unawaited = Decision::Run(FinalAction::CommitUnawaited(CommitPolicy::default()));
         let confirm = Decision::ConfirmUnsafe(CommitPolicy::default());
         let cut_off = |why| Decision::Keep(Reason::CutOff(why));
         for (words, expected) in [
-            ("", commit),
-            ("terminal", commit),
-            ("--strict", Decision::Run(FinalAction::Commit(STRICT))),
+            ("", unawaited),
+            ("terminal", unawaited),
+            ("waiter", commit),
+            ("--strict waiter", Decision::Run(FinalAction::Commit(STRICT))),
             ("--discard", Decision::Run(FinalAction::Discard)),
             ("--discard writer", Decision::Run(FinalAction::Discard)),
             ("--discard SIGINT terminal", Decision::Run(FinalAction::Discard)),
             ("interrupted", Decision::Keep(Reason::UnmountInterrupted)),
-            ("SIGTERM", commit),
-            ("SIGTERM terminal", commit),
-            ("SIGINT", commit),
+            ("SIGTERM", unawaited),
+            ("SIGTERM terminal", unawaited),
+            ("SIGINT", unawaited),
             ("SIGINT terminal", confirm),
             ("--strict SIGINT terminal", Decision::ConfirmUnsafe(STRICT)),
             ("SIGTERM writer", cut_off(&CutOff::Editing)),

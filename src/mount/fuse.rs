@@ -6,8 +6,10 @@
 //! request instead of two. Every change goes through the kernel, so what it has cached stays true.
 //! Only the files of `.boltfs` change by themselves, and their attributes are not cached.
 
+mod activity;
 mod answer;
 mod busypoll;
+mod connection_end;
 mod notify;
 mod panic_guard;
 mod panics;
@@ -16,7 +18,9 @@ mod ready_barrier;
 mod requests;
 mod workers;
 
+pub use activity::EditActivity;
 pub use busypoll::BusyPoll;
+pub use connection_end::ConnectionEnd;
 pub use notify::end_notifications;
 pub use panic_guard::Guarded;
 pub use prefetch::Prefetch;

@@ -12,6 +12,7 @@ use super::control::protocol::MountPhase;
 use super::control::server::{Server, Socket, Waiters};
 use super::control_handler::{CommitDiscardHandler, ControlHandler};
 use super::decision::{Decision, Facts, Reason, decide};
+use super::fuse::{ConnectionEnd, EditActivity};
 use super::session::{self, Session, UnmountOnError};
 use super::watch::{Event, MountEnd, SessionEnd, Watch};
 use super::{fuse, ready};
@@ -28,7 +29,7 @@ use crate::host::mount::own_mount::OwnMount;
 use crate::host::mount::syscall::MountPlan;
 use crate::host::process::background;
 use crate::host::process::command::{self, Exit, Running};
-use crate::host::process::signals::{self, Blocked};
+use crate::host::process::signals::{self, Arrivals};
 use crate::host::process::timeout::{self, SlowNotice};
 use crate::host::terminal::logging::{self};
 use crate::host::terminal::message::{Message, Note};
@@ -66,7 +67,7 @@ struct LiveMount {
     server: Option<Server>,
     command: Option<Running>,
     accessed: Arc<AtomicBool>,
-    edited: Arc<AtomicBool>,
+    connection_end: Arc<ConnectionEnd>,
 }
 
 /// Mounts `store` as planned, and serves it until an unmount, a signal, or the exit of its command.
@@ -79,25 +80,25 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
     // Checked now, because the terminal may be closed later.
     let command_has_terminal = matches!(mode, ServeMode::Command(_)) && io::stdin().is_terminal();
     let can_prompt = !in_background && prompt::is_possible();
-    let blocked_signals = signals::block().map_err(|e| {
-        let next = Note::fact(ready::NOTHING_MOUNTED);
-        Failure::new(format!("cannot block signals: {}", e.desc()), next)
-    })?;
-    let (mount, session) = session::begin(plan, store, in_background)?;
+    let signals =
+        signals::block().map_err(io::Error::from).and_then(Arrivals::of).map_err(|e| {
+            let next = Note::fact(ready::NOTHING_MOUNTED);
+            Failure::new(format!("cannot wait for signals: {}", ready::describe_error(&e)), next)
+        })?;
+    let has_command = matches!(mode, ServeMode::Command(_));
+    let edits = Arc::new(EditActivity::new((!has_command).then(|| Arc::clone(&signals))));
+    let (mount, session) = session::begin(plan, store, &edits, in_background)?;
     let cleanup = UnmountOnError { mount: &mount, in_background };
-    let mut live = announce_and_start(mode, plan, store, session, blocked_signals, &cleanup)?;
+    let mut live = announce_and_start(mode, plan, store, session, signals, &cleanup)?;
     // From now on, texts go to clients in other directories, to syslog and to `.boltfs/`.
     let _clients = Reader::Elsewhere.address();
     let background_check = damage::check_in_background(store);
 
-    let watch = Watch {
-        mount: &mount,
-        own_mount: &live.own_mount,
-        store,
-        edited: &live.edited,
-        cut_off: None,
-    };
+    let watch =
+        Watch { mount: &mount, own_mount: &live.own_mount, store, edits: &edits, cut_off: None };
     let end = watch.wait_for_end(&live.event_rx, live.command.take());
+    // A mount that is still in use has ended without its connection.
+    live.connection_end.run();
     let exit = end.exit;
     drop(background_check);
     // The report on a command is for the user who typed it. Any other may go to a client or a log.
@@ -115,13 +116,18 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
     let waiters = close(&end, &mut live, store);
     let facts = Facts {
         request: waiters.as_ref().map(Waiters::intent).unwrap_or_default(),
+        has_waiter: waiters.as_ref().is_some_and(Waiters::is_any),
         cut_off: end.cut_off.as_ref(),
         exit,
         signal: end.signal,
         command_has_terminal,
         can_prompt,
     };
-    let (action, reason) = ask_if_needed(decide(&facts), store, &live.event_rx);
+    let decision = decide(&facts);
+    if !matches!(decision, Decision::Run(FinalAction::CommitUnawaited(_))) {
+        store.admit_readers();
+    }
+    let (action, reason) = ask_if_needed(decision, store, &live.event_rx);
     let explanation = reason.map(Reason::notes).unwrap_or_default();
     let report = conclude(&end, waiters, store, action, explanation, in_background);
     Ok(Ended { report, command: exit.map(|exit| exit.status) })
@@ -133,11 +139,19 @@ fn announce_and_start(
     plan: &MountPlan,
     store: &Arc<Store>,
     session: Session,
-    blocked_signals: Blocked,
+    signals: Arc<Arrivals>,
     cleanup: &UnmountOnError<'_>,
 ) -> Result<LiveMount> {
-    let Session { own_mount, commits, socket, accessed, edited, no_prefetch, events, event_rx } =
-        session;
+    let Session {
+        own_mount,
+        commits,
+        socket,
+        accessed,
+        connection_end,
+        no_prefetch,
+        events,
+        event_rx,
+    } = session;
     let command_pid = matches!(mode, ServeMode::Command(_)).then(Arc::<OnceLock<u32>>::default);
     let handler = ControlHandler {
         vfs: store.vfs(),
@@ -151,7 +165,8 @@ fn announce_and_start(
     let greeting = greeting(mode, plan, store);
     let server =
         listen(plan, socket, handler).map_err(cleanup.on_error("cannot serve the mount"))?;
-    forward_signals(blocked_signals, mode, events.clone())
+    connection_end.set_action(hand_over(mode, store, server.as_ref()));
+    forward_signals(signals, mode, events.clone())
         .map_err(cleanup.on_error("cannot start a thread"))?;
 
     greeting.into_iter().for_each(say);
@@ -175,17 +190,35 @@ fn announce_and_start(
             Some(running)
         }
     };
-    Ok(LiveMount { event_rx, own_mount, commits, server, command, accessed, edited })
+    Ok(LiveMount { event_rx, own_mount, commits, server, command, accessed, connection_end })
+}
+
+/// Returns the action for the moment of the unmount. The user's next command starts within a
+/// millisecond, so the action cannot wait for the [`Decision`], which may take it back.
+fn hand_over(
+    mode: &ServeMode,
+    store: &Arc<Store>,
+    server: Option<&Server>,
+) -> impl Fn() + Send + Sync + use<> {
+    let has_command = matches!(mode, ServeMode::Command(_));
+    let is_awaited = server.map(Server::is_awaited);
+    let store = Arc::clone(store);
+    move || {
+        store.note_unmount();
+        if !has_command && !is_awaited.as_ref().is_some_and(|is_awaited| is_awaited()) {
+            store.delay_readers();
+        }
+    }
 }
 
 /// Starts the thread that sends each terminating signal to `events`.
 fn forward_signals(
-    blocked_signals: Blocked,
+    signals: Arc<Arrivals>,
     mode: &ServeMode,
     events: Sender<Event>,
 ) -> io::Result<()> {
     let has_command = matches!(mode, ServeMode::Command(_));
-    blocked_signals.wait_each(move |signal| {
+    signals.wait_each(move |signal| {
         // A command, such as an editor, may well survive Ctrl-C.
         if !has_command || matches!(signal, Signal::SIGTERM | Signal::SIGHUP) {
             signals::announce_end();
@@ -298,7 +331,8 @@ fn conclude(
         waiters.send_phase(MountPhase::Committing { reads_all });
     }
     let slow_notice = SlowNotice::new();
-    if !in_background && matches!(action, FinalAction::Commit(_)) {
+    let commits = matches!(action, FinalAction::Commit(_) | FinalAction::CommitUnawaited(_));
+    if commits && !in_background {
         let target = store.target().to_owned();
         slow_notice.wait_for(move || Some(timeout::slow_commit_notice(&target, reads_all)));
     }

@@ -12,7 +12,10 @@ use rustix::io::Errno;
 use super::control::identity::Secret;
 use super::control::server::Socket;
 use super::control_handler::CommitDiscardHandler;
-use super::fuse::{BusyPoll, EVENT_LOOPS, Fuse, Guarded, MAX_TRANSFER, Prefetch, ReadyBarrier};
+use super::fuse::{
+    BusyPoll, ConnectionEnd, EVENT_LOOPS, EditActivity, Fuse, Guarded, MAX_TRANSFER, Prefetch,
+    ReadyBarrier,
+};
 use super::ready;
 use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
@@ -32,8 +35,8 @@ pub struct Session {
     pub socket: io::Result<Socket>,
     /// True once a process has accessed the content of the mount.
     pub accessed: Arc<AtomicBool>,
-    /// Set by each request for an edit.
-    pub edited: Arc<AtomicBool>,
+    /// The hook for the end of the FUSE connection.
+    pub connection_end: Arc<ConnectionEnd>,
     /// The reason why prefetching is off, if it is.
     pub no_prefetch: Option<String>,
     /// Sends the events that end the mount.
@@ -73,13 +76,14 @@ impl From<Failure> for StartError {
     }
 }
 
-/// Mounts as planned, and starts to serve.
+/// Mounts as planned, and starts to serve. Requests for edits are noted in `edits`.
 ///
 /// # Errors
 /// The mount or its session could not be started. Nothing is mounted.
 pub fn begin(
     plan: &MountPlan,
     store: &Arc<Store>,
+    edits: &Arc<EditActivity>,
     in_background: bool,
 ) -> Result<(Mount, Session)> {
     let _lock = plan.point.lock_for_mounting()?;
@@ -92,7 +96,7 @@ pub fn begin(
     loop {
         let (device, mount) = syscall::mount(plan)?;
         let cleanup = UnmountOnError { mount: &mount, in_background };
-        match start(device, &cleanup, plan, store, clone_device) {
+        match start(device, &cleanup, plan, store, edits, clone_device) {
             Ok(session) => return Ok((mount, session)),
             Err(StartError::CloneUnsupported) => clone_device = false,
             Err(StartError::Failed(failure)) => return Err(failure),
@@ -107,6 +111,7 @@ fn start(
     cleanup: &UnmountOnError<'_>,
     plan: &MountPlan,
     store: &Arc<Store>,
+    edits: &Arc<EditActivity>,
     clone_device: bool,
 ) -> std::result::Result<Session, StartError> {
     let mount = cleanup.mount;
@@ -125,13 +130,13 @@ fn start(
     let socket = Socket::bind(secret);
 
     let poll = BusyPoll::new(Some(Arc::clone(&connection)));
-    let fuse = Fuse::new(store.vfs(), commits.clone(), Arc::clone(&connection))
+    let fuse = Fuse::new(store.vfs(), commits.clone(), Arc::clone(&connection), Arc::clone(edits))
         .map_err(cleanup.on_error("cannot start a thread"))?;
     let accessed = fuse.accessed();
-    let edited = fuse.edited();
     let barrier = ReadyBarrier::new(EVENT_LOOPS);
     let filesystem = Guarded::new(fuse, poll, Arc::clone(&barrier));
     let prefetch = filesystem.prefetch();
+    let connection_end = filesystem.connection_end();
     let config = config(plan, clone_device);
     let session = fuser::Session::from_fd(filesystem, device, config.acl, config)
         .map_err(cleanup.on_error("the FUSE handshake with the kernel failed"))?;
@@ -165,7 +170,7 @@ fn start(
         commits,
         socket,
         accessed,
-        edited,
+        connection_end,
         events,
         event_rx,
     })

@@ -4,14 +4,13 @@
 //! unmount interrupts no write. Any other end may, and the mount is then [cut off](CutOff).
 
 use std::process::ExitStatus;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use nix::sys::signal::Signal;
 
-use super::fuse::MAX_TRANSFER;
+use super::fuse::{EditActivity, MAX_TRANSFER};
 use crate::fs::store::Store;
 use crate::host::mount::busy::{User, users};
 use crate::host::mount::mountinfo::{self, Mount};
@@ -105,8 +104,7 @@ pub struct Watch<'a> {
     pub mount: &'a Mount,
     pub own_mount: &'a OwnMount,
     pub store: &'a Store,
-    /// Set by each request for an edit.
-    pub edited: &'a AtomicBool,
+    pub edits: &'a EditActivity,
     /// The first reason found why the edits may be unfinished.
     pub cut_off: Option<CutOff>,
 }
@@ -185,6 +183,9 @@ impl Watch<'_> {
         if matches!(session, SessionEnd::Failed(_)) {
             self.cut(CutOff::Aborted);
         }
+        if self.edits.is_after_signal() {
+            self.cut(CutOff::Editing);
+        }
         MountEnd { session, exit, signal: last_signal, cut_off: self.cut_off }
     }
 
@@ -201,7 +202,7 @@ impl Watch<'_> {
         if self.cut_off.is_some() {
             return;
         }
-        self.edited.store(false, Ordering::Relaxed);
+        self.edits.forget_recent();
         let writers = self.own_mount.writers();
         if !writers.is_empty() {
             return self.cut(CutOff::Writers(writers));
@@ -211,7 +212,7 @@ impl Watch<'_> {
     }
 
     fn cut_if_edited(&mut self) {
-        if self.edited.load(Ordering::Relaxed) {
+        if self.edits.is_recent() {
             self.cut(CutOff::Editing);
         }
     }

@@ -1,7 +1,7 @@
 //! Overwrites the deleted data in a database with zeros.
 
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use super::job::{Job, Start, has_all_keys};
 use super::notes::{nothing_written, quote_finding};
@@ -11,6 +11,7 @@ use crate::bolt::wipe::{Unused, overwrite, renew};
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::errors::write_advice;
 use crate::fs::copy::snapshot_hash;
+use crate::fs::recovery::committed;
 use crate::fs::undo::history::History;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -92,8 +93,26 @@ pub fn wipe(job: &Job, force: bool) -> Result<Wiped> {
         }
         commit_and_overwrite(job, &unused, &mut notes)?
     };
+    notes.extend(remove_committed_journals(path, dry_run)?);
     notes.extend(remove_undo_records(job, history)?);
     Ok(Wiped { database: path.to_owned(), effect, pages_with_slack: unused.slack, notes })
+}
+
+/// Removes the journals that were kept after their commits. They hold values that may be deleted now.
+fn remove_committed_journals(database: &Path, dry_run: bool) -> Result<Vec<Note>> {
+    let mut notes = Vec::new();
+    for journal in committed::list(database) {
+        let shown = journal.maybe_quote();
+        if dry_run {
+            notes.push(Note::fact(format!("would remove {shown}")));
+            continue;
+        }
+        fs::remove_file(&journal).map_err(|e| {
+            Failure::new(format!("cannot remove {shown}: {e}"), "it holds old edits: remove it")
+        })?;
+        notes.push(Note::fact(format!("removed {shown}")));
+    }
+    Ok(notes)
 }
 
 /// Removes the user's undo records of the database, even if records are turned off.

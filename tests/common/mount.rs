@@ -14,6 +14,23 @@ use super::temp::TempDir;
 /// The program under test.
 pub const BOLTFS: &str = env!("CARGO_BIN_EXE_boltfs");
 
+/// Defines `hold_commit`, which stops the mount daemon `$daemon` before the first write of its
+/// commit, `await_commit`, which waits until the daemon is there, and `finish_commit`.
+/// `has_waiting_open` succeeds if a process waits for the daemon's lease.
+pub const BARRIER: &str = r#"
+hold_commit() {
+    strace -f -p $daemon -o trace -e trace=pwrite64 -e inject=pwrite64:delay_enter=600s 2>/dev/null &
+    tracer=$!
+    trap 'kill -KILL $(jobs -p) 2>/dev/null || true' EXIT
+    for task in /proc/$daemon/task/*; do
+        while grep -qs 'TracerPid:[^0-9]*0' $task/status; do sleep 0.01; done
+    done
+}
+await_commit() { until grep -q pwrite64 trace; do sleep 0.01; done; }
+finish_commit() { kill -KILL $tracer; wait $daemon; }
+has_waiting_open() { grep -q "LEASE *BREAKING.* $daemon " /proc/locks; }
+"#;
+
 /// A live mount in a temporary directory, which is unmounted on drop.
 pub struct Mount {
     point: PathBuf,

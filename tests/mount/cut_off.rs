@@ -38,6 +38,25 @@ fn a_hangup_or_a_signal_during_a_write_commits_nothing() {
     }
 }
 
+/// The stop lets the edit reach the daemon before its main thread has seen the signal.
+// Proves T130.
+#[test]
+fn an_edit_right_after_a_signal_commits_nothing() {
+    for _ in 0..5 {
+        let case = new_case();
+        let output = case.sh(&format!(
+            r#"{MOUNT} printf half >mnt/b/k
+               kill -STOP $daemon
+               until grep -q stopped /proc/$daemon/status; do sleep 0.01; done
+               kill $daemon
+               : >mnt/b/new &
+               until grep -q 'State:.[SD]' /proc/$!/status; do sleep 0.01; done
+               kill -CONT $daemon; wait $daemon"#
+        ));
+        assert_kept(&case, &output, 1);
+    }
+}
+
 // Proves T130.
 #[test]
 fn a_writer_is_seen_in_a_detached_mount() {

@@ -13,6 +13,7 @@ mod kernel_cache;
 // Quick tier: needs bbolt, fuse.
 mod lifecycle;
 mod lock_holder;
+mod next_command;
 mod options;
 mod ordinary_user;
 mod path_names;

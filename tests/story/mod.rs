@@ -4,8 +4,10 @@
 use std::fs;
 use std::path::Path;
 
+use crate::common::case::Case;
 use crate::common::etcd::{Etcd, release, restore};
-use crate::common::process::free_url;
+use crate::common::mount::BARRIER;
+use crate::common::process::{free_url, needs_root};
 use crate::common::{Edit, Mount, Options, Oracle, TempDir};
 
 /// A cluster of one with keys, revisions, a lease and a user, to which a second member was added
@@ -131,6 +133,27 @@ fn removing_a_dead_member_restores_quorum() {
     expected.apply(&Edit::Delete { path: vec![b"members".to_vec()], key: id }).unwrap();
     expected.assert_same(&Oracle::shared().dump(&broken.copy).unwrap(), "the edited copy");
     broken.assert_recovers(&broken.copy);
+}
+
+/// The system's unmount returns before the commit. The barrier makes `cp` start during it.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_copy_after_a_plain_unmount_restores_quorum_as_root() {
+    needs_root!();
+    let broken = BrokenCluster::new();
+    let case = Case::copy_of(&broken.copy);
+    case.sh_ok(&format!(
+        r#"{BARRIER}
+           boltfs db mnt
+           rm "$(grep -l {} mnt/members/*)"
+           daemon=$(jq .pid mnt/.boltfs/info)
+           hold_commit
+           umount -i mnt && await_commit && cp db edited &
+           until has_waiting_open; do sleep 0.01; done
+           kill -KILL $tracer; wait $!"#,
+        broken.dead_peer
+    ));
+    broken.assert_recovers(&case.join("edited"));
 }
 
 // Quick tier: needs bbolt, etcd, fuse.

@@ -20,6 +20,8 @@ use crate::host::text::quote::Quotable;
 pub enum FinalAction {
     /// Commit them.
     Commit(CommitPolicy),
+    /// Commit them while the user's next command may be running already.
+    CommitUnawaited(CommitPolicy),
     /// Commit them, and drop them on failure: they come from one command, which can be run again.
     Once(CommitPolicy),
     /// Drop them at the user's request.
@@ -39,12 +41,13 @@ pub enum FinalAction {
 pub fn finish(store: &Store, action: FinalAction) -> CommitReport {
     store.stop_edits();
     let mut report = match action {
-        FinalAction::Commit(policy) => commit_or_copy(store, policy).unwrap_or_else(|failure| {
-            let failure = failure.with_all(locate_edits(store));
-            // After any other failure, the edits are sound, and dropping them is no next step.
-            let journal = store.journal().filter(|_| failure.kind() == FailureKind::Refused);
-            CommitReport::failed(failure.with_all(journal.as_deref().map(discard_advice)))
-        }),
+        FinalAction::Commit(policy) => commit_or_keep(store, policy),
+        FinalAction::CommitUnawaited(policy) => {
+            let before = store.before_unawaited_commit();
+            let mut report = commit_or_keep(store, policy);
+            report.message.notes.splice(..0, store.after_unawaited_commit(&before));
+            report
+        }
         FinalAction::Once(policy) => commit_or_copy(store, policy).unwrap_or_else(|failure| {
             // Promised only if certain: a rerun of the command must not apply its edits twice.
             if failure.kind() == FailureKind::AfterCommit || is_outcome_unknown(store) {
@@ -78,6 +81,16 @@ pub fn finish(store: &Store, action: FinalAction) -> CommitReport {
 /// Returns true if a failed commit may have changed the database.
 pub fn is_outcome_unknown(store: &Store) -> bool {
     store.written.lock().unknown.is_some()
+}
+
+/// Commits the staged edits. If that fails, the report says where they are.
+fn commit_or_keep(store: &Store, policy: CommitPolicy) -> CommitReport {
+    commit_or_copy(store, policy).unwrap_or_else(|failure| {
+        let failure = failure.with_all(locate_edits(store));
+        // After any other failure, the edits are sound, and dropping them is no next step.
+        let journal = store.journal().filter(|_| failure.kind() == FailureKind::Refused);
+        CommitReport::failed(failure.with_all(journal.as_deref().map(discard_advice)))
+    })
 }
 
 /// Commits the staged edits. The file of `--output` is created even if there are none.

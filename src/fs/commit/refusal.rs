@@ -103,8 +103,10 @@ impl Store {
 
     fn refusal_without_force(&self, staged: &StagedSnapshot) -> Option<Failure> {
         // An application that cannot see the lock may have started since the database was opened.
+        // A lease proves that none has.
         let database = self.original.as_ref().unwrap_or(&self.base);
         if self.destination.writes_database()
+            && !self.handover.has_lease()
             && let Err(refusal) = openers::refuse_writer(database.file(), self.path())
         {
             return Some(refusal);

@@ -8,8 +8,9 @@
 //!
 //! 1. The edit lock is held throughout, so the edits that were tested for a refusal are the ones
 //!    that are written.
-//! 2. The file must be at its path, and as boltfs last left it ([`Store::verify_undisturbed`]).
-//!    Otherwise the pages that the writer takes for free may be in use.
+//! 2. The file must be at its path, or [renamed after the unmount](super::handover), and as boltfs
+//!    last left it ([`Store::verify_undisturbed`]). Otherwise the pages that the writer takes for
+//!    free may be in use.
 //! 3. Each write goes through [`VerifyingDisk`], which protects the mounted and the last committed
 //!    state, and checks the new one before its meta page is written.
 //! 4. Before the meta page is written, the journal records the new transaction. The journal is
@@ -191,6 +192,8 @@ impl Store {
         }
         let committed = result.map_err(|e| self.handle_failure(&e, &mut written, committing))?;
 
+        self.follow_rename(&written);
+        notes.extend(self.note_on_rename());
         notes.extend(self.notes_on_transaction(&written, &committed));
         let dry = self.destination == Destination::DryRun;
         if !dry {
@@ -274,9 +277,17 @@ impl Store {
             Placement::NewName
         };
         let edits = EditsInCopy::Commit(committing);
-        let (committed, file) = self.write_copy(written, self.target(), placement, edits)?;
-        written.file = Some(file);
-        Ok(committed)
+        loop {
+            match self.write_copy(written, self.target(), placement, edits) {
+                Ok((committed, file)) => {
+                    written.file = Some(file);
+                    return Ok(committed);
+                }
+                // The copy was meant for a path that the database has left meanwhile.
+                Err(CommitError::NotCommitted(_)) if self.follow_rename(written) => {}
+                Err(e) => return Err(e),
+            }
+        }
     }
 
     fn write_in_place(
@@ -290,7 +301,7 @@ impl Store {
             // The last chance to notice that the commit would go to an unlinked file.
             let before_meta = |meta: &Meta| {
                 let doing = "write to the database";
-                if !self.base.is_in_place().map_err(|e| Error::io(doing, e))? {
+                if !self.find_database(written).map_err(|e| Error::io(doing, e))? {
                     let what = "it was moved or replaced meanwhile";
                     return Err(Error::io(doing, io::Error::other(what)));
                 }
@@ -450,14 +461,13 @@ impl Store {
     /// recover them, because the meta pages are the same.
     fn verify_undisturbed(&self, written: &CommitState) -> Result<()> {
         let file = written.file_or(&self.base);
-        let file_at_path = self.file_at_path(written);
         let access_failure = |e: io::Error| {
             let what = format!("{} is no longer accessible: {e}", file.path().maybe_quote());
             Failure::new(what, Note::fact("its disk fails; nothing was written"))
         };
         let must_stay = self.destination.writes_database() || written.file.is_some();
-        if must_stay && !file_at_path.is_in_place().map_err(access_failure)? {
-            return Err(replaced_failure(file.path()));
+        if must_stay && !self.find_database(written).map_err(access_failure)? {
+            return Err(replaced_failure(self.handover.new_path().unwrap_or(file.path())));
         }
         let expected = written.stamp;
         let actual = FileStamp::of(&file.file().metadata().map_err(access_failure)?);

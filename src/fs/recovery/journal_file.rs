@@ -177,14 +177,7 @@ pub fn open(path: &Path, db_owner: Option<u32>) -> Result<Option<File>, JournalO
 /// # Errors
 /// The copy cannot be created.
 pub fn keep_copy(path: &Path, journal: &File, suffix: &str) -> io::Result<PathBuf> {
-    /// Far more copies than anybody keeps.
-    const MAX_COPIES: u32 = 1000;
-    for number in 1..=MAX_COPIES {
-        let suffix = match number {
-            1 => suffix.to_owned(),
-            n => format!("{suffix}-{n}"),
-        };
-        let name = side_file::path(path, &suffix);
+    for name in copy_names(path, suffix) {
         if name.symlink_metadata().is_ok() {
             continue;
         }
@@ -200,6 +193,16 @@ pub fn keep_copy(path: &Path, journal: &File, suffix: &str) -> io::Result<PathBu
         }
     }
     Err(io::ErrorKind::AlreadyExists.into())
+}
+
+/// Returns the names that [`keep_copy`] tries, in its order.
+pub fn copy_names(path: &Path, suffix: &str) -> impl Iterator<Item = PathBuf> {
+    /// Far more copies than anybody keeps.
+    const MAX_COPIES: u32 = 1000;
+    (1..=MAX_COPIES).map(move |number| match number {
+        1 => side_file::path(path, suffix),
+        n => side_file::path(path, &format!("{suffix}-{n}")),
+    })
 }
 
 /// Journals of a database that are not named after the path it was mounted by.

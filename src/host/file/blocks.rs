@@ -71,12 +71,21 @@ pub(super) fn share_blocks(_to: &File, _from: &File) -> bool {
     false
 }
 
-/// Reopens the file with an offset of its own, even if it was unlinked.
+/// Reopens the file with an offset of its own, even if it was unlinked. Without `/proc`, or if this
+/// process has a lease on the file, duplicates the descriptor. Only one thread then uses the offset.
 #[cfg(target_os = "linux")]
 pub(super) fn reopen(file: &File) -> io::Result<File> {
-    match File::open(crate::host::process::procfs::path_of_descriptor(file)) {
-        // Without /proc, duplicate the descriptor. Only one thread uses the shared offset.
-        Err(e) if e.kind() == io::ErrorKind::NotFound => file.try_clone(),
+    use std::io::ErrorKind::{NotFound, WouldBlock};
+    use std::os::unix::fs::OpenOptionsExt;
+
+    if super::lease::is_uncontended(file) {
+        return file.try_clone();
+    }
+    // A lease for which another process waits shows only in `WouldBlock`.
+    let no_wait = rustix::fs::OFlags::NONBLOCK.bits().cast_signed();
+    let path = crate::host::process::procfs::path_of_descriptor(file);
+    match File::options().read(true).custom_flags(no_wait).open(path) {
+        Err(e) if matches!(e.kind(), NotFound | WouldBlock) => file.try_clone(),
         opened => opened,
     }
 }

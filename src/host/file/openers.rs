@@ -1,4 +1,4 @@
-//! Finds out whether other processes have a file open.
+//! Finds out whether other processes have a file open. The caller must hold no [`Lease`] on the file.
 
 use std::fs::{self, File, Metadata};
 use std::io;
@@ -6,6 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
 
+use super::lease::{Lease, NoLease};
 use super::{resolve, space};
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::process::{procfs, timeout};
@@ -17,9 +18,13 @@ const STAT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns true if `file`, at `path`, may be open elsewhere too.
 pub fn is_open_elsewhere(file: &File, path: &Path) -> bool {
-    match can_lease(file) {
-        Some(is_only_opener) => !is_only_opener,
-        None => !Path::new("/proc/self/fd").exists() || !pids_from_proc(path).is_empty(),
+    // Unlike `/proc`, a lease sees into other containers.
+    match Lease::take(file) {
+        Ok(_) => false,
+        Err(NoLease::OpenElsewhere) => true,
+        Err(NoLease::Unavailable) => {
+            !Path::new("/proc/self/fd").exists() || !pids_from_proc(path).is_empty()
+        }
     }
 }
 
@@ -38,7 +43,7 @@ pub fn names(path: &Path) -> String {
 /// The lock can be invisible at `path`: an application in a container takes it on the inode of the
 /// overlay, which is not the inode of the same file in the upper directory.
 pub fn find_writer(file: &File, path: &Path) -> Option<u32> {
-    if can_lease(file) == Some(true) {
+    if Lease::take(file).is_ok() {
         return None;
     }
     let inode = file.metadata().ok()?.ino();
@@ -92,36 +97,4 @@ pub fn refuse_writer(file: &File, path: &Path) -> Result<()> {
 
 fn pids_from_proc(path: &Path) -> Vec<u32> {
     procfs::other_pids().into_iter().filter(|&pid| procfs::has_open(pid, path)).collect()
-}
-
-/// Takes a write lease and releases it. The kernel grants one only to a file's sole opener, so
-/// unlike `/proc` this sees into other containers. Returns `None` if leases are not available: to a
-/// user who does not own the file, or on its file system.
-#[cfg(target_os = "linux")]
-#[allow(unsafe_code)]
-fn can_lease(file: &File) -> Option<bool> {
-    use std::os::fd::AsRawFd;
-
-    /// From `asm-generic/fcntl.h`.
-    const F_SETSIG: libc::c_int = 10;
-    // rustix has neither `F_SETLEASE` nor `F_SETSIG`.
-    let fcntl = |command, argument: libc::c_int| {
-        // SAFETY: the descriptor is open, and both commands used here take a plain integer.
-        match unsafe { libc::fcntl(file.as_raw_fd(), command, argument) } {
-            -1 => Err(io::Error::last_os_error()),
-            _ => Ok(()),
-        }
-    };
-    // An open during the lease raises a signal. SIGIO would end this process; SIGURG is ignored.
-    fcntl(F_SETSIG, libc::SIGURG).ok()?;
-    match fcntl(libc::F_SETLEASE, libc::F_WRLCK) {
-        Ok(()) => fcntl(libc::F_SETLEASE, libc::F_UNLCK).ok().map(|()| true),
-        Err(e) if e.kind() == io::ErrorKind::WouldBlock => Some(false),
-        Err(_) => None,
-    }
-}
-
-#[cfg(not(target_os = "linux"))]
-fn can_lease(_file: &File) -> Option<bool> {
-    None
 }

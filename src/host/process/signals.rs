@@ -4,10 +4,16 @@
 use std::ffi::CStr;
 use std::io;
 use std::sync::Arc;
+#[cfg(mounts)]
+use std::sync::atomic::{AtomicBool, Ordering};
 
 // rustix has neither signal masks nor sigwait(3).
 use nix::sys::signal::{SigSet, Signal};
+#[cfg(mounts)]
+use nix::sys::signalfd::{SfdFlags, SignalFd};
 use parking_lot::Mutex;
+#[cfg(mounts)]
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::{limits, procfs};
 use crate::host::terminal::logging;
@@ -41,7 +47,7 @@ pub fn block() -> nix::Result<Blocked> {
 }
 
 /// Shows other processes that a signal is ending this mount. Must be the first action of the
-/// callback of [`Blocked::wait_each`].
+/// callback of [`Arrivals::wait_each`].
 #[cfg(mounts)]
 pub fn announce_end() {
     let _ = rustix::thread::set_name(ENDING_THREAD);
@@ -78,6 +84,61 @@ impl Blocked {
         std::thread::Builder::new().name(WAITING_THREAD.to_owned()).spawn(move || {
             while let Ok(signal) = self.0.wait() {
                 on_signal(signal);
+            }
+        })?;
+        Ok(())
+    }
+}
+
+/// The terminating signals of a mount. Any thread can tell whether one has arrived, from the return
+/// of kill(2) on: a signal stays pending until `has_any` is set.
+#[cfg(mounts)]
+pub struct Arrivals {
+    pending: SignalFd,
+    has_any: AtomicBool,
+}
+
+#[cfg(mounts)]
+impl Arrivals {
+    /// Starts to watch the `blocked` signals.
+    ///
+    /// # Errors
+    /// No file descriptor is left.
+    pub fn of(blocked: Blocked) -> io::Result<Arc<Arrivals>> {
+        let pending = SignalFd::with_flags(&blocked.0, SfdFlags::SFD_CLOEXEC)?;
+        Ok(Arc::new(Arrivals { pending, has_any: AtomicBool::new(false) }))
+    }
+
+    /// Returns true if a signal was sent, whether or not it was handled.
+    pub fn has_any(&self) -> bool {
+        self.is_pending(Some(&Timespec::default())) || self.has_any.load(Ordering::SeqCst)
+    }
+
+    fn is_pending(&self, timeout: Option<&Timespec>) -> bool {
+        poll(&mut [PollFd::new(&self.pending, PollFlags::IN)], timeout) == Ok(1)
+    }
+
+    /// Calls `on_signal` for each signal, on a thread of its own.
+    ///
+    /// # Errors
+    /// No thread can be started.
+    pub fn wait_each(
+        self: Arc<Self>,
+        on_signal: impl Fn(Signal) + Send + 'static,
+    ) -> io::Result<()> {
+        std::thread::Builder::new().name(WAITING_THREAD.to_owned()).spawn(move || {
+            loop {
+                // The wait is interrupted when the process is stopped and continued.
+                if !self.is_pending(None) {
+                    continue;
+                }
+                self.has_any.store(true, Ordering::SeqCst);
+                let Ok(Some(info)) = self.pending.read_signal() else {
+                    return;
+                };
+                if let Ok(signal) = Signal::try_from(info.ssi_signo.cast_signed()) {
+                    on_signal(signal);
+                }
             }
         })?;
         Ok(())

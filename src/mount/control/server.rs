@@ -158,6 +158,12 @@ impl Server {
         Ok(Server { listener, acceptor, shared })
     }
 
+    /// Returns a function that tells whether a command waits for the report.
+    pub fn is_awaited(&self) -> impl Fn() -> bool + Send + Sync + use<> {
+        let shared = Arc::downgrade(&self.shared);
+        move || shared.upgrade().is_some_and(|shared| shared.shutdown_state.is_awaited())
+    }
+
     /// Stops accepting clients, and decides between commit and discard.
     pub fn end(self) -> Waiters {
         // Connections already made are still accepted; a later one is refused at once.
@@ -180,6 +186,11 @@ impl Waiters {
     /// Returns the request of the client that unmounted: commit, discard or keep.
     pub fn intent(&self) -> UnmountRequest {
         self.intent
+    }
+
+    /// Returns true if any command waits for the report.
+    pub fn is_any(&self) -> bool {
+        self.shared.shutdown_state.is_awaited()
     }
 
     /// Sends the current phase to all waiting clients.
@@ -533,6 +544,13 @@ impl ShutdownState {
         for waiter in &self.state.lock().waiters {
             try_send(&waiter.stream, phase);
         }
+    }
+
+    /// Returns true if a client waits for the report.
+    pub fn is_awaited(&self) -> bool {
+        // A client for which the daemon unmounts is added before this lock is released.
+        let _decision = self.decision.lock();
+        self.state.lock().waiters.iter().any(|waiter| is_connected(&waiter.stream))
     }
 
     /// Returns the action for the edits, now that the mount has ended.

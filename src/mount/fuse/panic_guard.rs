@@ -13,7 +13,7 @@ use fuser::{
 
 use super::answer::ino;
 use super::panics::guarded;
-use super::{BusyPoll, Fuse, Prefetch, ReadyBarrier};
+use super::{BusyPoll, ConnectionEnd, Fuse, Prefetch, ReadyBarrier};
 use crate::fs::vfs;
 
 /// The mounted file system, with each request handler run through `guarded`.
@@ -21,13 +21,19 @@ pub struct Guarded {
     fuse: Fuse,
     poll: BusyPoll,
     barrier: Arc<ReadyBarrier>,
+    end: Arc<ConnectionEnd>,
 }
 
 impl Guarded {
     /// Wraps `fuse`. The event loops wait for requests with `poll`, and each reports to
     /// `barrier`.
     pub fn new(fuse: Fuse, poll: BusyPoll, barrier: Arc<ReadyBarrier>) -> Guarded {
-        Guarded { fuse, poll, barrier }
+        Guarded { fuse, poll, barrier, end: ConnectionEnd::new() }
+    }
+
+    /// Returns the hook for the end of the connection.
+    pub fn connection_end(&self) -> Arc<ConnectionEnd> {
+        Arc::clone(&self.end)
     }
 
     /// As [`Fuse::prefetch`].
@@ -64,6 +70,8 @@ impl Filesystem for Guarded {
     }
 
     fn statfs(&self, req: &Request, node: INodeNo, reply: ReplyStatfs) {
+        // The barrier ensures that every event loop gets here.
+        self.end.watch_this_thread();
         self.barrier.arrive();
         let answer = || self.fuse.statfs(req, node, reply);
         vfs::without_blocking(|| guarded(&self.fuse.vfs, answer));

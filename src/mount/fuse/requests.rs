@@ -17,6 +17,7 @@ use fuser::{
 };
 use rustix::fs::{FileType, XattrFlags};
 
+use super::activity::EditActivity;
 use super::answer::{self, GENERATION, errno, file_attr, file_type, ino, set_time, ttl};
 use super::panics::guarded;
 use super::prefetch::Prefetch;
@@ -88,22 +89,28 @@ pub struct Fuse {
     readers: Readers,
     device: Arc<OwnedFd>,
     accessed: Arc<AtomicBool>,
-    edited: Arc<AtomicBool>,
+    edits: Arc<EditActivity>,
 }
 
 impl Fuse {
-    /// Serves `vfs` to the kernel at `device`, and hands commands to `control`.
+    /// Serves `vfs` to the kernel at `device`, hands commands to `control`, and notes edits in
+    /// `edits`.
     ///
     /// # Errors
     /// A thread cannot be started.
-    pub fn new(vfs: Arc<Vfs>, control: Arc<dyn Control>, device: Arc<OwnedFd>) -> io::Result<Fuse> {
+    pub fn new(
+        vfs: Arc<Vfs>,
+        control: Arc<dyn Control>,
+        device: Arc<OwnedFd>,
+        edits: Arc<EditActivity>,
+    ) -> io::Result<Fuse> {
         Ok(Fuse {
             prefetch: Arc::new(Prefetch::new(vfs.clone())),
             workers: Arc::new(Workers::start(&vfs, Arc::clone(&device))?),
             readers: Readers::default(),
             device,
             accessed: Arc::default(),
-            edited: Arc::default(),
+            edits,
             vfs,
             control,
         })
@@ -117,15 +124,6 @@ impl Fuse {
     /// Returns the flag that is set by the first lookup or listing.
     pub fn accessed(&self) -> Arc<AtomicBool> {
         self.accessed.clone()
-    }
-
-    /// Returns the flag that is set by each request for an edit.
-    pub fn edited(&self) -> Arc<AtomicBool> {
-        self.edited.clone()
-    }
-
-    fn note_edit(&self) {
-        self.edited.store(true, Ordering::Relaxed);
     }
 
     /// Answers a lookup or a listing in the directory `node`.
@@ -143,7 +141,7 @@ impl Fuse {
         edit: impl Fn(&Vfs) -> Result<T> + Send + 'static,
         answer: impl FnOnce(&Vfs, Result<T>) + Send + 'static,
     ) {
-        self.note_edit();
+        self.edits.note();
         match edit(&self.vfs) {
             Err(Error::Busy) => self.workers.queue_edit(move |vfs| answer(vfs, edit(vfs))),
             result => answer(&self.vfs, result),
@@ -305,7 +303,7 @@ impl Filesystem for Fuse {
         drop_ids: bool,
         reply: ReplyAttr,
     ) {
-        self.note_edit();
+        self.edits.note();
         let set = SetAttr {
             mode,
             uid,
@@ -483,7 +481,7 @@ impl Filesystem for Fuse {
             return self.run_command(data.to_vec(), reply);
         }
         self.prefetch.before_write(ino(node));
-        self.note_edit();
+        self.edits.note();
         let set_ids = if write_flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
             SetIdBits::Clear
         } else {

@@ -298,6 +298,11 @@ impl Vfs {
         self.journal.lock().on_disk().is_some()
     }
 
+    /// Returns true if an edit has followed the last commit or discard, even one that cancels out.
+    pub fn has_edits_since_commit(&self) -> bool {
+        self.journal.lock().journal.is_some()
+    }
+
     /// Returns the ID of the last transaction that this mount committed.
     pub fn committed_txid(&self) -> Option<u64> {
         self.journal.lock().committed_txid

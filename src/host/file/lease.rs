@@ -1,0 +1,113 @@
+//! Write leases (`F_SETLEASE` in fcntl(2)).
+//!
+//! The kernel grants a write lease only to the sole opener of a file. While the lease is held, every
+//! other `open` waits, or fails with `EWOULDBLOCK` if it has `O_NONBLOCK`. That includes an `open` by
+//! the holder, which must therefore use only the descriptor that it has.
+
+use std::os::fd::{AsFd, BorrowedFd};
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+/// The setting for the time after which the kernel lets a waiting `open` proceed, in seconds.
+const BREAK_TIME_SETTING: &str = "/proc/sys/fs/lease-break-time";
+/// The default of that setting.
+const DEFAULT_BREAK_SECONDS: u64 = 45;
+
+/// A write lease on `file`. Dropping it releases the lease. A lease belongs to the open file, so
+/// there must be only one of these for each.
+pub struct Lease<F: AsFd> {
+    file: F,
+    since: Instant,
+}
+
+/// The reason why the kernel grants no lease.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NoLease {
+    /// The file is open elsewhere too, perhaps in another container.
+    OpenElsewhere,
+    /// The user does not own the file, or its file system has no leases.
+    Unavailable,
+}
+
+impl<F: AsFd> Lease<F> {
+    /// Takes a write lease on `file`.
+    ///
+    /// # Errors
+    /// The kernel grants none.
+    pub fn take(file: F) -> Result<Lease<F>, NoLease> {
+        match control(file.as_fd(), Request::Take) {
+            Ok(_) => Ok(Lease { file, since: Instant::now() }),
+            Err(e) if e.kind() == io::ErrorKind::WouldBlock => Err(NoLease::OpenElsewhere),
+            Err(_) => Err(NoLease::Unavailable),
+        }
+    }
+
+    /// Returns true if another process has tried to open the file since the lease was taken.
+    pub fn is_contended(&self) -> bool {
+        !is_uncontended(&self.file)
+    }
+
+    /// Returns true if no other process can have opened the file since the lease was taken.
+    pub fn has_held(&self) -> bool {
+        // The kernel does not tell when the first `open` came, so assume that it came at once.
+        !self.is_contended() || self.since.elapsed() < break_time()
+    }
+}
+
+impl<F: AsFd> Drop for Lease<F> {
+    fn drop(&mut self) {
+        // This fails only if the kernel has ended the lease.
+        let _ = control(self.file.as_fd(), Request::Release);
+    }
+}
+
+/// Returns true if `file` has a write lease for which no `open` waits.
+pub(super) fn is_uncontended(file: impl AsFd) -> bool {
+    control(file.as_fd(), Request::IsUncontended).unwrap_or(false)
+}
+
+fn break_time() -> Duration {
+    let setting = fs::read_to_string(BREAK_TIME_SETTING).unwrap_or_default();
+    Duration::from_secs(setting.trim().parse().unwrap_or(DEFAULT_BREAK_SECONDS))
+}
+
+#[derive(Clone, Copy)]
+enum Request {
+    Take,
+    IsUncontended,
+    Release,
+}
+
+/// Carries out `request`. Returns true if `file` then has a write lease that no `open` waits for.
+#[cfg(target_os = "linux")]
+#[allow(unsafe_code)]
+fn control(file: BorrowedFd<'_>, request: Request) -> io::Result<bool> {
+    use std::os::fd::AsRawFd;
+
+    /// From `asm-generic/fcntl.h`.
+    const F_SETSIG: libc::c_int = 10;
+    // rustix has none of these commands.
+    let fcntl = |command, argument: libc::c_int| {
+        // SAFETY: the descriptor is open, and all commands used here take a plain integer.
+        match unsafe { libc::fcntl(file.as_raw_fd(), command, argument) } {
+            -1 => Err(io::Error::last_os_error()),
+            result => Ok(result),
+        }
+    };
+    match request {
+        Request::Take => {
+            // An open during the lease raises a signal. SIGIO would end this process; SIGURG is
+            // ignored.
+            fcntl(F_SETSIG, libc::SIGURG)?;
+            fcntl(libc::F_SETLEASE, libc::F_WRLCK).map(|_| true)
+        }
+        // Once an `open` waits, the kernel reports the type that the lease has to drop to.
+        Request::IsUncontended => Ok(fcntl(libc::F_GETLEASE, 0)? == libc::F_WRLCK),
+        Request::Release => fcntl(libc::F_SETLEASE, libc::F_UNLCK).map(|_| false),
+    }
+}
+
+#[cfg(not(target_os = "linux"))]
+fn control(_file: BorrowedFd<'_>, _request: Request) -> io::Result<bool> {
+    Err(io::ErrorKind::Unsupported.into())
+}
