@@ -16,6 +16,7 @@ mod undo;
 // Quick tier: needs bbolt, fuse.
 #[cfg(feature = "mount")]
 mod undo_model;
+mod without_links;
 
 use crate::common::case::{Case, assert_failed};
 

@@ -19,14 +19,28 @@ pub fn without_replacing(from: &Path, to: &Path) -> io::Result<()> {
     }
     if !from.is_dir() {
         // A link refuses an existing name as well.
-        fs::hard_link(from, to)?;
-        return fs::remove_file(from);
+        return match fs::hard_link(from, to) {
+            Ok(()) => fs::remove_file(from),
+            Err(e) if e.kind() == io::ErrorKind::AlreadyExists => Err(e),
+            // File systems without links answer EPERM, ENOSYS, EOPNOTSUPP or even EIO.
+            Err(_) => over_placeholder(from, to),
+        };
     }
     if to.symlink_metadata().is_ok() {
         return Err(Errno::EXIST.into());
     }
     // If the name is taken meanwhile, nothing is lost: a directory replaces only an empty one.
     fs::rename(from, to)
+}
+
+/// Reserves the name `to` with an empty file, and renames the file `from` over it. This is the last
+/// resort, because other programs can see the empty file, and a crash can leave it behind.
+fn over_placeholder(from: &Path, to: &Path) -> io::Result<()> {
+    drop(fs::File::create_new(to)?);
+    fs::rename(from, to).inspect_err(|_| {
+        // After a failed rename, the name still belongs to the placeholder.
+        let _ = fs::remove_file(to);
+    })
 }
 
 /// Exchanges two entries in one step. Returns `false` if the file system cannot do that.
