@@ -41,7 +41,8 @@ pub fn names(path: &Path) -> String {
 /// The mapping alone proves nothing: a mount daemon releases its lock before it exits.
 ///
 /// The lock can be invisible at `path`: an application in a container takes it on the inode of the
-/// overlay, which is not the inode of the same file in the upper directory.
+/// overlay, which is not the inode of the same file in the upper directory. The same holds for a
+/// union in FUSE, such as mergerfs or fuse-overlayfs.
 pub fn find_writer(file: &File, path: &Path) -> Option<u32> {
     if Lease::take(file).is_ok() {
         return None;
@@ -54,8 +55,10 @@ pub fn find_writer(file: &File, path: &Path) -> Option<u32> {
         !mapped.is_empty()
             && procfs::locked_descriptors(pid, name).into_iter().any(|link| {
                 let path = path.clone();
-                timeout::within(STAT_TIMEOUT, move || leads_to(&link, &path).unwrap_or(false))
-                    .unwrap_or(mapped.contains(&inode))
+                let is_same_file = move || {
+                    leads_to(&link, &path).unwrap_or(false) || leads_through_fuse(&link, &path)
+                };
+                timeout::within(STAT_TIMEOUT, is_same_file).unwrap_or(mapped.contains(&inode))
             })
     })
 }
@@ -78,6 +81,14 @@ pub fn leads_to(link: &Path, path: &Path) -> io::Result<bool> {
     Ok(theirs.ino() == before.ino() && (theirs.dev() == before.dev() || !space::is_native(link)))
 }
 
+/// Returns true if `link`, an open file in `/proc`, is on a FUSE file system that may serve it from the
+/// file at `path`. Such a file system has its own inode numbers, and caches times. But its daemon has
+/// the underlying file open as long as the application has. The caller has compared the names.
+fn leads_through_fuse(link: &Path, path: &Path) -> bool {
+    let serves_file = |pid| procfs::serves_fuse(pid) && procfs::has_open(pid, path);
+    space::is_on_fuse(link) && procfs::other_pids().into_iter().any(serves_file)
+}
+
 /// Refuses a write to the locked `file`, at `path`, if an application uses it all the same.
 ///
 /// # Errors
@@ -89,7 +100,7 @@ pub fn refuse_writer(file: &File, path: &Path) -> Result<()> {
     let name = procfs::name(pid);
     Err(Failure::of(format!("{} is in use by {name} (pid {pid})", path.maybe_quote()))
         .with_kind(FailureKind::InUse)
-        .with(Note::fact("no lock shows at this path, as in the upper directory of an overlay"))
+        .with(Note::fact("no lock shows at this path, as below an overlay or a mergerfs pool"))
         .with(Note::hint(format!(
             "stop {name} first; --force writes anyway, which can corrupt the database"
         ))))

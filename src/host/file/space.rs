@@ -149,6 +149,7 @@ const BCACHEFS: u32 = 0xCA45_1A4E;
 const BTRFS: u32 = 0x9123_683E;
 const EXT: u32 = 0xEF53;
 const F2FS: u32 = 0xF2F5_2010;
+const FUSE: u32 = 0x6573_5546;
 const OVERLAYFS: u32 = 0x794C_7630;
 const RAMFS: u32 = 0x8584_58F6;
 const TMPFS: u32 = 0x0102_1994;
@@ -171,6 +172,11 @@ fn is_in_memory(path: &Path) -> bool {
 /// Returns true if `path` is on an overlayfs.
 pub(super) fn is_on_overlay(path: &Path) -> bool {
     is_on(path, &[OVERLAYFS])
+}
+
+/// Returns true if `path` is on a FUSE file system.
+pub(super) fn is_on_fuse(path: &Path) -> bool {
+    is_on(path, &[FUSE])
 }
 
 /// Returns true if `path` is on one of Linux's own local file systems. These show no file of

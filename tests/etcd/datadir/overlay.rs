@@ -98,6 +98,24 @@ fn etcd_is_seen_and_awaited_after_a_copy_up_as_root() {
     assert_eq!(key_names(&dirs.start("upper/d")), ALL_KEYS[..4]);
 }
 
+// Proves R181.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn etcd_is_seen_below_a_union_in_fuse_as_root() {
+    needs_root!();
+    let dirs = killed_etcd(&[]);
+    dirs.sh("mkdir disk pool; cp -a d disk
+        mergerfs -o cache.files=partial,use_ino,minfreespace=1M \"$PWD/disk\" pool");
+    let etcd = dirs.start("pool/d");
+    assert_contains(&dirs.refused("boltfs rm disk/d /old/1"), &format!("(pid {})", etcd.pid()));
+    // Another database of the same name is free, even while a reader has it open.
+    dirs.sh("boltfs rm d /old/1 7<d/member/snap/db");
+    assert_eq!(key_names(&etcd), ALL_KEYS);
+    etcd.stop();
+    dirs.sh("boltfs rm disk/d /old/2 --wait 600");
+    assert_eq!(key_names(&dirs.start("disk/d")), ALL_KEYS[..4]);
+}
+
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_deleted_database_of_a_running_etcd_is_rescued_as_root() {
