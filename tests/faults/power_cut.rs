@@ -177,6 +177,8 @@ struct Counters {
 /// All power failures during one commit. `ops` turned the file `before`, which held `old`, into one
 /// that holds `new`.
 struct PowerCuts<'a> {
+    /// The commit has returned without an error.
+    has_succeeded: bool,
     before: &'a [u8],
     ops: &'a [Op],
     old: &'a Tree,
@@ -187,6 +189,10 @@ struct PowerCuts<'a> {
 impl PowerCuts<'_> {
     /// Returns the allowed content after a power failure that follows the first `done` calls.
     fn allowed(&self, done: usize) -> Allowed {
+        // A success promises the new content, whatever the writer has synced.
+        if self.has_succeeded && done == self.ops.len() {
+            return Allowed::New;
+        }
         let is_meta =
             |op: &Op| matches!(op, Op::Write { offset, .. } if *offset < 2 * self.page_size as u64);
         match self.ops[..done].iter().rposition(is_meta) {
@@ -199,6 +205,10 @@ impl PowerCuts<'_> {
     fn for_each_state(&self, rng: &mut Rng, verify: &mut dyn FnMut(&mut Rng, State, Allowed)) {
         let mut seen = HashSet::new();
         for done in 0..=self.ops.len() {
+            // A state that was allowed earlier may be forbidden now.
+            if done > 0 && self.allowed(done) != self.allowed(done - 1) {
+                seen.clear();
+            }
             let mut states = Vec::new();
             states::for_each_after(rng, self.before, self.ops, done, &mut seen, &mut |state| {
                 states.push(state);
@@ -302,6 +312,7 @@ fn every_power_cut_leaves_the_old_content_or_the_new() {
             let new = staged.tree();
             let ops = case.disk.ops();
             let cuts = PowerCuts {
+                has_succeeded: true,
                 before: &before,
                 ops: &ops,
                 old: &old,
@@ -347,7 +358,6 @@ fn a_writer_without_syncs_is_detected() {
         }),
         ("no sync after the meta", |mut ops| {
             ops.pop();
-            ops.push(Op::SetLen(u64::MAX)); // Marks the return to the caller.
             ops
         }),
     ];
@@ -362,10 +372,10 @@ fn a_writer_without_syncs_is_detected() {
             staged.nodes.insert(b"one more".to_vec(), Item::Value(rng.bytes(900)));
             let changes = staged.changes(&base, &case.tree);
             commit(&case.disk, &base, None, changes, &CommitOptions::default()).unwrap();
-            let mut ops = sabotage(case.disk.ops());
-            let returned = ops.pop_if(|op| *op == Op::SetLen(u64::MAX)).is_some();
+            let ops = sabotage(case.disk.ops());
             let new = staged.tree();
             let cuts = PowerCuts {
+                has_succeeded: true,
                 before: &before,
                 ops: &ops,
                 old: &case.tree,
@@ -373,18 +383,9 @@ fn a_writer_without_syncs_is_detected() {
                 page_size: case.page_size,
             };
             let mut has_bad_state = false;
-            let mut verify = |state: State, allowed| {
+            cuts.for_each_state(rng, &mut |_, state, allowed| {
                 has_bad_state |= verify_content(&state.bytes, &case.tree, &new, allowed).is_err();
-            };
-            if returned {
-                // Once the commit has returned, only the new content is allowed.
-                let mut seen = HashSet::new();
-                states::for_each_after(rng, &before, &ops, ops.len(), &mut seen, &mut |state| {
-                    verify(state, Allowed::New);
-                });
-            } else {
-                cuts.for_each_state(rng, &mut |_, state, allowed| verify(state, allowed));
-            }
+            });
             detected += usize::from(has_bad_state);
             commits += 1;
         });
@@ -444,6 +445,7 @@ fn a_commit_on_the_older_state_survives_power_cuts() {
             let new = staged.tree();
             let ops = case.disk.ops();
             let cuts = PowerCuts {
+                has_succeeded: true,
                 before: &before,
                 ops: &ops,
                 old: &old,

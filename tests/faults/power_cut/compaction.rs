@@ -24,6 +24,7 @@ fn a_compaction_in_place_has_all_content_at_any_moment() {
             .expect("the in-memory disk does not fail");
         let ops = case.disk.ops();
         let cuts = PowerCuts {
+            has_succeeded: true,
             before: &before,
             ops: &ops,
             old: &case.tree,

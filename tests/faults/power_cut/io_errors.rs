@@ -72,8 +72,14 @@ fn failing_writes_and_syncs_leave_the_old_content() {
             verify_content(&disk.bytes(), old, new, allowed)
                 .unwrap_or_else(|e| panic!("{what}: {e}"));
             let ops = disk.ops();
-            let cuts =
-                PowerCuts { before: &before, ops: &ops, old, new, page_size: case.page_size };
+            let cuts = PowerCuts {
+                has_succeeded: false,
+                before: &before,
+                ops: &ops,
+                old,
+                new,
+                page_size: case.page_size,
+            };
             cuts.verify(rng, &mut bbolt, &mut counters);
             if allowed == Allowed::Old {
                 disk.reset();
