@@ -7,7 +7,7 @@
 //! | [`directory`] | the place of the records, and their limits |
 //! | `index` | spares a commit the listing of many records |
 //! | [`history`] | which records belong to a database file |
-//! | `forecast` | whether a commit will be too large for a record |
+//! | `forecast` | whether a commit will lack a record |
 //! | [`save`] | the step after a commit |
 //! | [`delta`] | a record as a sorted table of changes |
 //! | [`summary`] | one line about these changes |

@@ -5,7 +5,7 @@
 //! | destroys other data | refused | committed | refused | committed |
 //! | the application cannot use an edit | refused | committed | refused | refused |
 //! | another unsafe edit | committed; a terminal asks first | committed | refused | refused |
-//! | too large for an undo record | committed; a terminal asks first | committed | committed | committed |
+//! | no undo record can be saved | committed; a terminal asks first | committed | committed | committed |
 //! | only risky edits and notes | committed | committed | committed | committed |
 
 use std::sync::atomic::Ordering;

@@ -11,6 +11,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use std::{env, fmt, io};
 
+use rustix::fs::{Access, AtFlags, CWD, accessat};
+use rustix::io::Errno;
 use rustix::process::{Resource, geteuid, getrlimit};
 
 use crate::host::process::accounts;
@@ -25,6 +27,8 @@ const MAX_COUNT: u64 = 10_000;
 const RESERVE: u64 = 64 << 20;
 /// The least space that a file takes, in bytes.
 const BLOCK: u64 = 4096;
+/// The space that each further name of a record takes, in bytes.
+const NAME_SIZE: u64 = 128;
 /// The number of days for which a record is kept.
 pub(super) const MAX_DAYS: u64 = 14;
 pub(super) const MAX_AGE: Duration = Duration::from_secs(MAX_DAYS * 24 * 60 * 60);
@@ -152,11 +156,13 @@ pub(super) fn is_own(directory: &Path) -> bool {
     directory.symlink_metadata().is_ok_and(|it| it.is_dir() && it.uid() == geteuid().as_raw())
 }
 
+const NOT_OWN: &str = "it is a link, or belongs to another user";
+
 /// Creates `directory` if necessary, and makes it private. Returns the maximum size of a new record.
 pub(super) fn prepare(directory: &Path) -> io::Result<u64> {
     DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
     if !is_own(directory) {
-        return Err(io::Error::other("it is a link, or belongs to another user"));
+        return Err(io::Error::other(NOT_OWN));
     }
     if directory.metadata()?.mode() & 0o777 != 0o700 {
         fs::set_permissions(directory, Permissions::from_mode(0o700))?;
@@ -164,8 +170,26 @@ pub(super) fn prepare(directory: &Path) -> io::Result<u64> {
     record_limit(directory)
 }
 
+/// Returns what [`prepare`] would, and changes nothing.
+pub(super) fn probe(directory: &Path) -> io::Result<u64> {
+    let existing = directory.ancestors().find(|path| path.symlink_metadata().is_ok());
+    let existing = existing.unwrap_or(directory);
+    if existing == directory && !is_own(directory) {
+        return Err(io::Error::other(NOT_OWN));
+    }
+    if !existing.is_dir() {
+        return Err(Errno::NOTDIR.into());
+    }
+    match accessat(CWD, existing, Access::WRITE_OK | Access::EXEC_OK, AtFlags::EACCESS) {
+        // `prepare` restores the mode of the user's own directory.
+        Err(Errno::ACCESS) if existing == directory => {}
+        access => access?,
+    }
+    record_limit(directory)
+}
+
 /// Returns the maximum size of a new record in `directory`, which need not exist.
-pub(super) fn record_limit(directory: &Path) -> io::Result<u64> {
+fn record_limit(directory: &Path) -> io::Result<u64> {
     let existing = directory.ancestors().find(|path| path.exists());
     let disk = rustix::fs::statvfs(existing.unwrap_or(directory))?;
     let reserve = RESERVE.min(disk.f_blocks.saturating_mul(disk.f_frsize) / 2);
@@ -209,7 +233,7 @@ pub(super) struct Usage {
 
 impl Usage {
     pub fn of(records: &[RecordFile]) -> Usage {
-        Usage { count: records.len() as u64, bytes: sizes(records).iter().sum() }
+        Usage { count: counts(records).iter().sum(), bytes: sizes(records).iter().sum() }
     }
 
     pub fn with(self, record: &RecordFile) -> Usage {
@@ -222,11 +246,23 @@ impl Usage {
     }
 }
 
-/// Returns the space of each record. The content counts only for the first of several names.
-fn sizes(records: &[RecordFile]) -> Vec<u64> {
+/// Returns 1 for one name of each record, and 0 for the names that compactions have added. The last
+/// name in the list counts, so that [`evict`] comes to it first.
+fn counts(records: &[RecordFile]) -> Vec<u64> {
     let mut inodes = HashSet::new();
-    let size = |record: &RecordFile| if inodes.insert(record.inode) { record.len } else { 0 };
-    records.iter().map(size).map(|len| len.clamp(BLOCK, MAX_TOTAL + 1)).collect()
+    let mut counts: Vec<u64> =
+        records.iter().rev().map(|it| inodes.insert(it.inode).into()).collect();
+    counts.reverse();
+    counts
+}
+
+/// Returns the space of each name. The content belongs to the name that [counts].
+fn sizes(records: &[RecordFile]) -> Vec<u64> {
+    let size = |(record, count): (&RecordFile, u64)| match count {
+        0 => NAME_SIZE,
+        _ => record.len.clamp(BLOCK, MAX_TOTAL + 1),
+    };
+    records.iter().zip(counts(records)).map(size).collect()
 }
 
 /// Deletes the [listed](list) records that have expired or exceed a limit. `new` always stays.
@@ -237,11 +273,12 @@ pub(super) fn prune(records: &mut Vec<RecordFile>, new: Option<RecordName>) {
         !has_expired || Some(record.name) == new || fs::remove_file(&record.path).is_err()
     });
     evict(records, &sizes(records), MAX_TOTAL, new);
-    evict(records, &vec![1; records.len()], MAX_COUNT, new);
+    evict(records, &counts(records), MAX_COUNT, new);
 }
 
 /// Deletes the oldest records of the heaviest databases, if the `weights` exceed `limit`. One
-/// percent of the limit is freed, so that the next commits need no listing.
+/// percent of the limit is freed, so that the next commits need no listing. A record goes with all
+/// its names.
 fn evict(records: &mut Vec<RecordFile>, weights: &[u64], limit: u64, new: Option<RecordName>) {
     let mut total: u64 = weights.iter().sum();
     if total <= limit {
@@ -260,9 +297,9 @@ fn evict(records: &mut Vec<RecordFile>, weights: &[u64], limit: u64, new: Option
     while total > limit - limit / 100
         && let Some((weight, oldest, rest)) = heaviest.pop()
     {
-        evicted.insert(records[oldest].path.clone());
+        evicted.insert(records[oldest].inode);
         total -= weights[oldest];
         heaviest.extend(ranked((weight - weights[oldest], rest)));
     }
-    records.retain(|it| !evicted.contains(&it.path) || fs::remove_file(&it.path).is_err());
+    records.retain(|it| !evicted.contains(&it.inode) || fs::remove_file(&it.path).is_err());
 }

@@ -1,9 +1,10 @@
-//! Estimates the size of a commit's undo record, to warn before a commit that will have none.
+//! Warns before a commit that will have no undo record: the record would be too large, or has no place.
 
 use std::ops::ControlFlow;
 
 use super::directory;
 use super::format::entry_size;
+use super::save::with_path;
 use crate::fs::commit::destination::Destination;
 use crate::fs::store::Store;
 use crate::fs::vfs::StagedSnapshot;
@@ -12,8 +13,8 @@ use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
 
 impl Store {
-    /// Returns the warning that a commit of `staged` is too large for its undo record. Returns
-    /// `None` if it fits, would get no record anyway, or leaves a copy of the old state.
+    /// Returns the warning that the undo record of a commit of `staged` cannot be saved. Returns
+    /// `None` if it can, or if the commit would get no record anyway, or leaves a copy of the old state.
     pub(in crate::fs) fn undo_forecast(&self, staged: &StagedSnapshot) -> Option<Message> {
         let overwrites = matches!(
             self.destination,
@@ -23,8 +24,22 @@ impl Store {
         if !overwrites || is_older || !self.keeps_undo_records() {
             return None;
         }
-        let limit = directory::record_limit(&self.undo_directory().ok()?).ok()?;
-        if self.record_size(staged, limit) <= limit || self.vfs.edits_key_space(staged) {
+        let limit = self.undo_directory().and_then(|directory| {
+            directory::probe(&directory).map_err(|e| with_path(&directory, &e))
+        });
+        let (what, other_place) = match limit {
+            Ok(limit) if self.record_size(staged, limit) <= limit => return None,
+            Ok(limit) => (
+                format!("this commit is too large for an undo record (over {})", size(limit)),
+                None,
+            ),
+            Err(_) if !self.may_have_changes() => return None,
+            Err(e) => (
+                format!("this commit will get no undo record: {e}"),
+                Some(Note::hint("to get records, set XDG_STATE_HOME to a writable directory")),
+            ),
+        };
+        if self.vfs.edits_key_space(staged) {
             return None;
         }
         let backup = if self.vfs.options().about.mountpoint.is_empty() {
@@ -32,10 +47,10 @@ impl Store {
         } else {
             format!("copy {} first, as a mount with --backup FILE does", self.path().maybe_quote())
         };
-        let what = format!("this commit is too large for an undo record (over {})", size(limit));
         Some(
             Message::warning(what)
                 .with(Note::detail("it cannot be undone once the application has started"))
+                .with_all(other_place)
                 .with(Note::hint(backup)),
         )
     }

@@ -245,7 +245,7 @@ fn sweep(directory: &Path, new: Option<RecordName>) -> io::Result<()> {
     Index::rebuild(directory, &records)
 }
 
-fn with_path(path: &Path, e: &io::Error) -> io::Error {
+pub(super) fn with_path(path: &Path, e: &io::Error) -> io::Error {
     io::Error::other(format!("{}: {e}", path.maybe_quote()))
 }
 

@@ -3,6 +3,7 @@
 use super::application_commits;
 use super::records::{RECORDS, records};
 use crate::common::case::Case;
+use crate::common::process::{as_ordinary_user, needs_root};
 use crate::ops::assert_refused;
 
 // Proves U83.
@@ -17,6 +18,45 @@ fn the_database_that_uses_most_of_a_limit_loses_its_oldest_records() {
              cd {RECORDS}; not 2 ls 7-0-*; ls 16-0-* || ls 10000-0-*"
         ));
         assert!(matches!(records(&case).len(), 18 | 9900..=10_000), "{fill}");
+    }
+}
+
+// Proves U83.
+#[test]
+fn a_record_counts_once_however_many_names_it_has() {
+    let case = Case::rich().with_undo_records();
+    // The names are those that 10,100 compacted backups would leave.
+    case.sh_ok(&format!(
+        r#"boltfs rm db b/text; boltfs rm db b/empty; boltfs compact db backup; rm backup
+           (cd {RECORDS}; perl -e '$_ = shift; ($path) = /^4-(\w+)/;
+               for $n (1..10100) {{ link $_, "4-$path-$n-0-0-0.undo" or die }}' 4-*)
+           boltfs rm db b/line; boltfs undo db 3"#
+    ));
+    assert_eq!(case.value("b", "text").as_deref(), Some("some text"));
+}
+
+// Proves U135.
+#[test]
+fn a_commit_whose_record_has_no_place_is_announced_as_root() {
+    needs_root!();
+    for obstacle in [
+        "touch .local",
+        "mkdir -p .local/state; chown 0 .local/state; chmod 755 .local/state",
+        "mkdir -p .local/state other; ln -s ../../other .local/state/boltfs",
+        "mkdir .local; mount -t tmpfs -o ro none .local",
+        "mkdir .local; mount -t tmpfs -o size=1M none .local; head -c 900K /dev/zero >.local/full",
+    ] {
+        let case = Case::new().with_undo_records();
+        case.sh_in_namespace(&format!(
+            r#"touch boltfs; chown -R 65534 .; mount --bind "$boltfs" boltfs; umask 022; {obstacle}
+               run="{} ./boltfs"; cp db before
+               $run rm -n db b/k 2>out; grep 'no undo record' out
+               echo n | not script -qec "$run rm db b/k" /dev/null >out; grep 'y/N' out; cmp db before
+               printf value | $run put -n db b/k 2>out; not grep undo out
+               $run rm db b/k 2>out; grep 'no undo record was saved' out"#,
+            as_ordinary_user()
+        ))
+        .expect_success();
     }
 }
 
