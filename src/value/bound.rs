@@ -60,8 +60,7 @@ pub fn mismatch<'a>(
     };
     if spelling == Spelling::Text && are_hashes(sample) {
         let example = sample.last()?;
-        let digits = String::from_utf8_lossy(bound).to_lowercase().replace('-', "");
-        let intended = hex::decode(digits).map(|key| pad(key, example.len()));
+        let intended = start_of_hash(bound).map(|key| pad(key, example.len()));
         return Some(Mismatch { example, intended, is_little_endian: false });
     }
     // Among IDs and a few names, a bound that starts with a digit can only mean an ID.
@@ -93,7 +92,7 @@ pub fn mismatch<'a>(
     let layout = layout.filter(|_| gob::json::compact(example).is_none());
     is_wrong.then(|| Mismatch {
         example,
-        intended: respell(bound, spelling, example, layout).map(|key| pad(key, example.len())),
+        intended: respell(bound, spelling, &numbers, layout).map(|key| pad(key, example.len())),
         is_little_endian: example.len() <= 8
             && layout.is_some_and(|layout| layout.order == ByteOrder::LittleEndian),
     })
@@ -110,6 +109,19 @@ fn are_hashes(sample: &[Vec<u8>]) -> bool {
         && sample.iter().all(|key| key.len() == first.len() && !is_text(key))
         && first[0].abs_diff(last[0]) > 0x20
         && with_text * 4 <= sample.len() * 3
+}
+
+/// Decodes the first hex digits of a hash or UUID. Returns `None` for digits that may be a date.
+fn start_of_hash(bound: &[u8]) -> Option<Vec<u8>> {
+    let text = str::from_utf8(bound).ok()?;
+    let has_uuid_dashes = text.match_indices('-').all(|(at, _)| matches!(at, 8 | 13 | 18 | 23));
+    let year = text.get(..4).and_then(|digits| digits.parse::<u16>().ok());
+    let may_be_date = unix_nanos(text).is_some()
+        || (matches!(year, Some(1970..2100)) && text.bytes().all(|byte| byte.is_ascii_digit()));
+    if !has_uuid_dashes || may_be_date {
+        return None;
+    }
+    hex::decode(text.to_lowercase().replace('-', ""))
 }
 
 fn starts_with_digit(text: &[u8]) -> bool {
@@ -163,25 +175,28 @@ fn has_other_width(bound: &[u8], numbers: &[&[u8]], sample: &[Vec<u8>]) -> bool 
     numbers.iter().copied().filter(is_misplaced).count() * 2 > numbers.len()
 }
 
-/// Returns the number or time in `bound` as the first bytes of a key like `example`.
+/// Returns the number or time in `bound` as the first bytes of a key like `keys`. `layout` is that
+/// of the last key.
 fn respell(
     bound: &[u8],
     spelling: Spelling,
-    example: &[u8],
+    keys: &[&[u8]],
     layout: Option<NumberLayout>,
 ) -> Option<Vec<u8>> {
     let text = str::from_utf8(bound).unwrap_or_default();
+    let example = *keys.last()?;
     if go_unix_time(example).is_some() {
-        let nanos = unix_nanos(text)?;
-        let seconds = nanos / NANOS_PER_SECOND + YEAR_1_TO_1970.cast_unsigned();
-        let fraction = ByteOrder::BigEndian.write(nanos % NANOS_PER_SECOND, 4);
-        return Some([example.get(..1)?, &seconds.to_be_bytes(), &fraction].concat());
+        return as_go_time(unix_nanos(text)?, keys);
     }
     let NumberLayout { width, order, .. } = layout.filter(|layout| !layout.is_float)?;
     let unit = timestamp_unit(order.read(example.get(..width)?));
     let number = match (spelling, unit) {
         (Spelling::Bytes, _) => (bound.len() <= 8).then(|| ByteOrder::BigEndian.read(bound))?,
-        (Spelling::Text, Some(unit)) => unix_nanos(text)? / (NANOS_PER_SECOND / unit),
+        // A number of the keys' own magnitude needs no conversion, whatever it stands for.
+        (Spelling::Text, Some(_)) if text.parse().ok().and_then(timestamp_unit) == unit => {
+            text.parse().ok()?
+        }
+        (Spelling::Text, Some(unit)) => return as_unix_time(unix_nanos(text)?, unit, keys),
         // In a longer key, the width of the ID is only certain if it has four leading zeros.
         (Spelling::Text, None) if example.len() == width || example.starts_with(&[0; 4]) => {
             text.parse().ok()?
@@ -189,6 +204,41 @@ fn respell(
         (Spelling::Text, None) => return None,
     };
     Some(order.write(number, width)).filter(|key| order.read(key) == number)
+}
+
+/// Encodes a time up to its zone, if all `keys` are plausible times as Go stores them.
+fn as_go_time(nanos: u64, keys: &[&[u8]]) -> Option<Vec<u8>> {
+    let is_plausible = |key: &&[u8]| {
+        go_unix_time(key)
+            .is_some_and(|(seconds, _)| timestamp_unit(seconds.cast_unsigned()) == Some(1))
+    };
+    if !keys.iter().all(is_plausible) {
+        return None;
+    }
+    let version = keys.last()?.get(..1)?;
+    let seconds = nanos / NANOS_PER_SECOND + YEAR_1_TO_1970.cast_unsigned();
+    let fraction = ByteOrder::BigEndian.write(nanos % NANOS_PER_SECOND, 4);
+    Some([version, &seconds.to_be_bytes(), &fraction].concat())
+}
+
+/// Encodes a time, if each of the sorted `keys` is nothing but a big-endian Unix time with `unit`
+/// parts to a second. A time at the start of a longer key may count from any epoch, as in a KSUID.
+fn as_unix_time(nanos: u64, unit: u64, keys: &[&[u8]]) -> Option<Vec<u8>> {
+    let order = ByteOrder::BigEndian;
+    let (first, last) = (*keys.first()?, *keys.last()?);
+    let is_plain = |key: &&[u8]| {
+        matches!(key.len(), 4 | 8)
+            && key.len() == last.len()
+            && timestamp_unit(order.read(key)) == Some(unit)
+    };
+    let number = nanos / (NANOS_PER_SECOND / unit);
+    // Snowflake IDs read as nanoseconds too, but years away from the time that they stand for.
+    let may_be_snowflakes =
+        unit == NANOS_PER_SECOND && !(order.read(first)..=order.read(last)).contains(&number);
+    if !keys.iter().all(is_plain) || may_be_snowflakes {
+        return None;
+    }
+    Some(order.write(number, last.len())).filter(|key| order.read(key) == number)
 }
 
 /// Parses a Unix time in any unit, or a date with an optional time. The default zone is UTC.

@@ -177,10 +177,7 @@ fn the_hint_for_a_bound_of_another_form_selects_the_intended_keys() {
             |n| (day(n) * 1_000_000_000).to_be_bytes().into(),
             &["2026-01-10T01:00+01:00", "1768003200"],
         ),
-        (
-            |n| [&(day(n) as u32).to_be_bytes()[..], b"sensor"].concat(),
-            &["2026-01-10", "1768003200"],
-        ),
+        (|n| [&(day(n) as u32).to_be_bytes()[..], b"sensor"].concat(), &["1768003200"]),
         (go_time, &["2026-01-10"]),
     ];
     for (key, bounds) in forms {
@@ -200,6 +197,36 @@ fn the_hint_for_a_bound_of_another_form_selects_the_intended_keys() {
                     "{refused}"
                 );
             }
+        }
+    }
+}
+
+// Proves U320.
+#[test]
+fn a_date_gets_no_encoded_name_among_keys_that_only_resemble_times() {
+    fn random(n: u64) -> Vec<u8> {
+        Sha256::digest(n.to_be_bytes())[..16].to_vec()
+    }
+    let forms: [(&str, KeyOf); 7] = [
+        ("UUIDv4", random),
+        ("KSUID", |n| [&((day(n) - 1_400_000_000) as u32).to_be_bytes()[..], &random(n)].concat()),
+        ("UUIDv7", |n| {
+            [&(day(n) * 1000).to_be_bytes()[2..], b"\x7a\x18", &random(n)[8..]].concat()
+        }),
+        ("Snowflake, 2015", |n| (((day(n) - 1_420_070_400) * 1000) << 22).to_be_bytes().into()),
+        ("Snowflake, 2010", |n| (((day(n) - 1_288_834_974) * 1000) << 22).to_be_bytes().into()),
+        ("a counter, then a time", |n| if n < 50 { n } else { day(n) }.to_be_bytes().into()),
+        ("a tag and an ID", |n| [&[1][..], &n.to_be_bytes(), b"suffix"].concat()),
+    ];
+    for (form, key) in forms {
+        let case = case_with_keys((1..=100).map(key));
+        for date in ["2026-02-01", "2026-02", "20260201", "2026", "01-02-2026"] {
+            // Digits alone are also an ID.
+            if !date.contains('-') && form != "UUIDv4" {
+                continue;
+            }
+            let refused = case.sh(&format!("boltfs ls db b --to {date}")).expect_failure();
+            assert!(!refused.stderr.contains("encoded name"), "{form}: {refused}");
         }
     }
 }
