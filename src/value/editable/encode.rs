@@ -48,9 +48,44 @@ pub struct Encoded {
 /// # Errors
 /// A field has a value that its encoding cannot hold, or a new field has no obvious encoding.
 pub fn value(template: &Part<'_>, node: &Node) -> Result<Encoded> {
+    encode_root(template, None, node)
+}
+
+/// Like [`value`]. Where the template's MessagePack has nil or no field, a time or bytes are encoded
+/// as in the same field of the value `example`.
+///
+/// # Errors
+/// As [`value`].
+pub fn with_example(template: &Part<'_>, example: &Part<'_>, node: &Node) -> Result<Encoded> {
+    encode_root(template, Some(example), node)
+}
+
+fn encode_root(template: &Part<'_>, example: Option<&Part<'_>>, node: &Node) -> Result<Encoded> {
     let doubt = OnceCell::new();
-    let bytes = encode_content(template, Edited::root(node, &doubt))?;
+    let bytes = encode_content(template, Edited { example, ..Edited::root(node, &doubt) })?;
     Ok(Encoded { bytes, doubt: doubt.into_inner() })
+}
+
+/// Returns the part of `root` at `path`. The last item of a list stands for those after it.
+fn part_at<'a>(root: &'a Part<'a>, path: &FieldPath<'_>) -> Option<&'a Part<'a>> {
+    let content_at = |parent| {
+        let mut part = part_at(root, parent)?;
+        while let View::Inner(inner) = &part.view {
+            part = inner;
+        }
+        Some(part)
+    };
+    match *path {
+        FieldPath::Object => Some(root),
+        FieldPath::Field(parent, name) => {
+            let entry = stored_entries(content_at(parent)).iter().find(|entry| entry.name == name);
+            entry.map(|entry| &entry.part)
+        }
+        FieldPath::Item(parent, index) => {
+            let items = stored_items(content_at(parent));
+            items.get(index).or(items.last())
+        }
+    }
 }
 
 /// A node of the edited JSON, and its path for messages.
@@ -61,6 +96,8 @@ pub struct Edited<'a> {
     /// The stored occurrences of this protobuf field; `None` if there are none, and outside of a
     /// message.
     usage: Option<&'a Usage>,
+    /// The root of another value of the template's type.
+    example: Option<&'a Part<'a>>,
     /// Receives the first guess.
     doubt: &'a OnceCell<ValidationError>,
 }
@@ -68,7 +105,7 @@ pub struct Edited<'a> {
 impl<'a> Edited<'a> {
     /// Returns the root of the edited JSON. `doubt` receives the first guess.
     pub fn root(node: &'a Node, doubt: &'a OnceCell<ValidationError>) -> Edited<'a> {
-        Edited { node, path: &FieldPath::Object, usage: None, doubt }
+        Edited { node, path: &FieldPath::Object, usage: None, example: None, doubt }
     }
 
     /// Returns another `node` of the same JSON.
@@ -114,6 +151,16 @@ impl<'a> Edited<'a> {
         parse: impl Fn(&'a str) -> Option<T>,
     ) -> Result<T> {
         self.node.as_text().and_then(parse).ok_or_else(|| self.expected(wanted))
+    }
+
+    /// Returns the example's part for this node, if both are a time or both are bytes.
+    fn example_part(self) -> Option<&'a Part<'a>> {
+        let example = self.example?;
+        let json_type = JsonType::of(self.node);
+        if !matches!(json_type, JsonType::Time | JsonType::Hex) {
+            return None;
+        }
+        part_at(example, self.path).filter(|part| JsonType::of(&part.node()) == json_type)
     }
 
     /// Returns a string that has no template. Its form must not be that of a binary field.
@@ -180,6 +227,7 @@ impl<'a> Edited<'a> {
             node: &member.node,
             path,
             usage: self.usage.and_then(|usage| usage.field(&member.name)),
+            example: self.example,
             doubt: self.doubt,
         })
     }
@@ -423,6 +471,7 @@ fn put_msgpack_item(
     // Nil stands for a missing value of any type.
     let value = &at.node.value;
     let template = template.filter(|old| old.encoding != Encoding::Nil && *value != Value::Null);
+    let template = template.or_else(|| at.example_part());
     let encoding = template.map_or_else(|| obvious_encoding(at.node), |old| old.encoding);
     let mut stored = template.map_or(&[][..], |template| template.raw);
     let encode_bytes = || match template.map(|template| &template.view) {

@@ -179,12 +179,17 @@ impl Neighbors {
         rated.sort_by_key(|&(common, it)| (Reverse(common), it.shape != shape, it.paths.len()));
         let most = rated.first().map(|&(common, _)| common);
         let best = rated.into_iter().take_while(|&(common, _)| Some(common) == most);
-        best.take(MAX_TRIES)
-            .filter_map(|(_, group)| {
-                let value = self.binary_values.get(group.first)?;
-                Some(Example { value, is_ambiguous: group.is_ambiguous })
-            })
-            .collect()
+        best.take(MAX_TRIES).filter_map(|(_, group)| self.example_of(group)).collect()
+    }
+
+    /// Returns one binary value for each set of fields with content.
+    pub(super) fn examples(&self) -> impl Iterator<Item = Example<'_>> {
+        self.groups.iter().filter_map(|group| self.example_of(group))
+    }
+
+    fn example_of(&self, group: &Group) -> Option<Example<'_>> {
+        let value = self.binary_values.get(group.first)?;
+        Some(Example { value, is_ambiguous: group.is_ambiguous })
     }
 
     /// Names the fields that keep `node` from being a record of the most similar gob struct.

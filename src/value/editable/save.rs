@@ -8,7 +8,8 @@
 //! A value that is empty, or binary in an unknown format, shows no encoding and does not apply.
 //!
 //! Text without JSON objects shows no encoding for a record or a time, so an unedited copy of one
-//! goes on to step 4.
+//! goes on to step 4. A copy of a plain list or of a Go map is refused there: it has no field names,
+//! so the same JSON may have been typed.
 //!
 //! One value need not show the encoding of every field of its type. So another value of that type
 //! may supply the missing proof. It never changes the type that a step has chosen. A Go struct
@@ -16,11 +17,11 @@
 
 use std::sync::Arc;
 
-use super::align::JsonType;
+use super::align::{JsonType, names};
 use super::catalog::{self, Lookup, Scope, TemplateQuery};
 use super::encode::{self, Encoded, Purpose};
 use super::gob::{self, why_not_shown};
-use super::neighbors::{Neighbors, ValueType, json_type};
+use super::neighbors::{Example, Neighbors, ValueType, json_type};
 use super::part::MAX_TEXT;
 use super::read;
 use super::template::{Template, Values};
@@ -34,6 +35,10 @@ use crate::value::text::is_text;
 /// The refusal of JSON that stands for a binary value, but has no template.
 const NO_TEMPLATE: &str =
     "no stored value shows how to encode it: edit a copy of one (plain JSON needs no --values)";
+
+/// The refusal of JSON among text that may as well be typed as copied from a binary value.
+const COPIED_OR_TYPED: &str =
+    "this may be a copy of a binary value, or plain JSON: write either without --values";
 
 /// The meaning of saved content.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -189,8 +194,40 @@ impl SavedFile<'_> {
         if outcome.is_certain() && !self.may_be_older_record(&template, &node) {
             return Some(outcome);
         }
-        let proven = self.prove_by_other_value(&template, &node);
-        Some(proven.filter(SaveOutcome::is_copy).unwrap_or(outcome))
+        let proven = self.prove_by_other_value(&template, &node).filter(SaveOutcome::is_copy);
+        Some(proven.or_else(|| self.fill_by_examples(&template, &node)).unwrap_or(outcome))
+    }
+
+    /// Encodes `node` over `template`, which lacks a time or bytes that `node` has. Other values of
+    /// the bucket show the encoding of these fields alone, and must agree on it.
+    fn fill_by_examples(&self, template: &Template<'_>, node: &Node) -> Option<SaveOutcome> {
+        let Template::Part(part) = template else {
+            return None;
+        };
+        let neighbors = self.search.neighbors();
+        let similar = match self.search.lookup(TemplateQuery { node, scope: Scope::Bucket }) {
+            Lookup::Alike(value) => Some(value),
+            _ => None,
+        };
+        let similar = similar.as_deref().map(|value| Example { value, is_ambiguous: false });
+        let mut agreed = None;
+        for example in neighbors.examples().chain(similar) {
+            let other = Template::read(example.value, self.values).filter(|other| {
+                other.hash_type() == template.hash_type() && template.agrees_with(other)
+            });
+            let Some(Template::Part(other)) = other else {
+                continue;
+            };
+            let Ok(Encoded { bytes, doubt: None }) = encode::with_example(part, &other, node)
+            else {
+                continue;
+            };
+            if example.is_ambiguous || agreed.as_ref().is_some_and(|agreed| *agreed != bytes) {
+                return None;
+            }
+            agreed = Some(bytes);
+        }
+        agreed.map(SaveOutcome::Encoded)
     }
 
     /// Step 3. Returns `None` if the values of the bucket do not agree. A single value may be one
@@ -252,13 +289,29 @@ impl SavedFile<'_> {
         }
         match self.search.lookup(TemplateQuery { node, scope: Scope::Unedited }) {
             Lookup::Copy(original) if self.is_rendering_of(&original) => {
-                SaveOutcome::Encoded(original)
+                if own_type == JsonType::Time || self.has_field_names(&original) {
+                    SaveOutcome::Encoded(original)
+                } else {
+                    SaveOutcome::Refused(COPIED_OR_TYPED.to_owned())
+                }
             }
             Lookup::Binary if self.content.ends_with(b"\n") => SaveOutcome::no_template(),
             _ => match self.search.lookup(TemplateQuery { node, scope: Scope::Database }) {
                 Lookup::Copy(_) | Lookup::Alike(_) => SaveOutcome::LeftAsText,
                 Lookup::Binary | Lookup::Plain | Lookup::Unknown => SaveOutcome::Other,
             },
+        }
+    }
+
+    /// Returns true if the binary `value` is a record or a list of records. The keys of a Go map
+    /// are data, and no names of fields.
+    fn has_field_names(&self, value: &[u8]) -> bool {
+        match Template::read(value, self.values) {
+            Some(Template::Gob(gob)) if gob.node.members().is_some() => {
+                gob.struct_fields().is_some()
+            }
+            Some(template) => names(&template.node()).next().is_some(),
+            None => false,
         }
     }
 
@@ -280,8 +333,10 @@ impl SavedFile<'_> {
         };
         // A lone string is more often typed than copied from another bucket and edited, unless it
         // ends as a mount shows it and is in a new bucket.
-        let may_be_from_afar = catalog::may_be_binary(node)
-            || (self.content.ends_with(b"\"\n") && self.search.neighbors().is_empty());
+        let may_be_gob_string = self.values == Values::All
+            && self.content.ends_with(b"\"\n")
+            && self.search.neighbors().is_empty();
+        let may_be_from_afar = catalog::may_be_binary(node) || may_be_gob_string;
         let scope = if may_be_from_afar { Scope::Database } else { Scope::Bucket };
         match self.search.lookup(TemplateQuery { node, scope }) {
             Lookup::Copy(original) => encode_like(&original, SaveOutcome::Encoded),
@@ -290,7 +345,9 @@ impl SavedFile<'_> {
                 let mismatch = self.search.neighbors().describe_mismatch(node);
                 mismatch.map_or_else(SaveOutcome::no_template, SaveOutcome::Refused)
             }
-            Lookup::Unknown if self.may_be_from_mount(node) => SaveOutcome::no_template(),
+            Lookup::Unknown if may_be_gob_string || self.may_be_from_mount(node) => {
+                SaveOutcome::no_template()
+            }
             Lookup::Unknown | Lookup::Plain => SaveOutcome::Other,
         }
     }

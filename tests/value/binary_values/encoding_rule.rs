@@ -153,6 +153,60 @@ fn a_record_from_a_backup_that_becomes_text_gets_a_warning() {
           has b/server '\n\3two\20\2'");
 }
 
+// Proves V320.
+#[test]
+fn json_among_text_that_equals_a_gob_list_or_map_is_refused() {
+    run(r#"raw roles/bob '\14\377\205\2\1\2\377\206\0\1\14\0\0\12\377\206\0\1\5admin'
+           raw maps/bob '\16\377\201\4\1\2\377\202\0\1\14\1\14\0\0\10\377\202\0\1\1k\1v'
+           raw settings/title Blog
+           for json in '[\n  "admin"\n]\n' '{\n  "k": "v"\n}\n'; do
+               printf "$json" >typed
+               not boltfs put --values all db settings/new typed 2>msgs
+               grep 'may be a copy' msgs
+               boltfs put --force --values all db settings/new typed
+               boltfs cat --raw db settings/new | tr -d ' \n' | cmp - <(tr -d ' \n' <typed)
+               boltfs rm db settings/new
+           done"#);
+}
+
+// Proves V320.
+#[test]
+fn a_gob_string_from_another_database_does_not_become_text() {
+    run(r#"raw mails/ann '\6\14\0\3ann'
+           raw mails/bytes '\5\12\0\2\0\377'
+           cp db backup; boltfs rm -r db mails
+           for key in mails/ann mails/bytes; do
+               boltfs cat --values all backup $key >shown
+               not boltfs put -p --values all db $key shown 2>msgs
+               grep 'no stored value' msgs
+           done
+           echo '"ann"' | boltfs put -p --force --values all db forced/ann
+           echo '"ann"' | boltfs put -p db plain/ann"#);
+}
+
+// Proves V321.
+#[test]
+fn other_values_of_the_bucket_show_how_to_encode_a_nil_time() {
+    run(r#"time='\326\377\147\166\2\45' name='\244Name\243job'
+           # The wide integer and the order of the fields must survive the edit.
+           raw jobs/open "\204\244Done\300$name\241N\315\0\1\244Made$time"
+           raw jobs/short "\201$name"
+           set_done() {
+               boltfs cat --values all db $1 | jq '.Done = "2025-01-02T03:04:05Z"' >edited
+               boltfs put --strict --values all db $1 edited
+           }
+           raw elsewhere/done "\202$name\244Done$time"
+           not set_done jobs/open
+           raw jobs/done "\204$name\241N\1\244Made\300\244Done$time"
+           raw jobs/text "\202$name\244Done\2642025-01-02T03:04:06Z"
+           not set_done jobs/open
+           boltfs rm db jobs/text
+           set_done jobs/open
+           has jobs/open "\204\244Done$time$name\241N\315\0\1\244Made$time"
+           set_done jobs/short
+           has jobs/short "\202$name\244Done$time""#);
+}
+
 // Proves V45.
 #[test]
 fn a_new_key_with_broken_json_among_objects_is_unsafe() {
