@@ -126,6 +126,38 @@ impl<'a> Listing<'a> {
         Ok(ListBound { end, parts, key, has_namesake_outside })
     }
 
+    /// Verifies that the path `typed`, whose meaning is `bound`, cannot be meant to limit each
+    /// bucket. Only a listing without `--limit` needs this: for a page, the path is a position.
+    ///
+    /// # Errors
+    /// The path lies in one listed bucket, and its last name is a key of another one.
+    pub fn verify_one_meaning(&self, typed: &OsStr, bound: &ListBound) -> Result<()> {
+        let (Some(key), Some(name)) = (&bound.key, path_components(typed).pop()) else {
+            return Ok(());
+        };
+        let vfs = self.store.vfs();
+        let own = &self.parts[bound.parts.clone()];
+        let is_other_bucket = |part: &&PathEntry| {
+            self.shows_contents(part) && own.iter().all(|own| own.attr.ino != part.attr.ino)
+        };
+        let outside = self.parts[..bound.parts.start].iter().chain(&self.parts[bound.parts.end..]);
+        let Some(other) =
+            outside.filter(is_other_bucket).find(|part| sample_keys(&vfs, part, key).contains(key))
+        else {
+            return Ok(());
+        };
+        let flag = flag(bound.end);
+        let what = format!(
+            "{flag} {} is ambiguous: {} has a key of that name too",
+            typed.maybe_quote(),
+            other.display_path().maybe_quote()
+        );
+        let name = String::from_utf8_lossy(name);
+        let next = format!("to limit each bucket, give only the name: {}", name.maybe_quote());
+        Err(Failure::new(what, next)
+            .with(Note::hint("for one position in the whole listing, add --force")))
+    }
+
     /// Returns a sample of the keys that `key` is compared with, for each bucket of `parts`.
     fn samples(&self, parts: &[PathEntry], key: &[u8]) -> impl Iterator<Item = Vec<Vec<u8>>> {
         let vfs = self.store.vfs();
