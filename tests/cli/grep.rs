@@ -137,3 +137,46 @@ fn rm_deletes_the_listed_records_of_a_real_database() {
     let rest = case.boltfs(&["grep", "--values", "json", "db", "2026-12-17"]);
     assert_eq!(rest.code(), Some(1), "{rest}");
 }
+
+// Proves U322.
+#[test]
+fn a_match_that_an_escape_of_go_hides_gets_a_hint() {
+    Case::new().sh_ok(
+        r#"printf %s '{"team":"R\u0026D","tag":"\u003cb\u003e"}' | boltfs put -p --raw db users/go
+           printf 'R&D' | boltfs put db users/text
+           for options in -l -L -v '-F --raw'; do
+               boltfs grep $options db 'R&D' 2>msgs >/dev/null
+               grep -F 'search for \\u0026' msgs
+           done
+           boltfs grep -l db 'R\\u0026D' | grep users/go
+           not boltfs grep db '<b>' 2>msgs
+           grep u003c msgs
+           not boltfs grep db 'Q&A' 2>msgs
+           boltfs grep -q db 'R&D' 2>>msgs
+           boltfs grep db '\<team\>' 2>>msgs
+           test ! -s msgs"#,
+    );
+}
+
+// Proves U322.
+#[test]
+fn a_match_in_a_value_that_was_not_decoded_gets_a_hint() {
+    Case::copy_of(&std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/app.db")).sh_ok(
+        r#"for pattern in 'Status: "failed"' '"Status": "failed"'; do
+               not boltfs grep -L db "$pattern" jobs 2>msgs >listed
+               grep jobs/0x0000000000000002 listed
+               not boltfs grep db "$pattern" jobs 2>again
+               cmp msgs again
+               boltfs grep -l $(sed 's/.*, add //' msgs) db "$pattern" jobs | grep 0002
+           done
+           not boltfs grep -L db 'Status: "unknown"' jobs 2>msgs
+           not boltfs grep -L --raw db 'Status: "failed"' jobs 2>>msgs
+           boltfs grep -L --decoded db 'Status: "failed"' jobs 2>>msgs
+           test ! -s msgs
+           # The only match lies beyond the values that are decoded on trial.
+           seq -f '{"path":"many/%g","base64":"AwQAAg=="}' 2000 | boltfs load db
+           boltfs cat --raw db jobs/0x0000000000000002 | boltfs put db many/last --force
+           not boltfs grep -L db 'Status: "failed"' many 2>msgs >/dev/null
+           grep 'add --decoded' msgs"#,
+    );
+}

@@ -1,6 +1,7 @@
 //! `boltfs grep`: searches values without a mount, and prints what GNU `grep -r` prints in one.
 
 mod flags;
+mod misses;
 mod printer;
 
 use std::ffi::OsString;
@@ -29,6 +30,7 @@ use crate::ops::direct::walk::for_each_value;
 use crate::value::path_list::BYTE_ORDER_MARK;
 use crate::value::regex::GrepRegex;
 use flags::{MatchArgs, OutputArgs, Report};
+use misses::Misses;
 use printer::Printer;
 
 /// Search values for a pattern
@@ -94,8 +96,13 @@ impl GrepArgs {
         }
         let is_quiet = self.output.report() == Report::Nothing;
         let hint = ValuesHint::new(&store.vfs(), !self.read.decoded && !is_quiet);
+        let misses = Misses::new(&typed, &regex, is_quiet);
+        if self.read.is_raw() || self.read.decoded || self.matching.skips_binary {
+            misses.ignore_binary_values();
+        }
         let mut search = Search {
             hint: &hint,
+            misses: &misses,
             args: &self,
             regex: &regex,
             printer: Printer::new(&regex, &self.matching, &self.output),
@@ -119,7 +126,8 @@ impl GrepArgs {
             ));
             say_note(&Note::hint(format!("to search etcd's keys, add the path {tree}")));
         }
-        match self.hint_on_form(&typed, &search.printer) {
+        misses.hint_on_escapes().iter().for_each(say_note);
+        match self.hint_on_form(&typed, &search.printer, &misses) {
             Some(note) => say_note(&note),
             None => hint.print(),
         }
@@ -130,21 +138,32 @@ impl GrepArgs {
     }
 
     /// Returns the hint to search values in another form, if the result of `printer` calls for it.
-    fn hint_on_form(&self, regex: &str, printer: &Printer<'_>) -> Option<Note> {
-        let report = self.output.report();
-        // With -v and -L, a value that the pattern misses is printed, so no output shows the miss.
-        let prints_misses = self.matching.invert_match || report == Report::PathUnlessSelected;
-        let may_have_missed = report != Report::Nothing && (prints_misses || !printer.has_selected);
+    fn hint_on_form(
+        &self,
+        regex: &str,
+        printer: &Printer<'_>,
+        misses: &Misses<'_>,
+    ) -> Option<Note> {
+        let may_have_missed = self.output.report() != Report::Nothing
+            && (self.prints_misses() || !printer.has_selected);
         if self.read.is_raw() {
             None
         } else if may_have_missed && is_compact_json(regex) {
             let advice = if self.read.is_translated() { "use only --raw" } else { "add --raw" };
             Some(Note::hint(format!("JSON is searched indented; for the stored text, {advice}")))
+        } else if may_have_missed && let Some(hint) = misses.hint_on_binary_values() {
+            Some(hint)
         } else if printer.has_binary_match && !self.read.decoded {
             Some(Note::hint("to see the fields, add --decoded"))
         } else {
             None
         }
+    }
+
+    /// Returns true for `-v` and `-L`, which print a value that the pattern misses. No lack of
+    /// output shows the miss then.
+    fn prints_misses(&self) -> bool {
+        self.matching.invert_match || self.output.report() == Report::PathUnlessSelected
     }
 
     /// Returns the regexes, one on each line. With `-e` or `-f`, the first operand becomes a path.
@@ -190,6 +209,7 @@ struct Search<'a> {
     regex: &'a GrepRegex,
     printer: Printer<'a>,
     hint: &'a ValuesHint,
+    misses: &'a Misses<'a>,
     /// The first write error, which ends the search.
     write_result: io::Result<()>,
     /// A path does not exist, or a bucket or value cannot be read.
@@ -218,7 +238,7 @@ impl Search<'_> {
 
     fn search_tree(&mut self, store: &Store, entry: &PathEntry) -> ControlFlow<()> {
         let vfs = store.vfs();
-        let Search { args, regex, hint, .. } = *self;
+        let Search { args, regex, hint, misses, .. } = *self;
         let wants_all = args.matching.invert_match
             || matches!(args.output.report(), Report::Count | Report::PathUnlessSelected);
         // Encrypted values are counted. Their first byte rules out most others without a call.
@@ -228,13 +248,22 @@ impl Search<'_> {
         };
         let is_wanted = |value: &[u8]| {
             hint.meet(value);
-            wants_all || regex.may_match(value) || is_encrypted(value)
+            let is_wanted = wants_all || regex.may_match(value) || is_encrypted(value);
+            if !is_wanted {
+                misses.meet(value);
+            }
+            is_wanted
         };
         for_each_value(&vfs, entry, is_wanted, &mut |path, value| match value {
             Ok(value) => {
                 hint.meet(value);
-                self.encrypted.meet(&vfs, path, value);
+                if !self.encrypted.meet(&vfs, path, value) {
+                    misses.meet(value);
+                }
                 self.write_result = self.printer.search(path, value);
+                if self.printer.has_selected && !args.prints_misses() {
+                    misses.ignore_binary_values();
+                }
                 self.flow()
             }
             Err(e) => self.report(&vfs_failure(store, path, &e)),

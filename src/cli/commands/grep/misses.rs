@@ -1,0 +1,143 @@
+//! Notices values that a pattern misses only because of the form in which they are searched.
+
+use std::cell::Cell;
+
+use memchr::memmem::Finder;
+
+use crate::host::terminal::message::Note;
+use crate::value::decoded::{decoded, is_passed_through};
+use crate::value::editable::{self, Values};
+use crate::value::regex::GrepRegex;
+
+/// The characters that Go's `encoding/json` escapes, and their escapes.
+const GO_ESCAPES: [(&str, &str); 3] = [("&", r"\u0026"), ("<", r"\u003c"), (">", r"\u003e")];
+
+/// The number of bytes that are decoded on trial. Decoding is much slower than searching.
+const TRIAL_BYTES: usize = 256 << 10;
+/// The least number of bytes that one trial counts for.
+const MIN_TRIAL_BYTES: usize = 256;
+
+/// The knowledge about the binary values that the pattern has missed.
+#[derive(Clone, Copy)]
+enum BinaryValues {
+    /// No hint is wanted.
+    Ignored,
+    /// No decoded form has matched. This number of bytes may still be decoded.
+    NoMatch { budget: usize },
+    /// A value matches with this option.
+    MatchWith(&'static str),
+    /// There are too many to try them all.
+    Untried,
+}
+
+/// The near misses of one search.
+pub struct Misses<'a> {
+    regex: &'a GrepRegex,
+    /// Finds the start of an escape; `None` if the pattern has no character that Go escapes.
+    escape_finder: Option<Finder<'static>>,
+    /// The character and the escape that have hidden a match.
+    escape: Cell<Option<(&'static str, &'static str)>>,
+    typed: &'a str,
+    binary_values: Cell<BinaryValues>,
+}
+
+impl<'a> Misses<'a> {
+    /// Starts a search for `regex`, which was compiled from `typed`. A quiet search gets no hint.
+    pub fn new(typed: &'a str, regex: &'a GrepRegex, is_quiet: bool) -> Misses<'a> {
+        let may_be_escaped = !is_quiet && GO_ESCAPES.iter().any(|(plain, _)| typed.contains(plain));
+        Misses {
+            regex,
+            escape_finder: may_be_escaped.then(|| Finder::new(br"\u00")),
+            escape: Cell::new(None),
+            typed,
+            binary_values: Cell::new(if is_quiet {
+                BinaryValues::Ignored
+            } else {
+                BinaryValues::NoMatch { budget: TRIAL_BYTES }
+            }),
+        }
+    }
+
+    /// Examines a `value`, in the form in which it is searched.
+    pub fn meet(&self, value: &[u8]) {
+        if self.escape.get().is_none()
+            && self.escape_finder.as_ref().is_some_and(|finder| finder.find(value).is_some())
+        {
+            self.escape.set(self.hiding_escape(value));
+        }
+        if let BinaryValues::NoMatch { budget } = self.binary_values.get()
+            && starts_as_binary(value)
+            && !is_passed_through(value)
+            && !self.matches(value)
+        {
+            self.binary_values.set(self.decode_on_trial(value, budget));
+        }
+    }
+
+    /// Stops decoding values on trial.
+    pub fn ignore_binary_values(&self) {
+        self.binary_values.set(BinaryValues::Ignored);
+    }
+
+    /// Returns the hint that one of Go's escapes has hidden a match.
+    pub fn hint_on_escapes(&self) -> Option<Note> {
+        let (plain, escape) = self.escape.get()?;
+        Some(Note::hint(format!(
+            "a value was missed because its JSON has {escape} for {plain}; to find it, search for \
+             \\{escape} (with -F, {escape})"
+        )))
+    }
+
+    /// Returns the hint that binary values match, or may match, once they are decoded.
+    pub fn hint_on_binary_values(&self) -> Option<Note> {
+        let option = match self.binary_values.get() {
+            BinaryValues::Ignored | BinaryValues::NoMatch { .. } => return None,
+            BinaryValues::MatchWith(option) => option,
+            BinaryValues::Untried => "--decoded",
+        };
+        Some(Note::hint(format!(
+            "binary values were searched as stored; to search their fields, add {option}"
+        )))
+    }
+
+    fn matches(&self, value: &[u8]) -> bool {
+        self.regex.may_match(value)
+            && value.split(|&byte| matches!(byte, b'\n' | 0)).any(|line| self.regex.is_match(line))
+    }
+
+    /// Returns an escape in `value` that stands for a character of the pattern, if `value` matches
+    /// only without Go's escapes.
+    fn hiding_escape(&self, value: &[u8]) -> Option<(&'static str, &'static str)> {
+        let text = String::from_utf8_lossy(value);
+        let found = GO_ESCAPES
+            .into_iter()
+            .find(|(plain, escape)| self.typed.contains(plain) && text.contains(escape))?;
+        let mut unescaped = text.into_owned();
+        for (plain, escape) in GO_ESCAPES {
+            unescaped = unescaped.replace(escape, plain);
+        }
+        (!self.matches(value) && self.matches(unescaped.as_bytes())).then_some(found)
+    }
+
+    fn decode_on_trial(&self, value: &[u8], budget: usize) -> BinaryValues {
+        let Some(budget) = budget.checked_sub(value.len().max(MIN_TRIAL_BYTES)) else {
+            return BinaryValues::Untried;
+        };
+        if self.matches(&decoded(value)) {
+            BinaryValues::MatchWith("--decoded")
+        } else if editable::shown(value, Values::All).is_some_and(|json| self.matches(&json)) {
+            BinaryValues::MatchWith("--values all")
+        } else {
+            BinaryValues::NoMatch { budget }
+        }
+    }
+}
+
+/// Returns false if `value` starts as ASCII text, which spares most texts a full scan. A binary
+/// format has a tag or a length in this stretch, which spans a first string with a 1-byte length.
+fn starts_as_binary(value: &[u8]) -> bool {
+    const STRETCH: usize = 136;
+    let is_binary = |byte: u8| (byte >= 0x7f) | ((byte < b' ') & (byte != b'\n'));
+    // Without a branch, the loop is vectorized.
+    value[..value.len().min(STRETCH)].iter().fold(false, |found, &byte| found | is_binary(byte))
+}
