@@ -2,6 +2,7 @@
 //! a command. For a bucket, and for salvaged data, the editor is the command of such a mount.
 
 use std::ffi::{OsStr, OsString};
+use std::io::{self, IsTerminal};
 
 use super::aliases::is_database;
 use super::args::{Cli, EditorArgs, MountFlags};
@@ -13,7 +14,10 @@ use crate::fs::program::TREE;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
 use crate::host::process::signals;
+use crate::host::terminal::message::Note;
+use crate::host::terminal::printer::say_note;
 use crate::ops::direct::editor::{self, EditOutcome, EditRequest};
+use crate::value::editable::Values;
 
 /// Runs the editor. Returns its exit status.
 ///
@@ -35,7 +39,21 @@ fn edit(cli: Cli, typed: OsString) -> Result<u8> {
         path.push(typed);
         return edit_in_mount(cli, &editor::resolve_dot_dot(&path, |_| Ok(()))?);
     }
-    match edit_value(&cli, &typed)? {
+    edit_key(cli, &typed, CommandLine::again())
+}
+
+fn edit_key(mut cli: Cli, typed: &OsStr, command_line: CommandLine) -> Result<u8> {
+    match edit_value(&cli, typed, command_line)? {
+        EditOutcome::NeedsJson => {
+            // The form of values is fixed while a database is open, and its journal records it.
+            cli.flags.view.values = Some(Values::All);
+            let flags =
+                MountFlags { recover: false, recover_partial: false, discard: false, ..cli.flags };
+            say_note(&Note::fact(
+                "the binary value is opened as JSON; --values binary opens the stored bytes",
+            ));
+            edit_key(Cli { flags, ..cli }, typed, CommandLine::again().option("--values", "all"))
+        }
         EditOutcome::Exited(status) => Ok(status),
         EditOutcome::NotCommitted => Ok(FAILURE_WITH_COMMAND),
         EditOutcome::Bucket { path, has_recovered } => {
@@ -51,15 +69,17 @@ fn edit(cli: Cli, typed: OsString) -> Result<u8> {
     }
 }
 
-fn edit_value(cli: &Cli, path: &OsStr) -> Result<EditOutcome> {
+fn edit_value(cli: &Cli, path: &OsStr, command_line: CommandLine) -> Result<EditOutcome> {
     signals::survive_limits();
     let destination =
         destination(cli.flags.output.clone(), cli.flags.backup.clone(), cli.flags.dry_run);
     let mut store =
         source(cli).open_with_journal(&destination, cli.flags.meta, earlier_edits(cli))?;
     store.set_policy(commit_policy(cli));
-    let command_line = CommandLine::again();
-    editor::edit(&store, &EditRequest { path, force: cli.flags.force, command_line })
+    let view = &cli.flags.view;
+    let is_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
+    let prefers_json = is_terminal && !view.raw && view.values.is_none();
+    editor::edit(&store, &EditRequest { path, force: cli.flags.force, prefers_json, command_line })
 }
 
 fn edit_in_mount(cli: Cli, path: &OsStr) -> Result<u8> {

@@ -41,6 +41,8 @@ use crate::host::terminal::printer::say;
 use crate::host::terminal::prompt;
 use crate::host::text::quote::{Quotable, always_quoted};
 use crate::host::text::visible::line;
+use crate::value::decoded::broken::may_be_gob_or_number;
+use crate::value::editable::{self, Values};
 use crate::value::text::is_text;
 use draft::Draft;
 
@@ -54,6 +56,8 @@ pub struct EditRequest<'a> {
     /// Create a key whose name seems mistyped, and store a binary value to which the editor seems
     /// to have appended a newline.
     pub force: bool,
+    /// End with [`EditOutcome::NeedsJson`] for a binary value that can be edited as JSON.
+    pub prefers_json: bool,
     /// The user's command, for advice on how to repeat it.
     pub command_line: CommandLine,
 }
@@ -65,6 +69,8 @@ pub enum EditOutcome {
     Exited(u8),
     /// The edits were refused, declined or kept for later, or the commit failed.
     NotCommitted,
+    /// The value is binary, and `--values all` shows it as JSON. The editor was not started.
+    NeedsJson,
     /// The path names a bucket, which needs a mount. The editor was not started.
     Bucket {
         /// The path from the root.
@@ -85,6 +91,11 @@ pub fn edit(store: &Store, request: &EditRequest<'_>) -> Result<EditOutcome> {
         let has_recovered = store.may_have_changes();
         give_up();
         return Ok(EditOutcome::Bucket { path: entry.path, has_recovered });
+    }
+    // A recovered edit continues in the form in which it was made.
+    if request.prefers_json && !store.may_have_changes() && text.as_deref().is_some_and(has_json) {
+        give_up();
+        return Ok(EditOutcome::NeedsJson);
     }
     let mut editor = Editor::open(store, request, entry, text).inspect_err(|_| give_up())?;
     let start = Instant::now();
@@ -117,6 +128,11 @@ pub fn edit(store: &Store, request: &EditRequest<'_>) -> Result<EditOutcome> {
         return Ok(EditOutcome::NotCommitted);
     }
     Ok(EditOutcome::Exited(status.max(report.exit_status())))
+}
+
+/// Returns true if `value` is binary, has lossless JSON, and is not as likely a plain number.
+fn has_json(value: &[u8]) -> bool {
+    !is_text(value) && !may_be_gob_or_number(value) && editable::shown(value, Values::All).is_some()
 }
 
 enum Event {

@@ -225,13 +225,38 @@ fn the_warning_on_json_over_gob_names_the_option() {
 fn a_hint_names_the_option_once_and_in_a_pipe_only_after_a_missed_match() {
     let counts = run_on_jobs(
         r#"count() { grep -c ' add --values all' || true; }
-           for line in "cat db jobs/*" "grep db Status.:..failed jobs" "edit db $k" "cat --values all db $k" "grep db a users"; do
+           for line in "cat db jobs/*" "grep db Status.:..failed jobs" "edit --values binary db $k" "cat --values all db $k" "grep db a users"; do
                { NO_COLOR=1 EDITOR=true script -qec "boltfs $line" /dev/null || true; } | count
            done
            not boltfs grep db Status.:..unknown jobs 2>&1 | count
            not boltfs grep db Status.:..failed jobs 2>&1 | count"#,
     );
     assert_eq!(counts, "1\n1\n1\n0\n0\n0\n1\n");
+}
+
+// Proves U323.
+#[test]
+fn edit_opens_gob_as_json_at_a_terminal() {
+    run_on_jobs(
+        r#"at_terminal() { script -qec "boltfs edit $*" /dev/null; }
+           printf '\3\4\0\0' | boltfs put -p db numbers/1027
+           export EDITOR='cat >seen <'
+           for operands in "--values binary db $k" "-o values=binary db $k" "--raw db $k" "db numbers/1027"; do
+               at_terminal $operands </dev/null
+               boltfs cat --raw db ${operands##* } | cmp - seen
+           done
+           boltfs edit db $k
+           boltfs cat --raw db $k | cmp - seen
+           EDITOR='sed -i s/failed/pending/' at_terminal --strict db $k </dev/null
+           go_reads $k pending
+           EDITOR='sed -i s/pending/new/' at_terminal --output copy db $k </dev/null
+           go_reads $k pending
+           boltfs cat --values all copy $k | grep '"new"'
+           echo k | EDITOR='sed -i s/pending./kept/' not 125 at_terminal db $k >msgs
+           grep -e '--values all' msgs
+           EDITOR='sed -i s/kept/kept\"/' at_terminal --recover --values all db $k </dev/null
+           go_reads $k kept"#,
+    );
 }
 
 /// Returns the gob of a `[]bool` with `count` items.
