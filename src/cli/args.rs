@@ -98,6 +98,9 @@ const EDITOR_REFUSALS: &str = "- the editor has appended a newline to a binary v
 /// offers to open the editor again. Needs no mount, and takes the options of one. --recover
 /// continues with an edit that was kept in the journal.
 ///
+/// At a terminal, a binary value is opened as with --values all, if that shows it as JSON. For the
+/// stored bytes, give --values binary.
+///
 /// The editor is a shell command: $EDITOR, $VISUAL, or vi. Its temporary directory is kept, and
 /// named, if it has text that was neither committed nor discarded by you. Exit status: the
 /// editor's; 2 there is no such database; 125 boltfs failed, or the edit was not committed.

@@ -282,7 +282,7 @@ fn assert_line_is_a_bound(case: &Case, operands: &str, rng: &mut Rng) {
     let at = rng.below(all.len());
     let path = &all[at];
     let context = format!("{path} in ls {operands}: {all:?}");
-    assert_eq!(list(&format!("db --to '{path}'")), all[..=at], "{context}");
+    assert_eq!(list(&format!("db --limit 1000 --to '{path}'")), all[..=at], "{context}");
     let page =
         while_in_use(&case.db(), || list(&format!("db --snapshot --limit 3 --from '{path}'")));
     assert_eq!(page, all[at..all.len().min(at + 3)], "{context}");
@@ -290,7 +290,7 @@ fn assert_line_is_a_bound(case: &Case, operands: &str, rng: &mut Rng) {
     assert!(back.iter().eq(all[..=at].iter().rev().take(2)), "{context}");
     if !path.ends_with('/') {
         case.sh_ok(&format!("cp db less; boltfs rm less '{path}'"));
-        assert_eq!(list(&format!("less --from '{path}'")), all[at + 1..], "{context}");
+        assert_eq!(list(&format!("less --force --from '{path}'")), all[at + 1..], "{context}");
     }
 }
 
@@ -337,4 +337,31 @@ fn a_bound_outside_the_listing_is_a_key_with_slashes() {
     let other =
         Case::cluster().sh("boltfs ls db /registry/configmaps --from /registry/secrets/shop");
     assert_failed(&other, 1, "not a path of this listing");
+}
+
+// Proves U321.
+#[test]
+fn a_path_whose_name_is_in_another_listed_bucket_is_refused() {
+    let case = Case::new();
+    case.sh_ok(
+        r#"for bucket in bodies headers; do
+               printf "{\"path\":\"$bucket/k%03d\",\"text\":\"%0200d\"}\n" $(seq -f '%g 0' 300)
+           done | boltfs load db
+           echo v | boltfs put db headers/k100x"#,
+    );
+    for (operands, in_each, at_position) in
+        [("bodies headers --to headers/k100", 200, 400), ("'[bh]?*' --from bodies/k100", 403, 502)]
+    {
+        let list = |flags| case.sh(&format!("boltfs ls db {operands} {flags}")).expect_failure();
+        assert_failed(&while_in_use(&case.db(), || list("--snapshot")), 1, "ambiguous");
+        let refused = list("");
+        assert_eq!(refused.text(), "");
+        let (without_bound, _) = operands.rsplit_once(' ').unwrap();
+        let name = refused.advice("to limit each bucket, give only the name");
+        assert_eq!(count_listed(&case, &format!("{without_bound} {name}")), in_each);
+        for flags in ["--force", "--limit 1000"] {
+            assert_eq!(count_listed(&case, &format!("{operands} {flags}")), at_position);
+        }
+    }
+    assert_eq!(count_listed(&case, "bodies headers --to headers/k100x"), 401);
 }

@@ -57,7 +57,8 @@ pub struct LsArgs {
     /// List only keys from KEY on, in byte order; KEY is a name or a printed path
     ///
     /// The key need not exist. A name limits each bucket, and a path is one position in the whole
-    /// listing. Among binary numbers or times, give it in hex: the ID 10 is 0x000000000000000a.
+    /// listing. Without --limit, a path is refused if another listed bucket has its last name too.
+    /// Among binary numbers or times, give the key in hex: the ID 10 is 0x000000000000000a.
     #[arg(long, value_name = "KEY", allow_hyphen_values = true, conflicts_with = "recursive")]
     #[arg(help_heading = RANGE_HEADING)]
     from: Option<OsString>,
@@ -73,8 +74,9 @@ pub struct LsArgs {
     reverse: bool,
 }
 
-const FORCE_HELP: &str = "Compare the bytes of a bound that has another form than the keys. With \
-    --snapshot, also let the copy use the disk space that is reserved for the application";
+const FORCE_HELP: &str = "Compare the bytes of a bound that has another form than the keys, and \
+    take an ambiguous path as a position. With --snapshot, also let the copy use the disk space \
+    that is reserved for the application";
 
 // The arguments that `ls` shares with `tree`.
 #[derive(Debug, Args)]
@@ -207,8 +209,15 @@ impl LsArgs {
 
     /// Returns the lower and the upper bound.
     fn bounds(&self, listing: &Listing<'_>) -> Result<[Option<ListBound>; 2]> {
-        let bound = |typed: &Option<OsString>, end| {
-            typed.as_ref().map(|typed| listing.bound(typed, end, self.list.force)).transpose()
+        let bound = |typed: &Option<OsString>, end| -> Result<_> {
+            let Some(typed) = typed else {
+                return Ok(None);
+            };
+            let bound = listing.bound(typed, end, self.list.force)?;
+            if self.list.limit.is_none() && !self.list.force {
+                listing.verify_one_meaning(typed, &bound)?;
+            }
+            Ok(Some(bound))
         };
         let bounds = [bound(&self.from, RangeEnd::Lower)?, bound(&self.to, RangeEnd::Upper)?];
         if matches!(&bounds, [Some(from), Some(to)] if from.is_above(to)) {
