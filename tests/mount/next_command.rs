@@ -290,6 +290,17 @@ fn a_renamed_database_is_reported_and_undone_by_its_new_name() {
 
 // Proves T173.
 #[test]
+fn a_renamed_directory_gets_the_commit_and_keeps_no_journal() {
+    for case in [Case::new(), Case::of_fixture("etcd-snapshot.db")] {
+        let before = "mkdir old; mv db old; ln -s old/db db";
+        during_commit(&case, before, "mv old new; finish_commit").expect_success();
+        assert!(has_edit(&case.join("new/db")));
+        assert!(!case.join("new/db.boltfs-journal").exists());
+    }
+}
+
+// Proves T173.
+#[test]
 fn a_deleted_database_or_one_moved_before_the_unmount_gets_no_commit() {
     let case = Case::new();
     let output = during_commit(&case, "", "ln db old; rm db; finish_commit || cat report >&2");

@@ -19,6 +19,7 @@ use crate::fs::journal::database_of;
 use crate::fs::vfs::{JournalStorage, ReplacedJournal};
 use crate::host::file::new_file::{NewFile, PutError, Replace};
 use crate::host::file::{lock, side_file};
+use crate::host::process::procfs;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
@@ -39,6 +40,17 @@ impl JournalFile {
     /// Returns the journal of `database` at `path`.
     pub fn of(database: DbFile, path: PathBuf) -> JournalFile {
         JournalFile { path, database: Some(database) }
+    }
+
+    /// Returns the path of the journal if its directory was renamed, together with the database.
+    fn in_moved_directory(&self) -> Option<PathBuf> {
+        if self.path.symlink_metadata().is_ok() {
+            return None;
+        }
+        let link = procfs::path_of_descriptor(self.database.as_ref()?.file());
+        let path = fs::read_link(link).ok()?.with_file_name(self.path.file_name()?);
+        // This process has locked its own journal. An abandoned one has the edits of another mount.
+        is_in_use(&path).then_some(path)
     }
 
     fn record_in_xattr(&self) {
@@ -105,11 +117,12 @@ impl JournalStorage for JournalFile {
     }
 
     fn remove(&mut self) -> io::Result<()> {
-        fs::remove_file(&self.path)?;
+        let path = self.in_moved_directory().unwrap_or_else(|| self.path.clone());
+        fs::remove_file(&path)?;
         if let Some(database) = &self.database {
             journal_xattr::remove(database.file());
         }
-        sync_directory(&self.path)
+        sync_directory(&path)
     }
 
     fn path(&self) -> &Path {
