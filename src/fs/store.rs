@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 
 use super::commit::destination::Destination;
 use super::commit::edit_notes::Inspection;
-use super::commit::handover::Handover;
+use super::commit::handover::state::Handover;
 use super::commit::output_lock::{self, OutputLock};
 use super::commit::request::CommitPolicy;
 use super::copy::snapshot_hash::{self, SnapshotHash};

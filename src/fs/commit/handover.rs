@@ -10,17 +10,14 @@
 //!
 //! While the lease is held, this process must not open the database again: it would wait for itself.
 
+pub(in crate::fs) mod state;
+
 use std::fs::{self, File};
 use std::io;
-use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::path::Path;
+use std::sync::atomic::Ordering;
 
-use parking_lot::Mutex;
-
-use crate::bolt::DbFile;
 use crate::fs::recovery::committed;
 use crate::fs::recovery::journal_state::open_to_read;
 use crate::fs::store::{CommitState, Store};
@@ -28,56 +25,7 @@ use crate::host::file::lease::Lease;
 use crate::host::process::procfs;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
-
-/// The state of a store between the unmount and the release of its lock.
-#[derive(Default)]
-pub(in crate::fs) struct Handover {
-    lease: Mutex<Option<Lease<Leased>>>,
-    /// The database was still at its path when it was unmounted.
-    follows_renames: AtomicBool,
-    renames: Renames,
-}
-
-struct Leased(DbFile);
-
-impl AsFd for Leased {
-    fn as_fd(&self) -> BorrowedFd<'_> {
-        self.0.file().as_fd()
-    }
-}
-
-/// The paths that the database has had since the unmount. The list only grows, so that
-/// [`Store::path`] can lend them out.
-#[derive(Default)]
-struct Renames(OnceLock<Box<(PathBuf, Renames)>>);
-
-impl Renames {
-    fn last(&self) -> Option<&Path> {
-        let (path, later) = &**self.0.get()?;
-        later.last().or(Some(path))
-    }
-
-    /// Appends `path`. The caller holds the lock on the commit state, so no other thread appends.
-    fn push(&self, path: PathBuf) {
-        match self.0.get() {
-            Some(first) => first.1.push(path),
-            None => drop(self.0.set(Box::new((path, Renames::default())))),
-        }
-    }
-}
-
-impl Handover {
-    /// Returns the path of the database, if it was renamed after the unmount.
-    pub fn new_path(&self) -> Option<&Path> {
-        self.renames.last()
-    }
-
-    /// Returns true if the store has a lease. No other process had the database open when it was
-    /// taken.
-    pub fn has_lease(&self) -> bool {
-        self.lease.lock().is_some()
-    }
-}
+use state::Leased;
 
 /// The facts from before a commit that no command waits for.
 pub(super) struct Unawaited {
