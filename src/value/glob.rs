@@ -4,9 +4,13 @@
 //! suffix decides by chance whether a key is named as text or in hex. A character class must not be
 //! tried on both: `[!a]*` would match the name `0x616c…` of the key `alice…`. The form of the
 //! glob and the start of the key then decide which of the two is matched.
+//!
+//! An escape in a name counts as one character, so a wildcard never matches a part of it.
+
+use std::borrow::Cow;
 
 use super::codec::hex;
-use super::name::{NameStyle, Parent};
+use super::name::{NameStyle, Parent, is_shortened};
 use crate::bolt::text::is_text;
 use crate::host::failure::{Failure, Result};
 use crate::host::text::visible::line;
@@ -14,9 +18,16 @@ use crate::host::text::visible::line;
 /// The characters that make a name a glob.
 pub const WILDCARDS: [char; 3] = ['*', '?', '['];
 
+/// The first of 256 characters for private use, which stand for the escapes `%00` to `%FF`.
+const FIRST_ESCAPE: u32 = 0x10_fe00;
+
+/// The character that stands for the hash at the end of a shortened name.
+const WHOLE_HASH: char = '\u{10ff00}';
+
 /// A glob for one component of a path.
 pub struct KeyGlob {
-    /// The glob as typed, for names.
+    typed: String,
+    /// For names, in the form of [`with_whole_escapes`].
     name: glob::Pattern,
     form: Form,
     style: NameStyle,
@@ -33,15 +44,16 @@ pub enum MatchedBy {
     Bytes,
     /// Only the hex digits in the name match, as those of `0x0042`.
     HexDigits,
-    /// The name matches only because of a part of an escape, as `a%2F` matches `*2*`.
-    Escape,
 }
 
 /// The kind of a glob, by its spelling.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Form {
-    /// Matches names only. Examples: `0x*`, and `*%~*`, whose `%` is not an escape.
+    /// Starts with `0x` and no whole byte, as `0x*` does: matches names only.
     Name,
+    /// Has a `%` that is no escape, as `*%~*` and `50%*` do: matches names, and the bytes of a key
+    /// whose name is text.
+    Percent,
     /// Starts with `0x` and a whole byte: matches names, and the hex digits of any binary key.
     Hex,
     /// Has no class: matches names and the bytes of keys alike.
@@ -62,8 +74,8 @@ impl Form {
         match typed.strip_prefix("0x") {
             Some(digits) if starts_with_byte(digits) => Form::Hex,
             Some(_) => Form::Name,
-            // The first rule that applies decides. A `%` that is no escape occurs only in a name.
-            None if !typed.split('%').skip(1).all(starts_with_byte) => Form::Name,
+            // The first rule that applies decides.
+            None if !typed.split('%').skip(1).all(starts_with_byte) => Form::Percent,
             None if !typed.contains('[') => Form::Either,
             None if typed.chars().all(is_hex_or_wildcard) && !has_dash_outside_class(typed) => {
                 Form::Digits
@@ -93,7 +105,8 @@ impl KeyGlob {
             typed.split('[').skip(1).all(|s| s.split(']').next().is_some_and(str::is_ascii));
         let bytes = is_bytewise.then(|| as_characters(&unescaped));
         Some(KeyGlob {
-            name: glob::Pattern::new(typed).ok()?,
+            typed: typed.to_owned(),
+            name: glob::Pattern::new(&with_whole_escapes(typed)).ok()?,
             form: Form::of(typed),
             style,
             text: text.and_then(|text| glob::Pattern::new(text).ok()),
@@ -104,11 +117,11 @@ impl KeyGlob {
     /// Returns true if the glob selects the entry `name`. `key` supplies the entry's key,
     /// and is called only if the name does not decide.
     pub fn matches(&self, name: &[u8], key: impl FnOnce() -> Option<Vec<u8>>) -> bool {
-        let typed = self.name.as_str();
+        let typed = self.typed.as_str();
         if typed == "*" {
             return true;
         }
-        let by_name = self.name.matches(&String::from_utf8_lossy(name));
+        let by_name = self.matches_name(name);
         let name_is_unescaped = !name.starts_with(b"0x") && !name.contains(&b'%');
         if name_is_unescaped && !typed.contains('%') {
             return by_name;
@@ -119,19 +132,19 @@ impl KeyGlob {
     /// Returns the reason why the glob has selected `key`. Returns `None` if the glob can only
     /// mean a name.
     pub fn matched_by(&self, name: &[u8], key: &[u8]) -> Option<MatchedBy> {
-        match self.name.as_str() {
+        match self.typed.as_str() {
             typed if typed.starts_with("0x") || typed.contains("%~") => None,
             _ if self.matches_key(key) => Some(MatchedBy::Bytes),
             _ if self.has_suffix(name, key) => None,
             _ if name.starts_with(b"0x") => Some(MatchedBy::HexDigits),
-            _ => Some(MatchedBy::Escape),
+            _ => Some(MatchedBy::Bytes),
         }
     }
 
     /// Returns prefixes, one of which every selected key has. They are sorted, and none starts with
     /// another. Returns `None` if a selected key can start with any byte.
     pub fn key_prefixes(&self) -> Option<Vec<Vec<u8>>> {
-        let literal = self.name.as_str().split(WILDCARDS).next()?;
+        let literal = self.typed.split(WILDCARDS).next()?;
         let mut bytes = literal_bytes(literal.as_bytes());
         // U+FFFD can match any byte that is not UTF-8.
         let replacement = bytes.windows(3).position(|bytes| bytes == "\u{fffd}".as_bytes());
@@ -155,9 +168,10 @@ impl KeyGlob {
     /// Returns true if the glob selects `key`. `by_name` is true if it matches `name`.
     fn selects(&self, name: &[u8], key: &[u8], by_name: bool) -> bool {
         let matches_hex = || !is_text(key) && self.name.matches(&format!("0x{}", hex::encode(key)));
-        let has_negated_class = self.name.as_str().contains("[!");
+        let has_negated_class = self.typed.contains("[!");
         match self.form {
             Form::Name => by_name,
+            Form::Percent => by_name || (!name.starts_with(b"0x") && self.matches_key(key)),
             Form::Hex => by_name || matches_hex(),
             Form::Either => by_name || self.matches_key(key),
             Form::Digits | Form::Key if self.has_suffix(name, key) => {
@@ -177,6 +191,19 @@ impl KeyGlob {
         let is_spelling =
             name.starts_with(b"0x") || is_name(Parent::Other) || is_name(Parent::Root);
         self.style.is_derived(key) || !is_spelling
+    }
+
+    fn matches_name(&self, name: &[u8]) -> bool {
+        let mut name = String::from_utf8_lossy(name);
+        // The hash of a shortened name is an escape too, unless the glob asks for it.
+        if is_shortened(name.as_bytes())
+            && !self.typed.contains("%~")
+            && let Some((shown, hash)) = name.split_once("%~")
+        {
+            let suffix = hash.get(2 * size_of::<u64>()..).unwrap_or_default();
+            name = format!("{shown}{WHOLE_HASH}{suffix}").into();
+        }
+        self.name.matches(&with_whole_escapes(&name))
     }
 
     fn matches_key(&self, key: &[u8]) -> bool {
@@ -224,6 +251,26 @@ fn translate(typed: &str) -> Result<String> {
 fn split_escape(typed: &[u8]) -> Option<(u8, &[u8])> {
     let (digits, rest) = typed.strip_prefix(b"%")?.split_at_checked(2)?;
     Some((*hex::decode(digits.to_ascii_lowercase())?.first()?, rest))
+}
+
+/// Replaces each `%XX` in a name or a glob by one character.
+fn with_whole_escapes(text: &str) -> Cow<'_, str> {
+    if !text.contains('%') {
+        return Cow::Borrowed(text);
+    }
+    let mut whole = String::new();
+    let mut rest = text;
+    while let Some(at) = rest.find('%') {
+        whole.push_str(&rest[..at]);
+        if let Some((byte, after)) = split_escape(&rest.as_bytes()[at..]) {
+            whole.extend(char::from_u32(FIRST_ESCAPE + u32::from(byte)));
+            rest = &rest[rest.len() - after.len()..];
+        } else {
+            whole.push('%');
+            rest = &rest[at + 1..];
+        }
+    }
+    Cow::Owned(whole + rest)
 }
 
 /// Returns the bytes that the start of a name stands for, up to a `%` that is no whole escape.

@@ -162,6 +162,34 @@ fn a_destination_that_matches_a_bucket_as_a_glob_is_unsafe() {
 
 // Proves U68.
 #[test]
+fn a_wildcard_never_matches_a_part_of_an_escape() {
+    let long = "x".repeat(300);
+    let keys = ["a/b", "50%", "v2", "0xy", "chunk\0", &long];
+    for (pattern, matched) in [
+        ("*2*", &["v2"][..]),
+        ("*[0-9]*", &["50%", "v2", "0xy"]),
+        ("*3*", &[]),
+        ("*F*", &[]),
+        ("a???b", &[]),
+        ("a%2*", &[]),
+        ("*00", &[]),
+        ("*~*", &[]),
+        ("a?b", &["a/b"]),
+        ("*%2F*", &["a/b"]),
+        ("*%*", &["50%"]),
+        ("*%~*", &[&long]),
+    ] {
+        let case = case_of(&with_keys(keys.map(Vec::from)));
+        let listed = case.boltfs(&["ls", "db", &format!("b/{pattern}")]);
+        assert_eq!(listed.text().lines().count(), matched.len(), "{pattern}");
+        case.sh_ok(&format!("boltfs rm -f --strict db 'b/{pattern}'"));
+        let kept = keys.into_iter().filter(|key| !matched.contains(key));
+        assert!(case.content() == with_keys(kept.map(Vec::from)), "{pattern}");
+    }
+}
+
+// Proves U68.
+#[test]
 fn a_pattern_that_matches_bytes_and_hex_digits_is_unsafe() {
     let entry = |user: &str, id: u64| [user.as_bytes(), b"\0", &id.to_be_bytes()].concat();
     let keys =
@@ -169,14 +197,7 @@ fn a_pattern_that_matches_bytes_and_hex_digits_is_unsafe() {
     let mut content = with_keys(keys);
     content.nodes.insert("to".into(), Node::Bucket(Tree::default()));
     let case = case_of(&content);
-    for line in [
-        "rm db b/*42*",
-        "rm db b/0*",
-        "rm db b/*2F*",
-        "rm db b/a*2*b",
-        "rm db b/*%*",
-        "mv db b/*42* to",
-    ] {
+    for line in ["rm db b/*42*", "rm db b/0*", "mv db b/*42* to"] {
         assert_refused(&case, &format!("{line} --strict"), "hex digits");
     }
     for pattern in ["b/*", "b/0042*", "b/0x*42", "b/*01", "b/*%342*", "b/a*", "b/a%2F*"] {

@@ -286,8 +286,7 @@ pub fn find_matches(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
 }
 
 /// Like [`find_matches`], for entries that will be edited. The edit is unsafe if a glob selects
-/// some keys by their bytes and others only by hex digits: the user has meant one of the two. A
-/// match inside an escape is always unsafe.
+/// some keys by their bytes and others only by hex digits: the user has meant one of the two.
 ///
 /// # Errors
 /// As [`find_matches`].
@@ -296,7 +295,6 @@ pub fn find_to_edit(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
     struct Tally {
         by_bytes: u64,
         by_digits: u64,
-        has_escape: bool,
         example: Option<String>,
     }
     let vfs = store.vfs();
@@ -314,18 +312,15 @@ pub fn find_to_edit(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
         let tally = tallies.entry(depth).or_default();
         match vfs.key_of(entry.attr.ino).and_then(|key| glob.matched_by(&entry.name, &key)) {
             Some(MatchedBy::Bytes) => tally.by_bytes += 1,
-            Some(by @ (MatchedBy::HexDigits | MatchedBy::Escape)) => {
-                tally.has_escape |= by == MatchedBy::Escape;
+            Some(MatchedBy::HexDigits) => {
                 tally.by_digits += 1;
                 tally.example.get_or_insert_with(|| entry.display_path());
             }
             None => {}
         }
     })?;
-    for Tally { by_bytes, by_digits, has_escape, example } in tallies.into_values() {
-        if let Some(example) =
-            example.filter(|_| (by_bytes > 0 || has_escape) && !matches.is_empty())
-        {
+    for Tally { by_bytes, by_digits, example } in tallies.into_values() {
+        if let Some(example) = example.filter(|_| by_bytes > 0 && !matches.is_empty()) {
             store.add_unsafe(vec![format!(
                 "{}: matches the bytes of {}, but only hex digits of {by_digits} more, such as {}",
                 line(&shown),
