@@ -86,24 +86,27 @@ pub fn run_as_typed(args: &[OsString]) -> u8 {
 
 fn parse(boltfs: Command, args: &[OsString]) -> clap::error::Result<(Cli, ArgMatches)> {
     let matches = mount_options::parse(boltfs, args)?;
-    refuse_dash_as_new_file(&matches)?;
+    refuse_dash_as_new_file("", &matches)?;
     Ok((Cli::from_arg_matches(&matches)?, matches))
 }
 
 /// Refuses to create a file named `-`: `boltfs snapshot db - >backup` would leave an empty backup.
-fn refuse_dash_as_new_file(matches: &ArgMatches) -> clap::error::Result<()> {
-    if let Some((_, subcommand)) = matches.subcommand() {
-        return refuse_dash_as_new_file(subcommand);
+/// `matches` are the arguments of the command `name`.
+fn refuse_dash_as_new_file(name: &str, matches: &ArgMatches) -> clap::error::Result<()> {
+    if let Some((name, subcommand)) = matches.subcommand() {
+        return refuse_dash_as_new_file(name, subcommand);
     }
-    let is_dash = |id| matches!(matches.try_get_one::<PathBuf>(id), Ok(Some(path)) if path.as_os_str() == "-");
-    let is_forced = matches!(matches.try_get_one("force"), Ok(Some(true)));
-    if is_forced
-        || !["output", "new_file", "named_file", "backup", "report"].into_iter().any(is_dash)
-    {
+    let new_files: &[&str] = match name {
+        "create" => &["file"],
+        "export" | "restore" => &["directory"],
+        _ => &["output", "new_file", "named_file", "backup", "report", "save"],
+    };
+    let is_dash = |id: &&str| matches!(matches.try_get_one::<PathBuf>(id), Ok(Some(path)) if path.as_os_str() == "-");
+    if !new_files.iter().any(is_dash) {
         return Ok(());
     }
     let text = "this file cannot be written to standard output: give a file name in place of '-'\n\n\
-        For a file that is named '-', give ./- or add --force.\n";
+        For a file that is named '-', give ./- instead.\n";
     Err(clap::Error::raw(ErrorKind::ValueValidation, text))
 }
 

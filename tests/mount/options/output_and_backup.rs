@@ -409,9 +409,19 @@ fn a_dash_is_not_silently_taken_for_the_name_of_a_new_file() {
         ("rm", "-r db alarm --backup -"),
         ("etcd compact", "db --output -"),
         ("", "db --output - -- true"),
+        ("export", "db -"),
+        ("create", "-"),
+        ("etcd restore", "db -"),
     ] {
         let case = Case::cluster();
         assert_failed(&case.sh(&format!("boltfs {command} {operands}")), 2, "standard output");
-        case.sh_ok(&format!("test ! -e ./-; boltfs {command} --force {operands}; test -s ./-"));
+        let named = format!(" {operands} ").replace(" - ", " ./- ");
+        let force = if matches!(command, "create" | "export") { "" } else { "--force" };
+        case.sh_ok(&format!(
+            "not 2 boltfs {command} {force} {operands}
+             test ! -e ./-
+             boltfs {command} {force} {named}
+             test -e ./-"
+        ));
     }
 }
