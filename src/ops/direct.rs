@@ -15,7 +15,9 @@ pub mod path;
 pub mod range;
 pub mod selection;
 pub mod sequence;
+pub mod spelling;
 pub mod steps;
+pub mod target;
 pub mod value;
 pub mod walk;
 

@@ -40,7 +40,7 @@ fn the_advice_for_a_decimal_id_never_overwrites_a_record() {
          boltfs mv db users/14 $(grep -o 'rename it to [^ ,]*' stderr | cut -d ' ' -f 4)
          [ $(boltfs cat db users/0x000000000000000e) = new ]",
     );
-    let printed = case.sh("printf new | boltfs put db users/2").to_string();
+    let printed = case.sh(r#"echo '{"path":"users/2","text":"new"}' | boltfs load db"#).to_string();
     assert!(printed.contains("exists already as users/0x0000000000000002"), "{printed}");
     assert!(!printed.contains("rename it to"), "{printed}");
 }

@@ -280,7 +280,7 @@ fn a_leading_slash_means_a_bucket_only_if_etcd_has_no_such_keys() {
     );
     assert_refused(&case, "rm -r db /auth", "leading slash");
     let repeated = case.sh_ok("boltfs rm -rf db /auth");
-    assert!(!repeated.stderr.contains("encoded name"), "{repeated}");
+    assert!(!repeated.stderr.contains("warning"), "{repeated}");
     for bucket in ["auth", "cluster"].map(str::as_bytes) {
         assert_eq!(case.content().nodes[bucket], before.nodes[bucket]);
     }

@@ -12,6 +12,7 @@ mod export;
 mod path_list;
 mod pattern;
 mod redact;
+mod spelling;
 mod undo;
 // Quick tier: needs bbolt, fuse.
 #[cfg(feature = "mount")]

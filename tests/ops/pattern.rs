@@ -142,10 +142,13 @@ fn edit_creates_a_key_that_matches_others_as_a_glob_only_with_force() {
 #[test]
 fn rm_f_warns_once_of_keys_that_exist_under_their_encoded_names() {
     let case = case_of(&with_keys(["a/1".into(), "a/2".into()]));
-    for line in ["boltfs rm -f db b/a/3 b/a/1 b/a/2", "echo b/a/1 | boltfs rm -f db --files-from -"]
-    {
+    for line in [
+        "boltfs rm -f db b/a/3 b/a/1 b/a/2",
+        "printf 'b/a/1\\nb/a/2' | boltfs rm -f db --files-from -",
+    ] {
         let stderr = case.sh_ok(line).stderr;
         assert!(stderr.matches("warning").count() == 1 && stderr.contains("b/a%2F1"), "{stderr}");
+        assert!(stderr.contains("b/a%2F2"), "{stderr}");
     }
 }
 
@@ -158,6 +161,22 @@ fn a_destination_that_matches_a_bucket_as_a_glob_is_unsafe() {
     assert_refused(&case, "mv --strict db b/k b/o?d", "not the bucket b/old");
     case.sh_ok("boltfs mv --strict db b/k b/www.org; boltfs mv --strict db b/www.org 'b/*.org'");
     assert_eq!(case.value("b", "*.org").as_deref(), Some("value"));
+}
+
+// Proves U65.
+#[test]
+fn any_new_name_that_matches_an_entry_as_a_glob_is_unsafe() {
+    let case = case_of(&with_keys(["alice".into(), "bob".into()]));
+    for line in [
+        "put db b/ali* /dev/null",
+        "put -p db ?/new /dev/null",
+        "mv db b/bob b/ali*",
+        "mkdir db b/ali*",
+    ] {
+        assert_refused(&case, &format!("{line} --strict"), "not expanded");
+    }
+    case.sh_ok("printf 1 | boltfs put --strict --force db 'b/ali*'; printf 2 | boltfs put --strict db 'b/ali*'");
+    assert_eq!(case.value("b", "ali*").as_deref(), Some("2"));
 }
 
 // Proves U68.

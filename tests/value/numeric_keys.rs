@@ -186,13 +186,10 @@ fn floats_and_binary_keys_are_decoded() {
 fn the_error_for_a_missing_path_suggests_its_encoded_name() {
     let case = application();
     for (line, name) in [
-        ("cat db users/1", "users/0x0000000000000001"),
-        ("cat --decoded db users/1", ": users/0x0000000000000001"),
+        ("get db users 1", "users/0x0000000000000001"),
         ("ls db users/0000000000000002", "users/0x0000000000000002"),
-        ("rm db meta/core/audit", "meta/core%2Faudit"),
-        ("put db meta/core/audit /dev/null", "meta/core%2Faudit"),
+        ("rm db users/2", "users/0x0000000000000002"),
         ("put db meta/75% /dev/null", "meta/75%25"),
-        ("mv db meta/50% meta/half", "meta/50%25"),
     ] {
         let args: Vec<_> = line.split(' ').collect();
         assert_failed(&case.boltfs(&args), 1, name);

@@ -7,6 +7,7 @@ use clap::Args;
 use super::args::{EditArgs, SourceArgs};
 use crate::host::failure::Result;
 use crate::ops::direct::edit::{MissingBucket, make_buckets};
+use crate::ops::direct::target::path_to_create;
 
 /// Create buckets
 ///
@@ -37,6 +38,12 @@ impl MkdirArgs {
     pub fn run(self) -> Result<u8> {
         let missing =
             if self.parents { MissingBucket::Create } else { MissingBucket::SuggestParents };
-        self.edit.run(&self.source, |store| make_buckets(store, &self.paths, missing))
+        self.edit.run(&self.source, |store| {
+            for typed in &self.paths {
+                let path = path_to_create(store, typed, self.parents, self.edit.force)?;
+                make_buckets(store, &[path], missing)?;
+            }
+            Ok(())
+        })
     }
 }

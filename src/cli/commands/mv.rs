@@ -41,6 +41,6 @@ impl MvArgs {
     pub fn run(self) -> Result<u8> {
         let mut sources = [vec![self.from], self.rest].concat();
         let to = sources.pop().unwrap_or_default();
-        self.edit.run(&self.source, |store| rename(store, &sources, &to))
+        self.edit.run(&self.source, |store| rename(store, &sources, &to, self.edit.force))
     }
 }

@@ -16,6 +16,7 @@ use crate::host::terminal::prompt;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::edit::{MissingBucket, put};
 use crate::ops::direct::steps::read_all;
+use crate::ops::direct::target::path_to_create;
 
 /// Store a value
 ///
@@ -30,7 +31,8 @@ pub struct PutArgs {
     #[command(flatten)]
     source: SourceArgs,
 
-    /// The key: BUCKET/KEY as ls prints it, or an etcd key with its leading slash
+    /// The key: BUCKET/KEY as ls prints it, or an etcd key with its leading slash; an existing key
+    /// also as its number, UUID or URL
     #[arg(value_name = "PATH")]
     path: OsString,
 
@@ -56,7 +58,10 @@ impl PutArgs {
         let value = self.source.lock.read_input(&self.source.database, self.edit.force, read)?;
         let missing =
             if self.parents { MissingBucket::Create } else { MissingBucket::SuggestParents };
-        self.edit.run(&self.source, |store| put(store, &self.path, value, missing))
+        self.edit.run(&self.source, |store| {
+            let path = path_to_create(store, &self.path, self.parents, self.edit.force)?;
+            put(store, &path, value, missing)
+        })
     }
 }
 

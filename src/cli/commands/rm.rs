@@ -46,7 +46,7 @@ pub struct RmArgs {
     #[arg(short, long)]
     recursive: bool,
 
-    /// Ignore paths that do not exist
+    /// Ignore paths that do not exist, and take no number, UUID or URL for an encoded name
     #[arg(short = 'f')]
     missing: bool,
 

@@ -13,7 +13,7 @@ use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::print;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::path::find_one;
-use crate::ops::direct::sequence;
+use crate::ops::direct::{sequence, target};
 
 /// The refusal that only this command has, for the help of `--force`.
 const REUSE: &str = "- the application would assign IDs twice\n";
@@ -66,6 +66,7 @@ impl SequenceArgs {
         };
         let status = self.edit.run(&self.source, |store| {
             let bucket = find_one(store, &self.bucket)?;
+            target::report_spelling(store, &self.bucket, &bucket);
             sequence::set(store, &bucket, number, self.edit.force)
         })?;
         // The report of the commit counts keys and buckets only.

@@ -2,15 +2,18 @@
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt;
 use std::sync::Arc;
 
 use super::etcd_key::{self, Takes};
 use super::path::{
-    PathEntry, creation_failure, encoded_name_advice, ends_in_dot, find_exact, find_literal,
-    find_matches, find_to_edit, foreign_bucket, list_advice, lookup_child, not_found_failure,
-    path_components, requires_bucket, resolve_etcd_key, root, tree_name,
+    PathEntry, creation_failure, encoded_name_advice, ends_in_dot, find_exact, find_existing,
+    find_literal, find_matches, find_spelled, find_to_edit, foreign_bucket, has_dot_dot,
+    list_advice, lookup_child, not_found_failure, path_components, requires_bucket,
+    resolve_etcd_key, root, shown_paths, tree_name,
 };
 use super::steps::{copy_all, make_bucket, remove_all, store_value};
+use super::target;
 use super::vfs_failure;
 use crate::fs::program::TREE;
 use crate::fs::store::Store;
@@ -42,7 +45,7 @@ pub struct RemoveOptions {
     pub ignore_missing: bool,
 }
 
-/// Stages `value` under `path`.
+/// Stages `value` under exactly `path`. [`target::path_to_create`] returns the path for an operand.
 ///
 /// # Errors
 /// A bucket is missing or damaged, or `path` cannot be the path of a key.
@@ -204,23 +207,36 @@ fn select(
         )),
         Some(_) => {
             operand.warn_of_edit(store);
+            target::warn_of_twins(store, typed);
             Ok(matches)
         }
     }
 }
 
+/// Returns the entries that `typed` matches as a path, or else those that it spells.
+fn find_to_remove(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
+    let as_path = find_to_edit(store, typed);
+    // Damage may hide a match. `..` is refused only in a path, not in a key's own text.
+    if !has_dot_dot(typed) && !as_path.as_ref().is_ok_and(Vec::is_empty) {
+        return as_path;
+    }
+    let spelled = target::find_spelled_to_remove(store, typed)?;
+    if spelled.is_empty() { as_path } else { Ok(spelled) }
+}
+
 /// Stages the move of keys and buckets, with the rules of mv(1): an existing key is replaced, but
-/// not one that this command has moved there.
+/// not one that this command has moved there. With `force`, a doubtful destination is a new name.
 ///
 /// # Errors
 /// A path of `from` matches nothing, or an entry cannot be moved to `to`.
-pub fn rename(store: &Store, from: &[OsString], to: &OsStr) -> Result<()> {
+pub fn rename(store: &Store, from: &[OsString], to: &OsStr, force: bool) -> Result<()> {
     let mut sources = Vec::new();
     for typed in from {
-        let find = |path: &OsStr| find_to_edit(store, path);
+        let find = |path: &OsStr| find_to_remove(store, path);
         sources.extend(select(store, typed, Takes::KeysAndPrefixes, false, find)?);
     }
-    let to = destination_path(store, to, &mut sources)?;
+    let to = target::path_to_move_to(store, to, &sources, force)?;
+    let to = destination_path(store, &to, &mut sources)?;
     let to = resolve_etcd_key(store, &to);
     let (bucket, new_name) = find_destination(store, &to, &sources)?;
     refuse_conflicts(&sources)?;
@@ -292,24 +308,8 @@ fn find_destination(
     match lookup_child(&store.vfs(), &parent, name) {
         Ok(existing) if existing.is_bucket() => Ok((existing, None)),
         Ok(existing) => Ok((parent, Some(existing.name))),
-        Err(Error::NotFound) => {
-            warn_of_glob_as_destination(store, to);
-            Ok((parent, Some(name.to_vec())))
-        }
+        Err(Error::NotFound) => Ok((parent, Some(name.to_vec()))),
         Err(e) => Err(creation_failure(store, &to.to_string_lossy(), &e)),
-    }
-}
-
-/// Makes the move unsafe if a shell would have expanded the new path `to` to a bucket.
-fn warn_of_glob_as_destination(store: &Store, to: &OsStr) {
-    // An invalid glob is a valid name.
-    let matches = find_matches(store, to).unwrap_or_default();
-    if let Some(bucket) = matches.iter().find(|entry| entry.is_bucket()) {
-        store.add_unsafe(vec![format!(
-            "{}: wildcards in a destination are not expanded; this is a new name, not the bucket {}",
-            line(&to.to_string_lossy()),
-            line(&bucket.display_path())
-        )]);
     }
 }
 
@@ -381,6 +381,22 @@ fn without_byte_order_mark<'p>(store: &Store, path: &'p str) -> &'p str {
     path.strip_prefix(BYTE_ORDER_MARK).filter(|_| is_missing()).unwrap_or(path)
 }
 
+/// Returns a line with the real path, if the missing path `typed` spells an existing key.
+fn skipped_spelling(store: &Store, typed: &OsStr) -> Option<Note> {
+    // The deleted etcd key `/auth` is no other spelling of the raw bucket `auth`.
+    if resolve_etcd_key(store, typed) != typed {
+        return None;
+    }
+    let path = find_existing(&store.vfs(), typed.as_bytes()).or_else(|| {
+        let mut globs = find_spelled(store, typed).ok()?;
+        globs.retain(|glob| {
+            find_matches(store, OsStr::from_bytes(&glob.path)).is_ok_and(|found| !found.is_empty())
+        });
+        (!globs.is_empty()).then(|| shown_paths(&globs, " and "))
+    })?;
+    Some(Note::detail(format!("{} may mean {path}", typed.maybe_quote())))
+}
+
 /// Stages the deletion of all entries that `paths` match, and of the `listed` paths, which have no
 /// wildcards.
 ///
@@ -394,31 +410,28 @@ pub fn remove(
 ) -> Result<()> {
     let mut entries = Vec::new();
     let takes = if options.recursive { Takes::KeysAndPrefixes } else { Takes::Keys };
-    let mut has_warned = false;
+    let mut skipped = Vec::new();
     let mut add = |typed: &OsStr, matches: Vec<PathEntry>| {
-        if matches.is_empty()
-            && !has_warned
-            // The deleted etcd key `/auth` is no other spelling of the raw bucket `auth`.
-            && resolve_etcd_key(store, typed) == typed
-            && let Some(advice) = encoded_name_advice(store, typed)
-        {
-            has_warned = true;
-            let what = format!(
-                "{} is not deleted: -f skips paths that lack their encoding",
-                line(&typed.to_string_lossy())
-            );
-            logging::warn(Message::warning(what).with(advice));
+        if matches.is_empty() {
+            skipped.extend(skipped_spelling(store, typed));
         }
         entries.extend(matches);
     };
     for typed in paths {
-        let find = |path: &OsStr| find_to_edit(store, path);
+        // A script that runs twice must not reach another key.
+        let find = if options.ignore_missing { find_to_edit } else { find_to_remove };
+        let find = |path: &OsStr| find(store, path);
         add(typed, select(store, typed, takes, options.ignore_missing, find)?);
     }
     for typed in listed {
         let typed = without_byte_order_mark(store, typed).as_ref();
         let find = |path: &OsStr| find_literal(store, path).map(Vec::from_iter);
         add(typed, select(store, typed, takes, options.ignore_missing, find)?);
+    }
+    if !skipped.is_empty() {
+        let what = "-f takes only encoded names, so these keys are not deleted:";
+        let hint = Note::hint("to delete them, give the paths on the right");
+        logging::warn(Message::warning(what).with_all(skipped).with(hint));
     }
     for entry in entries {
         let shown = entry.display_path();

@@ -2,14 +2,16 @@
 //!
 //! A path has the names that `ls` or `dump` prints. Empty components and `.` are skipped, but a path
 //! that ends in one names only buckets. `..` is refused. [`resolve_etcd_key`] gives a leading slash
-//! its meaning.
+//! its meaning. An operand that matches nothing as a path may still be a [`spelling`] of a key.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::ops::ControlFlow;
+use std::os::unix::ffi::OsStrExt;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use super::spelling::{self, Reading, Readings, Spellings, from_first_name, lookup_printed};
 use super::vfs_failure;
 use crate::fs::overlay::{Ino, NodeKind};
 use crate::fs::program::TREE;
@@ -23,10 +25,7 @@ use crate::host::terminal::message::{Message, Note};
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
-use crate::value::codec::hex;
-use crate::value::dump::path::printed_key;
 use crate::value::glob::{KeyGlob, MatchedBy, WILDCARDS};
-use crate::value::ids;
 use crate::value::name::{NameStyle, Parent, is_shortened};
 
 /// A key or bucket that a path leads to.
@@ -143,9 +142,14 @@ pub fn requires_bucket(path: &OsStr) -> bool {
     path.as_encoded_bytes().ends_with(b"/") || ends_in_dot(path)
 }
 
+/// Returns true if a component of `path` is `..`.
+pub fn has_dot_dot(path: &OsStr) -> bool {
+    path_components(path).contains(&&b".."[..])
+}
+
 /// Refuses a path with `..`. It must not count as missing: `rm -f` would succeed and leave the key.
 fn refuse_dot_dot(store: &Store, typed: &OsStr) -> Result<()> {
-    if !path_components(typed).contains(&&b".."[..]) {
+    if !has_dot_dot(typed) {
         return Ok(());
     }
     Err(not_found_failure(store, typed))
@@ -196,22 +200,8 @@ pub fn foreign_bucket<'a>(store: &Store, typed: &'a OsStr) -> Option<&'a [u8]> {
 /// # Errors
 /// [`Error::NotFound`], or damage.
 pub fn lookup_child(vfs: &Vfs, parent: &PathEntry, name: &[u8]) -> vfs::Result<PathEntry> {
-    let dir = parent.attr.ino;
-    match vfs.lookup(dir, name) {
-        Err(Error::NotFound | Error::NameTooLong) => {}
-        found => return found.map(|attr| parent.child(name, attr)),
-    }
-    let level = Parent::root_if(dir.undecoded().unwrap_or(dir).is_root());
-    let unmarked = name.strip_suffix(b"%").filter(|_| dir.is_in_key_tree());
-    let key = printed_key(unmarked.unwrap_or(name), level).ok_or(Error::NotFound)?;
-    let mut shown_name = vfs.options().view.names.encode(&key, level);
-    shown_name.extend(unmarked.map(|_| b'%'));
-    let attr = vfs.lookup(dir, &shown_name)?;
-    // Two long keys can have the same shortened name.
-    if vfs.key_of(attr.ino) != Some(key) {
-        return Err(Error::NotFound);
-    }
-    Ok(parent.child(&shown_name, attr))
+    let (attr, shown_name) = lookup_printed(vfs, parent.attr.ino, name)?;
+    Ok(parent.child(shown_name.as_deref().unwrap_or(name), attr))
 }
 
 /// Returns the keys on the path of `entry`, from the root down. Returns `None` if `entry` is not a
@@ -255,7 +245,7 @@ pub fn find_exact(store: &Store, path: &OsStr) -> Result<Option<PathEntry>> {
     lookup(&store.vfs(), path).map_err(|e| vfs_failure(store, &path.to_string_lossy(), &e))
 }
 
-/// Like [`find_matches`], without wildcards.
+/// Like [`find_matches`], without wildcards and spellings.
 ///
 /// # Errors
 /// The path has `..`, or a bucket on it is damaged.
@@ -265,10 +255,11 @@ pub fn find_literal(store: &Store, typed: &OsStr) -> Result<Option<PathEntry>> {
 }
 
 /// Returns the entries that `typed` matches. `*`, `?` and `[…]` are wildcards, unless an entry has
-/// exactly that name. They match names, and the bytes of keys.
+/// exactly that name. They match names, and the bytes of keys. If nothing matches, `typed` may
+/// spell a key.
 ///
 /// # Errors
-/// Nothing matches, or a bucket on the path is damaged.
+/// Nothing matches, `typed` spells several keys, or a bucket on the path is damaged.
 pub fn find(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
     let matches = collect_matches(store, typed, &mut warn_of_hidden_matches(store))?;
     if matches.is_empty() {
@@ -285,8 +276,9 @@ pub fn find_matches(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
     collect_matches(store, typed, &mut |_| {})
 }
 
-/// Like [`find_matches`], for entries that will be edited. The edit is unsafe if a glob selects
-/// some keys by their bytes and others only by hex digits: the user has meant one of the two.
+/// Like [`find_matches`], without spellings, for entries that will be edited. The edit is unsafe if
+/// a glob selects some keys by their bytes and others only by hex digits: the user has meant one of
+/// the two.
 ///
 /// # Errors
 /// As [`find_matches`].
@@ -305,7 +297,7 @@ pub fn find_to_edit(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
     }
     let mut tallies = BTreeMap::<usize, Tally>::new();
     let mut warn = warn_of_hidden_matches(store);
-    let matches = collect_matches(store, typed, &mut |wildcard| {
+    let matches = collect_path_matches(store, typed, &mut |wildcard| {
         let Wildcard::Matched { depth, glob, entry } = wildcard else {
             return warn(wildcard);
         };
@@ -404,6 +396,20 @@ fn collect_matches(
     Ok(matches)
 }
 
+/// Like [`collect_matches`], without spellings.
+fn collect_path_matches(
+    store: &Store,
+    typed: &OsStr,
+    on_wildcard: OnWildcard<'_>,
+) -> Result<Vec<PathEntry>> {
+    let mut matches = Vec::new();
+    for_each_path_match(store, root(store)?, typed, on_wildcard, &mut |entry| {
+        matches.push(entry);
+        ControlFlow::Continue(())
+    })?;
+    Ok(matches)
+}
+
 /// Calls `each` with the entries below `root` that `typed` matches, until it breaks. Unlike
 /// [`find`], this does not keep the matches of the last component in memory.
 ///
@@ -436,7 +442,134 @@ pub fn is_one_key(store: &Store, root: &PathEntry, typed: &OsStr) -> bool {
     found.is_ok() && matches!(&matches[..], [entry] if !entry.is_bucket())
 }
 
+/// Calls `each` with the entries that `typed` matches as a path, or else with those that it spells.
 fn for_each_match(
+    store: &Store,
+    root: PathEntry,
+    typed: &OsStr,
+    on_wildcard: OnWildcard<'_>,
+    each: &mut dyn FnMut(PathEntry) -> ControlFlow<()>,
+) -> Result<()> {
+    let mut has_match = false;
+    let as_path = for_each_path_match(store, root.clone(), typed, on_wildcard, &mut |entry| {
+        has_match = true;
+        each(entry)
+    });
+    // Damage may hide a match. `..` is refused only in a path, not in a key's own text.
+    if has_match || (as_path.is_err() && !has_dot_dot(typed)) {
+        return as_path;
+    }
+    let spelled = find_spelled(store, typed)?;
+    if spelled.is_empty() {
+        return as_path;
+    }
+    let mut flow = ControlFlow::Continue(());
+    for reading in spelled {
+        let path = OsStr::from_bytes(&reading.path);
+        for_each_path_match(store, root.clone(), path, on_wildcard, &mut |entry| {
+            flow = each(entry);
+            flow
+        })?;
+        if flow.is_break() {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the readings of `typed` with the usual spellings, unless it is an etcd key.
+pub fn readings(store: &Store, typed: &OsStr) -> Option<Readings> {
+    let is_etcd_key = resolve_etcd_key(store, typed) != typed;
+    (!is_etcd_key).then(|| spelling::read(&store.vfs(), typed.as_bytes(), Spellings::Usual))
+}
+
+/// Returns the reading of `typed` whose spellings lead further than `typed` does as a path.
+///
+/// # Errors
+/// There are several.
+pub fn sole_spelling(store: &Store, typed: &OsStr) -> Result<Option<Reading>> {
+    let Some(Readings { exact: None, mut spelled }) = readings(store, typed) else {
+        return Ok(None);
+    };
+    if spelled.len() > 1 {
+        let what = format!("{} spells {}", typed.maybe_quote(), shown_paths(&spelled, " and "));
+        return Err(Failure::new(what, "give one of these paths"));
+    }
+    Ok(spelled.pop())
+}
+
+/// Returns the paths of `readings` for a message.
+pub fn shown_paths(readings: &[Reading], separator: &str) -> String {
+    let paths = readings.iter().map(|reading| OsStr::from_bytes(&reading.path).maybe_quote());
+    paths.map(|path| path.to_string()).collect::<Vec<_>>().join(separator)
+}
+
+/// Returns the paths that `typed` spells: at most one, or one for each bucket that a glob before
+/// the spelling matches. They may end in a glob, or in names that do not exist.
+///
+/// # Errors
+/// As [`sole_spelling`].
+pub fn find_spelled(store: &Store, typed: &OsStr) -> Result<Vec<Reading>> {
+    find_spelled_in_end(store, typed, typed.len())
+}
+
+/// Like [`find_spelled`], if all but the last `end_len` bytes of `typed` exist. The limit ends the
+/// recursion if a damaged bucket lists an entry that a lookup does not find.
+fn find_spelled_in_end(store: &Store, typed: &OsStr, end_len: usize) -> Result<Vec<Reading>> {
+    let sole = sole_spelling(store, typed)?;
+    let Some(reading) = sole.clone().or_else(|| readings(store, typed)?.exact) else {
+        return Ok(Vec::new());
+    };
+    let missing = &reading.path[reading.path.len() - reading.missing_len..];
+    let name = spelling::texts_at_start(missing).next().unwrap_or_default();
+    let after = missing.get(name.len() + 1..).unwrap_or_default();
+    if !has_wildcard(name) || missing.len() > end_len || from_first_name(after).is_empty() {
+        return Ok(Vec::from_iter(sole));
+    }
+    let glob = OsStr::from_bytes(&reading.path[..reading.path.len() - after.len()]);
+    let mut spelled = Vec::new();
+    for bucket in collect_path_matches(store, glob, &mut |_| {})? {
+        let path = [bucket.with_whole_path(&store.vfs()).path.as_bytes(), b"/", after].concat();
+        let mut below = find_spelled_in_end(store, OsStr::from_bytes(&path), after.len())?;
+        if below.is_empty() && sole.is_some() {
+            below.push(Reading { path, missing_len: after.len(), has_decimal: false });
+        }
+        for found in &mut below {
+            found.has_decimal |= reading.has_decimal;
+        }
+        spelled.extend(below);
+    }
+    Ok(spelled)
+}
+
+fn has_wildcard(name: &[u8]) -> bool {
+    name.iter().any(|&byte| WILDCARDS.contains(&byte.into()))
+}
+
+/// Returns an entry that the first new name in `typed` would match as a glob, except for `ignored`.
+pub fn glob_match_of_new_name(
+    store: &Store,
+    typed: &OsStr,
+    ignored: &[PathEntry],
+) -> Option<PathEntry> {
+    if !has_wildcard(typed.as_bytes()) {
+        return None;
+    }
+    let (bucket, missing) = nearest_bucket(store, typed).ok()?;
+    let name = spelling::texts_at_start(&missing).next()?;
+    let mut found = None;
+    // An invalid glob is a valid name.
+    let _ = match_component(store, &bucket, name, &mut |entry, glob| {
+        if glob.is_none() || ignored.iter().any(|other| other.path == entry.path) {
+            return ControlFlow::Continue(());
+        }
+        found = Some(entry);
+        ControlFlow::Break(())
+    });
+    found
+}
+
+fn for_each_path_match(
     store: &Store,
     root: PathEntry,
     typed: &OsStr,
@@ -464,7 +597,7 @@ fn for_each_match(
                 }
                 match glob {
                     Some(glob) => on_wildcard(Wildcard::Matched { depth, glob, entry: &entry }),
-                    None if name.iter().any(|&byte| WILDCARDS.contains(&byte.into())) => {
+                    None if has_wildcard(name) => {
                         on_wildcard(Wildcard::Named { parent: &parent, entry: &entry });
                     }
                     None => {}
@@ -584,27 +717,37 @@ pub fn not_found_failure(store: &Store, typed: &OsStr) -> Failure {
     }
     let next = match encoded_name_advice(store, typed) {
         Some(next) => next,
-        None if path_components(typed).contains(&&b".."[..]) => {
+        None if has_dot_dot(typed) => {
             Note::hint("paths in a database cannot contain \"..\": give the path from the root")
         }
-        None => match nearest_bucket(store, typed) {
-            Ok(bucket) => list_advice(store, &bucket),
-            Err(failure) => return failure,
-        },
+        None => {
+            let spelled = sole_spelling(store, typed).ok().flatten();
+            let path = spelled.as_ref().map_or(typed, |reading| OsStr::from_bytes(&reading.path));
+            match nearest_bucket(store, path) {
+                Ok((bucket, _)) => list_advice(store, &bucket),
+                Err(failure) => return failure,
+            }
+        }
     };
     Failure::new(what, next)
 }
 
-/// Returns the last bucket on the way to `typed` that exists.
-fn nearest_bucket(store: &Store, typed: &OsStr) -> Result<PathEntry> {
+/// Returns the last bucket on the way to `typed` that exists, and the rest of `typed` after it.
+///
+/// # Errors
+/// The root bucket is damaged.
+pub fn nearest_bucket(store: &Store, typed: &OsStr) -> Result<(PathEntry, Vec<u8>)> {
     let mut bucket = root(store)?;
-    for name in path_components(&resolve_etcd_key(store, typed)) {
+    let path = resolve_etcd_key(store, typed);
+    let mut rest = from_first_name(path.as_bytes());
+    while let Some(name) = spelling::texts_at_start(rest).next() {
         match lookup_child(&store.vfs(), &bucket, name) {
             Ok(child) if child.is_bucket() => bucket = child,
             _ => break,
         }
+        rest = from_first_name(&rest[name.len()..]);
     }
-    Ok(bucket)
+    Ok((bucket, rest.to_vec()))
 }
 
 /// Returns the failure for a `path` that cannot be created, with its encoded name if that helps.
@@ -624,8 +767,7 @@ pub fn encoded_name_advice(store: &Store, typed: &OsStr) -> Option<Note> {
     let typed = typed.as_encoded_bytes();
     let typed = typed.strip_prefix(b".boltfs/decoded/").unwrap_or(typed);
     let path = find_existing(&store.vfs(), typed)?;
-    let hint = || Note::hint(format!("use its encoded name: {}", path.maybe_quote()));
-    (path.as_bytes() != typed).then(hint)
+    Some(Note::hint(format!("use its encoded name: {path}")))
 }
 
 /// Returns the advice for a name that `bucket` lacks.
@@ -638,63 +780,14 @@ pub fn list_advice(store: &Store, bucket: &PathEntry) -> Note {
     Note::hint(text).run(ls.arg(&bucket.path))
 }
 
-// Finds the encoded name of a key that a user typed as the application sees it: with its slashes,
-// with a plain `%`, or as a decimal ID.
-
-/// Maximum number of lookups in one search: a database can match a path in very many ways.
-const MAX_LOOKUPS: usize = 10_000;
-
-/// Returns the path of an existing entry that `typed` can mean.
+/// Returns the quoted paths of the existing entries that the missing path `typed` may mean, for the
+/// hint of a command that does not accept this spelling.
 pub fn find_existing(vfs: &Vfs, typed: &[u8]) -> Option<String> {
-    let typed = typed.strip_prefix(b"/").unwrap_or(typed);
-    // Each item is a directory, its encoded path, and the part of `typed` to look up in it.
-    let mut stack = vec![(Ino::ROOT, Vec::new(), typed)];
-    let mut lookups = 0;
-    while let Some((dir, path, rest)) = stack.pop() {
-        // A slash may separate two names or be part of a key, so each one is tried as an end.
-        let slashes = (0..rest.len()).filter(|&at| rest.get(at) == Some(&b'/'));
-        for end in slashes.chain([rest.len()]) {
-            let (key, after) = rest.split_at_checked(end)?;
-            let after = after.get(1..).unwrap_or_default();
-            for name in candidate_names(key, vfs.options().view.names, dir.is_root()) {
-                if lookups == MAX_LOOKUPS {
-                    return None;
-                }
-                lookups += 1;
-                let Ok(attr) = vfs.lookup(dir, &name) else {
-                    continue;
-                };
-                let entry_path = [&path[..], &name].concat();
-                if after.is_empty() {
-                    return String::from_utf8(entry_path).ok();
-                }
-                if attr.kind == NodeKind::Directory {
-                    stack.push((attr.ino, [&entry_path[..], b"/"].concat(), after));
-                }
-            }
-        }
-    }
-    None
-}
-
-/// Returns the file names that `typed` can mean.
-pub(super) fn candidate_names(typed: &[u8], style: NameStyle, at_root: bool) -> Vec<Vec<u8>> {
-    let lower = typed.to_ascii_lowercase();
-    let mut keys = vec![typed.to_vec(), [b"/", typed].concat()];
-    keys.extend(ids::binary_keys(typed));
-    // Hex in upper case, without its prefix, or with the dashes of a UUID.
-    let mut digits = lower.strip_prefix(b"0x").unwrap_or(&lower).to_vec();
-    digits.retain(|&byte| byte != b'-');
-    if let Some(key) = hex::decode(digits) {
-        keys.push(key);
-    }
-
-    let mut names = vec![typed.to_vec()];
-    for key in &keys {
-        names.push(style.encode(key, Parent::root_if(at_root)));
-    }
-    names.dedup();
-    names
+    [Spellings::Usual, Spellings::Guessed].into_iter().find_map(|spellings| {
+        let mut spelled = spelling::read(vfs, typed, spellings).spelled;
+        spelled.retain(|reading| reading.missing_len == 0);
+        (!spelled.is_empty()).then(|| shown_paths(&spelled, " or "))
+    })
 }
 
 /// Returns `typed` with each invalid name replaced by the encoded name of the key with that text.

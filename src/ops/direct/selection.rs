@@ -5,7 +5,8 @@
 
 use std::ffi::OsString;
 
-use super::path::{candidate_names, path_components};
+use super::path::path_components;
+use super::spelling::{self, Spellings, from_first_name, texts_at_start};
 use crate::bolt::live::{Below, KeyRange, Selection, Step};
 use crate::value::dump::path::printed_key;
 use crate::value::glob::KeyGlob;
@@ -48,32 +49,56 @@ fn select(
         if names.len() > MAX_COMPONENTS || names.first() == Some(&&b".boltfs"[..]) {
             return Selection::everything();
         }
-        let steps: Vec<_> = (0..names.len()).map(|depth| step(&names, depth, style)).collect();
+        let steps: Vec<_> =
+            names.iter().enumerate().map(|(depth, name)| step(name, depth, style)).collect();
         add(&mut selection, &steps);
+        // A key with slashes takes several components, so the later steps do not apply below it.
+        let mut rest = path.as_encoded_bytes();
+        for (depth, name) in names.iter().enumerate() {
+            let from_name = from_first_name(rest);
+            let mut spelled = Step::default();
+            let texts = texts_at_start(rest).chain(texts_at_start(from_name));
+            for text in texts.filter(|text| text.contains(&b'/')) {
+                add_spelled_keys(&mut spelled, text, style);
+            }
+            if !spelled.prefixes.is_empty() {
+                let index =
+                    Step { prefixes: std::mem::take(&mut spelled.prefixes), ..Step::default() };
+                selection.add(&[&steps[..depth], &[index]].concat(), Below::Nothing);
+            }
+            if !spelled.keys.is_empty() {
+                selection.add(&[&steps[..depth], &[spelled]].concat(), Below::Everything);
+            }
+            rest = from_name.get(name.len() + 1..).unwrap_or_default();
+        }
     }
     selection
 }
 
-/// Returns the keys that the component `depth` of `names` can name.
-fn step(names: &[&[u8]], depth: usize, style: NameStyle) -> Step {
-    let name = names[depth];
+/// Returns the keys that `name`, the component `depth` of a path, can name.
+fn step(name: &[u8], depth: usize, style: NameStyle) -> Step {
     let parent = Parent::at_depth(depth);
     let mut step = Step::default();
     step.keys.extend(printed_key(name, parent));
-    // The advice for a missing path tries other spellings, and keys that contain its slashes.
-    let rest = names[depth..].join(&b'/');
-    for typed in [name, &rest] {
-        for candidate in candidate_names(typed, style, depth == 0) {
-            match style.decode(&candidate, parent) {
-                Ok(Decoded::Key(key)) => step.keys.push(key),
-                // A shortened name is looked up in an index of the whole bucket.
-                Ok(Decoded::Hashed { .. }) if typed == name => step.prefixes.push(Vec::new()),
-                _ => {}
-            }
-        }
+    match style.decode(name, parent) {
+        Ok(Decoded::Key(key)) => step.keys.push(key),
+        Ok(Decoded::Hashed { .. }) => step.prefixes.push(Vec::new()),
+        Err(_) => {}
     }
+    add_spelled_keys(&mut step, name, style);
     if let Ok(Some(glob)) = KeyGlob::new(name, style) {
         step.prefixes.extend(glob.key_prefixes().unwrap_or(vec![Vec::new()]));
     }
     step
+}
+
+/// Adds the keys that `text` may spell, for an operand or for the hint about a missing one.
+fn add_spelled_keys(step: &mut Step, text: &[u8], style: NameStyle) {
+    for key in spelling::keys(text, Spellings::Guessed) {
+        // A shortened name is looked up in an index of the whole bucket.
+        if style.is_cut(&key) {
+            step.prefixes.push(Vec::new());
+        }
+        step.keys.push(key);
+    }
 }

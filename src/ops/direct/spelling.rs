@@ -1,0 +1,238 @@
+//! Finds the existing keys that an operand spells as the application does: as a decimal number, as
+//! a UUID, or as the key's own text with its `/` and `%`.
+//!
+//! A slash may separate two names or belong to a key, so an operand can be read in several ways.
+//! The readings that lead furthest through existing entries count. Among these, the operand as a
+//! path comes first.
+
+use crate::fs::overlay::{Ino, NodeKind};
+use crate::fs::vfs::{self, Attr, Error, Vfs};
+use crate::value::codec::hex;
+use crate::value::dump::path::printed_key;
+use crate::value::ids;
+use crate::value::name::Parent;
+
+/// Maximum number of lookups for the spellings of one operand, which can have very many readings.
+const MAX_LOOKUPS: usize = 2_000;
+
+/// The spellings that a search accepts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Spellings {
+    /// Those that an operand may use. etcd's keys have none.
+    Usual,
+    /// Also those that are only good for a hint, since they can reach a key by accident: the
+    /// little-endian 256 is the big-endian 65,536.
+    Guessed,
+}
+
+/// One way to read an operand.
+#[derive(Debug, Clone)]
+pub struct Reading {
+    /// The operand, with the names of the existing keys in place of their spellings.
+    pub path: Vec<u8>,
+    /// The length of the end of `path` that names no existing entry.
+    pub missing_len: usize,
+    /// A decimal number was taken for a binary key.
+    pub has_decimal: bool,
+}
+
+/// The readings of an operand that lead furthest.
+#[derive(Debug)]
+pub struct Readings {
+    /// The operand as a path, unless a spelling leads further.
+    pub exact: Option<Reading>,
+    /// The readings with a spelling, sorted by their paths.
+    pub spelled: Vec<Reading>,
+}
+
+/// A reading of the start of an operand.
+#[derive(Clone)]
+struct Walk<'a> {
+    /// The path up to the last spelled key, which `as_typed` continues.
+    spelled_path: Vec<u8>,
+    as_typed: &'a [u8],
+    /// The entry that the walk has reached. It is a bucket unless `rest` is empty.
+    ino: Ino,
+    /// The end of `as_typed` that is still to be read.
+    rest: &'a [u8],
+    has_decimal: bool,
+}
+
+impl<'a> Walk<'a> {
+    /// Returns the walk that continues to the entry `name`, for which the operand has the `len`
+    /// bytes at the start of `from`.
+    fn enter(&self, vfs: &Vfs, name: &[u8], from: &'a [u8], len: usize) -> Option<Walk<'a>> {
+        // The command reports damage when it follows the path.
+        let (attr, _) = lookup_printed(vfs, self.ino, name).ok()?;
+        let rest = match from[len..].strip_prefix(b"/") {
+            Some(_) if attr.kind != NodeKind::Directory => return None,
+            rest => rest.unwrap_or_default(),
+        };
+        Some(Walk { ino: attr.ino, rest, ..self.clone() })
+    }
+
+    /// Takes the next component as a name.
+    fn enter_name(&self, vfs: &Vfs) -> Option<Walk<'a>> {
+        let from = from_first_name(self.rest);
+        let name = texts_at_start(from).next()?;
+        self.enter(vfs, name, from, name.len())
+    }
+
+    /// Takes the `len` bytes at the start of `from` as a spelling of `key`.
+    fn enter_key(&self, vfs: &Vfs, key: &[u8], from: &'a [u8], len: usize) -> Option<Walk<'a>> {
+        let mut name = Vec::new();
+        vfs.options().view.names.encode_whole_into(&mut name, key, level_of(self.ino));
+        let text = &from[..len];
+        if name == text {
+            return None;
+        }
+        let mut next = self.enter(vfs, &name, from, len)?;
+        next.spelled_path.extend(&self.as_typed[..self.as_typed.len() - from.len()]);
+        next.spelled_path.extend(name);
+        next.as_typed = &from[len..];
+        next.has_decimal |= text.iter().all(u8::is_ascii_digit);
+        Some(next)
+    }
+
+    /// Returns the texts that may spell the next key, each with the part of the operand that it
+    /// starts.
+    fn next_texts(&self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> + use<'a> {
+        let (rest, from_name) = (self.rest, from_first_name(self.rest));
+        // After `b//`, the second slash belongs to a key with slashes. That of `/b` need not.
+        let skipped = match (from_name.len() == rest.len(), self.ino.is_root()) {
+            (true, _) => 0,
+            (false, true) => usize::MAX,
+            (false, false) => 1,
+        };
+        let after_slashes = texts_at_start(from_name).take(skipped);
+        let whole = texts_at_start(rest).map(move |text| (text, rest));
+        whole.chain(after_slashes.map(move |text| (text, from_name)))
+    }
+
+    fn missing_len(&self) -> usize {
+        from_first_name(self.rest).len()
+    }
+
+    fn reading(&self) -> Reading {
+        Reading {
+            path: [&self.spelled_path, self.as_typed].concat(),
+            missing_len: self.missing_len(),
+            has_decimal: self.has_decimal,
+        }
+    }
+}
+
+/// Returns the readings of `typed` that lead furthest.
+pub fn read(vfs: &Vfs, typed: &[u8], spellings: Spellings) -> Readings {
+    let start = Walk {
+        spelled_path: Vec::new(),
+        as_typed: typed,
+        ino: Ino::ROOT,
+        rest: typed,
+        has_decimal: false,
+    };
+    let follow_names = |walk| std::iter::successors(Some(walk), |walk: &Walk| walk.enter_name(vfs));
+    let mut pending: Vec<_> = follow_names(start).collect();
+    let exact = pending.last().map(Walk::reading);
+    let mut spelled = Vec::new();
+    let mut lookups = 0;
+    while let Some(walk) = pending.pop() {
+        let is_in_key_tree = walk.ino.undecoded().unwrap_or(walk.ino).is_in_key_tree();
+        if is_in_key_tree && spellings == Spellings::Usual {
+            continue;
+        }
+        for (text, from) in walk.next_texts() {
+            for key in keys(text, spellings) {
+                lookups += 1;
+                if lookups > MAX_LOOKUPS {
+                    // An unfinished search cannot tell that a reading is the only one.
+                    return Readings { exact, spelled: Vec::new() };
+                }
+                if let Some(next) = walk.enter_key(vfs, &key, from, text.len()) {
+                    pending.extend(follow_names(next));
+                    spelled.extend(pending.last().map(Walk::reading));
+                }
+            }
+        }
+    }
+    let least_missing = spelled.iter().chain(&exact).map(|reading| reading.missing_len).min();
+    let leads_furthest = |reading: &Reading| Some(reading.missing_len) == least_missing;
+    spelled.retain(leads_furthest);
+    spelled.sort_by(|a, b| a.path.cmp(&b.path));
+    spelled.dedup_by(|a, b| a.path == b.path);
+    Readings { exact: exact.filter(leads_furthest), spelled }
+}
+
+/// Returns the keys that `text` spells.
+pub fn keys(text: &[u8], spellings: Spellings) -> Vec<Vec<u8>> {
+    if spellings == Spellings::Guessed {
+        let mut keys = vec![text.to_vec(), [b"/", text].concat()];
+        keys.extend(ids::binary_keys(text));
+        let lower = text.to_ascii_lowercase();
+        keys.extend(from_hex_with_dashes(lower.strip_prefix(b"0x").unwrap_or(&lower)));
+        keys.retain(|key| !key.is_empty());
+        return keys;
+    }
+    if let Some(number) = decimal(text) {
+        let short = u32::try_from(number).ok().map(|number| number.to_be_bytes().to_vec());
+        return [number.to_be_bytes().to_vec()].into_iter().chain(short).collect();
+    }
+    if text.split(|&byte| byte == b'-').map(<[u8]>::len).eq([8, 4, 4, 4, 12])
+        && let Some(uuid) = from_hex_with_dashes(&text.to_ascii_lowercase())
+    {
+        return vec![uuid];
+    }
+    if text.contains(&b'/') || text.contains(&b'%') { vec![text.to_vec()] } else { Vec::new() }
+}
+
+/// Parses a number as programs print it. `007` and `+7` are text.
+fn decimal(text: &[u8]) -> Option<u64> {
+    let number: u64 = str::from_utf8(text).ok()?.parse().ok()?;
+    (number.to_string().as_bytes() == text).then_some(number)
+}
+
+fn from_hex_with_dashes(text: &[u8]) -> Option<Vec<u8>> {
+    hex::decode(text.iter().copied().filter(|&byte| byte != b'-').collect::<Vec<_>>())
+}
+
+/// Returns the starts of `path` that end before a slash or at its end, the shortest first.
+pub fn texts_at_start(path: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let ends = (1..=path.len()).filter(|&end| path.get(end).is_none_or(|&byte| byte == b'/'));
+    ends.map(|end| &path[..end])
+}
+
+/// Returns `path` without the empty components and the `.` at its start.
+pub fn from_first_name(mut path: &[u8]) -> &[u8] {
+    while let [b'/', rest @ ..] | [b'.', b'/', rest @ ..] = path {
+        path = rest;
+    }
+    if path == b"." { b"" } else { path }
+}
+
+/// Returns the place of the names in `dir`.
+pub fn level_of(dir: Ino) -> Parent {
+    Parent::root_if(dir.undecoded().unwrap_or(dir).is_root())
+}
+
+/// Returns the entry for which a listing in any style prints `name`, and its name in a mount if
+/// that is another one.
+///
+/// # Errors
+/// [`Error::NotFound`], or damage.
+pub fn lookup_printed(vfs: &Vfs, dir: Ino, name: &[u8]) -> vfs::Result<(Attr, Option<Vec<u8>>)> {
+    match vfs.lookup(dir, name) {
+        Err(Error::NotFound | Error::NameTooLong) => {}
+        found => return found.map(|attr| (attr, None)),
+    }
+    let level = level_of(dir);
+    let unmarked = name.strip_suffix(b"%").filter(|_| dir.is_in_key_tree());
+    let key = printed_key(unmarked.unwrap_or(name), level).ok_or(Error::NotFound)?;
+    let mut shown_name = vfs.options().view.names.encode(&key, level);
+    shown_name.extend(unmarked.map(|_| b'%'));
+    let attr = vfs.lookup(dir, &shown_name)?;
+    // Two long keys can have the same shortened name.
+    if vfs.key_of(attr.ino) != Some(key) {
+        return Err(Error::NotFound);
+    }
+    Ok((attr, Some(shown_name)))
+}

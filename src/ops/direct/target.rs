@@ -1,0 +1,215 @@
+//! Decides which path a command writes for an operand, and tells the user if that is another path
+//! than the one typed.
+
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt;
+
+use super::etcd_key::{self, Takes};
+use super::path::{
+    PathEntry, find_exact, find_spelled, find_to_edit, foreign_bucket, glob_match_of_new_name,
+    nearest_bucket, path_components, readings, requires_bucket, resolve_etcd_key, shown_paths,
+    sole_spelling,
+};
+use super::spelling::{Reading, level_of};
+use crate::fs::store::Store;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::{Message, Note};
+use crate::host::terminal::printer::say_note;
+use crate::host::terminal::{logging, prompt};
+use crate::host::text::quote::Quotable;
+use crate::host::text::visible::line;
+
+/// The kind of a command that writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Write {
+    /// `put`, `edit` and `mkdir`, which reach the same key when they run again.
+    Stores,
+    /// `rm` and `mv`. Once the text key `7` is gone, a second run would reach the number 7.
+    Removes,
+}
+
+/// Returns the path under which a command stores `typed`, which may be new. With `force`, an
+/// operand that would be refused is taken as a path.
+///
+/// # Errors
+/// The operand spells several keys.
+pub fn path_to_store(store: &Store, typed: &OsStr, force: bool) -> Result<OsString> {
+    path_to_write(store, typed, Write::Stores, force)
+}
+
+/// Like [`path_to_store`], for the destination of `sources`.
+///
+/// # Errors
+/// As [`path_to_store`]. Also for a decimal number outside a terminal.
+pub fn path_to_move_to(
+    store: &Store,
+    typed: &OsStr,
+    sources: &[PathEntry],
+    force: bool,
+) -> Result<OsString> {
+    let spelled = sole_spelling(store, typed).ok().flatten();
+    let entry =
+        spelled.and_then(|reading| find_exact(store, OsStr::from_bytes(&reading.path)).ok()?);
+    // `mv b/a%2Fb b/a/b` gives the key another name, and a final slash never replaces a key.
+    let is_path = entry.is_some_and(|entry| {
+        let is_source = sources.iter().any(|source| source.path == entry.path);
+        is_source || (requires_bucket(typed) && !entry.is_bucket())
+    });
+    let path = if is_path {
+        typed.to_owned()
+    } else {
+        path_to_write(store, typed, Write::Removes, force)?
+    };
+    if !force {
+        warn_of_glob_as_new_name(store, &path, sources);
+    }
+    Ok(path)
+}
+
+fn path_to_write(store: &Store, typed: &OsStr, write: Write, force: bool) -> Result<OsString> {
+    let spelled = sole_spelling(store, typed).and_then(|reading| match reading {
+        Some(reading) => accept(typed, &reading, write).map(Some),
+        None => Ok(None),
+    });
+    match spelled {
+        Ok(Some(path)) => return Ok(path),
+        Ok(None) => warn_of_twins(store, typed),
+        Err(failure) if force => {
+            logging::warn(format!("{}; --force takes it as a new name", failure.what()))
+        }
+        Err(failure) => {
+            return Err(failure.with(Note::hint("to create exactly this name, add --force")));
+        }
+    }
+    Ok(typed.to_owned())
+}
+
+/// Returns the entries that `typed` spells, for `rm` and `mv`, after it has matched none as a path.
+///
+/// # Errors
+/// As [`path_to_move_to`] and [`find_to_edit`].
+pub fn find_spelled_to_remove(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
+    let mut entries = Vec::new();
+    for reading in find_spelled(store, typed)? {
+        let matches = find_to_edit(store, OsStr::from_bytes(&reading.path))?;
+        if !matches.is_empty() {
+            accept(typed, &reading, Write::Removes)?;
+        }
+        entries.extend(matches);
+    }
+    Ok(entries)
+}
+
+/// Prints and returns the real path of `typed`, if the command may write to it.
+fn accept(typed: &OsStr, reading: &Reading, write: Write) -> Result<OsString> {
+    let path = OsStr::from_bytes(&reading.path);
+    if reading.has_decimal && write == Write::Removes && !prompt::is_possible() {
+        let (typed, shown) = (typed.maybe_quote(), path.maybe_quote());
+        return Err(Failure::new(
+            format!(
+                "{typed} has a decimal for a binary key, which rm and mv take only at a terminal"
+            ),
+            format!("use its encoded name: {shown}"),
+        ));
+    }
+    say_real_path(typed, path);
+    Ok(path.to_owned())
+}
+
+/// Prints the real path of `entry`, which a command has found for `typed` and writes, if `typed` is
+/// a spelling.
+pub fn report_spelling(store: &Store, typed: &OsStr, entry: &PathEntry) {
+    if find_spelled(store, typed).is_ok_and(|spelled| !spelled.is_empty()) {
+        say_real_path(typed, entry.path.as_ref());
+    } else {
+        warn_of_twins(store, typed);
+    }
+}
+
+fn say_real_path(typed: &OsStr, path: &OsStr) {
+    say_note(&Note::fact(format!("{} is {}", typed.maybe_quote(), path.maybe_quote())));
+}
+
+/// Warns if `typed` is written as a path, although it also spells other keys.
+pub fn warn_of_twins(store: &Store, typed: &OsStr) {
+    let Some(readings) = readings(store, typed) else {
+        return;
+    };
+    if readings.exact.is_some() && !readings.spelled.is_empty() {
+        logging::warn(Message::warning(format!(
+            "{} is taken as a path, but it also spells {}",
+            typed.maybe_quote(),
+            shown_paths(&readings.spelled, " and ")
+        )));
+    }
+}
+
+/// Makes the edit unsafe if a new name in `path` would match an entry as a glob, other than the
+/// `sources` of a move.
+fn warn_of_glob_as_new_name(store: &Store, path: &OsStr, sources: &[PathEntry]) {
+    let resolved = etcd_key::operand(store, path, Takes::Keys).path;
+    if let Some(entry) = glob_match_of_new_name(store, &resolved, sources) {
+        store.add_unsafe(vec![format!(
+            "{}: wildcards are not expanded here; this is a new name, not the {} {}",
+            line(&path.to_string_lossy()),
+            if entry.is_bucket() { "bucket" } else { "key" },
+            line(&entry.display_path())
+        )]);
+    }
+}
+
+/// Returns the path that `put` or `mkdir` writes for `typed`. `parents` and `force` are the options
+/// of the command.
+///
+/// # Errors
+/// As [`path_to_store`]. Also if the operand looks like a URL, and needs new buckets as a path.
+pub fn path_to_create(
+    store: &Store,
+    typed: &OsStr,
+    parents: bool,
+    force: bool,
+) -> Result<OsString> {
+    let path = path_to_store(store, typed, force)?;
+    if !force {
+        warn_of_glob_as_new_name(store, &path, &[]);
+    }
+    if !is_new_with_double_slash(store, &path) {
+        return Ok(path);
+    }
+    let (bucket, missing) = nearest_bucket(store, &path)?;
+    let mut name = Vec::new();
+    store.vfs().options().view.names.encode_whole_into(
+        &mut name,
+        &missing,
+        level_of(bucket.attr.ino),
+    );
+    let one_name = bucket.path_of(&name);
+    let advice = format!("for one name with these slashes, give {}", one_name.maybe_quote());
+    match path_components(OsStr::from_bytes(&missing))[..] {
+        [_, _, ..] if parents && !force => store.add_unsafe(vec![format!(
+            "{} has two slashes in a row, and becomes nested buckets; {advice}",
+            line(&path.to_string_lossy())
+        )]),
+        [_] if parents && !force => store.add_unsafe(vec![format!(
+            "{} has two slashes in a row, which count as one",
+            line(&path.to_string_lossy())
+        )]),
+        [first, _, ..] if !parents => {
+            let what = format!("there is no bucket {}", line(&bucket.path_of(first)));
+            let nested = Note::hint("for nested buckets, give single slashes");
+            return Err(Failure::new(what, advice).with(nested));
+        }
+        _ => {}
+    }
+    Ok(path)
+}
+
+/// Returns true if `path` has `//`, and is new in an ordinary bucket. etcd's keys have their own
+/// rule for `//`.
+fn is_new_with_double_slash(store: &Store, path: &OsStr) -> bool {
+    path.as_bytes().windows(2).any(|two| two == b"//")
+        && resolve_etcd_key(store, path) == path
+        && foreign_bucket(store, path).is_none()
+        && matches!(find_exact(store, path), Ok(None))
+        && nearest_bucket(store, path).is_ok_and(|(bucket, _)| !bucket.attr.ino.is_in_key_tree())
+}
