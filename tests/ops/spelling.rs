@@ -105,7 +105,11 @@ fn two_matches_are_refused_and_an_exact_match_comes_first() {
     }
     case.sh_ok("printf text | boltfs put --force db b/7");
     assert_eq!(case.sh_ok("boltfs cat db b/7").text(), "text");
-    for line in ["printf new | boltfs put db b/7", "boltfs rm db b/7"] {
+    for line in [
+        "printf new | boltfs put db b/7",
+        "echo b/7 | boltfs rm -n db --files-from -",
+        "boltfs rm db b/7",
+    ] {
         let output = case.sh_ok(line);
         assert!(output.stderr.contains("also spells b/0x0000000000000007"), "{output}");
     }

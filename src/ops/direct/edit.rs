@@ -12,6 +12,7 @@ use super::path::{
     list_advice, lookup_child, not_found_failure, path_components, requires_bucket,
     resolve_etcd_key, root, shown_paths, tree_name,
 };
+use super::spelling::is_spelling;
 use super::steps::{copy_all, make_bucket, remove_all, store_value};
 use super::target;
 use super::vfs_failure;
@@ -207,7 +208,6 @@ fn select(
         )),
         Some(_) => {
             operand.warn_of_edit(store);
-            target::warn_of_twins(store, typed);
             Ok(matches)
         }
     }
@@ -234,6 +234,7 @@ pub fn rename(store: &Store, from: &[OsString], to: &OsStr, force: bool) -> Resu
     for typed in from {
         let find = |path: &OsStr| find_to_remove(store, path);
         sources.extend(select(store, typed, Takes::KeysAndPrefixes, false, find)?);
+        target::warn_of_twins(store, typed);
     }
     let to = target::path_to_move_to(store, to, &sources, force)?;
     let to = destination_path(store, &to, &mut sources)?;
@@ -422,11 +423,16 @@ pub fn remove(
         let find = if options.ignore_missing { find_to_edit } else { find_to_remove };
         let find = |path: &OsStr| find(store, path);
         add(typed, select(store, typed, takes, options.ignore_missing, find)?);
+        target::warn_of_twins(store, typed);
     }
     for typed in listed {
         let typed = without_byte_order_mark(store, typed).as_ref();
         let find = |path: &OsStr| find_literal(store, path).map(Vec::from_iter);
         add(typed, select(store, typed, takes, options.ignore_missing, find)?);
+        // A search for every path would double the time of a long list.
+        if path_components(typed).into_iter().any(is_spelling) {
+            target::warn_of_twins(store, typed);
+        }
     }
     if !skipped.is_empty() {
         let what = "-f takes only encoded names, so these keys are not deleted:";

@@ -185,6 +185,11 @@ pub fn keys(text: &[u8], spellings: Spellings) -> Vec<Vec<u8>> {
     if text.contains(&b'/') || text.contains(&b'%') { vec![text.to_vec()] } else { Vec::new() }
 }
 
+/// Returns true if `text` is the usual spelling of some key.
+pub fn is_spelling(text: &[u8]) -> bool {
+    !keys(text, Spellings::Usual).is_empty()
+}
+
 /// Parses a number as programs print it. `007` and `+7` are text.
 fn decimal(text: &[u8]) -> Option<u64> {
     let number: u64 = str::from_utf8(text).ok()?.parse().ok()?;
