@@ -5,8 +5,9 @@
 //! from them unless the word starts with a dot. For any other word it prints nothing.
 
 use std::any::TypeId;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs::{File, TryLockError};
+use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use clap::{Arg, ArgAction, Command};
@@ -51,9 +52,20 @@ pub fn listing(words: &[OsString], boltfs: &Command) -> Option<Vec<OsString>> {
         _ if is_etcd => return None,
         _ => OsString::new(),
     };
-    glob.push(current);
+    glob.push(without_partial_escape(current));
     glob.push("*");
     Some(vec!["ls".into(), "-d".into(), "--".into(), args.get(database)?.clone(), glob])
+}
+
+/// Returns `word` without the start of an escape at its end, which no wildcard would complete. The
+/// shell drops the additional matches.
+fn without_partial_escape(word: &OsStr) -> &OsStr {
+    match word.as_bytes() {
+        [start @ .., b'%'] | [start @ .., b'%', b'0'..=b'9' | b'A'..=b'F'] => {
+            OsStr::from_bytes(start)
+        }
+        _ => word,
+    }
 }
 
 /// Returns true if `ls` would have to wait for the lock on `database`, which would block the shell.

@@ -340,11 +340,14 @@ fn salvaged_data_is_opened_read_only() {
 fn a_mistyped_name_is_no_new_key_without_force() {
     let case = Case::new();
     case.sh_ok("printf old | boltfs put -p db users/0x0000000000000003");
-    let refused = case.sh("EDITOR='printf new >' boltfs edit db users/3");
-    assert_failed(&refused, 125, "users/0x0000000000000003");
+    case.sh_ok("EDITOR='printf new >' boltfs edit db users/3");
+    assert_eq!(case.value("users", "\0\0\0\0\0\0\0\x03").as_deref(), Some("new"));
     assert_eq!(case.value("users", "3"), None);
-    case.sh_ok("EDITOR='printf new >' boltfs edit --force db users/3");
-    assert_eq!(case.value("users", "3").as_deref(), Some("new"));
+    let refused = case.sh("EDITOR='printf new >' boltfs edit db users/03");
+    assert_failed(&refused, 125, "users/0x0000000000000003");
+    assert_eq!(case.value("users", "03"), None);
+    case.sh_ok("EDITOR='printf new >' boltfs edit --force db users/03");
+    assert_eq!(case.value("users", "03").as_deref(), Some("new"));
 }
 
 #[test]

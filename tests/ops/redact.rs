@@ -210,3 +210,14 @@ fn the_report_names_the_paths_that_redact_the_rest() {
     let report = output.expect_success().stderr;
     assert!(!report.contains("\n  "), "{report}");
 }
+
+// Proves U300.
+#[test]
+fn a_path_can_spell_a_key() {
+    let case = Case::new();
+    case.sh_ok(
+        "printf secret | boltfs put -p db users/0x0000000000000007
+         boltfs redact db sent users/7
+         not grep -q secret sent",
+    );
+}

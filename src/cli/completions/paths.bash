@@ -39,6 +39,14 @@ _boltfs_keys() {
     (( ${#COMPREPLY[@]} )) || return 1
     [[ $kept$word == .* ]] || COMPREPLY=("${COMPREPLY[@]/#.etcd\///}")
     COMPREPLY=("${COMPREPLY[@]#"$kept"}")
+    # For a word that ends inside an escape, boltfs lists the matches of the text before the escape.
+    if [[ $word =~ %[0-9A-F]?$ ]]; then
+        local path matches=()
+        for path in "${COMPREPLY[@]}"; do
+            [[ $path != *"${word##*/}"* ]] || matches+=("$path")
+        done
+        COMPREPLY=("${matches[@]}")
+    fi
     compopt -o filenames -o nospace 2>/dev/null || true
 }
 

@@ -21,10 +21,11 @@ use super::commit::finish_with_progress;
 use super::edit::{MissingBucket, put};
 use super::etcd_key::{self, Takes};
 use super::path::{
-    PathEntry, find_exact, find_existing, find_matches, not_found_failure, path_components,
-    requires_bucket, resolve_etcd_key,
+    PathEntry, find_exact, find_existing, glob_match_of_new_name, not_found_failure,
+    path_components, requires_bucket, resolve_etcd_key,
 };
 use super::steps::read_all;
+use super::target;
 use super::value::{EncryptedValues, ValuesHint, read_value};
 use super::vfs_failure;
 use crate::fs::commit::destination::Destination;
@@ -393,7 +394,8 @@ fn find_entry(store: &Store, request: &EditRequest<'_>) -> Result<(PathEntry, Op
     let (vfs, typed) = (store.vfs(), request.path);
     let operand = etcd_key::operand(store, typed, Takes::Keys);
     operand.warn_of_edit(store);
-    let path = resolve_dot_dot(&resolve_etcd_key(store, &operand.path), |bucket| {
+    let path = target::path_to_store(store, &operand.path, request.force)?;
+    let path = resolve_dot_dot(&resolve_etcd_key(store, &path), |bucket| {
         find_exact(store, bucket)?.map(drop).ok_or_else(|| not_found_failure(store, bucket))
     })?;
     if let Some(entry) = find_exact(store, &path)? {
@@ -407,8 +409,7 @@ fn find_entry(store: &Store, request: &EditRequest<'_>) -> Result<(PathEntry, Op
         if is_mistyped() {
             return Err(not_found_failure(store, &path).with(create));
         }
-        // An invalid glob is a valid name.
-        if let Some(entry) = find_matches(store, &path).unwrap_or_default().first() {
+        if let Some(entry) = glob_match_of_new_name(store, &path, &[]) {
             let what = format!("{}: edit expands no wildcards", line(&typed.to_string_lossy()));
             let next = format!("give a whole path, such as {}", entry.path.maybe_quote());
             return Err(Failure::new(what, next).with(create));

@@ -122,6 +122,11 @@ fn bash_completes() {
     }
     assert_eq!(offers(&["boltfs", "cat", "--wait", "=", "1", "real.db", "lea"])[0], "lease/");
     assert_eq!(offers(&["boltfs", "cat", "cluster.db", ".etcd/r"])[0], ".etcd/registry/");
+    // A word can end inside an escape.
+    let create = "for k in a%2Fb a%25 ab; do echo v | boltfs put -p ../escapes.db b/$k; done";
+    sh(&dir.join("files"), &format!("boltfs create ../escapes.db; {create}")).expect_success();
+    let paths = offers(&["boltfs", "cat", "../escapes.db", "b/a%2"]);
+    assert_eq!(paths[..paths.len() - 1], ["b/a%25", "b/a%2Fb"]);
     // The first word can be a database instead of a command. No command follows a database.
     assert!(offers(&["boltfs", "my"]).contains(&"my-db".to_owned()));
     assert!(!offers(&["boltfs", "my-db", "m"]).contains(&"mv".to_owned()));
