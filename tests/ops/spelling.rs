@@ -56,6 +56,34 @@ fn commands_read_and_write_the_key_that_an_operand_spells() {
     }
 }
 
+// Proves U303.
+#[test]
+fn a_new_key_overwrites_no_key_that_its_path_spells_by_accident() {
+    let nested = || bucket([("other".into(), value("o"))]);
+    for (existing, operand, bucket_path, new_key) in [
+        ("c%2Fd", "b/c%2Fd", &["b"][..], "c/d"),
+        ("last", "b/1818325876", &["b"], "1818325876"),
+        ("1000", "b/825241648", &["b"], "825241648"),
+        ("a/k", "b/a/k", &["b", "a"], "k"),
+    ] {
+        for write in ["printf new | boltfs put db", "boltfs mv db b/source"] {
+            let keys = [(existing.into(), value("keep")), ("source".into(), value("new"))];
+            let case = case_of(keys.into_iter().chain([("a".into(), nested())]));
+            case.sh_ok(&format!("{write} {operand}"));
+            assert_eq!(case.value("b", existing).as_deref(), Some("keep"), "{write} {operand}");
+            let path: Vec<Vec<u8>> = bucket_path.iter().map(|&name| name.into()).collect();
+            assert!(case.content().value(&path, new_key.as_bytes()).is_some(), "{write} {operand}");
+        }
+    }
+    let case = case_of([("a/b".into(), value("one")), ("a%2Fb".into(), value("keep"))]);
+    case.sh_ok("boltfs rm db b/a%2Fb; not boltfs rm db b/a%2Fb");
+    assert_eq!(case.value("b", "a%2Fb").as_deref(), Some("keep"));
+
+    let case = case_of([("docs/".into(), value("marker"))]);
+    case.sh_ok("boltfs mkdir -p db b/docs/");
+    assert!(case.content().bucket(&["b".into(), "docs".into()]).is_some());
+}
+
 // Proves U300.
 #[test]
 fn each_segment_can_be_a_spelling() {

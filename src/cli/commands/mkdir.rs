@@ -7,7 +7,7 @@ use clap::Args;
 use super::args::{EditArgs, SourceArgs};
 use crate::host::failure::Result;
 use crate::ops::direct::edit::{MissingBucket, make_buckets};
-use crate::ops::direct::target::path_to_create;
+use crate::ops::direct::target::{path_to_create, spells_key_with_final_slash};
 
 /// Create buckets
 ///
@@ -40,7 +40,11 @@ impl MkdirArgs {
             if self.parents { MissingBucket::Create } else { MissingBucket::SuggestParents };
         self.edit.run(&self.source, |store| {
             for typed in &self.paths {
-                let path = path_to_create(store, typed, self.parents, self.edit.force)?;
+                let path = if spells_key_with_final_slash(store, typed) {
+                    typed.clone()
+                } else {
+                    path_to_create(store, typed, self.parents, self.edit.force)?
+                };
                 make_buckets(store, &[path], missing)?;
             }
             Ok(())

@@ -5,6 +5,7 @@
 //! The readings that lead furthest through existing entries count. Among these, the operand as a
 //! path comes first.
 
+use crate::bolt::text::is_text;
 use crate::fs::overlay::{Ino, NodeKind};
 use crate::fs::vfs::{self, Attr, Error, Vfs};
 use crate::value::codec::hex;
@@ -175,14 +176,19 @@ pub fn keys(text: &[u8], spellings: Spellings) -> Vec<Vec<u8>> {
     }
     if let Some(number) = decimal(text) {
         let short = u32::try_from(number).ok().map(|number| number.to_be_bytes().to_vec());
-        return [number.to_be_bytes().to_vec()].into_iter().chain(short).collect();
+        // The word `last` is also the number 1,818,325,876, which is a current Unix time.
+        let numbers = [number.to_be_bytes().to_vec()].into_iter().chain(short);
+        return numbers.filter(|key| !is_text(key)).collect();
     }
     if text.split(|&byte| byte == b'-').map(<[u8]>::len).eq([8, 4, 4, 4, 12])
         && let Some(uuid) = from_hex_with_dashes(&text.to_ascii_lowercase())
     {
         return vec![uuid];
     }
-    if text.contains(&b'/') || text.contains(&b'%') { vec![text.to_vec()] } else { Vec::new() }
+    // A name that `ls` or `boltfs name` prints must never reach another key, so `a%2Fb` is only `a/b`.
+    let is_own_text = text.contains(&b'/')
+        || (text.contains(&b'%') && printed_key(text, Parent::root_if(false)).is_none());
+    if is_own_text { vec![text.to_vec()] } else { Vec::new() }
 }
 
 /// Returns true if `text` is the usual spelling of some key.

@@ -47,11 +47,8 @@ pub fn path_to_move_to(
     sources: &[PathEntry],
     force: bool,
 ) -> Result<OsString> {
-    let spelled = sole_spelling(store, typed).ok().flatten();
-    let entry =
-        spelled.and_then(|reading| find_exact(store, OsStr::from_bytes(&reading.path)).ok()?);
     // `mv b/a%2Fb b/a/b` gives the key another name, and a final slash never replaces a key.
-    let is_path = entry.is_some_and(|entry| {
+    let is_path = spelled_entry(store, typed).is_some_and(|entry| {
         let is_source = sources.iter().any(|source| source.path == entry.path);
         is_source || (requires_bucket(typed) && !entry.is_bucket())
     });
@@ -66,8 +63,27 @@ pub fn path_to_move_to(
     Ok(path)
 }
 
+/// Returns the existing entry that `typed` spells, if it spells exactly one.
+fn spelled_entry(store: &Store, typed: &OsStr) -> Option<PathEntry> {
+    let reading = sole_spelling(store, typed).ok()??;
+    find_exact(store, OsStr::from_bytes(&reading.path)).ok()?
+}
+
+/// Returns true if `typed` is a new name in an existing bucket, whereas `reading` takes the name of
+/// that bucket for a part of a key.
+fn is_new_in_deeper_bucket(store: &Store, typed: &OsStr, reading: &Reading) -> bool {
+    let depth = |path: &[u8]| path_components(OsStr::from_bytes(path)).len();
+    depth(typed.as_bytes()) > depth(&reading.path)
+        && nearest_bucket(store, typed).is_ok_and(|(_, missing)| depth(&missing) == 1)
+}
+
 fn path_to_write(store: &Store, typed: &OsStr, write: Write, force: bool) -> Result<OsString> {
     let spelled = sole_spelling(store, typed).and_then(|reading| match reading {
+        // Of the two meanings, this one overwrites nothing.
+        Some(reading) if is_new_in_deeper_bucket(store, typed, &reading) => {
+            warn_of_other_keys(typed, &[reading]);
+            Ok(Some(typed.to_owned()))
+        }
         Some(reading) => accept(typed, &reading, write).map(Some),
         None => Ok(None),
     });
@@ -136,12 +152,22 @@ pub fn warn_of_twins(store: &Store, typed: &OsStr) {
         return;
     };
     if readings.exact.is_some() && !readings.spelled.is_empty() {
-        logging::warn(Message::warning(format!(
-            "{} is taken as a path, but it also spells {}",
-            typed.maybe_quote(),
-            shown_paths(&readings.spelled, " and ")
-        )));
+        warn_of_other_keys(typed, &readings.spelled);
     }
+}
+
+fn warn_of_other_keys(typed: &OsStr, spelled: &[Reading]) {
+    logging::warn(Message::warning(format!(
+        "{} is taken as a path, but it also spells {}",
+        typed.maybe_quote(),
+        shown_paths(spelled, " and ")
+    )));
+}
+
+/// Returns true if `typed` ends in a slash, and spells a key whose text ends in one. For `mkdir`, such
+/// an operand is a path.
+pub fn spells_key_with_final_slash(store: &Store, typed: &OsStr) -> bool {
+    requires_bucket(typed) && spelled_entry(store, typed).is_some_and(|entry| !entry.is_bucket())
 }
 
 /// Makes the edit unsafe if a new name in `path` would match an entry as a glob, other than the
