@@ -97,6 +97,30 @@ impl Examination {
         }
     }
 
+    /// Withdraws the hints that rest on the previous state, if that state has pages of one bucket in
+    /// another. A commit that was killed before its meta page has then reused them. `is_own` accepts
+    /// the keys of the top-level bucket `name`, and no others.
+    pub fn distrust_overwritten_state(
+        &mut self,
+        state: &Snapshot,
+        name: &[u8],
+        is_own: &dyn Fn(&[u8]) -> bool,
+    ) {
+        let is_replaced_bucket =
+            |hint: &Hint| hint.kind == HintKind::Vanished && matches!(hint.place, Place::Bucket(_));
+        if !self.hints.iter().any(is_replaced_bucket) {
+            return;
+        }
+        let Some(previous) = other_state(state) else {
+            return;
+        };
+        if pages::has_keys_elsewhere(&previous, name, is_own)
+            || !pages::find_foreign_leaves(&previous, name, is_own).is_empty()
+        {
+            self.hints.retain(|hint| !is_replaced_bucket(hint));
+        }
+    }
+
     /// Adds a hint. One oddity may be the application's doing. With a second, independent one, or
     /// with a lost freelist, the hint counts as a stale page.
     fn add_hint(&mut self, hint: Hint) {

@@ -83,6 +83,18 @@ pub(super) fn find_foreign_leaves(
     leaves.filter(is_foreign).map(|leaf| leaf.pgid()).take(KEPT).collect()
 }
 
+/// Returns true if a top-level bucket other than `name` starts with a key that `is_own` accepts.
+pub(super) fn has_keys_elsewhere(
+    state: &Snapshot,
+    name: &[u8],
+    is_own: &dyn Fn(&[u8]) -> bool,
+) -> bool {
+    let root = state.root();
+    let others = root.iter().map_while(Result::ok).filter(|element| element.key != name);
+    let mut buckets = others.filter_map(|element| root.bucket(element.key).ok()?);
+    buckets.any(|bucket| matches!(bucket.iter().next(), Some(Ok(first)) if is_own(first.key)))
+}
+
 /// Returns true if the leaf `page` is not `root`, and holds only buckets with the same names.
 fn repeats_root(root: &Page<'_>, page: &Page<'_>) -> bool {
     let is_same = |index| match (root.key(index), page.leaf(index)) {

@@ -68,7 +68,9 @@ pub fn find_stale_pages(
     let mut examination = lost_writes::examine(state, report);
     if let Some(program) = program {
         let records = program.names().records.as_bytes();
-        examination.reject_foreign_leaves(state, records, &|key| program.is_record_key(key));
+        let is_record_key = |key: &[u8]| program.is_record_key(key);
+        examination.reject_foreign_leaves(state, records, &is_record_key);
+        examination.distrust_overwritten_state(state, records, &is_record_key);
     }
     examination
 }

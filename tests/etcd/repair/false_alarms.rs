@@ -11,9 +11,10 @@ use super::options::enable_authentication;
 use super::{
     WAIT_LIMIT, assert_exact, assert_healthy, call, fill, put, read_keys, read_revision, save,
 };
+use crate::common::case::Case;
 use crate::common::process::{free_port, wait_until};
 use crate::common::rng::seeded;
-use crate::common::{Etcd, Rng};
+use crate::common::{Etcd, Oracle, Rng};
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::{DataDirs, RARE_COMMITS};
 use crate::etcd::support::gateway::{Gateway, text};
@@ -75,6 +76,17 @@ fn an_etcd_that_is_killed_or_stopped_under_load_is_healthy() {
             assert_healthy(&dirs.case, "d");
         }
     });
+}
+
+/// etcd 3.4 was killed before the meta page of a commit. That commit has written a leaf of the bucket
+/// `key` over the page that the bucket `lease` has in the previous state.
+#[test]
+fn a_previous_state_that_a_killed_commit_has_overwritten_proves_nothing() {
+    let fixture = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd/killed-commit.db.gz");
+    let case = Case::with(|_| {});
+    let report = case.sh_ok(&format!("gzip -dc '{fixture}' >db; boltfs check db 2>&1")).text();
+    Oracle::shared().assert_sound(&case.db());
+    assert!(!report.contains("warning"), "{report}");
 }
 
 #[test]
