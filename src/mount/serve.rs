@@ -97,7 +97,7 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
     let watch =
         Watch { mount: &mount, own_mount: &live.own_mount, store, edits: &edits, cut_off: None };
     let end = watch.wait_for_end(&live.event_rx, live.command.take());
-    // A mount that is still in use has ended without its connection.
+    // A detached mount that is still in use keeps its FUSE connection, so the action has not run.
     live.connection_end.run();
     let exit = end.exit;
     drop(background_check);

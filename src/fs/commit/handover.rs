@@ -99,11 +99,11 @@ impl Store {
         };
         // A lease does not delay `stat`.
         if lease.is_contended() && self.database_len() > before.database_len {
-            return vec![Note::fact(format!(
-                "{} has grown while a program waited for it: an archive by BusyBox tar or cpio is \
-                 truncated",
-                self.path().maybe_quote()
-            ))];
+            let shown = self.path().maybe_quote();
+            return vec![
+                Note::fact(format!("{shown} has grown while a program waited to open it")),
+                Note::hint("if that was BusyBox tar or cpio, its copy is truncated: run it again"),
+            ];
         }
         Vec::new()
     }

@@ -103,7 +103,7 @@ impl Store {
 
     fn refusal_without_force(&self, staged: &StagedSnapshot) -> Option<Failure> {
         // An application that cannot see the lock may have started since the database was opened.
-        // A lease proves that none has.
+        // If the store holds a lease, no other process has the file open.
         let database = self.original.as_ref().unwrap_or(&self.base);
         if self.destination.writes_database()
             && !self.handover.has_lease()

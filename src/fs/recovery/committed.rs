@@ -22,7 +22,8 @@ const SUFFIX: &str = ".committed";
 /// Saves `journal`, whose edits `store` has committed. Returns the notes for the report.
 pub fn keep(store: &Store, journal: &File) -> Vec<Note> {
     let database = store.target();
-    let risk = format!("a copy of {} from before now lacks the edits", database.maybe_quote());
+    let risk =
+        format!("a copy of {} made during the commit lacks the edits", database.maybe_quote());
     match keep_copy(&path_of(database), journal, SUFFIX) {
         Ok(kept) => vec![
             Note::fact(format!("{risk}; they are also kept in {}", kept.maybe_quote())),

@@ -170,7 +170,7 @@ pub(super) fn prepare(directory: &Path) -> io::Result<u64> {
     record_limit(directory)
 }
 
-/// Returns what [`prepare`] would, and changes nothing.
+/// Returns the same limit or error as [`prepare`], and changes nothing.
 pub(super) fn probe(directory: &Path) -> io::Result<u64> {
     let existing = directory.ancestors().find(|path| path.symlink_metadata().is_ok());
     let existing = existing.unwrap_or(directory);

@@ -26,7 +26,7 @@ thread_local! {
 }
 
 impl ConnectionEnd {
-    /// Returns one without an action.
+    /// Creates the hook, without an action.
     pub fn new() -> Arc<ConnectionEnd> {
         Arc::new(ConnectionEnd { action: OnceLock::new(), once: Once::new() })
     }

@@ -19,10 +19,10 @@ const MAX_LOOKUPS: usize = 2_000;
 /// The spellings that a search accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Spellings {
-    /// Those that an operand may use. etcd's keys have none.
+    /// The spellings that an operand may use. etcd's keys have none.
     Usual,
-    /// Also those that are only good for a hint, since they can reach a key by accident: the
-    /// little-endian 256 is the big-endian 65,536.
+    /// The usual spellings, and guesses that are only good for a hint. A guess can reach a key by
+    /// accident: the little-endian 256 is the big-endian 65,536.
     Guessed,
 }
 
