@@ -3,6 +3,7 @@
 //!
 //! - [`name`]: a key as a file name, and back.
 //! - [`glob`], [`path_list`]: wildcards in a name, and lists of literal paths.
+//! - [`int`]: a key or value of 8 bytes as a decimal number, and back.
 //! - [`json`]: a JSON value as indented text, and back.
 //! - [`text`]: the value to store for saved content, in any [encoding](encoding).
 //! - [`warning`]: warnings on an edit: [leftover files](leftover), [rounded numbers](number),
@@ -30,6 +31,7 @@ pub mod format;
 pub mod glob;
 pub mod gob;
 pub mod ids;
+pub mod int;
 pub mod json;
 pub mod leftover;
 pub mod likeness;

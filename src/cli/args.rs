@@ -14,7 +14,7 @@ use crate::cli::version::VERSION;
 use crate::fs::journal::MAX_BUMP;
 use crate::fs::program::ObjectFormat;
 use crate::host::process::accounts::{group, user};
-use crate::value::name::NameStyle;
+use crate::value::name::TextKeys;
 
 /// The flags whose purpose a read-only mount cannot serve.
 const NEED_EDITS: [&str; 8] = [
@@ -98,8 +98,8 @@ const EDITOR_REFUSALS: &str = "- the editor has appended a newline to a binary v
 /// offers to open the editor again. Needs no mount, and takes the options of one. --recover
 /// continues with an edit that was kept in the journal.
 ///
-/// At a terminal, a binary value is opened as with --values all, if that shows it as JSON. For the
-/// stored bytes, give --values binary.
+/// At a terminal, a binary value is opened as with --int or --values all, if one of them shows it as
+/// text. For the stored bytes, give --values binary.
 ///
 /// The editor is a shell command: $EDITOR, $VISUAL, or vi. Its temporary directory is kept, and
 /// named, if it has text that was neither committed nor discarded by you. Exit status: the
@@ -265,7 +265,7 @@ pub struct MountOnlyArgs {
 
     /// Name all binary keys in hex, or all keys as text
     #[arg(long, value_name = "hex|text", value_parser = parse_name_style, hide_short_help = true)]
-    pub names: Option<NameStyle>,
+    pub names: Option<TextKeys>,
 
     /// Mount a read-only copy of the salvageable data of a damaged database
     #[arg(
@@ -302,8 +302,8 @@ fn parse_object_format(text: &str) -> Result<ObjectFormat, &'static str> {
     ObjectFormat::of_name(text.as_bytes()).ok_or("give yaml, json, raw or apply")
 }
 
-fn parse_name_style(text: &str) -> Result<NameStyle, &'static str> {
-    NameStyle::of_option(text.as_bytes()).ok_or("give names=hex or names=text")
+fn parse_name_style(text: &str) -> Result<TextKeys, &'static str> {
+    TextKeys::of_option(text.as_bytes()).ok_or("give names=hex or names=text")
 }
 
 // The subcommand, if the first operand is not a database. Only one value exists, so its size does

@@ -18,6 +18,7 @@ use crate::host::terminal::printer::say;
 use crate::ops::direct::DatabaseSource;
 use crate::ops::export::apply::ApplyRequest;
 use crate::ops::export::run_command::{CommandOutcome, CommandRequest, run_command};
+use crate::value::name::NameStyle;
 
 /// The role of this process in a background mount, which has two processes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,7 +37,7 @@ pub fn view_options(cli: &Cli) -> ViewOptions {
         keys_only: cli.flags.etcd,
         bump: cli.flags.bump_revision,
         objects: mount.k8s.unwrap_or_default(),
-        names: mount.names.unwrap_or_default(),
+        names: NameStyle { text: mount.names.unwrap_or_default(), int: cli.flags.view.int },
         owner: Owner { uid: mount.uid, gid: mount.gid, umask: mount.umask },
         uncached_attributes: mount.allow_root,
         ..cli.flags.view.view()

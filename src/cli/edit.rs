@@ -16,7 +16,7 @@ use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::say_note;
-use crate::ops::direct::editor::{self, EditOutcome, EditRequest};
+use crate::ops::direct::editor::{self, EditOutcome, EditRequest, TextOption};
 use crate::value::editable::Values;
 
 /// Runs the editor. Returns its exit status.
@@ -44,15 +44,24 @@ fn edit(cli: Cli, typed: OsString) -> Result<u8> {
 
 fn edit_key(mut cli: Cli, typed: &OsStr, command_line: CommandLine) -> Result<u8> {
     match edit_value(&cli, typed, command_line)? {
-        EditOutcome::NeedsJson => {
+        EditOutcome::Binary { option, path } => {
             // The form of values is fixed while a database is open, and its journal records it.
-            cli.flags.view.values = Some(Values::All);
+            let (form, again) = match option {
+                TextOption::Int => {
+                    cli.flags.view.int = true;
+                    ("a number", CommandLine::again().flag("--int"))
+                }
+                TextOption::Values => {
+                    cli.flags.view.values = Some(Values::All);
+                    ("JSON", CommandLine::again().option("--values", "all"))
+                }
+            };
             let flags =
                 MountFlags { recover: false, recover_partial: false, discard: false, ..cli.flags };
-            say_note(&Note::fact(
-                "the binary value is opened as JSON; --values binary opens the stored bytes",
-            ));
-            edit_key(Cli { flags, ..cli }, typed, CommandLine::again().option("--values", "all"))
+            say_note(&Note::fact(format!(
+                "the binary value is opened as {form}; --values binary opens the stored bytes"
+            )));
+            edit_key(Cli { flags, ..cli }, path.as_ref(), again)
         }
         EditOutcome::Exited(status) => Ok(status),
         EditOutcome::NotCommitted => Ok(FAILURE_WITH_COMMAND),
@@ -78,8 +87,8 @@ fn edit_value(cli: &Cli, path: &OsStr, command_line: CommandLine) -> Result<Edit
     store.set_policy(commit_policy(cli));
     let view = &cli.flags.view;
     let is_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
-    let prefers_json = is_terminal && !view.raw && view.values.is_none();
-    editor::edit(&store, &EditRequest { path, force: cli.flags.force, prefers_json, command_line })
+    let prefers_text = is_terminal && !view.raw && view.values.is_none();
+    editor::edit(&store, &EditRequest { path, force: cli.flags.force, prefers_text, command_line })
 }
 
 fn edit_in_mount(cli: Cli, path: &OsStr) -> Result<u8> {

@@ -13,7 +13,7 @@ use super::{commands, mount_options};
 /// The introduction of `-h`, which must fit on one screen.
 const SHORT_INTRO: &str = "    \
     boltfs db mnt                mount it on a directory; edit it with any tool
-    boltfs --values all db mnt   also show gob, protobuf and MessagePack as JSON
+    boltfs --int db mnt          show IDs as numbers; --values all: gob as JSON
     boltfs umount mnt            commit all edits in one transaction, or none
     boltfs db --shell            mount, run a shell, and unmount
     boltfs edit db BUCKET/KEY    edit one value in $EDITOR
@@ -35,7 +35,7 @@ Open:
 /// A heading of the help, and the names of the options below it, separated by spaces.
 type Section = (&'static str, &'static str);
 
-const VIEW: Section = ("View options", "raw values names");
+const VIEW: Section = ("View options", "raw int values names");
 const COMMIT: Section = ("Commit options", "backup output dry-run strict force");
 const RECOVERY: Section = ("Recovery options", "meta salvage recover recover-partial discard");
 const ACCESS: Section = ("Access options", "allow-other allow-root uid gid umask noexec");

@@ -195,12 +195,13 @@ fn mount_and_serve(request: &MountRequest, created: Option<&CreatedDatabase>) ->
     view.lost_and_found = losses.as_ref().map(|losses| losses.lost_and_found.clone());
     let mut store = opened.into_store(view, destination, plan.point.path())?;
     store.set_policy(request.policy);
+    let earlier_edits = recovery::adopt_int(&mut store, request.earlier_edits)?;
     let store = Arc::new(store);
     match &losses {
         Some(losses) => damage::report_losses(&store, losses),
         None => damage::check_before_mount(&store),
     }
-    recovery::prepare(&store, request.earlier_edits)?;
+    recovery::prepare(&store, earlier_edits)?;
     serve(&request.mode, &plan, &store)
 }
 

@@ -40,6 +40,7 @@ const WORDS: &[Word] = &[
     word("salvage", "salvage", Some("nosalvage")),
     word("names", "names", None),
     word("values", "values", None),
+    word("int", "int", Some("noint")),
     word("meta", "meta", None),
     word("backup", "backup", None),
     word("encryption-config", "key_files", None),

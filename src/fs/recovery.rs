@@ -15,7 +15,8 @@ pub mod uncommitted;
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use rustix::fs::Access;
 
@@ -23,20 +24,72 @@ use super::commit::destination::Destination;
 use super::database::directory::verify_access;
 use super::journal::path_of;
 use super::store::Store;
-use super::vfs::{JournalBase, JournalStorage, Resumed};
+use super::vfs::{JournalBase, JournalStorage, Resumed, Vfs};
 use crate::bolt::{DbFile, Map};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
+use crate::host::terminal::printer::say_note;
 use crate::host::text::quote::Quotable;
-use command::{RECOVER, recover_command};
+use command::{RECOVER, origin_of, recover_command};
 use journal_file::{JournalOpenError, abandoned_output};
 use journal_state::{JournalDamage, JournalRelation, relation_of};
 use refusals::{Decision, ask_about_edits, journal_advice, nothing_changed};
 use resume::{DAMAGED, LeftoverJournal, journal_file, keep_journal_copy, recover, recover_partial};
 use uncommitted::{Relation, Uncommitted, warn_of_hidden, warn_of_orphan, warn_of_orphan_recovery};
 pub use uncommitted::{refuse_if_journal_exists, warn_of_edits};
+
+/// Adds `--int` to the view of the new `store` if it is to recover edits that were made with that
+/// option. The view is fixed once a store is shared, so this step precedes [`prepare`], and takes
+/// over its question to the user. Returns the decision for [`prepare`].
+///
+/// # Errors
+/// As [`prepare`].
+pub fn adopt_int(store: &mut Store, mut decision: Option<Decision>) -> Result<Option<Decision>> {
+    let view = &store.vfs.options().view;
+    if view.names.int || view.read_only || *store.destination() == Destination::DryRun {
+        return Ok(decision);
+    }
+    let Some(path) = journal_to_recover(store, decision) else {
+        return Ok(decision);
+    };
+    if !origin_of(&path).is_some_and(|origin| origin.int) {
+        return Ok(decision);
+    }
+    if decision.is_none()
+        && let Some(file) = open_journal(&path, store)?
+    {
+        let bytes = map_journal(&path, &file)?;
+        if let (JournalRelation::Pending(_), damage) = relation_of(&bytes, store.vfs.snapshot()) {
+            decision = Some(ask_about_edits(store, &path, &bytes, damage.as_ref())?);
+        }
+    }
+    if asks_for_recovery(decision) {
+        let mut options = store.vfs.options().clone();
+        Arc::make_mut(&mut options.view).names.int = true;
+        store.vfs = Arc::new(Vfs::new(store.vfs.snapshot().clone(), options));
+        say_note(&Note::fact("numbers are shown in decimal: the earlier mount had --int"));
+    }
+    Ok(decision)
+}
+
+/// Returns the journal that [`prepare`] would recover or ask about, without its warnings.
+fn journal_to_recover(store: &Store, decision: Option<Decision>) -> Option<PathBuf> {
+    let own_path = path_of(store.target());
+    if own_path.symlink_metadata().is_ok() {
+        return Some(own_path);
+    }
+    let is_asked_for = asks_for_recovery(decision);
+    match uncommitted::find(store.path()) {
+        Some(found) if found.relation == Relation::Own => Some(found.journal),
+        Some(found) if is_asked_for && store.destination().output().is_none() => {
+            Some(found.journal)
+        }
+        _ if is_asked_for && store.destination().writes_database() => committed::review(store),
+        _ => None,
+    }
+}
 
 /// Handles the journal of an earlier mount, if there is one, and gives `store` its own journal.
 /// Without a `decision`, prompts the user.

@@ -137,7 +137,7 @@ impl Store {
     /// The file's owner and mode cannot be read, another mount has the output file, or the
     /// directory of a file that commits replace cannot be written to.
     pub fn new(
-        view: ViewOptions,
+        mut view: ViewOptions,
         destination: Destination,
         point: &Path,
         database: OpenDatabase,
@@ -151,6 +151,8 @@ impl Store {
         };
         let metadata = file.file().metadata().map_err(read_failure)?;
         let mode = permissions::mode(file.file()).map_err(read_failure)?;
+        // etcd's lease IDs and indexes keep the form in which its tools and all advice name them.
+        view.names.int &= view.program.is_none();
         let info = mount_info(&view, &destination, file.path(), point);
         let mut options = file_system_options(view, &destination, &metadata, mode);
         options.about = info;

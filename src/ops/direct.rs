@@ -147,7 +147,8 @@ impl DatabaseSource {
     ) -> Result<Store> {
         let purpose = if self.view.read_only { Purpose::Read } else { Purpose::Edit(destination) };
         let state = meta.map_or(State::Current, State::Meta);
-        let store = (self.opener)(self, purpose, state)?.store;
+        let mut store = (self.opener)(self, purpose, state)?.store;
+        let earlier_edits = recovery::adopt_int(&mut store, earlier_edits)?;
         damage::check_before_mount(&store);
         recovery::prepare(&store, earlier_edits)?;
         Ok(store)

@@ -80,6 +80,11 @@ impl NumberLayout {
         Some(NumberLayout { width: value.len(), order, is_float })
     }
 
+    /// Returns true for the layout in which `--int` stores a number.
+    pub fn is_of_int(self) -> bool {
+        self == NumberLayout { width: 8, order: ByteOrder::BigEndian, is_float: false }
+    }
+
     /// Returns the `boltfs value` command that prints `number` in this layout. Without a valid
     /// `number`, the command has a placeholder.
     pub fn command(self, number: &str) -> CommandLine {

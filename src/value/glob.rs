@@ -159,6 +159,10 @@ impl KeyGlob {
                 prefixes.extend((0..16).filter_map(|low| hex::decode(format!("{digits}{low:x}"))));
             }
         }
+        // Every number starts with a zero byte, whatever its digits are.
+        if self.style.key_of_number(literal.as_bytes()).is_some() {
+            prefixes.push(vec![0]);
+        }
         prefixes.sort();
         prefixes.dedup_by(|later, earlier| later.starts_with(earlier));
         // Every name in hex starts with `0`.

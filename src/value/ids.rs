@@ -7,6 +7,9 @@
 use std::cmp::Reverse;
 
 use super::binary_number::ByteOrder;
+use super::codec::hex;
+use super::int::{self, Siblings};
+use super::name::{NameStyle, Parent};
 use super::text::is_text;
 use super::warning::{IntendedKey, Warning};
 
@@ -147,12 +150,56 @@ pub fn check_new_key(
     key: &[u8],
     sample: &[Vec<u8>],
     sequence: u64,
+    style: NameStyle,
     locate: impl FnOnce(u64) -> IntendedKey,
 ) -> Option<Warning> {
-    check_key_form(key, sample, locate).or_else(|| check_sequence(key, sample, sequence))
+    check_key_form(key, sample, style, locate).or_else(|| check_sequence(key, sample, sequence))
 }
 
-fn check_key_form(
+/// Returns true if the name of `key` was typed as an ID, which can be meant in another form. Only
+/// such a key is compared with the keys of other buckets.
+pub fn is_typed_id(key: &[u8], style: NameStyle) -> bool {
+    style.number_of_key(key).is_some() || int::is_decimal(key) || uuid(key).is_some()
+}
+
+/// Returns the 16 bytes of a UUID in its usual spelling.
+pub fn uuid(text: &[u8]) -> Option<Vec<u8>> {
+    if !text.split(|&byte| byte == b'-').map(<[u8]>::len).eq([8, 4, 4, 4, 12]) {
+        return None;
+    }
+    let digits = text.iter().filter(|&&byte| byte != b'-').map(u8::to_ascii_lowercase);
+    hex::decode(digits.collect::<Vec<_>>())
+}
+
+/// Like [`check_new_key`], without the sequence.
+pub fn check_key_form(
+    key: &[u8],
+    sample: &[Vec<u8>],
+    style: NameStyle,
+    locate: impl FnOnce(u64) -> IntendedKey,
+) -> Option<Warning> {
+    if let Some(id) = style.number_of_key(key) {
+        let keys = Siblings::of(sample.iter().map(Vec::as_slice));
+        let are_text = sample.iter().all(|key| is_text(key));
+        let is_unlike = keys.lack_numbers() || keys.seem_otherwise_encoded();
+        return is_unlike.then_some(Warning::NumberAmongOthers { id, are_text });
+    }
+    let is_out_of_range = |key: &[u8]| int::is_decimal(key) && int::parse(key).is_none();
+    if style.int && is_out_of_range(key) && !sample.iter().any(|key| is_out_of_range(key)) {
+        return Some(Warning::KeyOutOfRange);
+    }
+    let is_binary_uuid = |key: &Vec<u8>| key.len() == 16 && !is_text(key);
+    if let Some(bytes) = uuid(key)
+        && !sample.is_empty()
+        && sample.iter().all(is_binary_uuid)
+    {
+        let name = style.encode(&bytes, Parent::Other);
+        return Some(Warning::UuidAsText(String::from_utf8_lossy(&name).into_owned()));
+    }
+    check_width(key, sample, locate)
+}
+
+fn check_width(
     key: &[u8],
     sample: &[Vec<u8>],
     locate: impl FnOnce(u64) -> IntendedKey,
@@ -200,11 +247,11 @@ mod tests {
     use super::*;
 
     fn locate(id: u64) -> IntendedKey {
-        IntendedKey { id, path: String::new(), exists: false }
+        IntendedKey { id, path: String::new(), exists: false, needs_int: false }
     }
 
     fn check_new_key(key: &[u8], sample: &[Vec<u8>], sequence: u64) -> Option<Warning> {
-        super::check_new_key(key, sample, sequence, locate)
+        super::check_new_key(key, sample, sequence, NameStyle::default(), locate)
     }
 
     fn big(id: u64) -> Vec<u8> {

@@ -50,8 +50,17 @@ pub fn is_leftover(key: &[u8], names: NameStyle) -> bool {
 
 /// Returns true for the empty file with which vim tests whether a directory is writable. Its name is
 /// a number, so it counts as a record if `has_key` finds an adjacent number in the same bucket.
-pub fn is_vim_probe(key: &[u8], value: &[u8], has_key: impl Fn(&[u8]) -> bool) -> bool {
-    key == VIM_PROBE && value.is_empty() && !has_key(b"4912") && !has_key(b"4914")
+pub fn is_vim_probe(
+    key: &[u8],
+    value: &[u8],
+    names: NameStyle,
+    has_key: impl Fn(&[u8]) -> bool,
+) -> bool {
+    if !value.is_empty() {
+        return false;
+    }
+    let key_of = |name: &[u8]| names.key_of_number(name).map_or(name.to_vec(), Vec::from);
+    key == key_of(VIM_PROBE) && !has_key(&key_of(b"4912")) && !has_key(&key_of(b"4914"))
 }
 
 /// Returns true if `key` is the name of a tool's own file or directory.
@@ -136,7 +145,7 @@ mod tests {
             ".a.XhB2c3",
             ".a.b.aaaaa1",
         ] {
-            assert!(is_leftover(name.as_bytes(), NameStyle::Mostly), "{name}");
+            assert!(is_leftover(name.as_bytes(), NameStyle::default()), "{name}");
         }
     }
 
@@ -168,7 +177,7 @@ mod tests {
             "bak",
             "8e9e05c52164694d",
         ] {
-            assert!(!is_leftover(name.as_bytes(), NameStyle::Mostly), "{name}");
+            assert!(!is_leftover(name.as_bytes(), NameStyle::default()), "{name}");
         }
     }
 
@@ -183,7 +192,7 @@ mod tests {
             b"#\x07#",
             b"0~\n",
         ] {
-            assert!(!is_leftover(key, NameStyle::Mostly), "{key:?}");
+            assert!(!is_leftover(key, NameStyle::default()), "{key:?}");
         }
     }
 }

@@ -19,6 +19,8 @@
 //!    hex, or the suffix changes how the key is escaped, rules 1 to 3 give the result to no key.
 //!    All ordinary keys have a name already and must keep it. So such a name stands for a key of
 //!    its own: the name, a zero byte, and `boltfs`.
+//! 5. With `--int`, a key that is a [number](super::int) is shown in decimal. A text key that reads
+//!    as such a number has its first digit escaped: `%37` is the text `7`.
 //!
 //! A control character is what Unicode calls one (category Cc: C0, DEL and C1), because a terminal
 //! acts on these: `ls`, `grep -l` and `cp -v` print names as they are, and a hostile database must
@@ -35,6 +37,7 @@
 use std::fmt;
 
 use super::codec::hex;
+use super::int;
 use crate::bolt::meta::fnv1a;
 use crate::bolt::text::{self, is_mostly_text, is_text, push_escaped};
 pub use crate::host::file::side_file::MAX_NAME;
@@ -64,9 +67,24 @@ const CONTROL_DIR: &[u8] = b".boltfs";
 /// Ends the key of a derived name.
 const DERIVED_MARK: &[u8] = b"\0boltfs";
 
+/// The options that select the names of binary keys.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct NameStyle {
+    /// `--names`.
+    pub text: TextKeys,
+    /// `--int`: numbers are shown in decimal.
+    pub int: bool,
+}
+
+impl From<TextKeys> for NameStyle {
+    fn from(text: TextKeys) -> NameStyle {
+        NameStyle { text, int: false }
+    }
+}
+
 /// Selects the keys that are shown as text.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum NameStyle {
+pub enum TextKeys {
     /// Keys that are mostly text.
     #[default]
     Mostly,
@@ -133,12 +151,15 @@ impl fmt::Display for NameError {
 
 impl std::error::Error for NameError {}
 
-impl NameStyle {
-    /// Returns the style that the option `names=WORD` selects.
-    pub fn of_option(word: &[u8]) -> Option<NameStyle> {
+impl TextKeys {
+    /// All choices.
+    pub const EACH: [TextKeys; 3] = [TextKeys::Mostly, TextKeys::Hex, TextKeys::Text];
+
+    /// Returns the choice of the option `names=WORD`.
+    pub fn of_option(word: &[u8]) -> Option<TextKeys> {
         match word {
-            b"hex" => Some(NameStyle::Hex),
-            b"text" => Some(NameStyle::Text),
+            b"hex" => Some(TextKeys::Hex),
+            b"text" => Some(TextKeys::Text),
             _ => None,
         }
     }
@@ -146,10 +167,24 @@ impl NameStyle {
     /// Reverses [`of_option`](Self::of_option). Returns `None` for the default.
     pub fn option(self) -> Option<&'static str> {
         match self {
-            NameStyle::Mostly => None,
-            NameStyle::Hex => Some("hex"),
-            NameStyle::Text => Some("text"),
+            TextKeys::Mostly => None,
+            TextKeys::Hex => Some("hex"),
+            TextKeys::Text => Some("text"),
         }
+    }
+}
+
+impl NameStyle {
+    /// Returns the number that `key` is shown as.
+    #[inline]
+    pub fn number_of_key(self, key: &[u8]) -> Option<u64> {
+        if self.int { int::read(key) } else { None }
+    }
+
+    /// Returns the key of `name`, if it is the name of a number.
+    #[inline]
+    pub fn key_of_number(self, name: &[u8]) -> Option<[u8; 8]> {
+        if self.int { int::parse(name).map(u64::to_be_bytes) } else { None }
     }
 
     /// Returns the name of `key` in `parent`. See the module for the rules.
@@ -215,7 +250,9 @@ impl NameStyle {
 
     /// Appends [`encode`](Self::encode)'s name of `key` to `out`.
     pub fn encode_into(self, out: &mut Vec<u8>, key: &[u8], parent: Parent) {
-        if is_its_own_name(key, parent) {
+        if let Some(number) = self.number_of_key(key) {
+            int::push(out, number);
+        } else if is_its_own_name(key, parent, self) {
             out.extend_from_slice(key);
         } else {
             encode_slow(out, key, parent, self);
@@ -246,13 +283,16 @@ impl NameStyle {
         if name.len() > MAX_NAME {
             return Err(NameError::TooLong);
         }
-        if is_its_own_name(name, parent) {
+        if let Some(key) = self.key_of_number(name) {
+            return Ok(Decoded::Key(key.to_vec()));
+        }
+        if is_its_own_name(name, parent, self) {
             return Ok(Decoded::Key(name.to_vec()));
         }
         decode_slow(name, parent, self)
     }
 
-    /// Returns true if the name of `key` is in hex.
+    /// Returns true if the name of `key` is in hex, or a number.
     pub fn is_hex(self, key: &[u8]) -> bool {
         !is_shown_as_text(key, self)
     }
@@ -321,21 +361,35 @@ fn derived_name(key: &[u8], parent: Parent, style: NameStyle) -> Option<&[u8]> {
 
 fn is_derived(name: &[u8], parent: Parent, style: NameStyle) -> bool {
     if name.len() > MAX_NAME
-        || is_its_own_name(name, parent)
+        || is_its_own_name(name, parent, style)
+        || style.key_of_number(name).is_some()
         || decode_escaped(name, parent, style).is_ok()
     {
         return false;
     }
     (1..name.len()).filter_map(|at| name.split_at_checked(at)).any(|(stem, suffix)| {
-        is_suffix(stem, suffix)
-            && matches!(decode_escaped(stem, parent, style), Ok(Decoded::Key(_)))
+        let is_name = || matches!(decode_escaped(stem, parent, style), Ok(Decoded::Key(_)));
+        (is_suffix(stem, suffix) && is_name()) || (style.int && is_beside_text_number(stem, suffix))
     })
+}
+
+/// Returns true for the temporary files that rsync, vim and BusyBox make for a text key with the
+/// escape of rule 5, such as `.%37.swp` and `%37aB3xYz`.
+fn is_beside_text_number(stem: &[u8], suffix: &[u8]) -> bool {
+    let (name, is_temporary) = match stem.strip_prefix(b".") {
+        Some(name) => (name, suffix.starts_with(b".") && is_suffix(name, suffix)),
+        None => {
+            let is_random = suffix.len() == 6 && suffix.iter().all(u8::is_ascii_alphanumeric);
+            (stem, is_random && !suffix.iter().all(u8::is_ascii_digit))
+        }
+    };
+    is_temporary && name.strip_prefix(b"%3").and_then(int::parse).is_some()
 }
 
 /// Returns true if a tool may append `suffix` to the name `stem`.
 fn is_suffix(stem: &[u8], suffix: &[u8]) -> bool {
     if matches!(suffix, [b'~', ..] | [b'.', _, ..]) {
-        return is_its_own_name(suffix, Parent::Other);
+        return is_its_own_name(suffix, Parent::Other, NameStyle::default());
     }
     // Hex digits alone are a misspelled key: in upper case, or with a digit too many or too few.
     stem.starts_with(HEX_PREFIX)
@@ -351,10 +405,10 @@ pub fn stem_of_hex_temporary(name: &[u8]) -> Option<&[u8]> {
     (stem.starts_with(HEX_PREFIX) && random.iter().all(u8::is_ascii_hexdigit)).then_some(stem)
 }
 
-/// Appends the name that rules 1 to 3 give to `key`.
+/// Appends the name that rules 1 to 3 give to `key`, which is not shown as a number.
 fn encode_escaped(out: &mut Vec<u8>, key: &[u8], parent: Parent, style: NameStyle) {
     if is_shown_as_text(key, style) {
-        encode_text(out, key, parent);
+        encode_text(out, key, parent, style);
     } else {
         encode_hex(out, key);
     }
@@ -373,7 +427,8 @@ fn decode_escaped(name: &[u8], parent: Parent, style: NameStyle) -> Result<Decod
     // Encoding the key again is the whole test. It refuses text in hex, needless escapes, control
     // characters and all other names that no key has.
     let key = key
-        .filter(|key| !key.is_empty() && !is_its_own_name(key, parent))
+        .filter(|key| !key.is_empty() && !is_its_own_name(key, parent, style))
+        .filter(|key| style.number_of_key(key).is_none())
         .ok_or(NameError::NotCanonical)?;
     let mut encoded = Vec::with_capacity(name.len());
     encode_escaped(&mut encoded, &key, parent, style);
@@ -384,18 +439,19 @@ fn decode_escaped(name: &[u8], parent: Parent, style: NameStyle) -> Result<Decod
 }
 
 /// Returns true for printable ASCII that needs no escape: the fast path of both directions.
-fn is_its_own_name(key: &[u8], parent: Parent) -> bool {
+fn is_its_own_name(key: &[u8], parent: Parent, style: NameStyle) -> bool {
     // There is no branch for each byte, so that the compiler can use vector instructions.
     let plain = key
         .iter()
         .fold(true, |plain, &b| plain & (0x20..0x7f).contains(&b) & (b != b'/') & (b != b'%'));
-    plain && key.len() <= MAX_NAME && !key.is_empty() && escaped_head(key, parent) == 0
+    plain && key.len() <= MAX_NAME && !key.is_empty() && escaped_head(key, parent, style) == 0
 }
 
 /// Counts the leading bytes of a text key that are escaped only because of their position.
-fn escaped_head(key: &[u8], parent: Parent) -> usize {
+fn escaped_head(key: &[u8], parent: Parent, style: NameStyle) -> usize {
     match key {
         CONTROL_DIR if parent == Parent::Root => 1,
+        _ if style.key_of_number(key).is_some() => 1,
         _ => text::escaped_head(key),
     }
 }
@@ -404,16 +460,16 @@ fn is_shown_as_text(key: &[u8], style: NameStyle) -> bool {
     if is_text(key) {
         return true;
     }
-    match style {
-        NameStyle::Mostly => is_mostly_text(key),
-        NameStyle::Hex => false,
-        NameStyle::Text => !key.is_empty(),
+    match style.text {
+        TextKeys::Mostly => is_mostly_text(key),
+        TextKeys::Hex => false,
+        TextKeys::Text => !key.is_empty() && style.number_of_key(key).is_none(),
     }
 }
 
-fn encode_text(out: &mut Vec<u8>, key: &[u8], parent: Parent) {
+fn encode_text(out: &mut Vec<u8>, key: &[u8], parent: Parent, style: NameStyle) {
     let start = out.len();
-    let head = escaped_head(key, parent);
+    let head = escaped_head(key, parent, style);
     out.reserve((key.len() + 2 * head).min(MAX_NAME));
     if !push_escaped(out, key, head, MAX_NAME) {
         out.truncate(start);
@@ -456,9 +512,9 @@ fn decode_prefix(shown: &[u8], parent: Parent, style: NameStyle) -> Option<Vec<u
     }
     let prefix = unescape(shown)?;
     let mut encoded = Vec::with_capacity(shown.len());
-    push_escaped(&mut encoded, &prefix, escaped_head(&prefix, parent), MAX_CUT);
+    push_escaped(&mut encoded, &prefix, escaped_head(&prefix, parent, style), MAX_CUT);
     // The part that makes the key text may come after the cut too.
-    let is_possible = style != NameStyle::Hex || is_text(&prefix);
+    let is_possible = style.text != TextKeys::Hex || is_text(&prefix);
     (encoded == shown && is_possible).then_some(prefix)
 }
 

@@ -37,7 +37,7 @@ use std::borrow::Cow;
 
 pub use super::encoding::is_text;
 use super::retyped::Retyped;
-use super::{encoding, json};
+use super::{encoding, int, json};
 
 /// The value to store for saved content.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub struct Stored<'a> {
     pub bytes: Cow<'a, [u8]>,
     /// The rule by which the bytes were derived from the content.
     pub note: Note,
-    /// Set if the content is the JSON of a binary value, to which the rules here do not apply.
+    /// Set if the content stands for a binary value, to which the rules here do not apply.
     pub binary: Option<Binary>,
 }
 
@@ -62,7 +62,7 @@ impl<'a> Stored<'a> {
     }
 }
 
-/// The result of encoding the JSON of a binary value.
+/// The result of encoding the JSON or the decimal of a binary value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Binary {
     /// The value has the encoding of the value that it was edited or copied from.
@@ -74,6 +74,8 @@ pub enum Binary {
     },
     /// The value has the encoding of similar values.
     EncodedAlike,
+    /// The value is the number of a decimal, which may be meant otherwise.
+    NumberInDoubt(int::Doubt),
     /// The value is text like its neighbors, although similar values are binary.
     LeftAsText,
     /// The encoding is a guess. The reason also says what a forced commit stores.

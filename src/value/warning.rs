@@ -9,7 +9,7 @@ use std::mem::discriminant;
 use super::binary_number::{self, NumberLayout};
 use super::retyped::{self, Retyped};
 use super::text::{Note, is_text};
-use super::{broken, encoding, escapes, json, number};
+use super::{broken, encoding, escapes, int, json, number};
 use crate::host::command_line::CommandLine;
 use crate::host::terminal::message;
 use crate::host::text::quote::Quotable;
@@ -101,6 +101,28 @@ pub enum Warning {
         /// The binary key of the number that the new key spells, if the IDs are big-endian uint64.
         intended: Option<IntendedKey>,
     },
+    /// With `--int`, a new key is a number, and the keys in its bucket are not.
+    NumberAmongOthers {
+        /// The number.
+        id: u64,
+        /// The other keys are text.
+        are_text: bool,
+    },
+    /// With `--int`, a new key is text, because its decimal is negative or too large.
+    KeyOutOfRange,
+    /// A new key is the text of a UUID, among keys of 16 bytes. The UUID has this name.
+    UuidAsText(String),
+    /// With `--int`, a decimal is stored as a number, but may be meant otherwise.
+    NumberInDoubt(int::Doubt),
+    /// The value of a new key is text or empty, among binary numbers.
+    TextAmongNumbers {
+        /// The layout of those numbers.
+        layout: NumberLayout,
+        /// The new value, if it is a number in decimal.
+        typed: Option<String>,
+        /// `--int` would have stored the number.
+        needs_int: bool,
+    },
     /// A binary number was replaced by text, or by a value of another length.
     NoLongerNumber {
         /// The layout in which the number was stored.
@@ -109,6 +131,8 @@ pub enum Warning {
         typed: Option<String>,
         /// The old value is also valid gob.
         may_be_gob: bool,
+        /// `--int` would have stored the number.
+        needs_int: bool,
     },
     /// The JSON of a binary value cannot be encoded, for this reason.
     Unencodable(String),
@@ -167,6 +191,8 @@ pub struct IntendedKey {
     pub path: String,
     /// The key may exist already, so a rename could overwrite a record.
     pub exists: bool,
+    /// With `--int`, the decimal would have named this key.
+    pub needs_int: bool,
 }
 
 /// The consequence of a warning for a commit. The gravest sorts first.
@@ -216,6 +242,11 @@ impl Warning {
             | Warning::SequenceMissing(_)
             | Warning::AboveSequence { .. }
             | Warning::UnlikeIds { .. }
+            | Warning::NumberAmongOthers { .. }
+            | Warning::KeyOutOfRange
+            | Warning::UuidAsText(_)
+            | Warning::NumberInDoubt(_)
+            | Warning::TextAmongNumbers { .. }
             | Warning::NoLongerNumber { .. }
             | Warning::Refused(_)
             | Warning::Unencodable(_)
@@ -277,6 +308,12 @@ impl Warning {
             Warning::UnlikeIds { width, .. } => {
                 format!("other keys are {width}-byte numbers").into()
             }
+            Warning::NumberAmongOthers { .. } => "a number, unlike the other keys".into(),
+            Warning::KeyOutOfRange => "a text key, out of the range of --int".into(),
+            Warning::UuidAsText(_) => "other keys are binary UUIDs".into(),
+            Warning::NumberInDoubt(int::Doubt::ByteOrder) => "may need another encoding".into(),
+            Warning::NumberInDoubt(_) => "stored as a number, but may be text".into(),
+            Warning::TextAmongNumbers { .. } => "other values are binary numbers".into(),
             Warning::NoLongerNumber { layout, .. } => {
                 format!("no longer a binary number of {}", byte_count(layout.width)).into()
             }
@@ -296,6 +333,7 @@ impl Warning {
             | Warning::Misread(_)
             | Warning::Doubtful(_)
             | Warning::OtherFormat { .. }
+            | Warning::NumberInDoubt(_)
             | Warning::OfLibrary(_) => self == other,
             _ => discriminant(self) == discriminant(other),
         }
@@ -382,6 +420,19 @@ impl Warning {
             Warning::UnlikeIds { width, .. } => {
                 format!("the other keys in this bucket are binary numbers of {width} bytes").into()
             }
+            Warning::NumberAmongOthers { are_text, .. } => {
+                let others = if *are_text { "are text" } else { "have another form" };
+                format!("is a big-endian number of 8 bytes, but the other keys {others}").into()
+            }
+            Warning::KeyOutOfRange => {
+                format!("is a text key: --int takes numbers from 0 to {}", int::MAX).into()
+            }
+            Warning::UuidAsText(_) => "is text, but the other keys are binary UUIDs".into(),
+            Warning::NumberInDoubt(doubt) => doubt.problem().into(),
+            Warning::TextAmongNumbers { layout, .. } => {
+                let size = byte_count(layout.width);
+                format!("the other values in this bucket are binary numbers of {size}").into()
+            }
             Warning::NoLongerNumber { layout, .. } => {
                 let size = byte_count(layout.width);
                 format!("was a binary number of {size} and is not any more").into()
@@ -415,7 +466,9 @@ impl Warning {
             Warning::AboveSequence { .. } => {
                 "the application may assign this ID again and overwrite the record".to_owned()
             }
-            Warning::UnlikeIds { .. } => "the application may crash on this one".to_owned(),
+            Warning::UnlikeIds { .. } | Warning::TextAmongNumbers { .. } => {
+                "the application may crash on this one".to_owned()
+            }
             _ => return None,
         })
     }
@@ -455,14 +508,30 @@ impl Warning {
             Warning::Rounded(_) => "restore the rounded numbers",
             Warning::UnlikeIds { intended: None, .. } => "give the key the form of the others",
             Warning::UnlikeIds { intended: Some(key), .. } => return Some(key.fix()),
-            Warning::NoLongerNumber { layout, typed, may_be_gob } => {
-                let command = layout.command(typed.as_deref().unwrap_or("NUMBER"));
-                let text = if *may_be_gob {
-                    "if the value is gob, edit it with --values all; if not, write the output of"
-                } else {
-                    "write the output of"
-                };
-                return Some(message::Note::hint(text).run(command));
+            Warning::NumberAmongOthers { id, are_text: true } => {
+                let text = format!("for a text key, leave --int out, or give the name %3{id}");
+                return Some(message::Note::hint(text));
+            }
+            Warning::NumberAmongOthers { are_text: false, .. } => {
+                "give the key the form of the others"
+            }
+            Warning::KeyOutOfRange => {
+                "for a binary key, give its name from `boltfs name --int`; for text, leave --int out"
+            }
+            Warning::UuidAsText(name) => {
+                return Some(message::Note::hint(format!("for the binary UUID, name it {name}")));
+            }
+            Warning::NumberInDoubt(int::Doubt::ByteOrder) => {
+                "for another encoding, write the output of `boltfs value` with --little-endian or --float"
+            }
+            Warning::NumberInDoubt(_) => "to store text, write the value without --int",
+            Warning::NoLongerNumber { layout, typed, may_be_gob, needs_int } => {
+                let gob = "if the value is gob, edit it with --values all; if not, ";
+                let first = if *may_be_gob { gob } else { "" };
+                return Some(number_fix(first, *layout, typed.as_deref(), *needs_int));
+            }
+            Warning::TextAmongNumbers { layout, typed, needs_int } => {
+                return Some(number_fix("", *layout, typed.as_deref(), *needs_int));
             }
             _ => return None,
         };
@@ -470,16 +539,30 @@ impl Warning {
     }
 }
 
+/// Returns the hint on how to store the number `typed` in `layout`, after the text `first`.
+fn number_fix(
+    first: &str,
+    layout: NumberLayout,
+    typed: Option<&str>,
+    needs_int: bool,
+) -> message::Note {
+    let add_int = if needs_int { "add --int to store a decimal as a number, or " } else { "" };
+    message::Note::hint(format!("{first}{add_int}write the output of"))
+        .run(layout.command(typed.unwrap_or("NUMBER")))
+}
+
 impl IntendedKey {
     fn fix(&self) -> message::Note {
         let id = self.id;
         let path = self.path.maybe_quote();
         if self.exists {
+            let int = if self.needs_int { "; --int takes IDs in decimal" } else { "" };
             return message::Note::hint(format!(
-                "ID {id} exists already as {path}: delete the new key, or give it an unused ID"
+                "ID {id} exists already as {path}: delete the new key, or give it an unused ID{int}"
             ));
         }
-        message::Note::hint(format!("rename it to {path}, the name from"))
+        let add_int = if self.needs_int { "add --int to type IDs in decimal, or " } else { "" };
+        message::Note::hint(format!("{add_int}rename it to {path}, the name from"))
             .run(CommandLine::new("name").option("--int", id))
     }
 }
@@ -499,7 +582,12 @@ pub fn on_emptied(old: Option<&[u8]>, new: &[u8]) -> Option<Warning> {
 pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
     if let Some(layout) = old.and_then(|old| binary_number::broken_layout(old, new)) {
         let typed = binary_number::typed_number(new).map(str::to_owned);
-        return vec![Warning::NoLongerNumber { layout, typed, may_be_gob: false }];
+        return vec![Warning::NoLongerNumber {
+            layout,
+            typed,
+            may_be_gob: false,
+            needs_int: false,
+        }];
     }
     // One number replaces another: its bytes may look like a byte order mark or a newline.
     if old.is_some_and(|old| old.len() == new.len() && NumberLayout::guess(old).is_some()) {

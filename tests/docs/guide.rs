@@ -17,6 +17,9 @@ transcripts! {
     // Quick tier: needs bbolt, fuse, jq.
     #[test]
     names_and_values: "Names and values",
+    // Quick tier: needs bbolt, fuse, jq.
+    #[test]
+    numbers: "Numbers",
     #[test]
     add_a_record: "Add a record",
     // Quick tier: needs bbolt, fuse, jq.

@@ -4,7 +4,7 @@ use std::fs;
 use std::ops::ControlFlow;
 
 use boltfs::value::glob::KeyGlob;
-use boltfs::value::name::{NameStyle, Parent};
+use boltfs::value::name::{NameStyle, Parent, TextKeys};
 
 use crate::common::case::Case;
 use crate::common::fs::{options, tree, value};
@@ -38,7 +38,7 @@ fn random_patterns_match_as_in_bash() {
         let mut expected = String::new();
         for _ in 0..300 {
             let typed: String = (0..rng.range(1, 5)).map(|_| *rng.pick(&parts)).collect();
-            if let Some(pattern) = KeyGlob::new(typed.as_bytes(), NameStyle::Mostly).unwrap() {
+            if let Some(pattern) = KeyGlob::new(typed.as_bytes(), NameStyle::default()).unwrap() {
                 script += &format!("try '{typed}'\n");
                 let matches = names.iter().filter(|name| pattern.matches(name.as_bytes(), || None));
                 expected.extend(matches.map(|name| format!("{typed} {name}\n")));
@@ -57,7 +57,9 @@ fn random_key(rng: &mut Rng) -> Vec<u8> {
     let key: Vec<u8> = (0..rng.range(1, 4)).flat_map(|_| rng.pick(&parts).to_vec()).collect();
     match rng.below(15) {
         0 => key.repeat(260 / key.len()),
-        1 => [&NameStyle::Hex.encode(&key, Parent::Other)[..], b".bak\0boltfs"].concat(),
+        1 => [&NameStyle::from(TextKeys::Hex).encode(&key, Parent::Other)[..], b".bak\0boltfs"]
+            .concat(),
+        2 => (rng.below(300) as u64).to_be_bytes().to_vec(),
         _ => key,
     }
 }
@@ -65,7 +67,8 @@ fn random_key(rng: &mut Rng) -> Vec<u8> {
 // Proves U67.
 #[test]
 fn a_seek_selects_the_keys_of_a_scan_and_reads_few_others() {
-    let styles = [NameStyle::Mostly, NameStyle::Hex, NameStyle::Text];
+    let with_int = |int| TextKeys::EACH.map(|text| NameStyle { text, int });
+    let styles = [with_int(false), with_int(true)].concat();
     seeded(0x5eec, 60, |seed, rng| {
         let style = styles[seed as usize % styles.len()];
         let keys: Vec<_> = (0..150).map(|_| random_key(rng)).collect();

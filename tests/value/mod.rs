@@ -3,5 +3,6 @@
 mod binary_values;
 mod decoded;
 mod encodings;
+mod int;
 mod numeric_keys;
 mod risky_edits;

@@ -24,7 +24,7 @@ use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::commit::edit_and_commit;
 use crate::ops::direct::{DatabaseSource, selection};
-use crate::value::name::NameStyle;
+use crate::value::name::{NameStyle, TextKeys};
 
 /// The heading of the options that select a range of keys.
 pub const RANGE_HEADING: &str = "Range options";
@@ -52,6 +52,15 @@ pub struct ViewArgs {
     )]
     pub values: Option<Values>,
 
+    /// Show and take keys and values of 8 bytes as decimal numbers
+    ///
+    /// This applies if the first byte is zero, as in the big-endian IDs of bbolt's NextSequence. A
+    /// text key that reads as such a number gets an escape: %37 is the text 7. A saved decimal
+    /// stays text if the old value, or else the bucket, has no number. An etcd database is shown as
+    /// without this option.
+    #[arg(long)]
+    pub int: bool,
+
     #[command(flatten)]
     pub keys: KeyFileArgs,
 
@@ -65,6 +74,7 @@ impl ViewArgs {
         ViewOptions {
             raw: self.raw,
             values: self.values.unwrap_or_default(),
+            names: NameStyle { int: self.int, ..NameStyle::default() },
             key_files: self.keys.key_files.clone(),
             wal: self.wal.options(),
             ..ViewOptions::default()
@@ -82,36 +92,36 @@ fn values_parser() -> impl TypedValueParser<Value = Values> {
 pub struct NameStyleArgs {
     /// Name all binary keys in hex, or all keys as text (also -o names=hex|text)
     #[arg(long = "names", value_name = "hex|text", value_parser = parse_name_style)]
-    name_style: Option<NameStyle>,
+    name_style: Option<TextKeys>,
 
     #[arg(short = 'o', value_name = "names=STYLE", value_parser = parse_name_option)]
     #[arg(conflicts_with = "name_style", hide = true)]
-    name_option: Option<NameStyle>,
+    name_option: Option<TextKeys>,
 }
 
 impl NameStyleArgs {
-    /// Returns the naming style.
+    /// Returns the naming style, without `--int`.
     pub fn style(&self) -> NameStyle {
-        self.name_style.or(self.name_option).unwrap_or_default()
+        self.name_style.or(self.name_option).unwrap_or_default().into()
     }
 
     /// Returns `view` with the naming style.
     pub fn applied_to(&self, view: ViewOptions) -> ViewOptions {
-        let names = self.style();
+        let names = NameStyle { text: self.style().text, ..view.names };
         ViewOptions { names, ..view }
     }
 }
 
-fn parse_name_style(style: &str) -> Result<NameStyle, &'static str> {
-    NameStyle::of_option(style.as_bytes()).ok_or("give hex or text")
+fn parse_name_style(style: &str) -> Result<TextKeys, &'static str> {
+    TextKeys::of_option(style.as_bytes()).ok_or("give hex or text")
 }
 
 /// Parses `names=STYLE`.
-fn parse_name_option(option: &str) -> Result<NameStyle, &'static str> {
+fn parse_name_option(option: &str) -> Result<TextKeys, &'static str> {
     option
         .strip_prefix("names=")
         .map(str::as_bytes)
-        .and_then(NameStyle::of_option)
+        .and_then(TextKeys::of_option)
         .ok_or("give names=text or names=hex; the other options of -o are for mounts")
 }
 
@@ -370,7 +380,7 @@ impl SnapshotArgs {
     /// Like [`source`](Self::source), for a command that reads only `paths` and the part `below`.
     pub fn source_of(&self, args: &SourceArgs, paths: &[OsString], below: Below) -> DatabaseSource {
         let snapshot =
-            self.is_given().then(|| selection::of_paths(paths, args.names.style(), below));
+            self.is_given().then(|| selection::of_paths(paths, args.source().view.names, below));
         DatabaseSource { snapshot, ..self.source(args) }
     }
 

@@ -120,7 +120,7 @@ impl GetArgs {
             return Ok(self.cat.run()?);
         }
         if self.cat.read.is_translated() {
-            let what = "--decoded and --values need the key as one path";
+            let what = "--decoded, --int and --values need the key as one path";
             return Err(Failed {
                 failure: Failure::new(what, "give it as BUCKET/KEY"),
                 status: USAGE,

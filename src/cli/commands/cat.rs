@@ -46,8 +46,8 @@ pub struct CatArgs {
     #[arg(long, requires = "snapshot", help = RESERVE_HELP, hide_short_help = true)]
     force: bool,
 
-    /// Keys, as ls prints them: the integer key 2 is 0x0000000000000002. '*', '?' and '[…]' match
-    /// names and key bytes
+    /// Keys, as ls prints them, or as a number, UUID or URL. '*', '?' and '[…]' match names and key
+    /// bytes
     #[arg(value_name = "PATH", required = true)]
     pub paths: Vec<OsString>,
 }
@@ -74,7 +74,7 @@ impl ReadArgs {
 
     /// Returns true if an option selects the form of binary values.
     pub fn is_translated(&self) -> bool {
-        self.decoded || self.source.view.values.is_some()
+        self.decoded || self.source.view.values.is_some() || self.source.view.int
     }
 
     /// Opens the database, to read `paths` and the part `below` them. Also returns the root of the

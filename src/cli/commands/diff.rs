@@ -65,9 +65,9 @@ impl DiffArgs {
         match &self.new {
             Some(new) => self.compare([old, new], &view),
             None if status::is_exported(old) => {
-                status::run_diff(old, open_store, self.view.values, stat)
+                status::run_diff(old, open_store, self.view.values, self.view.int, stat)
             }
-            None => mounted::run_diff(old, self.view.values, stat),
+            None => mounted::run_diff(old, self.view.values, self.view.int, stat),
         }
     }
 
@@ -92,6 +92,8 @@ impl DiffArgs {
             source.open_to_read()
         };
         let [old, new] = databases;
-        print_differences(&open(old)?, &open(new)?, view, self.stat)
+        let (old, new) = (open(old)?, open(new)?);
+        let view = ViewOptions { names: new.vfs().options().view.names, ..view.clone() };
+        print_differences(&old, &new, &view, self.stat)
     }
 }

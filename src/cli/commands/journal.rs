@@ -120,6 +120,11 @@ impl JournalArgs {
             saved =
                 saved.with(Note::hint("binary values are saved as JSON; to store one").run(put));
         }
+        if reader.origin().int && !reader.origin().raw {
+            let put = CommandLine::new("put").flag("--int").placeholder("DB").placeholder("PATH");
+            let put = format!("{put} < FILE");
+            saved = saved.with(Note::hint("numbers are saved in decimal; to store one").run(put));
+        }
         if partial > 0 {
             let files = count_files(partial);
             saved = saved.with_all([
@@ -187,11 +192,12 @@ impl Printer<'_> {
             Values::Binary => String::new(),
             values => format!(", with --values {}", values.name()),
         };
+        let int = if origin.int { ", with --int" } else { "" };
         let bump = match origin.bump {
             0 => String::new(),
             by => format!(", with --bump-revision {by} --mark-compacted"),
         };
-        writeln!(self.out, "edits of transaction {}{value_form}{bump}:", origin.txid)?;
+        writeln!(self.out, "edits of transaction {}{value_form}{int}{bump}:", origin.txid)?;
         for op in reader.by_ref() {
             self.print_op("", &op)?;
         }

@@ -32,7 +32,9 @@ use crate::ops::direct::walk::for_each_name;
 use crate::ops::direct::{DatabaseSource, selection, vfs_failure};
 use crate::value::bound::RangeEnd;
 use crate::value::editable::{self, Values};
+use crate::value::int;
 use crate::value::json::{JsonStyle, Separators, collapse};
+use crate::value::name::NameStyle;
 
 /// List buckets and keys
 ///
@@ -192,7 +194,12 @@ impl LsArgs {
             && let Some(selection) = source.snapshot.as_mut().filter(|_| !self.directory)
         {
             let paths = &self.list.paths;
-            let ranges = ranges_to_copy(paths, [self.from.as_deref(), self.to.as_deref()], &order);
+            let bounds = [self.from.as_deref(), self.to.as_deref()];
+            let mut ranges = ranges_to_copy(paths, bounds, &order, source.view.names);
+            if source.view.names.int {
+                // The file may turn out to be etcd's, where a decimal stays text.
+                ranges.extend(ranges_to_copy(paths, bounds, &order, NameStyle::default()));
+            }
             *selection = selection::of_ranges(paths, source.view.names, &ranges);
         }
         // JSON output is made from the stored bytes.
@@ -374,12 +381,14 @@ impl List<'_> {
 fn as_json(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<String> {
     let Some(value) = read_value(vfs, entry)? else {
         // A directory of etcd's keys has no sequence.
-        let object = match sequence(vfs, entry)? {
+        let mut object = match sequence(vfs, entry)? {
             Some(sequence) => json!({ "path": entry.path, "bucket": true, "sequence": sequence }),
             None => json!({ "path": entry.path, "bucket": true }),
         };
+        mark_int(vfs, &mut object);
         return Ok(object.to_string());
     };
+    let number = int::shown(&value).filter(|_| vfs.options().view.names.int);
     let shows_fields = vfs.options().view.values == Values::All;
     let mut fields = shows_fields.then(|| editable::shown(&value, Values::All)).flatten();
     let mut object = json!({ "path": entry.path });
@@ -390,6 +399,8 @@ fn as_json(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<String> {
         }
         fields = (shows_fields && has_json_fields(&value)).then_some(value);
     }
+    let fields = number.or(fields);
+    mark_int(vfs, &mut object);
     if let Some(lease) = vfs.lease(entry.attr.ino) {
         // In hex, as etcdctl prints it. jq would round a number.
         object["lease"] = format!("{lease:016x}").into();
@@ -404,6 +415,13 @@ fn as_json(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<String> {
         line.extend([r#","shown":"#, &fields, "}"]);
     }
     Ok(line)
+}
+
+/// Marks a line whose path has decimal numbers, which `load` would take for text keys.
+fn mark_int(vfs: &Vfs, object: &mut serde_json::Value) {
+    if vfs.options().view.names.int {
+        object["int"] = true.into();
+    }
 }
 
 /// Returns true if `value` is a JSON object or array that jq can read.

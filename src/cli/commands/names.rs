@@ -208,7 +208,7 @@ impl KeyArgs {
         let keys = read_inputs(&self.names)?.into_iter().map(|name| {
             let shown = visible::key(&name);
             let decoded = self.style.style().decode(file_name(&name), Parent::Other);
-            let printed = printed_key(file_name(&name), Parent::Other);
+            let printed = printed_key(file_name(&name), Parent::Other, self.style.style());
             match printed.map_or(decoded, |key| Ok(Decoded::Key(key))) {
                 Ok(Decoded::Key(key)) => self.format_line(&shown, key),
                 Ok(Decoded::Hashed { .. }) if self.decoded => Ok(name),

@@ -123,8 +123,8 @@ impl Store {
     }
 
     fn refusal_of_unusable(&self, staged: &StagedSnapshot) -> Option<Failure> {
-        // Only a known application and --values have such edits. Others need no inspection.
-        if !self.vfs.options().view.shows_json() && self.vfs.program().is_none() {
+        // Only a known application, --values and --int have such edits. Others need no inspection.
+        if !self.vfs.options().view.encodes_values() && self.vfs.program().is_none() {
             return None;
         }
         let inspection = self.inspect(staged);

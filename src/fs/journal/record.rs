@@ -15,10 +15,11 @@ pub(super) const HEADER: usize = 48;
 pub(super) const RECORD: usize = 8;
 /// Header flag: values were shown as stored.
 const RAW: u8 = 1;
-/// Flags in the header's object format byte, for `--values json` and `--values all`. A boltfs that
-/// does not know a flag finds an unknown format there, and refuses the journal.
+/// Flags in the header's object format byte, for `--values json`, `--values all` and `--int`. A
+/// boltfs that does not know a flag finds an unknown format there, and refuses the journal.
 const VALUES_JSON: u8 = 0x40;
 const VALUES_ALL: u8 = 0x20;
+const INT: u8 = 0x10;
 
 /// The first byte of each operation.
 mod code {
@@ -207,6 +208,8 @@ pub struct Origin {
     pub objects: u8,
     /// The form in which binary values were shown. It must match, like `raw`.
     pub values: Values,
+    /// Numbers were shown in decimal. A recovery adopts this option.
+    pub int: bool,
     /// The revision bump of the next commit; 0 for none. At most [`MAX_BUMP`].
     pub bump: u64,
 }
@@ -223,6 +226,7 @@ impl Origin {
             raw,
             objects: 0,
             values: Values::Binary,
+            int: false,
             bump: 0,
         }
     }
@@ -232,7 +236,7 @@ impl Origin {
         let mut b = [0; HEADER];
         b[..16].copy_from_slice(MAGIC);
         b[16] = if self.raw { RAW } else { 0 };
-        b[17] = self.objects | values_flag(self.values);
+        b[17] = self.objects | values_flag(self.values) | if self.int { INT } else { 0 };
         b[18..24].copy_from_slice(&self.bump.to_le_bytes()[..6]);
         b[24..32].copy_from_slice(&self.txid.to_le_bytes());
         b[32..40].copy_from_slice(&self.checksum.to_le_bytes());
@@ -260,8 +264,9 @@ impl Origin {
             txid,
             checksum,
             raw: b[16] & RAW != 0,
-            objects: b[17] & !values_flag(values),
+            objects: b[17] & !values_flag(values) & !INT,
             values,
+            int: b[17] & INT != 0,
             bump,
         })
     }

@@ -120,6 +120,7 @@ const ORIGIN: Origin = Origin {
     raw: true,
     objects: 3,
     values: crate::value::editable::Values::All,
+    int: true,
     bump: MAX_BUMP,
 };
 

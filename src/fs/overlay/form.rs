@@ -2,7 +2,7 @@
 //!
 //! [`value::text`](crate::value::text) has the rules for the values of buckets. In a key tree, the
 //! application's objects are also rendered as text. With `--values`, binary values are
-//! rendered by [`editable`].
+//! rendered by [`editable`], and with `--int` numbers by [`int`].
 
 use std::borrow::Cow;
 
@@ -11,9 +11,9 @@ use crate::fs::program::{ObjectFormat, Program, Saved};
 use crate::value::decoded::broken::{broken, format_name, may_be_gob_or_number, resized_text};
 use crate::value::decoded::decoded;
 use crate::value::editable::{self, SaveOutcome, Search, Values};
-use crate::value::number;
 use crate::value::text::{self, Binary, Note, Stored};
 use crate::value::warning::{self, Warning};
+use crate::value::{int, number};
 
 /// Like [`warnings`], for a key in a key tree.
 pub(super) fn warnings_on_key(
@@ -38,6 +38,7 @@ pub(super) fn warnings(old: Option<&[u8]>, new: &Stored<'_>) -> Vec<Warning> {
         (Some(Binary::LeftAsText), None) => {
             [warnings_on_bytes(old, &new.bytes, new.note), vec![Warning::LeftAsText]].concat()
         }
+        (Some(Binary::NumberInDoubt(doubt)), None) => vec![Warning::NumberInDoubt(*doubt)],
         (Some(Binary::EncodedAlike), None) => vec![Warning::EncodedAlike],
         (Some(Binary::Encoded { rounded, retyped }), None) => {
             let rounded = rounded.clone().map(Warning::Rounded);
@@ -125,11 +126,21 @@ pub enum Form {
     /// Binary values as JSON where that is lossless, anything else as [`Form::Text`] or, with a
     /// format, as [`Form::Objects`].
     Json(Values, Option<Objects>),
+    /// Numbers in decimal, anything else as [`Form::Text`] or [`Form::Json`].
+    Int(Values),
     /// Text as it is, binary values decoded (a best guess). Read-only.
     Decoded,
 }
 
 impl Form {
+    /// Returns the form of the values of buckets without `--int`.
+    pub fn of(values: Values) -> Form {
+        match values {
+            Values::Binary => Form::Text,
+            values => Form::Json(values, None),
+        }
+    }
+
     /// Returns the value to store for a file that holds `content`. `object_cache` caches encoded
     /// objects, and `search` finds the encoding of a binary value that has no `earlier` one.
     pub fn stored_of<'a>(
@@ -144,6 +155,11 @@ impl Form {
             | Form::Decoded
             | Form::Objects(Objects { format: ObjectFormat::Raw, .. }) => {
                 return text::stored_raw(content, earlier.into_first());
+            }
+            Form::Int(values) => {
+                return stored_of_decimal(&content, &earlier, search).unwrap_or_else(|| {
+                    Form::of(values).stored_of(content, earlier, object_cache, search)
+                });
             }
             Form::Text | Form::Json(_, None) => Some(Saved::AsWritten),
             Form::Objects(Objects { program, .. })
@@ -171,6 +187,9 @@ impl Form {
                 return Cow::Borrowed(value);
             }
             Form::Decoded => return decoded(value),
+            Form::Int(values) => {
+                return int::shown(value).map_or_else(|| Form::of(values).shown(value), Cow::Owned);
+            }
             Form::Text => None,
             Form::Objects(objects) => objects.render(value),
             Form::Json(values, objects) => objects
@@ -185,14 +204,47 @@ impl Form {
         match self {
             Form::Raw => value.len() as u64,
             Form::Text => text::shown_len(value),
+            Form::Int(values) => {
+                int::shown_len(value).unwrap_or_else(|| Form::of(values).shown_len(value))
+            }
             Form::Objects(_) | Form::Json(..) | Form::Decoded => self.shown(value).len() as u64,
         }
     }
 
     /// Returns true if the length of a file is known only once its value is rendered.
     pub fn is_costly(self) -> bool {
-        !matches!(self, Form::Raw | Form::Text)
+        !matches!(self, Form::Raw | Form::Text | Form::Int(Values::Binary))
     }
+}
+
+/// Returns the value to store for `content`, if it is the decimal of a number.
+fn stored_of_decimal(
+    content: &[u8],
+    earlier: &Earlier<'_>,
+    search: &dyn Search,
+) -> Option<Stored<'static>> {
+    let (number, doubt) = match int::save(content, earlier.values(), || search.siblings()) {
+        int::Saved::Other => return None,
+        int::Saved::Number { number, doubt } => (number, doubt),
+        int::Saved::OutOfRange => {
+            let why = format!(
+                "--int takes numbers from 0 to {}; write others with `boltfs value --int`",
+                int::MAX
+            );
+            let bytes = Cow::Owned(content.to_vec());
+            let binary = Some(Binary::Unencodable(why));
+            return Some(Stored { bytes, note: Note::AsWritten, binary });
+        }
+    };
+    let bytes = Cow::Owned(number.to_be_bytes().to_vec());
+    let old = earlier.values().next();
+    if old == Some(&*bytes) {
+        return Some(Stored::new(bytes, Note::Unchanged));
+    }
+    let old_text = old.and_then(int::shown).unwrap_or_default();
+    let rounded = number::rounded(&old_text, content).map(str::to_owned);
+    let binary = doubt.map_or(Binary::Encoded { rounded, retyped: None }, Binary::NumberInDoubt);
+    Some(Stored { bytes, note: Note::AsWritten, binary: Some(binary) })
 }
 
 /// Returns the value to store for `content` that may be the JSON of a binary value.

@@ -9,7 +9,8 @@ use super::form::{Form, Objects};
 use super::ino::Ino;
 use crate::fs::program::wal::WalOptions;
 use crate::fs::program::{Keyring, ObjectFormat, Program};
-use crate::value::editable::Values;
+use crate::value::editable::{self, Values};
+use crate::value::int;
 use crate::value::name::NameStyle;
 
 /// The options that control how a database is shown and edited.
@@ -32,7 +33,8 @@ pub struct ViewOptions {
     pub encrypts_raw: bool,
     /// The writes to include from a WAL next to the database.
     pub wal: WalOptions,
-    /// The naming style for binary keys.
+    /// The naming style for binary keys. Its `int` also applies to values, unless `raw` is set. A
+    /// [`Store`](crate::fs::store::Store) clears `int` for the database of a `program`.
     pub names: NameStyle,
     /// Show the key tree alone, in the root.
     pub keys_only: bool,
@@ -76,10 +78,28 @@ impl ViewOptions {
         if self.raw {
             return Form::Raw;
         }
-        match self.values {
-            Values::Binary => Form::Text,
-            values => Form::Json(values, None),
-        }
+        if self.names.int { Form::Int(self.values) } else { Form::of(self.values) }
+    }
+
+    /// Returns true if values are shown and edited as decimal numbers.
+    pub fn shows_int(&self) -> bool {
+        self.names.int && !self.raw
+    }
+
+    /// Returns true if `--int` would change the view, so that a hint may advise it.
+    pub fn lacks_int(&self) -> bool {
+        !self.names.int && !self.raw && self.program.is_none()
+    }
+
+    /// Returns true if the content of a file can stand for a binary value.
+    pub fn encodes_values(&self) -> bool {
+        self.shows_json() || self.shows_int()
+    }
+
+    /// Returns true if the binary `value` of a bucket is shown as JSON or as a number.
+    pub fn is_encoded(&self, value: &[u8]) -> bool {
+        (self.shows_int() && int::read(value).is_some())
+            || (self.shows_json() && editable::shown(value, self.values).is_some())
     }
 
     /// Returns true if binary values are shown and edited as JSON.

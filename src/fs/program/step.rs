@@ -292,11 +292,11 @@ mod tests {
         ];
         for (steps, expected_key, expected_path) in cases {
             assert_eq!(key(steps.iter().copied()), expected_key);
-            assert_eq!(path(steps.iter().copied(), NameStyle::Mostly), expected_path);
+            assert_eq!(path(steps.iter().copied(), NameStyle::default()), expected_path);
             let is_directory = steps.last().is_some_and(|step| step.ends_with(b"//"));
             if !steps.contains(&TO_INSIDE) {
                 assert_eq!(
-                    to_key(expected_key, KeyKind::prefix_if(is_directory), NameStyle::Mostly),
+                    to_key(expected_key, KeyKind::prefix_if(is_directory), NameStyle::default()),
                     steps
                 );
             }
@@ -321,10 +321,10 @@ mod tests {
         ];
         for (step, level) in steps {
             let mut name = Vec::new();
-            name_into(&mut name, step, level, NameStyle::Mostly);
-            let found = of_name(&name, level, NameStyle::Mostly).unwrap();
+            name_into(&mut name, step, level, NameStyle::default());
+            let found = of_name(&name, level, NameStyle::default()).unwrap();
             assert!(found.contains(&step.to_vec()), "{step:?} {level:?}");
         }
-        assert!(of_name(b"%", Level::NoSlash, NameStyle::Mostly).unwrap().is_empty());
+        assert!(of_name(b"%", Level::NoSlash, NameStyle::default()).unwrap().is_empty());
     }
 }

@@ -41,6 +41,7 @@ pub fn recover_command_for(
         return command;
     };
     command = command.without("--raw").without("--values").flag_if(origin.raw, "--raw");
+    command = command.without("--int").flag_if(origin.int, "--int");
     if origin.values != Values::Binary {
         command = command.option("--values", origin.values.name());
     }

@@ -182,6 +182,9 @@ fn adopt_origin(store: &Store, path: &Path, origin: Origin) -> Result<()> {
     if origin.values != values {
         return Err(refusals::values_differ(path, store, origin.values, values));
     }
+    if origin.int != vfs.options().view.names.int {
+        return Err(refusals::option_differs(path, store, "--int", origin.int));
+    }
     // `origin.objects` holds the number of the format, and the flag `ENCRYPTS`.
     let encryption_flag = origin.objects & ENCRYPTS;
     if encryption_flag != vfs.encryption_flag() {

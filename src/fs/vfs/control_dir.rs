@@ -181,7 +181,7 @@ impl Vfs {
         // After a commit of this mount the other meta is no longer newer.
         let newer_meta = if committed_txid.is_none() { snapshot.newer() } else { None };
         let mount = &self.options.about;
-        Ok(json!({
+        let mut info = json!({
             "database": mount.database,
             "mountpoint": mount.mountpoint,
             "mode": mount.mode.word(),
@@ -208,7 +208,11 @@ impl Vfs {
             "buckets": counts.map(|counts| counts.buckets + counts.inline_buckets),
             "keys": counts.map(|counts| counts.keys),
             "etcd": cluster,
-        }))
+        });
+        if self.options.view.names.int {
+            info["int"] = true.into();
+        }
+        Ok(info)
     }
 }
 

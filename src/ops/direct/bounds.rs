@@ -26,11 +26,15 @@ use crate::value::bound::{Mismatch, RangeEnd, Spelling, mismatch};
 use crate::value::codec::hex;
 use crate::value::dump::path::{PathError, decode_name};
 use crate::value::glob::KeyGlob;
-use crate::value::name::Parent;
+use crate::value::int::{self, Siblings};
+use crate::value::name::{NameStyle, Parent};
+
+const FORCE_ADVICE: &str = "to compare the bytes as typed, add --force";
 
 /// The entries that the operands of `ls` select, in ascending order.
 pub struct Listing<'a> {
     store: &'a Store,
+    style: NameStyle,
     /// Buckets are listed themselves, not their contents.
     is_flat: bool,
     /// Each operand, and the indexes of its parts.
@@ -62,7 +66,8 @@ enum Position {
 impl<'a> Listing<'a> {
     /// Starts a listing without operands.
     pub fn new(store: &'a Store, is_flat: bool) -> Listing<'a> {
-        Listing { store, is_flat, operands: Vec::new(), parts: Vec::new() }
+        let style = store.vfs().options().view.names;
+        Listing { store, style, is_flat, operands: Vec::new(), parts: Vec::new() }
     }
 
     /// Adds an operand, and the `entries` that it selects.
@@ -70,6 +75,10 @@ impl<'a> Listing<'a> {
         let (vfs, start) = (self.store.vfs(), self.parts.len());
         self.parts.extend(entries.into_iter().map(|entry| entry.with_whole_path(&vfs)));
         self.operands.push((operand, start..self.parts.len()));
+    }
+
+    fn path_keys(&self, path: &OsStr) -> Vec<Vec<u8>> {
+        path_keys(path, self.style)
     }
 
     fn shows_contents(&self, part: &PathEntry) -> bool {
@@ -94,7 +103,7 @@ impl<'a> Listing<'a> {
         };
         let is_segment =
             !compared.is_empty() && compared.iter().all(|part| part.attr.ino.is_in_key_tree());
-        let key = key_of_name(name, is_segment).map_err(|next| {
+        let key = key_of_name(name, is_segment, self.style).map_err(|next| {
             Failure::new(format!("{} is not the name of a key", typed.maybe_quote()), next)
         })?;
         if !force {
@@ -104,13 +113,10 @@ impl<'a> Listing<'a> {
                     "give a path that this command prints, or only its last name",
                 ));
             }
-            let is_plain = is_text(&key) && (key == name || !name.starts_with(b"0x"));
-            let spelling = if is_plain { Spelling::Text } else { Spelling::Bytes };
             for sample in self.samples(compared, &key) {
-                if let Some(found) = mismatch(&key, spelling, end, &sample) {
-                    return Err(mismatch_failure(typed, name, end, spelling, &found));
-                }
+                self.verify_form(typed, name, &key, end, &sample)?;
             }
+            self.verify_not_spelled(typed, name, end)?;
         }
         let has_namesake_outside = is_segment
             && match end {
@@ -124,6 +130,69 @@ impl<'a> Listing<'a> {
             Position::At(parts) => (parts, None),
         };
         Ok(ListBound { end, parts, key, has_namesake_outside })
+    }
+
+    /// Verifies that `key`, for which the bound `typed` has the last name `name`, has the form of
+    /// the keys in `sample`.
+    fn verify_form(
+        &self,
+        typed: &OsStr,
+        name: &[u8],
+        key: &[u8],
+        end: RangeEnd,
+        sample: &[Vec<u8>],
+    ) -> Result<()> {
+        if self.style.key_of_number(name).is_some() {
+            return verify_among_numbers(typed, name, end, sample);
+        }
+        let is_plain = is_text(key) && (key == name || !name.starts_with(b"0x"));
+        let spelling = if is_plain { Spelling::Text } else { Spelling::Bytes };
+        let Some(found) = mismatch(key, spelling, end, sample) else {
+            return Ok(());
+        };
+        let problem = match spelling {
+            Spelling::Text => "is text, but the keys are binary".to_owned(),
+            Spelling::Bytes => format!(
+                "has another width than the keys, which have {}",
+                count(found.example.len() as u64, "byte")
+            ),
+        };
+        let number = found.intended.as_deref().and_then(int::read);
+        let can_add_int = !self.style.int && self.store.vfs().program().is_none();
+        let is_int = number.is_some() && number == int::parse(name) && !found.is_little_endian;
+        let other_way = if can_add_int && is_int { "add --int, or " } else { "" };
+        Err(mismatch_failure(typed, name, end, &problem, other_way, &found))
+    }
+
+    /// Refuses a bound that is a listed bucket and a key's own text with slashes, as in
+    /// `cache/https://example.org/`. All of it would be compared with the keys.
+    fn verify_not_spelled(&self, typed: &OsStr, name: &[u8], end: RangeEnd) -> Result<()> {
+        // Only a name has slashes; the last name of a path has none.
+        if !name.contains(&b'/') {
+            return Ok(());
+        }
+        let vfs = self.store.vfs();
+        let is_bucket = |part: &&PathEntry| {
+            self.shows_contents(part) && !part.path.is_empty() && !part.attr.ino.is_in_key_tree()
+        };
+        for bucket in self.parts.iter().filter(is_bucket) {
+            let prefix = bucket.display_path().into_bytes();
+            let Some(text) = name.strip_prefix(&*prefix).filter(|text| text.contains(&b'/')) else {
+                continue;
+            };
+            // Keys may repeat the name of their bucket.
+            if sample_keys(&vfs, bucket, &prefix).iter().any(|key| key.starts_with(&prefix)) {
+                continue;
+            }
+            let mut encoded = Vec::new();
+            self.style.encode_whole_into(&mut encoded, text, Parent::Other);
+            return Err(Failure::new(
+                format!("{} {} is not a path of this listing", flag(end), typed.maybe_quote()),
+                format!("use its encoded name: {}", bucket.path_of(&encoded).maybe_quote()),
+            )
+            .with(Note::hint(FORCE_ADVICE)));
+        }
+        Ok(())
     }
 
     /// Verifies that the path `typed`, whose meaning is `bound`, cannot be meant to limit each
@@ -185,7 +254,7 @@ impl<'a> Listing<'a> {
     }
 
     fn position(&self, path: &OsStr) -> Option<Position> {
-        let (names, keys) = (path_components(path), path_keys(path));
+        let (names, keys) = (path_components(path), self.path_keys(path));
         let (_, parent) = keys.split_last()?;
         // A top-level bucket is printed as `name/`. `/name` is a key that starts with a slash.
         if parent.is_empty() && path.as_encoded_bytes().starts_with(b"/") {
@@ -193,7 +262,7 @@ impl<'a> Listing<'a> {
         }
         let mut has_sibling = false;
         for (index, part) in self.parts.iter().enumerate() {
-            let part_keys = path_keys(part.path.as_ref());
+            let part_keys = self.path_keys(part.path.as_ref());
             if self.shows_contents(part) {
                 if part_keys == parent {
                     return Some(Position::Inside(index..index + 1));
@@ -219,7 +288,6 @@ impl<'a> Listing<'a> {
         keys: &[Vec<u8>],
     ) -> Option<Position> {
         let patterns = path_components(operand);
-        let style = self.store.vfs().options().view.names;
         let selected = &self.parts[parts.clone()];
         if names.split_last()?.1 == patterns
             && matches!(selected, [part] if self.shows_contents(part))
@@ -233,17 +301,18 @@ impl<'a> Listing<'a> {
             _ => false,
         };
         let is_match = patterns.iter().zip(names).zip(keys).all(|((pattern, name), key)| {
-            let glob = || KeyGlob::new(pattern, style).ok().flatten();
+            let glob = || KeyGlob::new(pattern, self.style).ok().flatten();
             pattern == name || glob().is_some_and(|glob| glob.matches(name, || Some(key.clone())))
         });
         (has_depth && is_match).then(|| {
             let is_directory = names.len() > patterns.len();
             let wanted = listing_order(keys[..patterns.len()].to_vec(), is_directory);
-            let order =
-                |part: &PathEntry| listing_order(path_keys(part.path.as_ref()), part.is_bucket());
+            let order = |part: &PathEntry| {
+                listing_order(self.path_keys(part.path.as_ref()), part.is_bucket())
+            };
             let start = selected.partition_point(|part| order(part) < wanted);
             let is_part =
-                selected.get(start).is_some_and(|part| path_keys(part.path.as_ref()) == keys);
+                selected.get(start).is_some_and(|part| self.path_keys(part.path.as_ref()) == keys);
             Position::At(parts.start + start..parts.start + start + usize::from(is_part))
         })
     }
@@ -286,16 +355,17 @@ pub fn ranges_to_copy(
     operands: &[OsString],
     typed: [Option<&OsStr>; 2],
     order: &KeyRange,
+    style: NameStyle,
 ) -> Vec<KeyRange> {
     let [lower, upper] = typed.map(|typed| {
         let Some(typed) = typed else {
             return vec![None];
         };
-        let mut parent = path_keys(typed);
+        let mut parent = path_keys(typed, style);
         let last = parent.pop();
-        let is_inside =
-            !parent.is_empty() && operands.iter().any(|operand| path_keys(operand) == parent);
-        let whole = key_of_name(typed.as_encoded_bytes(), false).ok();
+        let is_inside = !parent.is_empty()
+            && operands.iter().any(|operand| path_keys(operand, style) == parent);
+        let whole = key_of_name(typed.as_encoded_bytes(), false, style).ok();
         if operands.len() > 1 && !parent.is_empty() {
             // A position in one bucket leaves the others without a bound.
             vec![last, whole, None]
@@ -317,7 +387,10 @@ pub fn ranges_to_copy(
 
 /// Returns the key that `name` stands for, or the advice if there is none. Text that is no name
 /// stands for itself. `is_segment` is true in the key tree, where a final `%` is a mark.
-fn key_of_name(name: &[u8], is_segment: bool) -> Result<Vec<u8>, &'static str> {
+fn key_of_name(name: &[u8], is_segment: bool, style: NameStyle) -> Result<Vec<u8>, &'static str> {
+    if let Some(key) = style.key_of_number(name) {
+        return Ok(key.to_vec());
+    }
     let name = match name.strip_suffix(b"%").filter(|_| is_segment) {
         Some(b"" | b"%") => return Ok(Vec::new()),
         unmarked => unmarked.unwrap_or(name),
@@ -336,13 +409,13 @@ fn key_of_name(name: &[u8], is_segment: bool) -> Result<Vec<u8>, &'static str> {
     }
 }
 
-/// Returns the keys along `path`, which are the same in every naming style.
-fn path_keys(path: &OsStr) -> Vec<Vec<u8>> {
+/// Returns the keys along `path`. Of `style`, only `--int` matters.
+fn path_keys(path: &OsStr, style: NameStyle) -> Vec<Vec<u8>> {
     let names = path_components(path);
     let is_segment = names.first().is_some_and(|first| is_tree(first));
     names
         .iter()
-        .map(|name| key_of_name(name, is_segment).unwrap_or_else(|_| name.to_vec()))
+        .map(|name| key_of_name(name, is_segment, style).unwrap_or_else(|_| name.to_vec()))
         .collect()
 }
 
@@ -367,28 +440,45 @@ fn flag(end: RangeEnd) -> &'static str {
     }
 }
 
-/// Returns the failure for the bound `typed`, whose last name is `name`.
+/// Verifies that a bound whose last name is a number is compared with numbers.
+fn verify_among_numbers(
+    typed: &OsStr,
+    name: &[u8],
+    end: RangeEnd,
+    sample: &[Vec<u8>],
+) -> Result<()> {
+    let keys = Siblings::of(sample.iter().map(Vec::as_slice));
+    if !keys.lack_numbers() && !keys.seem_otherwise_encoded() {
+        return Ok(());
+    }
+    let problem = "is a big-endian number of 8 bytes, but the keys have another form";
+    Err(match mismatch(name, Spelling::Text, end, sample) {
+        Some(found) => mismatch_failure(typed, name, end, problem, "", &found),
+        None => Failure::new(
+            format!("{} {} {problem}", flag(end), typed.maybe_quote()),
+            "to compare text, leave --int out",
+        )
+        .with(Note::hint(FORCE_ADVICE)),
+    })
+}
+
+/// Returns the failure for the bound `typed`, whose last name is `name`. `other_way` precedes the
+/// advice on an encoded name.
 fn mismatch_failure(
     typed: &OsStr,
     name: &[u8],
     end: RangeEnd,
-    spelling: Spelling,
+    problem: &str,
+    other_way: &str,
     found: &Mismatch<'_>,
 ) -> Failure {
-    let problem = match spelling {
-        Spelling::Text => "is text, but the keys are binary".to_owned(),
-        Spelling::Bytes => format!(
-            "has another width than the keys, which have {}",
-            count(found.example.len() as u64, "byte")
-        ),
-    };
     let next = match &found.intended {
         Some(key) => {
             let typed = typed.to_string_lossy();
             let (parent, _) =
                 typed.rsplit_once(&*String::from_utf8_lossy(name)).unwrap_or_default();
             format!(
-                "use its encoded name: {}",
+                "{other_way}use its encoded name: {}",
                 format!("{parent}0x{}", hex::encode(key)).maybe_quote()
             )
         }
@@ -400,5 +490,5 @@ fn mismatch_failure(
     let order = "the keys seem to be little-endian, so a range of keys is no range of numbers";
     Failure::new(format!("{} {} {problem}", flag(end), typed.maybe_quote()), next)
         .with_all(found.is_little_endian.then(|| Note::warning(order)))
-        .with(Note::hint("to compare the bytes as typed, add --force"))
+        .with(Note::hint(FORCE_ADVICE))
 }

@@ -20,6 +20,7 @@ use nix::sys::signal::Signal;
 use super::commit::finish_with_progress;
 use super::edit::{MissingBucket, put};
 use super::etcd_key::{self, Takes};
+use super::path::stored_keys;
 use super::path::{
     PathEntry, find_exact, find_existing, glob_match_of_new_name, not_found_failure,
     path_components, requires_bucket, resolve_etcd_key,
@@ -31,6 +32,7 @@ use super::vfs_failure;
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::finish::{self, FinalAction};
 use crate::fs::commit::request::CommitPolicy;
+use crate::fs::overlay::naming;
 use crate::fs::store::Store;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -44,6 +46,8 @@ use crate::host::text::quote::{Quotable, always_quoted};
 use crate::host::text::visible::line;
 use crate::value::decoded::broken::may_be_gob_or_number;
 use crate::value::editable::{self, Values};
+use crate::value::int;
+use crate::value::name::NameStyle;
 use crate::value::text::is_text;
 use draft::Draft;
 
@@ -57,8 +61,8 @@ pub struct EditRequest<'a> {
     /// Create a key whose name seems mistyped, and store a binary value to which the editor seems
     /// to have appended a newline.
     pub force: bool,
-    /// End with [`EditOutcome::NeedsJson`] for a binary value that can be edited as JSON.
-    pub prefers_json: bool,
+    /// End with [`EditOutcome::Binary`] for a binary value that can be edited as text.
+    pub prefers_text: bool,
     /// The user's command, for advice on how to repeat it.
     pub command_line: CommandLine,
 }
@@ -70,8 +74,13 @@ pub enum EditOutcome {
     Exited(u8),
     /// The edits were refused, declined or kept for later, or the commit failed.
     NotCommitted,
-    /// The value is binary, and `--values all` shows it as JSON. The editor was not started.
-    NeedsJson,
+    /// The value is binary, and an option shows it as text. The editor was not started.
+    Binary {
+        /// That option.
+        option: TextOption,
+        /// The path of the key with that option.
+        path: String,
+    },
     /// The path names a bucket, which needs a mount. The editor was not started.
     Bucket {
         /// The path from the root.
@@ -79,6 +88,15 @@ pub enum EditOutcome {
         /// The edits of an earlier mount were recovered, and are still in the journal.
         has_recovered: bool,
     },
+}
+
+/// An option that shows a binary value as text, without loss.
+#[derive(Clone, Copy)]
+pub enum TextOption {
+    /// `--int`.
+    Int,
+    /// `--values all`.
+    Values,
 }
 
 /// Opens a key in the user's editor, commits the result, and prints the report.
@@ -94,9 +112,12 @@ pub fn edit(store: &Store, request: &EditRequest<'_>) -> Result<EditOutcome> {
         return Ok(EditOutcome::Bucket { path: entry.path, has_recovered });
     }
     // A recovered edit continues in the form in which it was made.
-    if request.prefers_json && !store.may_have_changes() && text.as_deref().is_some_and(has_json) {
+    if request.prefers_text
+        && !store.may_have_changes()
+        && let Some(outcome) = text.as_deref().and_then(|value| as_text(store, &entry, value))
+    {
         give_up();
-        return Ok(EditOutcome::NeedsJson);
+        return Ok(outcome);
     }
     let mut editor = Editor::open(store, request, entry, text).inspect_err(|_| give_up())?;
     let start = Instant::now();
@@ -131,9 +152,21 @@ pub fn edit(store: &Store, request: &EditRequest<'_>) -> Result<EditOutcome> {
     Ok(EditOutcome::Exited(status.max(report.exit_status())))
 }
 
-/// Returns true if `value` is binary, has lossless JSON, and is not as likely a plain number.
-fn has_json(value: &[u8]) -> bool {
-    !is_text(value) && !may_be_gob_or_number(value) && editable::shown(value, Values::All).is_some()
+/// Returns the way to edit the binary `value` of `entry` as text, if its format is not in doubt.
+fn as_text(store: &Store, entry: &PathEntry, value: &[u8]) -> Option<EditOutcome> {
+    let vfs = store.vfs();
+    let view = &vfs.options().view;
+    if view.lacks_int() && int::read(value).is_some() && !int::seems_otherwise_encoded(value) {
+        let style = NameStyle { int: true, ..view.names };
+        let path = naming::full_path(&stored_keys(&vfs, entry)?, style);
+        let path = String::from_utf8_lossy(&path).into_owned();
+        return Some(EditOutcome::Binary { option: TextOption::Int, path });
+    }
+    if is_text(value) || may_be_gob_or_number(value) {
+        return None;
+    }
+    editable::shown(value, Values::All)?;
+    Some(EditOutcome::Binary { option: TextOption::Values, path: entry.path.clone() })
 }
 
 enum Event {

@@ -79,7 +79,7 @@ fn select(
 fn step(name: &[u8], depth: usize, style: NameStyle) -> Step {
     let parent = Parent::at_depth(depth);
     let mut step = Step::default();
-    step.keys.extend(printed_key(name, parent));
+    step.keys.extend(printed_key(name, parent, style));
     match style.decode(name, parent) {
         Ok(Decoded::Key(key)) => step.keys.push(key),
         Ok(Decoded::Hashed { .. }) => step.prefixes.push(Vec::new()),
@@ -94,7 +94,7 @@ fn step(name: &[u8], depth: usize, style: NameStyle) -> Step {
 
 /// Adds the keys that `text` may spell, for an operand or for the hint about a missing one.
 fn add_spelled_keys(step: &mut Step, text: &[u8], style: NameStyle) {
-    for key in spelling::keys(text, Spellings::Guessed) {
+    for key in spelling::keys(text, Spellings::Guessed, style) {
         // A shortened name is looked up in an index of the whole bucket.
         if style.is_cut(&key) {
             step.prefixes.push(Vec::new());

@@ -11,7 +11,7 @@ use crate::fs::vfs::{self, Attr, Error, Vfs};
 use crate::value::codec::hex;
 use crate::value::dump::path::printed_key;
 use crate::value::ids;
-use crate::value::name::Parent;
+use crate::value::name::{NameStyle, Parent};
 
 /// Maximum number of lookups for the spellings of one operand, which can have very many readings.
 const MAX_LOOKUPS: usize = 2_000;
@@ -137,13 +137,14 @@ pub fn read(vfs: &Vfs, typed: &[u8], spellings: Spellings) -> Readings {
     let exact = pending.last().map(Walk::reading);
     let mut spelled = Vec::new();
     let mut lookups = 0;
+    let style = vfs.options().view.names;
     while let Some(walk) = pending.pop() {
         let is_in_key_tree = walk.ino.undecoded().unwrap_or(walk.ino).is_in_key_tree();
         if is_in_key_tree && spellings == Spellings::Usual {
             continue;
         }
         for (text, from) in walk.next_texts() {
-            for key in keys(text, spellings) {
+            for key in keys(text, spellings, style) {
                 lookups += 1;
                 if lookups > MAX_LOOKUPS {
                     // An unfinished search cannot tell that a reading is the only one.
@@ -165,7 +166,7 @@ pub fn read(vfs: &Vfs, typed: &[u8], spellings: Spellings) -> Readings {
 }
 
 /// Returns the keys that `text` spells.
-pub fn keys(text: &[u8], spellings: Spellings) -> Vec<Vec<u8>> {
+pub fn keys(text: &[u8], spellings: Spellings, style: NameStyle) -> Vec<Vec<u8>> {
     if spellings == Spellings::Guessed {
         let mut keys = vec![text.to_vec(), [b"/", text].concat()];
         keys.extend(ids::binary_keys(text));
@@ -178,22 +179,22 @@ pub fn keys(text: &[u8], spellings: Spellings) -> Vec<Vec<u8>> {
         let short = u32::try_from(number).ok().map(|number| number.to_be_bytes().to_vec());
         // The word `last` is also the number 1,818,325,876, which is a current Unix time.
         let numbers = [number.to_be_bytes().to_vec()].into_iter().chain(short);
-        return numbers.filter(|key| !is_text(key)).collect();
+        // With `--int`, the name of the text key has an escape.
+        let own_text = style.key_of_number(text).map(|_| text.to_vec());
+        return numbers.filter(|key| !is_text(key)).chain(own_text).collect();
     }
-    if text.split(|&byte| byte == b'-').map(<[u8]>::len).eq([8, 4, 4, 4, 12])
-        && let Some(uuid) = from_hex_with_dashes(&text.to_ascii_lowercase())
-    {
+    if let Some(uuid) = ids::uuid(text) {
         return vec![uuid];
     }
     // A name that `ls` or `boltfs name` prints must never reach another key, so `a%2Fb` is only `a/b`.
     let is_own_text = text.contains(&b'/')
-        || (text.contains(&b'%') && printed_key(text, Parent::root_if(false)).is_none());
+        || (text.contains(&b'%') && printed_key(text, Parent::Other, style).is_none());
     if is_own_text { vec![text.to_vec()] } else { Vec::new() }
 }
 
 /// Returns true if `text` is the usual spelling of some key.
 pub fn is_spelling(text: &[u8]) -> bool {
-    !keys(text, Spellings::Usual).is_empty()
+    !keys(text, Spellings::Usual, NameStyle::default()).is_empty()
 }
 
 /// Parses a number as programs print it. `007` and `+7` are text.
@@ -237,8 +238,9 @@ pub fn lookup_printed(vfs: &Vfs, dir: Ino, name: &[u8]) -> vfs::Result<(Attr, Op
     }
     let level = level_of(dir);
     let unmarked = name.strip_suffix(b"%").filter(|_| dir.is_in_key_tree());
-    let key = printed_key(unmarked.unwrap_or(name), level).ok_or(Error::NotFound)?;
-    let mut shown_name = vfs.options().view.names.encode(&key, level);
+    let style = vfs.options().view.names;
+    let key = printed_key(unmarked.unwrap_or(name), level, style).ok_or(Error::NotFound)?;
+    let mut shown_name = style.encode(&key, level);
     shown_name.extend(unmarked.map(|_| b'%'));
     let attr = vfs.lookup(dir, &shown_name)?;
     // Two long keys can have the same shortened name.

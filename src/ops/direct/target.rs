@@ -2,7 +2,7 @@
 //! than the one typed.
 
 use std::ffi::{OsStr, OsString};
-use std::os::unix::ffi::OsStrExt;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use super::etcd_key::{self, Takes};
 use super::path::{
@@ -18,6 +18,8 @@ use crate::host::terminal::printer::say_note;
 use crate::host::terminal::{logging, prompt};
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
+use crate::value::codec::hex;
+use crate::value::name::NameStyle;
 
 /// The kind of a command that writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -78,13 +80,14 @@ fn is_new_in_deeper_bucket(store: &Store, typed: &OsStr, reading: &Reading) -> b
 }
 
 fn path_to_write(store: &Store, typed: &OsStr, write: Write, force: bool) -> Result<OsString> {
+    let typed = &*with_decimal_names(typed, store.vfs().options().view.names);
     let spelled = sole_spelling(store, typed).and_then(|reading| match reading {
         // Of the two meanings, this one overwrites nothing.
         Some(reading) if is_new_in_deeper_bucket(store, typed, &reading) => {
             warn_of_other_keys(typed, &[reading]);
             Ok(Some(typed.to_owned()))
         }
-        Some(reading) => accept(typed, &reading, write).map(Some),
+        Some(reading) => accept(store, typed, &reading, write).map(Some),
         None => Ok(None),
     });
     match spelled {
@@ -100,6 +103,16 @@ fn path_to_write(store: &Store, typed: &OsStr, write: Write, force: bool) -> Res
     Ok(typed.to_owned())
 }
 
+/// Replaces the numbers that `boltfs name --int` prints by their names in `style`.
+fn with_decimal_names(typed: &OsStr, style: NameStyle) -> OsString {
+    let names = typed.as_bytes().split(|&byte| byte == b'/').map(|name| {
+        let key = name.strip_prefix(b"0x").and_then(hex::decode);
+        let number = key.and_then(|key| style.number_of_key(&key));
+        number.map_or(name.to_vec(), |number| number.to_string().into_bytes())
+    });
+    OsString::from_vec(names.collect::<Vec<_>>().join(&b'/'))
+}
+
 /// Returns the entries that `typed` spells, for `rm` and `mv`, after it has matched none as a path.
 ///
 /// # Errors
@@ -109,7 +122,7 @@ pub fn find_spelled_to_remove(store: &Store, typed: &OsStr) -> Result<Vec<PathEn
     for reading in find_spelled(store, typed)? {
         let matches = find_to_edit(store, OsStr::from_bytes(&reading.path))?;
         if !matches.is_empty() {
-            accept(typed, &reading, Write::Removes)?;
+            accept(store, typed, &reading, Write::Removes)?;
         }
         entries.extend(matches);
     }
@@ -117,15 +130,15 @@ pub fn find_spelled_to_remove(store: &Store, typed: &OsStr) -> Result<Vec<PathEn
 }
 
 /// Prints and returns the real path of `typed`, if the command may write to it.
-fn accept(typed: &OsStr, reading: &Reading, write: Write) -> Result<OsString> {
+fn accept(store: &Store, typed: &OsStr, reading: &Reading, write: Write) -> Result<OsString> {
     let path = OsStr::from_bytes(&reading.path);
-    if reading.has_decimal && write == Write::Removes && !prompt::is_possible() {
+    let view = store.vfs().options().view.clone();
+    if reading.has_decimal && write == Write::Removes && !view.names.int && !prompt::is_possible() {
         let (typed, shown) = (typed.maybe_quote(), path.maybe_quote());
+        let add_int = if view.program.is_none() { "add --int, or " } else { "" };
         return Err(Failure::new(
-            format!(
-                "{typed} has a decimal for a binary key, which rm and mv take only at a terminal"
-            ),
-            format!("use its encoded name: {shown}"),
+            format!("{typed} has a decimal for a binary key, and this is not a terminal"),
+            format!("{add_int}use its encoded name: {shown}"),
         ));
     }
     say_real_path(typed, path);

@@ -27,9 +27,10 @@ pub fn with_view(mut command: CommandLine, view: &ViewOptions) -> CommandLine {
     } else if view.values != Values::default() {
         command = command.option("--values", view.values.name());
     }
-    if let Some(names) = view.names.option() {
+    if let Some(names) = view.names.text.option() {
         command = command.option("--names", names);
     }
+    command = command.flag_if(view.names.int, "--int");
     for file in &view.key_files {
         command = command.path_option("--encryption-config", file);
     }

@@ -19,7 +19,6 @@ use crate::host::failure::Result;
 use crate::ops::direct::compare::sequence;
 use crate::ops::direct::path::{PathEntry, lookup};
 use crate::ops::direct::{etcd_key, steps, vfs_failure};
-use crate::value::editable;
 use crate::value::warning::Warning;
 
 /// One change in the directory.
@@ -34,7 +33,7 @@ pub struct Change {
     sequence: Option<u64>,
     /// The key, in an export of etcd's keys. The name of its file depends on the other keys.
     etcd_key: Option<Vec<u8>>,
-    /// The bytes of a new binary value that is shown as JSON.
+    /// The bytes of a new binary value that is shown as JSON or as a number.
     encoded: Option<Vec<u8>>,
 }
 
@@ -56,9 +55,8 @@ impl Change {
         let has_explicit_zero = pending.kind == ChangeKind::Added && scan.sequenced.contains(&path);
         let is_encoded = |value: &&[u8]| {
             pending.kind == ChangeKind::Added
-                && view.shows_json()
                 && !pending.warnings.iter().any(Warning::is_refusal)
-                && editable::shown(value, view.values).is_some()
+                && view.is_encoded(value)
         };
         let steps = pending.path.iter().skip(1).map(Vec::as_slice);
         Change {

@@ -16,7 +16,6 @@ use crate::fs::store::Store;
 use crate::host::failure::Result;
 use crate::ops::direct::path::find_exact;
 use crate::ops::direct::steps::store_at;
-use crate::value::editable;
 
 /// The two ends of the possible moves.
 #[derive(Default)]
@@ -61,7 +60,7 @@ impl MovedFiles {
             if let Some(content) = entry.and_then(|entry| vfs.staged_content(entry.attr.ino))
                 && let Some(content) = content.in_memory()
                 && let Some(&Some(value)) = by_content.get(&Sha256::digest(content))
-                && editable::shown(value, view.values).is_some()
+                && view.is_encoded(value)
             {
                 store_at(store, path, Arc::new(value.to_vec().into()))?;
             }

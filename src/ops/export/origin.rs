@@ -6,7 +6,8 @@
 //!
 //! Format 3 is written only for `--values json` and `-o names=`. It has `names`, and `values` in
 //! place of `raw`, which earlier versions require: they refuse the directory instead of misreading
-//! its files. Format 4 has the same members, and is written only for `--values all`.
+//! its files. Format 4 has the same members, and is written only for `--values all`. Format 5
+//! adds `int`, and is written only for `--int`.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -28,7 +29,7 @@ use crate::host::file::resolve;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::{DatabaseSource, Opener};
-use crate::value::name::NameStyle;
+use crate::value::name::{NameStyle, TextKeys};
 
 /// The format version that is written.
 const FORMAT: u64 = 2;
@@ -36,6 +37,8 @@ const FORMAT: u64 = 2;
 const FORMAT_WITH_VIEW: u64 = 3;
 /// The format version of an export whose gob values are JSON files.
 const FORMAT_WITH_GOB: u64 = 4;
+/// The format version of an export whose numbers are in decimal.
+const FORMAT_WITH_INT: u64 = 5;
 
 /// The checksum that is recorded if the database may have changes that the directory lacks.
 const UNKNOWN_STATE: u64 = 0;
@@ -81,6 +84,7 @@ impl ExportOrigin {
             base_txid: Some(base_txid),
             view: ViewOptions {
                 key_files: absolute(&source.view.key_files),
+                names: store.vfs().options().view.names,
                 ..source.view.clone()
             },
             buckets: buckets.to_vec(),
@@ -182,9 +186,10 @@ impl ExportOrigin {
 
     fn to_json(&self) -> Value {
         let key_files = self.view.key_files.iter().map(|file| path_to_json(file));
-        let names = self.view.names.option();
-        let has_view = names.is_some() || self.view.shows_json();
+        let names = self.view.names.text.option();
+        let has_view = names.is_some() || self.view.shows_json() || self.view.names.int;
         let format = match self.view.shown_values() {
+            _ if self.view.names.int => FORMAT_WITH_INT,
             Values::All => FORMAT_WITH_GOB,
             _ if has_view => FORMAT_WITH_VIEW,
             _ => FORMAT,
@@ -212,12 +217,15 @@ impl ExportOrigin {
         if let Some(names) = names {
             origin["names"] = names.into();
         }
+        if self.view.names.int {
+            origin["int"] = true.into();
+        }
         origin
     }
 
     fn from_json(value: &Value) -> Option<ExportOrigin> {
         let format = value["format"].as_u64().unwrap_or(1);
-        if format > FORMAT_WITH_GOB {
+        if format > FORMAT_WITH_INT {
             return None;
         }
         let (raw, values) = match value["values"].as_str() {
@@ -233,9 +241,12 @@ impl ExportOrigin {
                 raw,
                 values,
                 keys_only: value["etcd"].as_bool()?,
-                names: match value["names"].as_str() {
-                    Some(word) => NameStyle::of_option(word.as_bytes())?,
-                    None => NameStyle::default(),
+                names: NameStyle {
+                    text: match value["names"].as_str() {
+                        Some(word) => TextKeys::of_option(word.as_bytes())?,
+                        None => TextKeys::default(),
+                    },
+                    int: value["int"] == true,
                 },
                 key_files: paths_from_json(&value["encryption-config"]),
                 ..ViewOptions::default()

@@ -124,7 +124,7 @@ struct DirEntry {
 impl<'a> Scanner<'a> {
     /// Stages the content of a file. The commit uses these bytes, even if the file changes later.
     fn store_file(&mut self, path: PathBuf, file: &Path) -> Result<()> {
-        if self.vfs.options().view.shows_json()
+        if self.vfs.options().view.encodes_values()
             && file.symlink_metadata().is_ok_and(|it| self.stamps.has_exported_content(&it))
         {
             self.moved_files.add_target(path.clone());

@@ -97,12 +97,14 @@ pub fn run_diff(
     directory: &Path,
     opener: Opener,
     values: Option<Values>,
+    int: bool,
     stat: bool,
 ) -> Result<u8> {
     let exported = ExportedDir::open(directory, opener)?;
     exported.stage()?;
     let mut view = exported.origin.view.clone();
     view.values = values.unwrap_or(view.values);
+    view.names.int |= int && exported.base.vfs().program().is_none();
     let mut printer = Printer::new(view.form_in_buckets(), stat);
     let listed = exported.base.vfs().pending(Selection::All, &mut |change| {
         printer.print_staged(&change);

@@ -91,6 +91,8 @@ pub enum LineError {
     Trailing(usize),
     #[error("unknown member {0}")]
     UnknownMember(String),
+    #[error("the line was listed with --int, so its path may mean another key")]
+    Int,
     #[error("\"shown\" cannot be loaded")]
     Shown,
     #[error("\"shown\" differs from the value")]
@@ -137,6 +139,7 @@ impl LineError {
             LineError::UnknownMember(_) => {
                 "there are path, json, text, base64, value, bucket, sequence, lease"
             }
+            LineError::Int => "list without --int, or use `boltfs dump`",
             LineError::Shown => "list without --values all, or use `boltfs dump`",
             LineError::ShownDiffers => "keep one of the two: del(.shown), or {path, json: .shown}",
             LineError::NoValue => r#"add "json", "text" or "base64", or "bucket":true"#,
@@ -288,6 +291,9 @@ impl<'a> Members<'a> {
     fn add(&mut self, quoted: &str, json: &'a str) -> Result<()> {
         const MAX_SHOWN_CHARS: usize = 40;
         let unquoted = unquote(quoted).unwrap_or_default();
+        if unquoted == "int" {
+            return Err(LineError::Int);
+        }
         let Some(name) = NAMES.into_iter().find(|name| *name == unquoted) else {
             return Err(LineError::UnknownMember(quoted.chars().take(MAX_SHOWN_CHARS).collect()));
         };

@@ -1,7 +1,7 @@
 //! The path of a bucket or key in a dump: the names of a mount, but never shortened.
 
 use crate::value::codec::hex;
-use crate::value::name::{self, Decoded, NameStyle, Parent};
+use crate::value::name::{self, Decoded, NameStyle, Parent, TextKeys};
 
 /// The reason why a path stands for no key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -43,15 +43,23 @@ pub fn push_name(path: &mut Vec<u8>, key: &[u8], parent: Parent) {
 
 /// Returns the key for which a listing in any style, or a dump, prints exactly `name`. Returns
 /// `None` for a shortened name, and for spellings that only `load` takes: a user who types `a%20b`
-/// may mean these five characters.
-pub fn printed_key(name: &[u8], parent: Parent) -> Option<Vec<u8>> {
+/// may mean these five characters. If `own_style` has `--int`, a decimal is a number.
+pub fn printed_key(name: &[u8], parent: Parent, own_style: NameStyle) -> Option<Vec<u8>> {
+    if let Some(key) = own_style.key_of_number(name) {
+        return Some(key.to_vec());
+    }
     let key = decode_name(str::from_utf8(name).ok()?, parent).ok()?;
-    let is_printed = |style: &NameStyle| {
+    let is_printed = |style: NameStyle| {
         let mut printed = Vec::new();
         style.encode_whole_into(&mut printed, &key, parent);
         printed == name
     };
-    [NameStyle::Mostly, NameStyle::Hex, NameStyle::Text].iter().any(is_printed).then_some(key)
+    TextKeys::EACH
+        .map(NameStyle::from)
+        .into_iter()
+        .chain([own_style])
+        .any(is_printed)
+        .then_some(key)
 }
 
 /// Returns the keys along `path`, from the root down. None of them is empty.

@@ -27,6 +27,7 @@ use super::read;
 use super::template::{Template, Values};
 use crate::value::codec::go_json;
 use crate::value::decoded::is_gob;
+use crate::value::int::Siblings;
 use crate::value::object::{
     FieldPath, MapMember, Node, Reason, ValidationError, Value, json, text_encoding,
 };
@@ -99,6 +100,11 @@ pub trait Search {
 
     /// Searches the [catalog](super::Catalog) of the database. The first search reads every value.
     fn lookup(&self, query: TemplateQuery<'_>) -> Lookup<Vec<u8>>;
+
+    /// Counts the numbers among the first values of the key's bucket, and those next to the key.
+    fn siblings(&self) -> Siblings {
+        Siblings::default()
+    }
 }
 
 /// A [`Search`] that finds nothing.

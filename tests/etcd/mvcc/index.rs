@@ -24,11 +24,11 @@ fn walk(snapshot: &Snapshot, index: &Index) -> HashMap<Vec<u8>, usize> {
     let mut todo = vec![(Vec::new(), Directory::Root)];
     while let Some((path, directory)) = todo.pop() {
         let mut names = BTreeSet::new();
-        for entry in directories::children(index, snapshot, directory, NameStyle::Mostly) {
+        for entry in directories::children(index, snapshot, directory, NameStyle::default()) {
             let shown = String::from_utf8_lossy(&entry.name).into_owned();
             assert!(names.insert(entry.name.clone()), "{shown} is listed twice");
             let by_name =
-                directories::find(index, snapshot, directory, &entry.name, NameStyle::Mostly);
+                directories::find(index, snapshot, directory, &entry.name, NameStyle::default());
             assert_eq!(by_name, Some(entry.kind), "{shown}");
             let path =
                 if path.is_empty() { entry.name } else { [&path[..], b"/", &entry.name].concat() };
@@ -41,7 +41,7 @@ fn walk(snapshot: &Snapshot, index: &Index) -> HashMap<Vec<u8>, usize> {
             }
         }
         let missing =
-            directories::find(index, snapshot, directory, b"no such name", NameStyle::Mostly);
+            directories::find(index, snapshot, directory, b"no such name", NameStyle::default());
         assert_eq!(missing, None);
     }
     found

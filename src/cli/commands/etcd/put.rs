@@ -81,7 +81,13 @@ impl PutArgs {
         };
         let source = SourceArgs {
             database: self.file.database,
-            view: ViewArgs { raw: false, values: None, keys: self.encryption, wal: self.file.wal },
+            view: ViewArgs {
+                raw: false,
+                values: None,
+                int: false,
+                keys: self.encryption,
+                wal: self.file.wal,
+            },
             names: NameStyleArgs::default(),
             lock: self.file.lock,
         };

@@ -11,13 +11,14 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::ops::diff::Printer;
+use crate::value::name::NameStyle;
 
 /// Prints the pending changes of the mount at `path`; with `stat`, only their sizes. `values`
 /// overrides the option of the mount. Returns the exit status.
 ///
 /// # Errors
 /// No database is mounted there, or the mount daemon does not answer.
-pub fn run_diff(path: &Path, values: Option<Values>, stat: bool) -> Result<u8> {
+pub fn run_diff(path: &Path, values: Option<Values>, int: bool, stat: bool) -> Result<u8> {
     let mount = connect::mount_at(path, "diff")?;
     let point = mount.point.maybe_quote();
     let fallback_advice = || {
@@ -36,9 +37,11 @@ pub fn run_diff(path: &Path, values: Option<Values>, stat: bool) -> Result<u8> {
     };
     let info = &client.status(0).map_err(to_failure)?["info"];
     let mount_values = info["values"].as_str().and_then(Values::of_name);
+    let is_etcd = !info["etcd"].is_null();
     let view = ViewOptions {
         raw: info["raw"] == true,
         values: values.or(mount_values).unwrap_or_default(),
+        names: NameStyle { int: info["int"] == true || (int && !is_etcd), ..NameStyle::default() },
         ..ViewOptions::default()
     };
     let mut printer = Printer::new(view.form_in_buckets(), stat);

@@ -49,6 +49,27 @@ impl KeySample {
         sample
     }
 
+    /// Samples the first buckets of `parent` that have keys, other than `dir`. They show the
+    /// convention of a nested bucket that is still empty, as in a bucket for each user.
+    pub fn of_siblings(tree: Merged<'_>, parent: Ino, dir: Ino) -> KeySample {
+        const BUCKETS: usize = 4;
+        let listing = tree.list(parent, Position::Start).into_iter().flatten();
+        let found = listing.take(ENTRIES).flatten().map(|entry| entry.found);
+        let siblings = found.filter(|it| it.kind == NodeKind::Directory && it.ino != dir);
+        let samples = siblings.map(|sibling| KeySample::read(tree, sibling.ino));
+        let mut all = KeySample::default();
+        for sample in samples.filter(|sample| !sample.is_empty()).take(BUCKETS) {
+            all.values.extend(sample.values);
+            all.buckets.extend(sample.buckets);
+        }
+        all
+    }
+
+    /// Returns true if no key was found.
+    pub fn is_empty(&self) -> bool {
+        self.values.is_empty() && self.buckets.is_empty()
+    }
+
     /// Returns the sampled keys of the entries of this kind.
     pub fn keys(&self, kind: NodeKind) -> &[Vec<u8>] {
         match kind {

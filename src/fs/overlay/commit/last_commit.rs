@@ -15,7 +15,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::encoded::EncodedFiles;
-use super::templates::{Templates, nearest_value};
+use super::templates::{Templates, nearest_value, siblings};
 use crate::bolt::writer::Committed;
 use crate::bolt::{BucketRef, Disk, Error, OpenOptions, PageSet, Result, Snapshot};
 use crate::fs::overlay::base::Base;
@@ -26,6 +26,7 @@ use crate::fs::overlay::staged::{Entry, NodeKind, Staged};
 use crate::fs::program::TREE;
 use crate::fs::program::tree::{Appended, Tree};
 use crate::value::editable::{Lookup, Neighbors, Search, TemplateQuery};
+use crate::value::int::Siblings;
 use crate::value::text::{Stored, is_text};
 
 /// The last commit of a mount. Before the first one it is empty.
@@ -341,6 +342,12 @@ impl Search for SearchAt<'_> {
         }
         let bucket = self.last_commit.bucket_at(self.tree.base, &self.path()?)?;
         nearest_value(self.last_commit.snapshot(self.tree.base), bucket, self.key)
+    }
+
+    fn siblings(&self) -> Siblings {
+        let base = self.tree.base;
+        let bucket = self.path().and_then(|path| self.last_commit.bucket_at(base, &path));
+        bucket.map(|at| siblings(self.last_commit.snapshot(base), at, self.key)).unwrap_or_default()
     }
 
     /// An unedited file still shows its mounted value after a commit. So the search covers both the

@@ -24,7 +24,7 @@ use parking_lot::Mutex;
 use super::last_commit::{CommittedValue, LastCommit, find_bucket, find_value};
 use crate::bolt::{BucketRef, Element, Error, Result};
 use crate::fs::overlay::base::BaseDir;
-use crate::fs::overlay::form::{Earlier, Form};
+use crate::fs::overlay::form::Earlier;
 use crate::fs::overlay::ino::Ino;
 use crate::fs::overlay::key_tree::object_cache::ObjectCache;
 use crate::fs::overlay::merged::Merged;
@@ -255,7 +255,7 @@ impl<'a> StagedDir<'a> {
         let earlier = self.earlier_values(file)?;
         let search = last_commit.search(*tree, self.dir, file.key);
         let convert = |content| form.stored_of(content, earlier, self.rules.object_cache, &search);
-        if !matches!(form, Form::Json(..)) {
+        if !self.tree.base.view().shows_json() {
             return Ok(convert(content));
         }
         let mut path = tree.path(self.dir).unwrap_or_default();
@@ -268,7 +268,7 @@ impl<'a> StagedDir<'a> {
         let at_same_path = || self.value_at_same_path(file.key).map(Cow::Owned);
         let at_key = self.value_at_key(file)?.or_else(at_same_path);
         // Only the encoding of a binary value can come from the second one.
-        if at_key.is_some() && !self.tree.base.view().shows_json() {
+        if at_key.is_some() && !self.tree.base.view().encodes_values() {
             return Ok(Earlier { at_key, moved: None });
         }
         let moved = self.value_of_file(file)?.filter(|moved| Some(moved) != at_key.as_ref());

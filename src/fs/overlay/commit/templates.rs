@@ -1,5 +1,5 @@
 //! Finds the stored values that show how to encode a new file, where binary values are shown as
-//! JSON.
+//! JSON or as numbers.
 //!
 //! The first values of the file's bucket usually suffice. The index of all values is built only
 //! when they do not.
@@ -7,6 +7,7 @@
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::ops::Bound;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
@@ -15,6 +16,7 @@ use crate::bolt::{BucketRef, Element, Snapshot};
 use crate::fs::program::tree::Tree;
 use crate::value::decoded::out::MAX_INPUT;
 use crate::value::editable::{Address, Catalog, Lookup, Neighbors, TemplateQuery, Values};
+use crate::value::int::Siblings;
 
 /// The number of entries of a directory among which its first values are sought.
 const MAX_ENTRIES: usize = 1024;
@@ -164,6 +166,20 @@ pub(super) fn nearest_value(snapshot: &Snapshot, bucket: BucketRef, key: &[u8]) 
         let shared = prefixes.partition_point(|prefix| first_with(prefix).is_some());
         let nearest = first_with(key.get(..shared)?)?;
         (!nearest.is_bucket() && nearest.value.len() <= MAX_INPUT).then(|| nearest.value.to_vec())
+    })
+}
+
+/// Counts the numbers among the first values of `bucket`, and those on both sides of `key`.
+pub(super) fn siblings(snapshot: &Snapshot, bucket: BucketRef, key: &[u8]) -> Siblings {
+    const FIRST_ENTRIES: usize = 256;
+    const ENTRIES_PER_SIDE: usize = 8;
+    snapshot.map().steady(|| {
+        let bucket = snapshot.bucket(bucket);
+        let first = bucket.iter().take(FIRST_ENTRIES);
+        let before = bucket.range((Bound::Unbounded, Bound::Excluded(key))).rev();
+        let near =
+            before.take(ENTRIES_PER_SIDE).chain(bucket.iter_from(key).take(ENTRIES_PER_SIDE));
+        Siblings::of(first.chain(near).flatten().filter(|e| !e.is_bucket()).map(|e| e.value))
     })
 }
 

@@ -26,11 +26,12 @@ use crate::fs::overlay::merged::{Merged, Position};
 use crate::fs::overlay::staged::{self, Entry, NodeKind, Staged};
 use crate::fs::program::names::{self, KeyKind};
 use crate::fs::program::{Program, RawEdits, TREE};
+use crate::value::binary_number::{NumberLayout, typed_number};
 use crate::value::format::Format;
 use crate::value::ids::{self, check_new_key};
 use crate::value::text::{Note, Stored, is_text};
 use crate::value::warning::{IntendedKey, Misfit, Warning, on_new_object};
-use crate::value::{json, leftover, name};
+use crate::value::{int, json, leftover};
 
 /// A directory whose entries are being compared.
 struct OpenDir<'a> {
@@ -261,6 +262,8 @@ impl Subdir {
 struct KnownIds {
     /// Keys of the old directory.
     sample: KeySample,
+    /// Keys of the buckets beside the directory, if it is nested and had no keys.
+    sibling_sample: Option<KeySample>,
     /// The sequence of the new directory.
     sequence: u64,
     /// The highest new ID, if the directory had no keys and its sequence is lower.
@@ -283,6 +286,8 @@ pub(super) struct DirPair<'a> {
     format: OnceCell<Option<Format>>,
     /// True if all values have that format. Read for the first new value that this makes unsafe.
     is_uniform: OnceCell<bool>,
+    /// The layout of all values, if they are binary numbers. Read for the first new text.
+    layout: OnceCell<Option<NumberLayout>>,
     usage: LibraryUse<'a>,
     pub entries: Peekable<Box<dyn Iterator<Item = EntryPair<'a>> + 'a>>,
 }
@@ -310,6 +315,7 @@ impl<'a> DirPair<'a> {
             neighbors: OnceCell::new(),
             format: OnceCell::new(),
             is_uniform: OnceCell::new(),
+            layout: OnceCell::new(),
             usage: LibraryUse::of(new.base, dir),
             entries: entries.peekable(),
         })
@@ -320,26 +326,43 @@ impl<'a> DirPair<'a> {
         let (key, parents) = path.split_last()?;
         let old = self.old.tree;
         let new = self.new.tree;
-        let known_ids = self.ids.get_or_init(|| KnownIds {
-            sample: KeySample::read(old, self.dir),
-            sequence: sequence(new, self.dir).unwrap_or(0),
-            highest_id_in_unused: sequence::highest_id_in_unused(old, new, self.dir),
+        let view = new.base.view();
+        let known_ids = self.ids.get_or_init(|| {
+            let sample = KeySample::read(old, self.dir);
+            let parent = new.place(self.dir).map(|(parent, _)| parent);
+            let sibling_sample = parent
+                .filter(|parent| sample.is_empty() && !parent.is_root())
+                .map(|parent| KeySample::of_siblings(old, parent, self.dir));
+            KnownIds {
+                sample,
+                sibling_sample,
+                sequence: sequence(new, self.dir).unwrap_or(0),
+                highest_id_in_unused: sequence::highest_id_in_unused(old, new, self.dir),
+            }
         });
+        let locate = |id: u64| {
+            let key = id.to_be_bytes();
+            let keys = [parents, &[key.to_vec()]].concat();
+            IntendedKey {
+                id,
+                path: view.names.path(keys.iter().map(Vec::as_slice)),
+                exists: !matches!(new.find(self.dir, &key), Ok(None)),
+                needs_int: view.program.is_none() && !view.names.int && id <= int::MAX,
+            }
+        };
+        if let Some(siblings) = &known_ids.sibling_sample
+            && ids::is_typed_id(key, view.names)
+            && let Some(warning) = ids::check_key_form(key, siblings.keys(node), view.names, locate)
+        {
+            return Some(warning);
+        }
         if let Some(id) = known_ids.highest_id_in_unused
             && ids::is_key_of(id, key)
         {
             let sequence = known_ids.sequence;
             return Some(Warning::AboveSequence { id, sequence });
         }
-        check_new_key(key, known_ids.sample.keys(node), known_ids.sequence, |id| {
-            let key = id.to_be_bytes();
-            let keys = [parents, &[key.to_vec()]].concat();
-            IntendedKey {
-                id,
-                path: name::path(keys.iter().map(Vec::as_slice)),
-                exists: !matches!(self.new.tree.find(self.dir, &key), Ok(None)),
-            }
-        })
+        check_new_key(key, known_ids.sample.keys(node), known_ids.sequence, view.names, locate)
     }
 
     /// Returns true if the entry is a file with the same content in both trees. Its stored value is
@@ -492,7 +515,43 @@ impl<'b> KeyPair<'_, 'b> {
         of_copy.retain(|warning| !warnings.contains(warning));
         warnings.extend(of_copy);
         if !warnings.iter().any(Warning::is_unsafe) {
-            warnings.extend(self.check_format(new));
+            warnings.extend(self.check_format(new).or_else(|| self.check_number(new)));
+        }
+        warnings
+    }
+
+    /// Returns a warning if the value of a new key is text among binary numbers, or a number that
+    /// seems to be copied from text.
+    fn check_number(&self, new: &Stored<'_>) -> Option<Warning> {
+        let DirPair { dir, layout, .. } = self.dirs;
+        let view = self.new_tree.base.view();
+        if let Some(number) = int::read(&new.bytes).filter(|_| new.binary.is_some()) {
+            let is_copy = self.sources.is_text_elsewhere(*dir, self.path.last()?, number);
+            return is_copy.then_some(Warning::NumberInDoubt(int::Doubt::CopyOfText));
+        }
+        if !is_text(&new.bytes) || view.program.is_some() {
+            return None;
+        }
+        let layout = (*layout.get_or_init(|| {
+            let layout = self.sources.common_layout(*dir);
+            layout.filter(|layout| self.sources.has_only_width(*dir, layout.width))
+        }))?;
+        let typed = typed_number(&new.bytes);
+        // The bytes of a number can be text by chance.
+        if typed.is_none() && new.bytes.len() == layout.width {
+            return None;
+        }
+        let needs_int = view.lacks_int() && layout.is_of_int() && is_int_text(&new.bytes);
+        Some(Warning::TextAmongNumbers { layout, typed: typed.map(str::to_owned), needs_int })
+    }
+
+    /// Returns the warnings on the value of a key that had the value `old`.
+    fn warnings_on_changed(&self, old: &[u8], new: &Stored<'_>) -> Vec<Warning> {
+        let mut warnings = warnings(Some(old), new);
+        if let [Warning::NoLongerNumber { layout, needs_int, .. }] = &mut warnings[..] {
+            let is_shown = int::read(old).is_some() && layout.is_of_int();
+            let view = self.new_tree.base.view();
+            *needs_int = view.lacks_int() && is_shown && is_int_text(&new.bytes);
         }
         warnings
     }
@@ -572,13 +631,14 @@ impl<'b> KeyPair<'_, 'b> {
             Pending { new_len: Some(new.bytes.len() as u64), ..self.pending(kind, NodeKind::File) };
         let key = self.path.last().map_or(&[][..], |key| key);
         let has_key = |key: &[u8]| matches!(self.new_tree.find(self.dirs.dir, key), Ok(Some(_)));
-        if self.is_named_by_user() && leftover::is_vim_probe(key, &new.bytes, has_key) {
+        let names = self.new_tree.base.view().names;
+        if self.is_named_by_user() && leftover::is_vim_probe(key, &new.bytes, names, has_key) {
             pending.warnings = vec![Warning::Leftover];
         }
         // A leftover file should be deleted, so its content needs no warning.
         if !self.is_leftover(&pending) && self.dirs.selection != Selection::WithoutWarnings {
             pending.warnings.extend(match old {
-                Some(_) => warnings(old, new),
+                Some(old) => self.warnings_on_changed(old, new),
                 None => self.warnings_on_added(new),
             });
             if old.is_none()
@@ -665,6 +725,11 @@ impl<'b> KeyPair<'_, 'b> {
             _ => None,
         }
     }
+}
+
+/// Returns true if `--int` would take `content` for a number.
+fn is_int_text(content: &[u8]) -> bool {
+    int::parse(content.trim_ascii()).is_some()
 }
 
 /// Returns the old and the new sequence of a bucket, if they differ.

@@ -18,8 +18,10 @@ use crate::fs::overlay::form::warnings;
 use crate::fs::overlay::ino::Ino;
 use crate::fs::overlay::merged::{Merged, Position};
 use crate::fs::overlay::staged::{Entry, NodeKind};
+use crate::value::binary_number::{ByteOrder, NumberLayout};
 use crate::value::decoded::is_structure;
 use crate::value::format::Format;
+use crate::value::int;
 use crate::value::likeness::{self, Sketch};
 use crate::value::text::{Stored, is_text};
 use crate::value::warning::{self, Class, Warning};
@@ -243,6 +245,38 @@ impl<'a> SourceSearch<'a> {
     /// Returns true if every value that the bucket `dir` has in the old tree fits `format`.
     pub fn has_only(&self, dir: Ino, format: Format) -> bool {
         self.old_values(dir, usize::MAX).all(|value| format.fits(&value))
+    }
+
+    /// Returns the layout of the first values that the bucket `dir` has in the old tree, if there
+    /// are several and all are binary numbers of 4 or of 8 bytes.
+    pub fn common_layout(&self, dir: Ino) -> Option<NumberLayout> {
+        let layouts =
+            self.old_values(dir, MAX_VALUES_PER_BUCKET).map(|it| NumberLayout::guess(&it));
+        let layouts: Vec<_> = layouts.collect::<Option<_>>()?;
+        let [first, _, ..] = layouts[..] else {
+            return None;
+        };
+        if first.width < 4 || layouts.iter().any(|layout| layout.width != first.width) {
+            return None;
+        }
+        // Zero, and any value by chance, reads as a big-endian integer.
+        let is_plain = |it: &&NumberLayout| !it.is_float && it.order == ByteOrder::BigEndian;
+        let others: Vec<_> = layouts.iter().filter(|it| !is_plain(it)).collect();
+        let usual = if others.len() * 2 >= layouts.len() { others.first().copied() } else { None };
+        usual.or_else(|| layouts.iter().find(is_plain)).copied()
+    }
+
+    /// Returns true if every value that the bucket `dir` has in the old tree has `width` bytes.
+    pub fn has_only_width(&self, dir: Ino, width: usize) -> bool {
+        self.old_values(dir, usize::MAX).all(|value| value.len() == width)
+    }
+
+    /// Returns true if the bucket `dir` has no value in the old tree, and another bucket has
+    /// `number` as text at `key`.
+    pub fn is_text_elsewhere(&self, dir: Ino, key: &[u8], number: u64) -> bool {
+        self.old_values(dir, MAX_VALUES_PER_BUCKET).next().is_none()
+            && (self.buckets.values_at(self.old, key).iter())
+                .any(|value| int::parse(value.trim_ascii()) == Some(number))
     }
 
     /// Returns the values among the first `limit` entries of the bucket `dir` in the old tree.

@@ -179,7 +179,7 @@ fn leftover_warning(key: &[u8], value: &[u8], view: &ViewOptions) -> Option<Warn
     if let Some(warning) = leftover::check(file_name, view.names) {
         return Some(warning);
     }
-    if leftover::is_vim_probe(file_name, value, |_| false) {
+    if leftover::is_vim_probe(file_name, value, view.names, |_| false) {
         return Some(Warning::Leftover);
     }
     segments.any(leftover::is_tool_file).then_some(Warning::ToolFile)

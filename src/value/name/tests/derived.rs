@@ -1,15 +1,15 @@
 //! Names with a suffix.
 
 use crate::splitmix::Rng;
-use crate::value::name::{Decoded, NameStyle, Parent};
+use crate::value::name::{Decoded, NameStyle, Parent, TextKeys};
 
 // Proves N3, N7.
 #[test]
 fn every_name_takes_a_suffix_and_no_key_gets_two_names() {
     let mut rng = Rng::new(5);
     for _ in 0..20_000 {
-        let key: Vec<u8> = (0..=rng.below(17)).map(|_| *rng.pick(b"aaaaaaaa0x./%\0\xff")).collect();
-        let style = *rng.pick(&[NameStyle::Mostly, NameStyle::Hex, NameStyle::Text]);
+        let key: Vec<u8> = (0..=rng.below(17)).map(|_| *rng.pick(b"aaaa77770x./%\0\xff")).collect();
+        let style = NameStyle { text: *rng.pick(&TextKeys::EACH), int: rng.below(2) == 0 };
         let parent = Parent::root_if(rng.below(2) == 0);
         let suffix = *rng.pick(&["~", ".tmp", ".orig", ".oAb3dEf", ".bak.1", ".~1~"]);
         let name = [&style.encode(&key, parent), suffix.as_bytes()].concat();

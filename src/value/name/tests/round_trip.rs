@@ -11,7 +11,7 @@ fn check_round_trip(key: &[u8], parent: Parent) -> Vec<u8> {
     assert!(!std::str::from_utf8(&name).expect("UTF-8").chars().any(char::is_control));
     assert!(!(parent == Parent::Root && name == CONTROL_DIR));
     let mut appended = b"before".to_vec();
-    NameStyle::Mostly.encode_into(&mut appended, key, parent);
+    NameStyle::default().encode_into(&mut appended, key, parent);
     assert_eq!(appended.strip_prefix(b"before"), Some(&name[..]));
     match decode(&name, parent) {
         Ok(Decoded::Key(k)) => assert_eq!(k, key),
@@ -46,8 +46,8 @@ fn names_round_trip_in_each_style() {
     let mut compared = 0;
     for _ in 0..10_000 {
         let key = random_key(&mut rng);
-        for style in [NameStyle::Mostly, NameStyle::Hex, NameStyle::Text] {
-            if is_its_own_name(&key, Parent::Other) {
+        for style in TextKeys::EACH.map(NameStyle::from) {
+            if is_its_own_name(&key, Parent::Other, style) {
                 continue;
             }
             let mut name = Vec::new();
@@ -61,10 +61,10 @@ fn names_round_trip_in_each_style() {
             };
             assert!(round_trips, "{style:?}: {key:?}");
             let is_hex = name.starts_with(b"0x");
-            let wanted = match style {
-                NameStyle::Hex => !is_text(&key),
-                NameStyle::Text => false,
-                NameStyle::Mostly => is_hex,
+            let wanted = match style.text {
+                TextKeys::Hex => !is_text(&key),
+                TextKeys::Text => false,
+                TextKeys::Mostly => is_hex,
             };
             assert_eq!(is_hex, wanted, "{style:?}: {key:?}");
             compared += 1;
@@ -95,6 +95,38 @@ fn every_short_name_is_canonical_or_refused() {
         }
         assert!(accepted > 10 && accepted < names.len());
     }
+}
+
+// Proves N3, N8.
+#[test]
+fn with_int_each_key_has_one_name_and_each_name_one_key() {
+    let mut rng = Rng::new(6);
+    let pieces: [&[u8]; 12] = [
+        b"0",
+        b"7",
+        b"42",
+        b"72057594037927935",
+        b"-",
+        b"%3",
+        b"%00",
+        b".",
+        b".swp",
+        b"aB3xYz",
+        b"0x00000000000000",
+        b"\0\0\0\0",
+    ];
+    let mut numbers = 0;
+    for _ in 0..20_000 {
+        let style = NameStyle { text: *rng.pick(&TextKeys::EACH), int: true };
+        let bytes: Vec<u8> = (0..=rng.below(4)).flat_map(|_| rng.pick(&pieces).to_vec()).collect();
+        let name = style.encode(&bytes, Parent::Other);
+        assert_eq!(style.decode(&name, Parent::Other), Ok(Decoded::Key(bytes.clone())));
+        if let Ok(Decoded::Key(key)) = style.decode(&bytes, Parent::Other) {
+            assert_eq!(style.encode(&key, Parent::Other), bytes);
+            numbers += usize::from(key.len() == 8 && key[0] == 0);
+        }
+    }
+    assert!(numbers > 1000, "{numbers}");
 }
 
 /// Returns a key of pieces that exercise every rule, with a length near one of the limits.
