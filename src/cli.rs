@@ -4,6 +4,7 @@ pub mod aliases;
 mod args;
 mod command_fallback;
 mod commands;
+mod common_options;
 mod completions;
 mod confinement;
 mod edit;

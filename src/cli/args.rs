@@ -84,7 +84,7 @@ pub struct Cli {
     #[command(flatten)]
     pub flags: MountFlags,
 
-    /// Print more details (twice: every request)
+    /// Print more details (twice: also each request to a mount)
     #[arg(short, long, action = ArgAction::Count, global = true, hide_short_help = true)]
     pub verbose: u8,
 }
@@ -105,7 +105,7 @@ const EDITOR_REFUSALS: &str = "- the editor has appended a newline to a binary v
 /// named, if it has text that was neither committed nor discarded by you. Exit status: the
 /// editor's; 2 there is no such database; 125 boltfs failed, or the edit was not committed.
 #[derive(Debug, Args)]
-#[command(after_help = "Example: boltfs edit db members/dd212e7b59732e04")]
+#[command(after_help = "Example: boltfs edit db users/alice")]
 #[command(mut_arg("create", |arg| arg.hide(true).conflicts_with("path")))]
 #[command(mut_arg("force", |arg| arg.help(FORCE_HELP).long_help(force_long_help(EDITOR_REFUSALS))))]
 #[command(mut_arg("foreground", |arg| arg.hide(true)))]
@@ -144,7 +144,10 @@ pub struct MountFlags {
     #[arg(short, long, conflicts_with_all = NEED_EDITS)]
     pub read_only: bool,
 
-    /// With -r: mount a temporary copy (in TMPDIR) of a DB that is in use
+    /// Read a temporary copy (in TMPDIR) of a DB that is in use; a mount also needs -r
+    ///
+    /// The copy leaves a reserve of disk space and memory to the running application. --force gives
+    /// up that reserve.
     #[arg(long, requires = "read_only", conflicts_with = "meta", hide_short_help = true)]
     pub snapshot: bool,
 
@@ -167,6 +170,9 @@ pub struct MountFlags {
 
     /// Commit nothing if an edit is unsafe, such as broken JSON or a lost sequence
     ///
+    /// The application would misread an unsafe edit: a rounded number, an emptied value, broken
+    /// binary data, or a leftover such as .git. Without this option boltfs asks at a terminal, and
+    /// otherwise commits and prints the undo command. Not even --force overrides it.
     /// BOLTFS_STRICT=1 in the environment sets this option.
     #[arg(long, hide_short_help = true)]
     pub strict: bool,

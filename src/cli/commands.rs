@@ -109,7 +109,7 @@ table::commands!(Command {
         /// Print the keys of a bucket, as bbolt keys does
         ///
         /// Exit status: 0 done; 1 the bucket does not exist, or the list is incomplete.
-        #[command(after_help = "Example: boltfs keys db members")]
+        #[command(after_help = "Example: boltfs keys db users")]
         #[command(mut_arg("buckets", |arg| arg.required(true)))]
         Keys(bbolt::KeysArgs),
         Get(bbolt::GetArgs),

@@ -3,10 +3,11 @@
 
 use std::ffi::OsString;
 
-use clap::{Command, CommandFactory};
+use clap::{Arg, Command, CommandFactory};
 
 use super::args::Cli;
 use super::commands::args::RANGE_HEADING;
+use super::common_options::{CommonOptions, paragraph};
 use super::version::VERSION;
 use super::{commands, mount_options};
 
@@ -78,9 +79,14 @@ pub fn definition() -> Command {
         .before_long_help(format!("{LONG_INTRO}{long_list}"))
 }
 
-/// Adapts the [`definition`] to parse `args`. With `--help`, it lists the options of a mount under
-/// headings, and leaves their details to the man page.
+/// Adapts the [`definition`] to parse `args`, if they ask for help. `boltfs --help` describes the
+/// options of a mount under headings, and a command only names those that it shares.
 pub fn definition_for(boltfs: Command, args: &[OsString]) -> Command {
+    if !args.iter().any(|arg| arg == "--help" || arg == "-h") {
+        return boltfs;
+    }
+    let common = CommonOptions::collect();
+    let boltfs = boltfs.mut_subcommands(|command| naming_common_options(command, &common));
     if !args.iter().any(|arg| arg == "--help") {
         return boltfs;
     }
@@ -90,12 +96,34 @@ pub fn definition_for(boltfs: Command, args: &[OsString]) -> Command {
         .version(VERSION)
         .max_term_width(100)
         .help_template("{all-args}")
-        .args(options.map(|arg| arg.long_help(None)));
+        .args(options.map(with_details));
     let options = under_headings(copy, &[VIEW, COMMIT, RECOVERY, ACCESS, ETCD]).render_help();
     let examples = boltfs.get_after_long_help().cloned().unwrap_or_default();
     boltfs
         .help_template("{about}.\n{before-help}{usage-heading} {usage}{after-help}")
         .after_long_help(format!("{options}\n{examples}"))
+}
+
+/// Moves the long help of `arg` into its short help.
+fn with_details(arg: Arg) -> Arg {
+    let Some(long_help) = arg.get_long_help().map(ToString::to_string) else {
+        return arg;
+    };
+    arg.help(long_help.replacen("\n\n", ". ", 1)).long_help(None)
+}
+
+/// Replaces the common options in the help of `command` by a list of their names.
+fn naming_common_options(command: Command, common: &CommonOptions) -> Command {
+    if command.has_subcommands() {
+        return command.mut_subcommands(|inner| naming_common_options(inner, common));
+    }
+    let (command, groups) = common.take_from(command);
+    let short_end = command.get_after_help().cloned().unwrap_or_default();
+    let long_end = command.get_after_long_help().cloned().unwrap_or_else(|| short_end.clone());
+    let general = groups.iter().filter(|group| !ETCD.0.starts_with(&group.name));
+    command
+        .after_help(format!("{}{short_end}", paragraph(general)))
+        .after_long_help(format!("{}{long_end}", paragraph(groups.iter())))
 }
 
 /// Puts the options that `command` shares with other commands under headings.

@@ -12,6 +12,7 @@ use clap::Command;
 use clap_mangen::Man;
 use clap_mangen::roff::{Inline, Roff, bold, italic, roman};
 
+use super::common_options::CommonOptions;
 use super::version::VERSION;
 
 const OVERVIEW: &str = include_str!("manual/boltfs.md");
@@ -80,10 +81,12 @@ impl Subcommand {
 ///
 /// # Errors
 /// A page cannot be rendered.
-pub fn all_pages(boltfs: Command) -> io::Result<Vec<ManPage>> {
+pub fn all_pages(mut boltfs: Command) -> io::Result<Vec<ManPage>> {
     let mut pages = vec![overview(boltfs.clone())?, semantics()?];
-    for command in subcommands(&build_definition(boltfs)) {
-        pages.push(command_page(&command)?);
+    let common = CommonOptions::collect();
+    boltfs.build();
+    for command in subcommands(&boltfs) {
+        pages.push(command_page(&command, &common)?);
     }
     Ok(pages)
 }
@@ -122,10 +125,11 @@ pub fn semantics() -> io::Result<ManPage> {
 }
 
 /// Returns the page of one command.
-fn command_page(command: &Subcommand) -> io::Result<ManPage> {
-    let mut definition = with_all_options(command.definition.clone());
+fn command_page(command: &Subcommand, common: &CommonOptions) -> io::Result<ManPage> {
+    let usage = command.definition.clone().render_usage().to_string();
+    let (definition, groups) = common.take_from(command.definition.clone());
+    let definition = with_all_options(definition);
     let mut page = ManPage::new(&command.page_name(), 1, &summary(&definition))?;
-    let usage = definition.render_usage().to_string();
     let mut text = String::from("# SYNOPSIS\n");
     for form in usage.trim_start_matches("Usage:").lines() {
         text += &format!("\n`{}`\n", form.trim());
@@ -144,7 +148,10 @@ fn command_page(command: &Subcommand) -> io::Result<ManPage> {
 
     Man::new(definition.clone()).render_options_section(&mut page.text)?;
 
-    let mut text = examples(&definition);
+    let options: Vec<_> = groups.into_iter().flat_map(|group| group.options).collect();
+    let mut text =
+        format!("*boltfs*(1) describes the common options: `{}`.\n\n", options.join("`, `"));
+    text += &examples(&definition);
     text += "\n# SEE ALSO\n\n*boltfs*(1), *boltfs-semantics*(7)\n";
     write_markdown(&text, &mut page.text)?;
     Ok(page.finish())

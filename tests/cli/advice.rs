@@ -101,8 +101,9 @@ fn every_dry_run_has_the_short_option_unless_that_is_taken() {
     for name in case.sh_ok(list).text().lines().chain([""]) {
         let help = case.sh_ok(&format!("boltfs {name} --help")).text();
         let has_option = |start| help.lines().any(|line| line.trim().starts_with(start));
-        dry_runs += usize::from(has_option("-n, --dry-run"));
+        dry_runs += usize::from(has_option("-n, --dry-run") || help.contains("-n/--dry-run"));
         assert!(!has_option("--dry-run") || has_option("-n, "), "{name}");
+        assert!(!help.contains(", --dry-run,"), "{name}");
     }
     assert!(dry_runs >= 10, "{dry_runs}");
     let before = fs::read(case.db()).unwrap();

@@ -18,23 +18,26 @@ pub fn listed_commands() -> BTreeSet<String> {
     commands
 }
 
-/// Runs each example on a copy of `examples/cluster.db`, mounted if the example needs a mount.
+/// Runs each example on a copy of `examples/app.db`, or of `examples/cluster.db` for etcd's commands.
+/// The copy is mounted if the example needs a mount.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_example_of_each_command_succeeds() {
     let commands = listed_commands();
     assert!(commands.len() > 20, "{commands:?}");
     for command in commands {
-        let case = Case::cluster();
+        let case = if command.starts_with("etcd ") { Case::cluster() } else { application() };
         let help = case.sh_ok(&format!("boltfs {command} --help"));
         let help = help.text();
         let example = help.lines().find_map(|line| line.strip_prefix("Example: "));
         let example = example.unwrap_or_else(|| panic!("boltfs {command} has no example: {help}"));
         let needs_mount = example.contains(" mnt") || example.contains("journal");
         let setup = if needs_mount {
-            "boltfs db mnt; printf note > mnt/cluster/note"
+            "boltfs db mnt; printf note > mnt/settings/note"
+        } else if command.starts_with("etcd ") {
+            ""
         } else {
-            "printf note > note.txt; boltfs put db cluster/note note.txt"
+            "printf note > note.txt; boltfs put db settings/note note.txt"
         };
         let export = if example.contains("apply") { "boltfs export db files" } else { "" };
         let output = case.sh(&format!(
@@ -125,9 +128,7 @@ fn the_options_for_etcd_come_last_and_only_in_the_long_help() {
     // The empty name stands for a mount.
     for command in listed_commands().into_iter().chain([String::new()]) {
         let mut long = option_sections(&command, "--help");
-        let has_wal = long.iter().flat_map(|(_, lines)| lines).any(|line| line == "--ignore-wal");
         if command.starts_with("etcd ") {
-            assert_eq!(long.last().unwrap().0 == "WAL options", has_wal, "{command}");
             continue;
         }
         if let Some((_, lines)) = long.pop_if(|(heading, _)| heading == "etcd options") {
@@ -143,7 +144,43 @@ fn the_options_for_etcd_come_last_and_only_in_the_long_help() {
             assert!(lines.len() <= 12, "{command}, {heading}: {lines:?}");
         }
     }
-    assert!(with_section >= 20, "{with_section}");
+    assert!(with_section >= 2, "{with_section}");
+}
+
+#[test]
+fn a_command_only_names_the_common_options_and_the_main_help_describes_them() {
+    let main = boltfs().arg("--help").run().expect_success().text();
+    assert!(main.contains("Talos") && main.contains("BOLTFS_STRICT"), "{main}");
+    let mut named = 0;
+    for command in listed_commands() {
+        let words: Vec<_> = command.split(' ').collect();
+        let help = boltfs().args(&words).arg("--help").run().expect_success().text();
+        assert!(!help.contains("Talos, give"), "{help}");
+        let Some((_, common)) = help.split_once("\nCommon options") else {
+            continue;
+        };
+        let (common, _) = common.split_once("\n\n").unwrap();
+        for option in common.split([' ', ',', '/', '\n']).filter(|word| word.starts_with("--")) {
+            assert!(main.contains(&format!(" {option} ")), "{command}: {option}");
+            named += 1;
+        }
+    }
+    assert!(named > 200, "{named}");
+}
+
+#[test]
+fn every_command_with_names_or_values_takes_int() {
+    let mut with_int = 0;
+    for command in listed_commands().into_iter().chain([String::new()]) {
+        let words: Vec<_> = command.split_whitespace().collect();
+        let accepts =
+            |option: &[&str]| boltfs().args(&words).args(option).arg("--help").run().is_success();
+        if accepts(&["--names", "hex"]) || accepts(&["--values", "all"]) {
+            assert!(accepts(&["--int"]), "{command}");
+            with_int += 1;
+        }
+    }
+    assert!(with_int >= 12, "{with_int}");
 }
 
 #[test]

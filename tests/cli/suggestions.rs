@@ -169,9 +169,9 @@ fn ls_h_prints_help_and_the_example_of_edit_works() {
         boltfs help edit | grep 'Usage: boltfs edit'
         example=$(boltfs edit --help | sed -n 's/^Example: //p')
         cp "$SAMPLE" db
-        EDITOR='sed -i s/10.0.0.12/10.0.0.13/' $example
-        boltfs cat db 'members/*' | grep 10.0.0.13"#;
-    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
+        EDITOR='sed -i s/alice@/edited@/' $example
+        boltfs cat db users/alice | grep edited@"#;
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/app.db");
     let lines = format!("SAMPLE='{sample}'; {lines}");
     Case::new().sh(&lines).expect_success();
 }

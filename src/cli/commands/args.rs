@@ -190,11 +190,6 @@ pub struct ForceArgs {
 #[derive(Debug, Args)]
 pub struct StrictArgs {
     /// Commit nothing if an edit is unsafe, such as broken JSON
-    ///
-    /// The application would misread an unsafe edit: a rounded number, an emptied value,
-    /// broken JSON or binary data, a lost sequence, or a leftover such as .git. Without this
-    /// option boltfs asks at a terminal, and otherwise commits and prints the undo command. Not
-    /// even --force overrides it. BOLTFS_STRICT=1 in the environment sets this option.
     #[arg(long)]
     strict: bool,
 }
@@ -336,10 +331,6 @@ pub const RESERVE_HELP: &str =
 #[derive(Debug, Clone, Copy, Args)]
 pub struct SnapshotFlag {
     /// Read a temporary copy (in TMPDIR) of a DB that is in use
-    ///
-    /// On the file system of the running application, a copy leaves a reserve: half of the free
-    /// space, and at most 1 GiB. On a tmpfs, the copy must also fit into the available memory, of
-    /// which it leaves a quarter. --force gives up the reserves.
     #[arg(long)]
     snapshot: bool,
 }

@@ -92,7 +92,7 @@ impl KeysArgs {
 /// With a bucket and a key, prints the stored value and a newline. With a single path and no
 /// --format, does the same as cat. Exit status: 0 done; 1 the key does not exist or cannot be read.
 #[derive(Debug, Args)]
-#[command(after_help = "Example: boltfs get db members dd212e7b59732e04")]
+#[command(after_help = "Example: boltfs get db settings title")]
 #[command(mut_arg("paths", |arg| arg.value_name("KEY").help(OPERANDS_HELP)))]
 pub struct GetArgs {
     #[command(flatten)]

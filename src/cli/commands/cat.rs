@@ -38,7 +38,7 @@ use crate::value::text::is_text;
 /// is preceded by its path, and a binary value is shown as with --decoded. Exit status: 0 done; 1 a
 /// path does not exist, is a bucket or cannot be read (the other values are still printed).
 #[derive(Debug, Args)]
-#[command(after_help = "Example: boltfs cat db members/dd212e7b59732e04")]
+#[command(after_help = "Example: boltfs cat db users/alice posts/2")]
 pub struct CatArgs {
     #[command(flatten)]
     pub read: ReadArgs,

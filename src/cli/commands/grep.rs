@@ -39,7 +39,7 @@ use printer::Printer;
 /// accept. To search etcd's keys, give the path .etcd. Exit status: 0 a line was selected; 1 none
 /// was; 2 a path does not exist or cannot be read.
 #[derive(Debug, Args)]
-#[command(after_help = "Example: boltfs grep db 10.0.0.12")]
+#[command(after_help = "Example: boltfs grep db example.org")]
 #[command(disable_help_flag = true, args_override_self = true)]
 pub struct GrepArgs {
     #[command(flatten)]

@@ -41,7 +41,7 @@ use crate::value::name::NameStyle;
 /// Needs no mount. Each line is a path that other commands accept. Exit status: 0 done; 1 a path
 /// does not exist, or the listing is incomplete.
 #[derive(Debug, Args)]
-#[command(after_help = "Example: boltfs ls -l db members")]
+#[command(after_help = "Example: boltfs ls -l --int db posts")]
 #[command(disable_help_flag = true)]
 #[command(mut_arg("force", |arg| arg.requires(Resettable::Reset).help(FORCE_HELP)))]
 pub struct LsArgs {

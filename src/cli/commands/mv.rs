@@ -13,7 +13,7 @@ use crate::ops::direct::edit::rename;
 /// Needs no mount, and uses one transaction. An existing key is overwritten. With several sources,
 /// or with a key and a final slash, TO must be a bucket. Exit status: 0 done; 1 nothing was changed.
 #[derive(Debug, Args)]
-#[command(after_help = "Example: boltfs mv db cluster/note cluster/old-note")]
+#[command(after_help = "Example: boltfs mv db users/bob users/robert")]
 #[command(override_usage = "boltfs mv [OPTIONS] <DB> <FROM>... <TO>")]
 pub struct MvArgs {
     #[command(flatten)]

@@ -26,7 +26,7 @@ use crate::ops::direct::target::path_to_create;
 /// Each commit checks the whole file first. Instead of a loop, use `boltfs load`, or run the
 /// loop in one mount: `boltfs DB -- COMMAND`.
 #[derive(Debug, Args)]
-#[command(after_help = "Example: boltfs put db cluster/note note.txt")]
+#[command(after_help = "Example: boltfs put db settings/note note.txt")]
 pub struct PutArgs {
     #[command(flatten)]
     source: SourceArgs,

@@ -24,7 +24,7 @@ use crate::value::path_list;
 /// Each commit checks the whole file first. Instead of a loop, pass all paths at once, or run the
 /// loop in one mount: `boltfs DB -- COMMAND`. To store many values, use `boltfs load`.
 #[derive(Debug, Args)]
-#[command(after_help = "Example: boltfs rm db members/dd212e7b59732e04")]
+#[command(after_help = "Example: boltfs rm db users/bob")]
 pub struct RmArgs {
     #[command(flatten)]
     source: SourceArgs,

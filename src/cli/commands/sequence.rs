@@ -25,7 +25,7 @@ const REUSE: &str = "- the application would assign IDs twice\n";
 /// sequence is the directory's attribute user.bbolt.sequence. Exit status: 0 done; 1 nothing was
 /// changed.
 #[derive(Debug, Args)]
-#[command(after_help = "Example: boltfs sequence db cluster 14")]
+#[command(after_help = "Example: boltfs sequence db posts 14")]
 #[command(mut_arg("force", |force| force.long_help(force_long_help(REUSE))))]
 #[command(mut_arg("snapshot", |arg| arg.conflicts_with_all(["number"])))]
 pub struct SequenceArgs {

@@ -43,7 +43,7 @@ const MAX_SHOWN_BUCKETS: usize = 40;
 /// Prints one line per bucket, largest first, including its nested buckets. Exit status: 0 done; 1
 /// part of the database is unreadable and was not counted; 2 the database or bucket cannot be read.
 #[derive(Debug, Args)]
-#[command(after_help = "Example: boltfs stats db members")]
+#[command(after_help = "Example: boltfs stats db posts")]
 pub struct StatsArgs {
     /// Database file, etcd snapshot or etcd data directory
     #[arg(value_name = "DB")]

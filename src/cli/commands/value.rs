@@ -15,7 +15,7 @@ use crate::value::binary_number::ByteOrder;
 /// The output has no final newline: redirect it to a file in a mount, or pipe it to boltfs put. The
 /// default is Go's binary.BigEndian.PutUint64. Exit status: 0 done; 1 the number does not fit.
 #[derive(Debug, Args)]
-#[command(after_help = "Example: boltfs value --int 8 | boltfs put db cluster/schema")]
+#[command(after_help = "Example: boltfs value --int 8 | boltfs put db settings/schema")]
 #[command(group(ArgGroup::new("number").required(true)))]
 pub struct ValueArgs {
     /// An integer; a negative one is stored in two's complement

@@ -14,7 +14,7 @@ use crate::common::case::{Case, assert_failed};
 /// 150 MB of heap and stacks, 60 s of CPU time, files of 200 MB, and no core dump.
 const LIMITS: &str = "ulimit -d 150000 -t 60 -f 200000 -c 0";
 
-/// The forms that walk a whole tree, where the example in the help does not.
+/// The forms that walk a whole tree or edit etcd's buckets, where the example in the help does not.
 const RECURSIVE: &[&str] = &[
     "boltfs ls -R db",
     "boltfs ls db '*' --from 10 --to a/k",
@@ -24,6 +24,9 @@ const RECURSIVE: &[&str] = &[
     "boltfs diff db empty",
     "boltfs diff db original",
     "boltfs stats db",
+    "boltfs put db cluster/note note.txt",
+    "boltfs edit db members/dd212e7b59732e04",
+    "boltfs rm db members/dd212e7b59732e04",
     "boltfs rm -r db '*'",
     "boltfs mv db a moved",
     "boltfs compact --force db copy",
