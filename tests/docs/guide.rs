@@ -32,6 +32,8 @@ transcripts! {
     #[test]
     without_a_mount: "Without a mount",
     #[test]
+    export_and_apply: "Export and apply",
+    #[test]
     count_and_select: "Count and select",
     #[test]
     compare_databases: "Compare databases",
