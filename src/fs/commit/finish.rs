@@ -6,7 +6,7 @@ use super::report::{CommitReport, NOT_COMMITTED, NOTHING_CHANGED, describe_outco
 use super::request::CommitPolicy;
 use super::rescue::locate_edits;
 use super::write::catch_panic;
-use crate::fs::overlay::{Change, Pending, Selection};
+use crate::fs::overlay::{Change, Pending};
 use crate::fs::recovery::refusals::discard_advice;
 use crate::fs::store::Store;
 use crate::host::command_line::CommandLine;
@@ -134,7 +134,7 @@ pub fn list_pending(store: &Store) -> String {
         let Pending { kind, .. } = &change.pending;
         names.push(format!("{} {}", kind.name(), change.pending.shown_path()));
     };
-    match store.vfs().pending(Selection::WithoutWarnings, &mut add_name) {
+    match store.vfs().changes(&mut add_name) {
         Ok(()) => plural::names(&names),
         Err(e) => format!("which cannot be listed: {e}"),
     }

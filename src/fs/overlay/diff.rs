@@ -1,7 +1,10 @@
 //! The differences between two states of the tree, as pending changes and as counts.
 
 pub mod compare;
+pub mod count;
 mod library;
 pub mod pending;
+mod program_checks;
+pub mod review;
 mod sequence;
 mod source;

@@ -207,22 +207,34 @@ impl Vfs {
         self.pending_at(&self.staged_snapshot(), selection, each)
     }
 
-    /// Calls `each` with the differences between the last commit and `staged`. Fails if the
-    /// database has lost bytes meanwhile, since zeros were then compared in their place.
-    fn for_each_difference(
+    /// Calls `each` with every change since the last commit, without computing its warnings.
+    ///
+    /// # Errors
+    /// As [`pending`](Self::pending).
+    pub fn changes(&self, each: &mut dyn FnMut(Change<'_>)) -> Result<(), bolt::Error> {
+        self.with_both_trees(&self.staged_snapshot(), |old, new, rules| {
+            overlay::compare(old, new, rules, &mut |change| {
+                each(change);
+                ControlFlow::Continue(())
+            })
+        })
+    }
+
+    /// Calls `compare` with the trees of the last commit and of `snapshot`, if they differ. Fails if
+    /// the database has lost bytes meanwhile, since zeros were then compared in their place.
+    fn with_both_trees(
         &self,
-        last_commit: &LastCommit,
-        staged: &Arc<Staged>,
-        selection: Selection,
-        each: &mut dyn FnMut(Change<'_>) -> ControlFlow<()>,
+        snapshot: &StagedSnapshot,
+        compare: impl for<'a> FnOnce(Merged<'a>, Merged<'a>, StoreRules<'a>) -> Result<(), bolt::Error>,
     ) -> Result<(), bolt::Error> {
+        let StagedSnapshot { staged, last_commit, .. } = snapshot;
         if Arc::ptr_eq(last_commit.staged(), staged) {
             return Ok(()); // there was no edit since the commit
         }
         let losses = self.snapshot().map().losses();
         let old = self.merged(last_commit.staged());
         let new = self.merged(staged);
-        overlay::compare(old, new, self.rules(last_commit), selection, each)?;
+        compare(old, new, self.rules(last_commit))?;
         if self.snapshot().map().has_lost_since(losses) { Err(bolt::Error::lost()) } else { Ok(()) }
     }
 
@@ -233,11 +245,12 @@ impl Vfs {
         snapshot: &StagedSnapshot,
         mut is_match: impl FnMut(&Change<'_>) -> bool,
     ) -> Result<bool, bolt::Error> {
-        let StagedSnapshot { staged, last_commit, .. } = snapshot;
         let mut is_found = false;
-        self.for_each_difference(last_commit, staged, Selection::WithoutWarnings, &mut |change| {
-            is_found = is_found || is_match(&change);
-            if is_found { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        self.with_both_trees(snapshot, |old, new, rules| {
+            overlay::compare(old, new, rules, &mut |change| {
+                is_found = is_found || is_match(&change);
+                if is_found { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            })
         })?;
         Ok(is_found)
     }
@@ -260,15 +273,12 @@ impl Vfs {
         selection: Selection,
         each: &mut dyn FnMut(Change<'_>),
     ) -> Result<(), bolt::Error> {
-        self.for_each_difference(
-            &snapshot.last_commit,
-            &snapshot.staged,
-            selection,
-            &mut |change| {
+        self.with_both_trees(snapshot, |old, new, rules| {
+            overlay::review(old, new, rules, selection, &mut |change| {
                 each(change);
                 ControlFlow::Continue(())
-            },
-        )
+            })
+        })
     }
 
     /// Calls `each` with everything that a commit of `snapshot` stores. Deletions are omitted
@@ -304,7 +314,7 @@ impl Vfs {
     /// Damage in an edited part of the base.
     pub fn pending_count(&self) -> Result<u64, bolt::Error> {
         let mut count = 0;
-        self.pending(Selection::WithoutWarnings, &mut |_| count += 1)?;
+        self.changes(&mut |_| count += 1)?;
         Ok(count)
     }
 

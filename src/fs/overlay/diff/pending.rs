@@ -157,8 +157,6 @@ pub enum Selection {
     All,
     /// Omit deletions that need no warning. Each would cost a lookup in the base.
     WithoutDeletions,
-    /// All changes, for a caller that ignores their warnings. The costly checks are skipped.
-    WithoutWarnings,
 }
 
 /// A callback that takes one change and returns whether to continue.

@@ -1,0 +1,411 @@
+//! Adds the warnings to the differences between two states of the tree.
+//!
+//! A changed value is compared with its old one. A new key has none, so it is compared with its
+//! neighbors, and with the value or bucket that it was probably copied from.
+
+use std::borrow::Cow;
+use std::cell::OnceCell;
+
+use super::compare::{KeyPair, Review, compare_with};
+use super::library::LibraryUse;
+use super::pending::{Change, ChangeKind, ChangeVisitor, Pending, Selection, SequenceChange};
+use super::program_checks::ProgramChecks;
+use super::sequence::{self, sequence};
+use super::source::{NewKey, OriginalBucket, OriginalDir, Pool, SourceSearch, SourceValue};
+use crate::bolt::Result;
+use crate::fs::overlay::base::key_sample::KeySample;
+use crate::fs::overlay::commit::stored_value::{StoreRules, StoredEntry};
+use crate::fs::overlay::form::warnings;
+use crate::fs::overlay::ino::Ino;
+use crate::fs::overlay::merged::Merged;
+use crate::fs::overlay::staged::{Entry, NodeKind};
+use crate::value::binary_number::{NumberLayout, typed_number};
+use crate::value::format::Format;
+use crate::value::text::{Note, Stored, is_text};
+use crate::value::warning::{IntendedKey, Library, Misfit, Warning, on_new_object};
+use crate::value::{ids, int, json, leftover};
+
+/// Like [`compare`](super::compare::compare), for the changes of `selection`, with their warnings.
+///
+/// # Errors
+/// Damage in an edited part of the database.
+pub fn review(
+    old: Merged<'_>,
+    new: Merged<'_>,
+    rules: StoreRules<'_>,
+    selection: Selection,
+    each: &mut ChangeVisitor<'_>,
+) -> Result<()> {
+    let sources = SourceSearch::new(old, new, rules);
+    let reviewer = Reviewer { new, rules, sources, program: ProgramChecks::of(old) };
+    compare_with(old, new, rules, selection, &reviewer, each)
+}
+
+struct Reviewer<'a> {
+    new: Merged<'a>,
+    rules: StoreRules<'a>,
+    sources: SourceSearch<'a>,
+    program: Option<ProgramChecks<'a>>,
+}
+
+/// The facts about one directory. Each is read when the first change needs it.
+#[derive(Default)]
+struct DirFacts<'a> {
+    /// The bucket that a new one was copied from, or that it replaces.
+    original: Option<OriginalDir<'a>>,
+    /// The bucket is a tool's leftover, or inside one. Its content then needs no warnings.
+    is_leftover: bool,
+    usage: OnceCell<LibraryUse<'a>>,
+    ids: OnceCell<KnownIds>,
+    /// The values that a new one could be a broken copy of.
+    neighbors: OnceCell<Pool<'a>>,
+    /// The format of the first values.
+    format: OnceCell<Option<Format>>,
+    /// True if all values have that format.
+    is_uniform: OnceCell<bool>,
+    /// The layout of all values, if they are binary numbers.
+    layout: OnceCell<Option<NumberLayout>>,
+}
+
+/// The facts about a directory against which its new keys are checked.
+struct KnownIds {
+    /// Keys of the old directory.
+    sample: KeySample,
+    /// Keys of the buckets beside the directory, if it is nested and had no keys.
+    sibling_sample: Option<KeySample>,
+    /// The sequence of the new directory.
+    sequence: u64,
+    /// The highest new ID, if the directory had no keys and its sequence is lower.
+    highest_id_in_unused: Option<u64>,
+}
+
+impl KnownIds {
+    fn read(old: Merged<'_>, new: Merged<'_>, dir: Ino) -> KnownIds {
+        let sample = KeySample::read(old, dir);
+        // Top-level buckets have nothing in common.
+        let parent = new.place(dir).map(|(parent, _)| parent).filter(|parent| !parent.is_root());
+        let sibling_sample = parent
+            .filter(|_| sample.is_empty())
+            .map(|parent| KeySample::of_siblings(old, parent, dir));
+        KnownIds {
+            sample,
+            sibling_sample,
+            sequence: sequence(new, dir).unwrap_or(0),
+            highest_id_in_unused: sequence::highest_id_in_unused(old, new, dir),
+        }
+    }
+}
+
+impl<'a> Reviewer<'a> {
+    /// Returns the library whose indexes a change at `key` of `dir` leaves stale.
+    fn library(&self, facts: &DirFacts<'a>, dir: Ino, key: &[u8]) -> Option<Library> {
+        facts.usage.get_or_init(|| LibraryUse::of(self.new.base, dir)).affected_by(key)
+    }
+}
+
+impl<'a> Review<'a> for Reviewer<'a> {
+    type Facts = DirFacts<'a>;
+
+    fn warns_of_deletion(&self, facts: &DirFacts<'a>, dir: Ino, path: &[Vec<u8>]) -> bool {
+        path.last().is_some_and(|key| self.library(facts, dir, key).is_some())
+            || self.program.as_ref().is_some_and(|checks| checks.warns_of_deletion(path))
+    }
+
+    fn review(
+        &self,
+        facts: &DirFacts<'a>,
+        key: &KeyPair<'a, '_>,
+        change: &mut Change<'_>,
+    ) -> Result<Option<DirFacts<'a>>> {
+        let original = facts.original.as_ref();
+        let in_original = original.map_or(StoredEntry::Nothing, |dir| dir.entry(key.key()));
+        let review = KeyReview { key, facts, sources: &self.sources, in_original };
+        let pending = &mut change.pending;
+        let mut inner_facts = None;
+        match (pending.kind, key.new) {
+            (ChangeKind::Deleted, _) | (_, StoredEntry::Nothing) => {}
+            (_, StoredEntry::Value(new)) => pending.warnings = review.on_value(change.old, new),
+            (ChangeKind::Changed, StoredEntry::Bucket(ino)) => {
+                let check =
+                    |it: SequenceChange| sequence::check_change(self.new, *ino, it.old, it.new);
+                pending.warnings.extend(pending.sequence.and_then(check));
+            }
+            (_, StoredEntry::Bucket(ino)) => {
+                inner_facts = Some(review.on_new_bucket(*ino, pending, self.rules)?);
+            }
+        }
+
+        if let Some(warning) = self.program.as_ref().and_then(|it| it.warning(change, self.new)) {
+            // The application knows the format of its buckets better than their values show it.
+            change.pending.warnings.retain(|it| !matches!(it, Warning::OtherFormat { .. }));
+            change.pending.warnings.push(warning);
+        }
+        let Pending { kind, bucket, warnings, .. } = &mut change.pending;
+        // A new sequence leaves no index stale.
+        let is_sequence = *bucket && *kind == ChangeKind::Changed;
+        if !is_sequence && !warnings.iter().any(Warning::is_leftover) {
+            warnings.extend(self.library(facts, key.dirs.dir, key.key()).map(Warning::OfLibrary));
+        }
+        Ok(inner_facts)
+    }
+}
+
+/// The review of one key.
+struct KeyReview<'a, 'b> {
+    key: &'b KeyPair<'a, 'b>,
+    /// The facts about the parent directory.
+    facts: &'b DirFacts<'a>,
+    sources: &'b SourceSearch<'a>,
+    /// The entry in the original of the parent directory.
+    in_original: StoredEntry<'a>,
+}
+
+impl<'a> KeyReview<'a, '_> {
+    fn old_tree(&self) -> Merged<'a> {
+        self.key.dirs.old.tree
+    }
+
+    fn new_tree(&self) -> Merged<'a> {
+        self.key.dirs.new.tree
+    }
+
+    /// Returns true if the name needs a check: the old tree lacks it, here and in the bucket that
+    /// was copied, and it is not inside a tool's leftover.
+    fn is_named_by_user(&self) -> bool {
+        matches!((self.key.old, &self.in_original), (StoredEntry::Nothing, StoredEntry::Nothing))
+            && !self.facts.is_leftover
+    }
+
+    /// Returns the warning on the name of a new key or bucket.
+    fn on_name(&self, node: NodeKind) -> Option<Warning> {
+        if !self.is_named_by_user() {
+            return None;
+        }
+        let (key, dir) = (self.key.key(), self.key.dirs.dir);
+        let names = self.new_tree().base.view().names;
+        if let Some(leftover) = leftover::check(key, names) {
+            return Some(leftover);
+        }
+        let known =
+            self.facts.ids.get_or_init(|| KnownIds::read(self.old_tree(), self.new_tree(), dir));
+        let locate = |id| self.intended_key(id);
+        if let Some(siblings) = &known.sibling_sample
+            && ids::is_typed_id(key, names)
+            && let Some(warning) = ids::check_key_form(key, siblings.keys(node), names, locate)
+        {
+            return Some(warning);
+        }
+        if let Some(id) = known.highest_id_in_unused
+            && ids::is_key_of(id, key)
+        {
+            return Some(Warning::AboveSequence { id, sequence: known.sequence });
+        }
+        ids::check_new_key(key, known.sample.keys(node), known.sequence, names, locate)
+    }
+
+    /// Describes the binary key of `id` beside this key.
+    fn intended_key(&self, id: u64) -> IntendedKey {
+        let view = self.new_tree().base.view();
+        let key = id.to_be_bytes();
+        let mut keys: Vec<&[u8]> = self.key.path.iter().map(Vec::as_slice).collect();
+        keys.pop();
+        keys.push(&key);
+        IntendedKey {
+            id,
+            path: view.names.path(keys.into_iter()),
+            exists: !matches!(self.new_tree().find(self.key.dirs.dir, &key), Ok(None)),
+            needs_int: view.program.is_none() && !view.names.int && id <= int::MAX,
+        }
+    }
+
+    /// Returns the warnings on the value `new` of a key that had the value `old`.
+    fn on_value(&self, old: Option<&[u8]>, new: &Stored<'_>) -> Vec<Warning> {
+        // A leftover should be deleted, so its content needs no warning.
+        if self.facts.is_leftover {
+            return Vec::new();
+        }
+        if let Some(old) = old {
+            return self.warnings_on_changed(old, new);
+        }
+        let (key, tree) = (self.key.key(), self.new_tree());
+        let has_key = |key: &[u8]| matches!(tree.find(self.key.dirs.dir, key), Ok(Some(_)));
+        if self.is_named_by_user()
+            && leftover::is_vim_probe(key, &new.bytes, tree.base.view().names, has_key)
+        {
+            return vec![Warning::Leftover];
+        }
+        let mut warnings = Vec::from_iter(self.on_name(NodeKind::File));
+        if warnings.iter().any(Warning::is_leftover) {
+            return warnings;
+        }
+        warnings.extend(self.warnings_on_added(new));
+        // A final newline is no mistake among values that have one.
+        if warnings.contains(&Warning::EndsInNewline)
+            && !self.key.dirs.new.is_newline_odd(key, &new.bytes)
+        {
+            warnings.retain(|warning| *warning != Warning::EndsInNewline);
+        }
+        warnings
+    }
+
+    /// Returns the value that the file of this new key came from.
+    fn find_source<'k>(&'k self, new: &'k Stored<'_>) -> Option<SourceValue<'k>> {
+        let in_original = match &self.in_original {
+            StoredEntry::Value(stored) => Some(&*stored.bytes),
+            StoredEntry::Nothing | StoredEntry::Bucket(_) => None,
+        };
+        let original = self.facts.original.as_ref();
+        if original.is_some_and(|dir| dir.original.is_replaced)
+            && let Some(value) = in_original
+        {
+            return Some(SourceValue::certain(Cow::Borrowed(value)));
+        }
+        if let Some(Entry::Node { ino, .. }) = self.key.staged
+            && let Some(source) = self.sources.of_renamed(ino)
+        {
+            return Some(source);
+        }
+        if new.note == Note::Unchanged {
+            return None;
+        }
+        self.sources.by_content(&NewKey {
+            dir: self.key.dirs.dir,
+            key: self.key.key(),
+            value: &new.bytes,
+            in_original,
+            neighbors: &self.facts.neighbors,
+        })
+    }
+
+    /// Returns the warnings on the value of a new key.
+    fn warnings_on_added(&self, new: &Stored<'_>) -> Vec<Warning> {
+        let mut warnings = warnings(None, new);
+        if matches!(self.in_original, StoredEntry::Value(_)) {
+            // The original may have the same oddity.
+            warnings.retain(|warning| !warning.is_unsafe() || warning.is_refusal());
+        }
+        let source = self.find_source(new);
+        let mut of_copy = source.map_or(Vec::new(), |source| source.unsafe_warnings(new));
+        of_copy.retain(|warning| !warnings.contains(warning));
+        warnings.extend(of_copy);
+        if !warnings.iter().any(Warning::is_unsafe) {
+            warnings.extend(self.check_format(new).or_else(|| self.check_number(new)));
+        }
+        warnings
+    }
+
+    /// Returns a warning if the value of a new key is text among binary numbers, or a number that
+    /// seems to be copied from text.
+    fn check_number(&self, new: &Stored<'_>) -> Option<Warning> {
+        let (dir, layout) = (self.key.dirs.dir, &self.facts.layout);
+        let view = self.new_tree().base.view();
+        if let Some(number) = int::read(&new.bytes).filter(|_| new.binary.is_some()) {
+            let is_copy = self.sources.is_text_elsewhere(dir, self.key.key(), number);
+            return is_copy.then_some(Warning::NumberInDoubt(int::Doubt::CopyOfText));
+        }
+        if !is_text(&new.bytes) || view.program.is_some() {
+            return None;
+        }
+        let layout = (*layout.get_or_init(|| {
+            let layout = self.sources.common_layout(dir);
+            layout.filter(|layout| self.sources.has_only_width(dir, layout.width))
+        }))?;
+        let typed = typed_number(&new.bytes);
+        // The bytes of a number can be text by chance.
+        if typed.is_none() && new.bytes.len() == layout.width {
+            return None;
+        }
+        let needs_int = view.lacks_int() && layout.is_of_int() && is_int_text(&new.bytes);
+        Some(Warning::TextAmongNumbers { layout, typed: typed.map(str::to_owned), needs_int })
+    }
+
+    /// Returns the warnings on the value of a key that had the value `old`.
+    fn warnings_on_changed(&self, old: &[u8], new: &Stored<'_>) -> Vec<Warning> {
+        let mut warnings = warnings(Some(old), new);
+        if let [Warning::NoLongerNumber { layout, needs_int, .. }] = &mut warnings[..] {
+            let is_shown = int::read(old).is_some() && layout.is_of_int();
+            let view = self.new_tree().base.view();
+            *needs_int = view.lacks_int() && is_shown && is_int_text(&new.bytes);
+        }
+        warnings
+    }
+
+    /// Returns a warning if the value of a new key is not in the format of all its neighbors.
+    fn check_format(&self, new: &Stored<'_>) -> Option<Warning> {
+        let DirFacts { format, is_uniform, .. } = self.facts;
+        let dir = self.key.dirs.dir;
+        let format = (*format.get_or_init(|| self.sources.common_format(dir)))?;
+        // A message without fields has no bytes.
+        let is_empty_message = new.binary.is_some() && new.bytes.is_empty();
+        if format.fits(&new.bytes) || (format == Format::Protobuf && is_empty_message) {
+            return None;
+        }
+        // Only a warning that can stop a commit is worth reading the whole bucket.
+        let is_confirmed = || *is_uniform.get_or_init(|| self.sources.has_only(dir, format));
+        if format == Format::Json
+            && let Some(invalid) = on_new_object(&new.bytes)
+            && is_confirmed()
+        {
+            return Some(invalid);
+        }
+        let found = if new.bytes.is_empty() {
+            Misfit::Empty
+        } else if format != Format::Json && (is_text(&new.bytes) || json::is_json(&new.bytes)) {
+            Misfit::TextAmongBinary
+        } else {
+            Misfit::Other
+        };
+        let warning = Warning::OtherFormat { format: format.name(), found };
+        (!warning.is_unsafe() || is_confirmed()).then_some(warning)
+    }
+
+    /// Adds the warnings on the bucket `ino`, which was moved here or created. Returns the facts
+    /// for its entries.
+    fn on_new_bucket(
+        &self,
+        ino: Ino,
+        pending: &mut Pending<'_>,
+        rules: StoreRules<'a>,
+    ) -> Result<DirFacts<'a>> {
+        let (old, new) = (self.old_tree(), self.new_tree());
+        pending.warnings.extend(self.on_name(NodeKind::Directory));
+        if self.facts.is_leftover || pending.warnings.iter().any(Warning::is_leftover) {
+            return Ok(DirFacts { is_leftover: true, ..DirFacts::default() });
+        }
+        let mut original = None;
+        if pending.kind == ChangeKind::Added {
+            original =
+                self.find_original().or_else(|| self.sources.buckets.with_same_keys(new, ino));
+            pending.warnings.extend(sequence::check_new_bucket(old, new, ino, original));
+        }
+        if pending.warnings.is_empty() {
+            // The bucket takes the place of another one, or is moved and gets a new sequence.
+            let replaced = match *self.key.old {
+                StoredEntry::Bucket(replaced) => Some(replaced),
+                _ => original.filter(|it| it.is_replaced).map(|it| it.ino),
+            };
+            let of_replaced = replaced.and_then(|replaced| sequence(old, replaced).ok());
+            let before = of_replaced.max(pending.sequence.map(|change| change.old));
+            let now = sequence(new, ino)?;
+            pending.warnings.extend(before.filter(|&it| it > now).map(Warning::SequenceLowered));
+        }
+        let original = original.and_then(|original| OriginalDir::open(old, original, rules).ok());
+        Ok(DirFacts { original, ..DirFacts::default() })
+    }
+
+    /// Returns the bucket that was at this path, or at this key in the original of the parent.
+    fn find_original(&self) -> Option<OriginalBucket> {
+        match (self.key.old, &self.in_original, &self.facts.original) {
+            (&StoredEntry::Bucket(ino), ..) => Some(OriginalBucket { ino, is_replaced: true }),
+            (_, &StoredEntry::Bucket(ino), Some(dir)) => {
+                Some(OriginalBucket { ino, ..dir.original })
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Returns true if `--int` would take `content` for a number.
+fn is_int_text(content: &[u8]) -> bool {
+    int::parse(content.trim_ascii()).is_some()
+}
