@@ -1,10 +1,18 @@
 //! "Did you mean" handling for command lines that clap would misread: options before a command,
 //! commands of other programs, typos, a mount point before its database.
+//!
+//! [`interpret`] runs before clap, because clap accepts many of these lines in another meaning:
+//! `boltfs stauts db` is a mount of the file `stauts`. Guesses that need no such care wait for a
+//! failure, in [`after_failure`].
+
+mod grep;
+mod options;
+mod typo;
 
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
-use clap::{Arg, Command};
+use clap::Command;
 
 use super::aliases::{self, is_certainly_database, is_database, is_text_file, see_help};
 use super::help::definition;
@@ -13,6 +21,10 @@ use crate::host::command_line::CommandLine;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::path::requires_bucket;
+use grep::{spell_out_only_matching, spell_out_verbose};
+use options::is_known_option;
+pub use options::operand_indices;
+use typo::closest_command;
 
 /// The interpretation of a command line.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,39 +59,58 @@ pub fn interpret(args: &[OsString], boltfs: &Command) -> Meaning {
     if was_file_name && is_mount_of(Path::new(word), args, &operands) {
         return interpret(&[before, &[Path::new(".").join(word).into()], rest].concat(), boltfs);
     }
-    if let Some(command) = boltfs.find_subcommand(word) {
-        if !before.is_empty() {
-            // After options, the word may be a database that is named like a command.
-            if exists(word) && !was_file_name {
-                return Meaning::Run(args.to_owned());
-            }
-            return move_options_after_command(before, command, rest, boltfs);
-        }
-        let rest = if word == "grep" { &spell_out_only_matching(command, rest) } else { rest };
-        // With a database, `-h` means what it does in ls(1) and grep(1).
-        if command.is_disable_help_flag_set() && asks_for_help(command, rest) {
-            return Meaning::Run(vec![word.clone(), "--help".into()]);
-        }
-        return detect_joined_path(command, rest)
-            .or_else(|| detect_missing_output(command, rest))
-            .or_else(|| describe_as_get(command, rest))
-            .or_else(|| detect_etcd_guess(command, rest, boltfs))
-            .unwrap_or_else(|| Meaning::Run([std::slice::from_ref(word), rest].concat()));
-    }
-
-    if args.last().is_some_and(|last| last == "--") {
-        return missing_command_mistake();
-    }
-    let has_create = args.iter().any(|arg| arg == "--create");
-    let correction = match word.to_str() {
-        Some(_) if has_create => None,
-        Some(text) if may_be_command(text) && !exists(word) => {
-            interpret_unknown_word(text, before, rest, boltfs)
-        }
-        _ => detect_swapped_operands(args, &operands, boltfs)
-            .or_else(|| detect_missing_operand(args, &operands)),
+    let Some(command) = boltfs.find_subcommand(word) else {
+        return find_mistake_in_mount(args, &operands, boltfs)
+            .unwrap_or_else(|| Meaning::Run(args.to_owned()));
     };
-    correction.unwrap_or(Meaning::Run(args.to_owned()))
+    if before.is_empty() {
+        return interpret_command(command, rest, boltfs);
+    }
+    // After options, the word may be a database that is named like a command.
+    if exists(word) && !was_file_name {
+        return Meaning::Run(args.to_owned());
+    }
+    move_options_after_command(before, command, rest, boltfs)
+}
+
+/// Interprets the arguments `rest` of `command`.
+fn interpret_command(command: &Command, rest: &[OsString], boltfs: &Command) -> Meaning {
+    let name = command.get_name();
+    let rest = if name == "grep" { &spell_out_only_matching(command, rest) } else { rest };
+    // With a database, `-h` means what it does in ls(1) and grep(1).
+    if command.is_disable_help_flag_set() && asks_for_help(command, rest) {
+        return Meaning::Run(vec![name.into(), "--help".into()]);
+    }
+    detect_joined_path(command, rest)
+        .or_else(|| detect_missing_output(command, rest))
+        .or_else(|| describe_as_get(command, rest))
+        .or_else(|| detect_etcd_guess(command, rest, boltfs))
+        .unwrap_or_else(|| Meaning::Run([&[name.into()], rest].concat()))
+}
+
+/// Returns the meaning of `args`, whose first operand is no command, unless they are a mount.
+fn find_mistake_in_mount(
+    args: &[OsString],
+    operands: &[usize],
+    boltfs: &Command,
+) -> Option<Meaning> {
+    if args.last()? == "--" {
+        return Some(missing_command_mistake());
+    }
+    let (before, rest) = args.split_at(*operands.first()?);
+    let (word, rest) = rest.split_first()?;
+    // A database that is to be created can have any name.
+    if word.to_str().is_some() && args.iter().any(|arg| arg == "--create") {
+        return None;
+    }
+    if let Some(text) = word.to_str()
+        && may_be_command(text)
+        && !exists(word)
+    {
+        return interpret_unknown_word(text, before, rest, boltfs);
+    }
+    detect_swapped_operands(args, operands, boltfs)
+        .or_else(|| detect_missing_operand(args, operands))
 }
 
 /// Returns true if `args` mount the file `word`, which is also the name of a command. The file may
@@ -289,45 +320,6 @@ fn detect_etcd_guess(etcd: &Command, rest: &[OsString], boltfs: &Command) -> Opt
     Some(mistake(format!("`boltfs etcd` has no command {word}"), [hint]))
 }
 
-/// Replaces GNU grep's `-o` in the `args` of `grep` by `--only-matching`. The released spelling
-/// `-o names=STYLE` stays.
-fn spell_out_only_matching(grep: &Command, args: &[OsString]) -> Vec<OsString> {
-    let mut spelled = Vec::new();
-    let mut args = args.iter().peekable();
-    while let Some(arg) = args.next_if(|arg| *arg != "--") {
-        let Some(option) = arg.to_str().filter(|arg| arg.starts_with('-') && arg.len() > 1) else {
-            spelled.push(arg.clone());
-            continue;
-        };
-        let mut option = option.to_owned();
-        while let Some(at) = only_matching_at(&option, args.peek().copied(), grep) {
-            option.remove(at);
-            spelled.push("--only-matching".into());
-        }
-        if option != "-" {
-            let has_value = takes_next_argument(&option, grep);
-            spelled.push(option.into());
-            spelled.extend(args.next_if(|_| has_value).cloned());
-        }
-    }
-    spelled.extend(args.cloned());
-    spelled
-}
-
-/// Returns the position of an `o` in a group of short options, unless `names=` follows the letter
-/// there or in the `next` argument.
-fn only_matching_at(option: &str, next: Option<&OsString>, grep: &Command) -> Option<usize> {
-    if option.starts_with("--") {
-        return None;
-    }
-    let at = option.find(|letter| short_option(letter, grep).is_some_and(takes_value))?;
-    let value = match option[at..].strip_prefix('o')? {
-        "" => next.and_then(|next| next.to_str()).unwrap_or_default(),
-        attached => attached.trim_start_matches('='),
-    };
-    (!value.starts_with("names=")).then_some(at)
-}
-
 /// Rewrites `boltfs etcd describe DB …` to `boltfs etcd get DB describe …`, which prints the
 /// command that runs kubectl.
 fn describe_as_get(command: &Command, rest: &[OsString]) -> Option<Meaning> {
@@ -341,51 +333,6 @@ fn describe_as_get(command: &Command, rest: &[OsString]) -> Option<Meaning> {
     args.insert(database_index + 1, verb.clone());
     args.splice(..0, [command.get_name(), "get"].map(OsString::from));
     Some(Meaning::Run(args))
-}
-
-/// Returns the indices of the operands among `args`, up to a `--`.
-pub fn operand_indices(args: &[OsString], command: &Command) -> Vec<usize> {
-    let mut operands = Vec::new();
-    let mut args = args.iter().enumerate();
-    while let Some((index, arg)) = args.next() {
-        match arg.to_str() {
-            Some("--") => break,
-            Some(option) if option.starts_with('-') && option.len() > 1 => {
-                if takes_next_argument(option, command) {
-                    args.next();
-                }
-            }
-            _ => operands.push(index),
-        }
-    }
-    operands
-}
-
-/// Returns true if the next argument is the value of this option.
-fn takes_next_argument(option: &str, command: &Command) -> bool {
-    if let Some(long) = option.strip_prefix("--") {
-        return long_option(long, command).is_some_and(takes_value) && !long.contains('=');
-    }
-    let mut letters = option.chars().skip(1);
-    while let Some(letter) = letters.next() {
-        if short_option(letter, command).is_some_and(takes_value) {
-            return letters.next().is_none();
-        }
-    }
-    false
-}
-
-fn long_option<'a>(long: &str, command: &'a Command) -> Option<&'a Arg> {
-    let name = long.split('=').next();
-    command.get_arguments().find(|arg| arg.get_long() == name)
-}
-
-fn short_option(letter: char, command: &Command) -> Option<&Arg> {
-    command.get_arguments().find(|arg| arg.get_short() == Some(letter))
-}
-
-fn takes_value(arg: &Arg) -> bool {
-    arg.get_action().takes_values() && !arg.is_require_equals_set()
 }
 
 /// Moves options from before a command to after its name, if the command has them.
@@ -410,38 +357,6 @@ fn move_options_after_command(
             format!("`boltfs {name}` has no option {}, which is for a mount", option.maybe_quote()),
             [see_help(name)],
         ),
-    }
-}
-
-/// Replaces `-v` and `-vv` by `--verbose`: after `grep`, `-v` inverts the match.
-fn spell_out_verbose(arg: &OsString) -> Vec<OsString> {
-    match arg.to_str() {
-        Some("-v") => vec!["--verbose".into()],
-        Some("-vv") => vec!["--verbose".into(); 2],
-        _ => vec![arg.clone()],
-    }
-}
-
-/// Returns true if `command` has this option. Also returns true for an operand, which is the value
-/// of the preceding option.
-fn is_known_option(arg: &OsStr, command: &Command, boltfs: &Command) -> bool {
-    // Before `compact`, `-o ro` is the option of a mount, and must not name the new file.
-    if command.get_name() == "compact" && arg.as_encoded_bytes().starts_with(b"-o") {
-        return false;
-    }
-    let is_global = |arg: Option<&Arg>| arg.is_some_and(Arg::is_global_set);
-    let Some(option) = arg.to_str().filter(|arg| arg.starts_with('-')) else {
-        return true;
-    };
-    match option.strip_prefix("--") {
-        Some(long) => long_option(long, command).is_some() || is_global(long_option(long, boltfs)),
-        None => {
-            // The text after an option with a value is that value.
-            let is_flag = |&letter: &char| !short_option(letter, command).is_some_and(takes_value);
-            option.chars().skip(1).take_while(is_flag).all(|letter| {
-                short_option(letter, command).is_some() || is_global(short_option(letter, boltfs))
-            })
-        }
     }
 }
 
@@ -516,38 +431,6 @@ fn exists(path: &OsStr) -> bool {
 /// Returns true if `word` could be meant as a command: file names usually contain `.` or `/`.
 fn may_be_command(word: &str) -> bool {
     !word.contains(['/', '.'])
-}
-
-/// The kinds of typos, the likeliest first: "stauts" and "staus" mean status, not stats.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Typo {
-    SwappedLetters,
-    MissingLetter,
-    WrongOrExtraLetter,
-}
-
-/// Returns the command that `word` is a single typo away from. A larger difference suggests
-/// another word: "compare" is not "compact".
-fn closest_command<'a>(word: &str, boltfs: &'a Command) -> Option<&'a Command> {
-    let sort_letters = |word: &str| {
-        let mut letters = word.as_bytes().to_vec();
-        letters.sort_unstable();
-        letters
-    };
-    let bytes = word.as_bytes().to_vec();
-    let classify = |name: &str| match strsim::generic_levenshtein(&bytes, &name.as_bytes().to_vec())
-    {
-        2 if sort_letters(name) == sort_letters(word) => Some(Typo::SwappedLetters),
-        1 if word.len() < name.len() => Some(Typo::MissingLetter),
-        // One wrong letter makes a short word another one: "ln" is not "ls".
-        1 if word.len() > 3 => Some(Typo::WrongOrExtraLetter),
-        _ => None,
-    };
-    let (_, command) = boltfs
-        .get_subcommands()
-        .filter_map(|command| classify(command.get_name()).map(|typo| (typo, command)))
-        .min_by_key(|&(typo, _)| typo)?;
-    Some(command)
 }
 
 #[cfg(test)]

@@ -1,0 +1,73 @@
+//! Tells the options of a command line from its operands, before clap has parsed it.
+
+use std::ffi::{OsStr, OsString};
+
+use clap::{Arg, Command};
+
+/// Returns the indices of the operands among `args`, up to a `--`.
+pub fn operand_indices(args: &[OsString], command: &Command) -> Vec<usize> {
+    let mut operands = Vec::new();
+    let mut args = args.iter().enumerate();
+    while let Some((index, arg)) = args.next() {
+        match arg.to_str() {
+            Some("--") => break,
+            Some(option) if option.starts_with('-') && option.len() > 1 => {
+                if takes_next_argument(option, command) {
+                    args.next();
+                }
+            }
+            _ => operands.push(index),
+        }
+    }
+    operands
+}
+
+/// Returns true if the next argument is the value of this option.
+pub(super) fn takes_next_argument(option: &str, command: &Command) -> bool {
+    if let Some(long) = option.strip_prefix("--") {
+        return long_option(long, command).is_some_and(takes_value) && !long.contains('=');
+    }
+    let mut letters = option.chars().skip(1);
+    while let Some(letter) = letters.next() {
+        if short_option(letter, command).is_some_and(takes_value) {
+            return letters.next().is_none();
+        }
+    }
+    false
+}
+
+fn long_option<'a>(long: &str, command: &'a Command) -> Option<&'a Arg> {
+    let name = long.split('=').next();
+    command.get_arguments().find(|arg| arg.get_long() == name)
+}
+
+pub(super) fn short_option(letter: char, command: &Command) -> Option<&Arg> {
+    command.get_arguments().find(|arg| arg.get_short() == Some(letter))
+}
+
+pub(super) fn takes_value(arg: &Arg) -> bool {
+    arg.get_action().takes_values() && !arg.is_require_equals_set()
+}
+
+/// Returns true if `command` has this option. Also returns true for an operand, which is the value
+/// of the preceding option.
+pub(super) fn is_known_option(arg: &OsStr, command: &Command, boltfs: &Command) -> bool {
+    // Before `compact`, `-o ro` is the option of a mount, and must not name the new file.
+    if command.get_name() == "compact" && arg.as_encoded_bytes().starts_with(b"-o") {
+        return false;
+    }
+    let is_global = |arg: Option<&Arg>| arg.is_some_and(Arg::is_global_set);
+    let Some(option) = arg.to_str().filter(|arg| arg.starts_with('-')) else {
+        return true;
+    };
+    match option.strip_prefix("--") {
+        Some(long) => long_option(long, command).is_some() || is_global(long_option(long, boltfs)),
+        None => {
+            // The text after an option with a value is that value.
+            let is_flag = |&letter: &char| !short_option(letter, command).is_some_and(takes_value);
+            option.chars().skip(1).take_while(is_flag).all(|letter| {
+                short_option(letter, command).is_some() || is_global(short_option(letter, boltfs))
+            })
+        }
+    }
+}
