@@ -128,6 +128,7 @@ pub struct EditorArgs {
 #[derive(Debug, Args)]
 #[command(
     mut_arg("raw", |raw| raw.hide_short_help(true)),
+    mut_arg("int", |int| int.hide_short_help(true)),
     // In a mount, `raw` overrides `values`.
     mut_arg("values", |values| values.conflicts_with(Resettable::Reset).hide_short_help(true)),
     mut_arg("wait", |wait| wait.hide_short_help(true))

@@ -37,7 +37,7 @@ use crate::host::text::visible::line;
 /// or failed, and no file was created; or the file is a copy of a damaged etcd data directory, or
 /// of a snapshot with a wrong SHA-256.
 #[derive(Debug, Args)]
-#[command(after_help = "Example: boltfs redact db to-send.db")]
+#[command(after_help = "Example: boltfs redact db to-send.db users")]
 #[command(mut_arg("force", |arg| arg.requires(Resettable::Reset)))]
 pub struct RedactArgs {
     /// Database file, etcd snapshot or etcd data directory

@@ -203,7 +203,7 @@ fn the_man_page_has_every_mount_option() {
     let page = stdout_of(&["generate", "man"]).replace("\\-", "-");
     let (_, section) = page.split_once(".SH \"MOUNT OPTIONS\"").unwrap();
     let (section, _) = section.split_once("\n.SH").unwrap();
-    for option in options.split(", ") {
+    for option in options.split(',').map(str::trim) {
         let name = option.split_inclusive('=').next().unwrap();
         assert!(section.contains(name), "-o {option}");
     }

@@ -31,6 +31,7 @@ const RECURSIVE: &[&str] = &[
     "boltfs mv db a moved",
     "boltfs compact --force db copy",
     "boltfs wipe --force db",
+    "boltfs redact db copy",
     "boltfs redact --all db copy",
     "boltfs -r db -- sh -c 'find $BOLTFS_MOUNT'",
 ];
