@@ -172,9 +172,9 @@ pub fn vfs_failure(store: &Store, path: &str, e: &vfs::Error) -> Failure {
         vfs::Error::TooManyDirectories => {
             Note::hint("give fewer paths at a time, or read everything").run(on_database("dump"))
         }
-        vfs::Error::NameTooLong => {
-            Note::hint(format!("a new name can have at most {MAX_NAME} bytes; `boltfs load` creates longer ones"))
-        }
+        vfs::Error::NameTooLong => Note::hint(format!(
+            "a new name can have at most {MAX_NAME} bytes; `boltfs load` creates longer ones"
+        )),
         _ => Note::hint("list the database").run(on_database("ls")),
     };
     Failure::new(format!("{}: {e}", line(path)), next)

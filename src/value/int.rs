@@ -120,15 +120,18 @@ impl Siblings {
     }
 }
 
-/// The reason why a decimal may not be meant as the number that is stored for it.
+/// The reason why a decimal may not be meant as it is stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Doubt {
     /// The old value, or the other values of the bucket, seem to be little-endian or floats.
     ByteOrder,
     /// The bucket has numbers, and also decimals as text.
     MixedBucket,
-    /// The bucket is new, and another one has this decimal as text under the same key.
+    /// The file seems to be copied or moved from a key that has the decimal as text.
     CopyOfText,
+    /// The decimal stays text like its neighbors, but unlike them ends in a newline, as the file of a
+    /// number does.
+    CopyOfNumber,
 }
 
 impl Doubt {
@@ -139,8 +142,9 @@ impl Doubt {
                 "is stored as a big-endian integer, but the numbers here seem little-endian, or floats"
             }
             Doubt::MixedBucket => "is stored as a number, but its bucket also has decimals as text",
-            Doubt::CopyOfText => {
-                "is stored as a number, but seems to be a copy of text from another bucket"
+            Doubt::CopyOfText => "is stored as a number, but seems to be a copy of text",
+            Doubt::CopyOfNumber => {
+                "is stored as text with a newline, because its bucket has no numbers"
             }
         }
     }

@@ -112,7 +112,7 @@ pub enum Warning {
     KeyOutOfRange,
     /// A new key is the text of a UUID, among keys of 16 bytes. The UUID has this name.
     UuidAsText(String),
-    /// With `--int`, a decimal is stored as a number, but may be meant otherwise.
+    /// With `--int`, a decimal may be meant otherwise than it is stored.
     NumberInDoubt(int::Doubt),
     /// The value of a new key is text or empty, among binary numbers.
     TextAmongNumbers {
@@ -193,6 +193,26 @@ pub struct IntendedKey {
     pub exists: bool,
     /// With `--int`, the decimal would have named this key.
     pub needs_int: bool,
+}
+
+/// The state of an edit when its hint is read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stage {
+    /// The edit can still be made in another way.
+    Pending,
+    /// The edit is stored.
+    Committed,
+}
+
+impl Stage {
+    /// Returns the start of a hint on a decimal that has become text. Once that text is stored,
+    /// `--int` would keep it.
+    fn advice_on_int(self) -> &'static str {
+        match self {
+            Stage::Pending => "add --int to type numbers in decimal, or ",
+            Stage::Committed => "next time, add --int; now ",
+        }
+    }
 }
 
 /// The consequence of a warning for a commit. The gravest sorts first.
@@ -312,7 +332,8 @@ impl Warning {
             Warning::KeyOutOfRange => "a text key, out of the range of --int".into(),
             Warning::UuidAsText(_) => "other keys are binary UUIDs".into(),
             Warning::NumberInDoubt(int::Doubt::ByteOrder) => "may need another encoding".into(),
-            Warning::NumberInDoubt(_) => "stored as a number, but may be text".into(),
+            Warning::NumberInDoubt(int::Doubt::CopyOfNumber) => "text, but may be a number".into(),
+            Warning::NumberInDoubt(_) => "a number, but may be text".into(),
             Warning::TextAmongNumbers { .. } => "other values are binary numbers".into(),
             Warning::NoLongerNumber { layout, .. } => {
                 format!("no longer a binary number of {}", byte_count(layout.width)).into()
@@ -475,7 +496,7 @@ impl Warning {
 
     /// Returns the hint on how to correct the edit. It names its subject, because a report may have
     /// several warnings.
-    pub fn fix(&self) -> Option<message::Note> {
+    pub fn fix(&self, stage: Stage) -> Option<message::Note> {
         let text = match self {
             Warning::Leftover | Warning::ToolFile => "delete the leftover if you did not mean it",
             Warning::NoLonger { lengths: Some(_), .. } => {
@@ -507,9 +528,9 @@ impl Warning {
             }
             Warning::Rounded(_) => "restore the rounded numbers",
             Warning::UnlikeIds { intended: None, .. } => "give the key the form of the others",
-            Warning::UnlikeIds { intended: Some(key), .. } => return Some(key.fix()),
+            Warning::UnlikeIds { intended: Some(key), .. } => return Some(key.fix(stage)),
             Warning::NumberAmongOthers { id, are_text: true } => {
-                let text = format!("for a text key, leave --int out, or give the name %3{id}");
+                let text = format!("for a text key, give the name %3{id}");
                 return Some(message::Note::hint(text));
             }
             Warning::NumberAmongOthers { are_text: false, .. } => {
@@ -524,14 +545,19 @@ impl Warning {
             Warning::NumberInDoubt(int::Doubt::ByteOrder) => {
                 "for another encoding, write the output of `boltfs value` with --little-endian or --float"
             }
+            Warning::NumberInDoubt(int::Doubt::CopyOfNumber) => {
+                "for text, write it with printf; for a number, write the output of `boltfs value --int`"
+            }
             Warning::NumberInDoubt(_) => "to store text, write the value without --int",
             Warning::NoLongerNumber { layout, typed, may_be_gob, needs_int } => {
                 let gob = "if the value is gob, edit it with --values all; if not, ";
                 let first = if *may_be_gob { gob } else { "" };
-                return Some(number_fix(first, *layout, typed.as_deref(), *needs_int));
+                let first = if *needs_int { stage.advice_on_int() } else { first };
+                return Some(number_fix(first, *layout, typed.as_deref()));
             }
             Warning::TextAmongNumbers { layout, typed, needs_int } => {
-                return Some(number_fix("", *layout, typed.as_deref(), *needs_int));
+                let first = if *needs_int { stage.advice_on_int() } else { "" };
+                return Some(number_fix(first, *layout, typed.as_deref()));
             }
             _ => return None,
         };
@@ -540,19 +566,13 @@ impl Warning {
 }
 
 /// Returns the hint on how to store the number `typed` in `layout`, after the text `first`.
-fn number_fix(
-    first: &str,
-    layout: NumberLayout,
-    typed: Option<&str>,
-    needs_int: bool,
-) -> message::Note {
-    let add_int = if needs_int { "add --int to store a decimal as a number, or " } else { "" };
-    message::Note::hint(format!("{first}{add_int}write the output of"))
+fn number_fix(first: &str, layout: NumberLayout, typed: Option<&str>) -> message::Note {
+    message::Note::hint(format!("{first}write the output of"))
         .run(layout.command(typed.unwrap_or("NUMBER")))
 }
 
 impl IntendedKey {
-    fn fix(&self) -> message::Note {
+    fn fix(&self, stage: Stage) -> message::Note {
         let id = self.id;
         let path = self.path.maybe_quote();
         if self.exists {
@@ -561,7 +581,7 @@ impl IntendedKey {
                 "ID {id} exists already as {path}: delete the new key, or give it an unused ID{int}"
             ));
         }
-        let add_int = if self.needs_int { "add --int to type IDs in decimal, or " } else { "" };
+        let add_int = if self.needs_int { stage.advice_on_int() } else { "" };
         message::Note::hint(format!("{add_int}rename it to {path}, the name from"))
             .run(CommandLine::new("name").option("--int", id))
     }

@@ -30,7 +30,7 @@ fn application() -> Case {
     case_of(&tree([
         ("users", records(&[1, 2, 10, 256])),
         ("years", bucket([("2024", value("12")), ("007", value("13")), ("x", value("14"))])),
-        ("counts", bucket([("a", number(7)), ("b", number(300))])),
+        ("counts", bucket([("a", number(7)), ("b", number(300)), ("c", number(0))])),
         ("mixed", bucket([("number", number(7)), ("text", value("7"))])),
         ("little", bucket([("zero", little(0)), ("even", little(256)), ("odd", little(7))])),
         ("orders", bucket([(id(1), records(&[1, 2])), (id(2), records(&[3]))])),
@@ -152,11 +152,11 @@ fn a_bound_of_another_form_than_the_keys_is_refused() {
 fn the_old_value_or_else_the_bucket_decides_between_number_and_text() {
     let case = application();
     case.sh_ok(
-        "for path in mixed/number mixed/text counts/new years/new fresh/new; do
+        "for path in mixed/number mixed/text counts/new years/new fresh/first; do
              printf 21 | boltfs put -p --int --strict db $path
          done",
     );
-    for (bucket, key) in [("mixed", "number"), ("counts", "new"), ("fresh", "new")] {
+    for (bucket, key) in [("mixed", "number"), ("counts", "new"), ("fresh", "first")] {
         assert_eq!(stored(&case, bucket, key), Some(id(21)), "{bucket}");
     }
     for (bucket, key) in [("mixed", "text"), ("years", "new")] {
@@ -193,6 +193,31 @@ fn a_number_in_doubt_is_an_unsafe_edit() {
     assert_unsafe(&case, "--int ", "short/9", "{}", "another form");
     case.sh_ok("printf 5 | boltfs put --int --strict db years/%32025");
     assert_eq!(stored(&case, "years", "2025"), Some(b"5".to_vec()));
+}
+
+// Proves V331.
+#[test]
+fn a_move_or_a_restore_changes_no_type_silently() {
+    let case = application();
+    let before = case.content();
+    let refused = case.sh_ok(
+        "not 125 boltfs --int --strict db mnt -- sh -c \
+             'mkdir mnt/new; mv mnt/years/x mnt/new; sed -i s/14/15/ mnt/new/x'
+         boltfs discard db
+         boltfs export --int db out; mv out/years/x out/counts/moved; not boltfs apply --strict out",
+    );
+    assert_eq!(refused.stderr.matches("seems to be a copy of text").count(), 2, "{refused}");
+    before.assert_same(&case.content(), "after the refusals");
+    assert_unsafe(&case, "--int ", "years/restored", "3\n", "has no numbers");
+}
+
+#[test]
+fn after_a_commit_the_hint_is_one_that_corrects_the_value() {
+    let case = application();
+    let report = case.sh_ok("echo 8 | boltfs put db counts/a");
+    let value = report.advice("next time, add --int; now write the output of");
+    case.sh_ok(&format!("{value} | boltfs put db counts/a"));
+    assert_eq!(stored(&case, "counts", "a"), Some(id(8)));
 }
 
 // Proves V7, V44, V332.

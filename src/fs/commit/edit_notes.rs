@@ -10,7 +10,7 @@ use crate::host::command_line::CommandLine;
 use crate::host::terminal::message::Note;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
-use crate::value::warning::{Class, Warning};
+use crate::value::warning::{Class, Stage, Warning};
 use crate::value::{dump, name};
 
 /// Number of examples that one list of a report has at most.
@@ -119,10 +119,10 @@ fn count_omitted(count: u64) -> Option<String> {
 }
 
 /// Returns the hints for the examples of `lists`, each once.
-fn fixes(lists: &[&Examples]) -> Vec<Note> {
+fn fixes(stage: Stage, lists: &[&Examples]) -> Vec<Note> {
     let examples = lists.iter().flat_map(|list| &list.shown);
     let mut hints = Vec::new();
-    for hint in examples.filter_map(|example| example.warning.fix()) {
+    for hint in examples.filter_map(|example| example.warning.fix(stage)) {
         if !hints.contains(&hint) {
             hints.push(hint);
         }
@@ -199,7 +199,7 @@ impl NoteCollector {
     /// hints.
     pub fn unsafe_list(&self, target: &Path, origin: EditOrigin<'_>) -> Vec<Note> {
         let mut notes = self.unsafe_lines(Note::detail);
-        notes.extend(fixes(&[&self.unsafe_edits, &self.leftovers]));
+        notes.extend(fixes(Stage::Pending, &[&self.unsafe_edits, &self.leftovers]));
         notes.extend(
             self.sequence_advice(|bucket, id| {
                 sequence_fix_before_commit(target, origin, bucket, id)
@@ -214,13 +214,16 @@ impl NoteCollector {
         notes.extend(self.risky_edits.lines(Note::warning));
         notes.extend(self.cautions.lines(Note::fact));
         notes.extend(self.storage.lines(Note::fact));
-        notes.extend(fixes(&[
-            &self.unsafe_edits,
-            &self.leftovers,
-            &self.risky_edits,
-            &self.cautions,
-            &self.storage,
-        ]));
+        notes.extend(fixes(
+            Stage::Committed,
+            &[
+                &self.unsafe_edits,
+                &self.leftovers,
+                &self.risky_edits,
+                &self.cautions,
+                &self.storage,
+            ],
+        ));
         notes.extend(self.sequence_advice(|bucket, id| {
             sequence_fix_after_commit(target, mount_point, bucket, id)
         }));

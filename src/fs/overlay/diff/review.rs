@@ -245,6 +245,12 @@ impl<'a> KeyReview<'a, '_> {
         {
             warnings.retain(|warning| *warning != Warning::EndsInNewline);
         }
+        if tree.base.view().shows_int()
+            && is_int_text(&new.bytes)
+            && let [newline @ Warning::EndsInNewline] = &mut warnings[..]
+        {
+            *newline = Warning::NumberInDoubt(int::Doubt::CopyOfNumber);
+        }
         warnings
     }
 
@@ -300,7 +306,7 @@ impl<'a> KeyReview<'a, '_> {
         let (dir, layout) = (self.key.dirs.dir, &self.facts.layout);
         let view = self.new_tree().base.view();
         if let Some(number) = int::read(&new.bytes).filter(|_| new.binary.is_some()) {
-            let is_copy = self.sources.is_text_elsewhere(dir, self.key.key(), number);
+            let is_copy = self.sources.is_from_text(dir, self.key.key(), number);
             return is_copy.then_some(Warning::NumberInDoubt(int::Doubt::CopyOfText));
         }
         if !is_text(&new.bytes) || view.program.is_some() {
@@ -313,6 +319,10 @@ impl<'a> KeyReview<'a, '_> {
         let typed = typed_number(&new.bytes);
         // The bytes of a number can be text by chance.
         if typed.is_none() && new.bytes.len() == layout.width {
+            return None;
+        }
+        // Two settings, such as a schema and a version, are numbers by chance.
+        if typed.is_none() && !self.sources.has_values(dir, 3) {
             return None;
         }
         let needs_int = view.lacks_int() && layout.is_of_int() && is_int_text(&new.bytes);

@@ -168,12 +168,21 @@ pub(super) struct SourceSearch<'a> {
     rules: StoreRules<'a>,
     pub buckets: BucketIndex,
     deleted: OnceCell<Pool<'a>>,
+    /// The numbers that the `deleted` values have as text.
+    deleted_decimals: OnceCell<BTreeSet<u64>>,
 }
 
 impl<'a> SourceSearch<'a> {
     /// Prepares the search. Nothing is read yet.
     pub fn new(old: Merged<'a>, new: Merged<'a>, rules: StoreRules<'a>) -> SourceSearch<'a> {
-        SourceSearch { old, new, rules, buckets: BucketIndex::default(), deleted: OnceCell::new() }
+        SourceSearch {
+            old,
+            new,
+            rules,
+            buckets: BucketIndex::default(),
+            deleted: OnceCell::new(),
+            deleted_decimals: OnceCell::new(),
+        }
     }
 
     /// Returns the value that the file `ino` has in the old tree, at whatever key.
@@ -266,17 +275,32 @@ impl<'a> SourceSearch<'a> {
         usual.or_else(|| layouts.iter().find(is_plain)).copied()
     }
 
+    /// Returns true if the bucket `dir` has at least `count` values in the old tree.
+    pub fn has_values(&self, dir: Ino, count: usize) -> bool {
+        self.old_values(dir, MAX_VALUES_PER_BUCKET).take(count).count() == count
+    }
+
     /// Returns true if every value that the bucket `dir` has in the old tree has `width` bytes.
     pub fn has_only_width(&self, dir: Ino, width: usize) -> bool {
         self.old_values(dir, usize::MAX).all(|value| value.len() == width)
     }
 
-    /// Returns true if the bucket `dir` has no value in the old tree, and another bucket has
-    /// `number` as text at `key`.
-    pub fn is_text_elsewhere(&self, dir: Ino, key: &[u8], number: u64) -> bool {
-        self.old_values(dir, MAX_VALUES_PER_BUCKET).next().is_none()
-            && (self.buckets.values_at(self.old, key).iter())
-                .any(|value| int::parse(value.trim_ascii()) == Some(number))
+    /// Returns true if the new `number` at `key` of `dir` seems to be moved or copied from text.
+    pub fn is_from_text(&self, dir: Ino, key: &[u8], number: u64) -> bool {
+        let as_text = |value: &[u8]| int::parse(value.trim_ascii());
+        // An export shows a move only as a deletion and a new key.
+        let deleted = self.deleted_decimals.get_or_init(|| {
+            let pool = self.deleted.get_or_init(|| self.deleted_values());
+            pool.values.iter().filter_map(|value| as_text(value)).collect()
+        });
+        if deleted.contains(&number) {
+            return true;
+        }
+        let is_new_bucket = || !self.has_values(dir, 1);
+        self.buckets.values_at(self.old, key).into_iter().filter_map(as_text).any(|text| {
+            // An editor that replaces a moved file hides the move too. A copy leaves its original.
+            deleted.contains(&text) || (text == number && is_new_bucket())
+        })
     }
 
     /// Returns the values among the first `limit` entries of the bucket `dir` in the old tree.
