@@ -1,6 +1,5 @@
 //! A client of tests/oracle, a Go program that runs the real bbolt.
 
-use std::ffi::OsStr;
 use std::fmt;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -15,9 +14,6 @@ use serde_json::{Map, Value, json};
 use super::environment::new_command;
 use super::process::WAIT_LIMIT;
 use super::tree::{Edit, Node, Tree, from_hex, to_hex};
-
-/// The location of the sources of Debian's golang-*-dev packages.
-const GOPATH: &str = "/usr/share/gocode";
 
 /// A running `oracle serve`. Requests from several threads are serialized.
 pub struct Oracle {
@@ -411,46 +407,22 @@ pub fn program() -> &'static Path {
 }
 
 fn build_program() -> PathBuf {
+    let repository = Path::new(env!("CARGO_MANIFEST_DIR"));
     let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().expect("target/tmp has a parent");
-    let directory = target.join("oracle");
-    fs::create_dir_all(&directory)
-        .unwrap_or_else(|e| panic!("cannot create {}: {e}", directory.display()));
-    let program = directory.join("oracle");
-    let sources = source_files();
+    let program = target.join("oracle/oracle");
+    let sources = fs::read_dir(repository.join("tests/oracle")).expect("cannot read tests/oracle");
+    let mut sources = sources.map(|entry| entry.unwrap().path());
     let modified = |file: &Path| fs::metadata(file).and_then(|m| m.modified()).ok();
     if let Some(built) = modified(&program)
-        && sources.iter().all(|source| modified(source).is_some_and(|changed| changed < built))
+        && sources.all(|source| modified(&source).is_some_and(|changed| changed < built))
     {
         return program;
     }
-    let install_hint = "The tests compare with the real bbolt: apt-get install golang-go \
-                 golang-github-coreos-bbolt-dev golang-github-boltdb-bolt-dev (scripts/test \
-                 does it).";
-    for library in ["src/go.etcd.io/bbolt", "src/github.com/boltdb/bolt"] {
-        let library = Path::new(GOPATH).join(library);
-        assert!(library.is_dir(), "{} is missing. {install_hint}", library.display());
-    }
-    // Two test binaries may build at once, so each writes to its own file and then renames it.
-    let fresh = directory.join(format!("oracle.{}", std::process::id()));
-    let output = new_command("go")
-        .args([OsStr::new("build"), OsStr::new("-o"), fresh.as_os_str()])
-        .args(&sources)
-        .env("GO111MODULE", "off")
-        .env("GOPATH", GOPATH)
-        .env("CGO_ENABLED", "0")
-        .env("GOCACHE", directory.join("go-cache"))
+    let output = new_command(repository.join("scripts/build-go"))
+        .arg(&program)
         .output()
-        .unwrap_or_else(|e| panic!("cannot run go: {e}. {install_hint}"));
+        .expect("cannot run scripts/build-go");
     let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "go build of tests/oracle failed: {errors}\n{install_hint}");
-    fs::rename(&fresh, &program).unwrap_or_else(|e| panic!("cannot move {}: {e}", fresh.display()));
+    assert!(output.status.success(), "cannot build tests/oracle; run scripts/test: {errors}");
     program
-}
-
-fn source_files() -> Vec<PathBuf> {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/oracle");
-    let entries = fs::read_dir(&directory)
-        .unwrap_or_else(|e| panic!("cannot read {}: {e}", directory.display()));
-    let files = entries.map(|entry| entry.unwrap().path());
-    files.filter(|file| file.extension() == Some(OsStr::new("go"))).collect()
 }

@@ -1,8 +1,8 @@
 // Oracle: the real bbolt, as a judge over the files that boltfs reads and writes.
 //
-// It links Debian's golang-github-coreos-bbolt-dev and golang-github-boltdb-bolt-dev from /usr/share/gocode; nothing is downloaded. Build it with
+// It links bbolt and boltdb/bolt, from Debian's packages or in the versions of go.mod. Build it with
 //
-//	GO111MODULE=off GOPATH=/usr/share/gocode go build -o oracle tests/oracle/*.go
+//	scripts/build-go target/oracle/oracle
 //
 // `oracle serve` reads one JSON request a line from stdin and answers each with one JSON line on stdout, so that
 // thousands of random edit scripts do not pay for a process start each. The same operations for the shell:
