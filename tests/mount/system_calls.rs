@@ -181,9 +181,9 @@ fn an_unreadable_bucket_gives_eio_and_can_be_removed() {
     assert!(!listed.text().is_empty(), "the readable keys are not listed: {listed}");
     sh(mount.path(), "grep -r . good > /dev/null; touch good/new; rm -r good/new").expect_success();
     sh(mount.path(), "rmdir bad").expect_failure();
-    // rm removes the keys that it can list, and reports an error. rmdir removes the rest.
-    sh(mount.path(), "rm -r bad").expect_failure();
-    mount.sh("test ! -e bad || rmdir bad");
+    // The shell lists the readable keys: the `rm -r` of uutils removes nothing if a listing ends in
+    // an error. rmdir removes the rest.
+    mount.sh("rm -r bad/*; rmdir bad");
     assert_eq!(mount.sh("ls"), "good\n");
     mount.umount();
     let after = read::read_all(&file);

@@ -40,7 +40,8 @@ fn a_bucket_with_a_misplaced_key_can_be_copied_and_removed() {
     // `rmdir` is refused until the readable keys are removed.
     assert_failed(&case.sh("rmdir mnt/bad"), 1, "not empty");
     case.sh_ok("mkdir mnt/new; cp -r mnt/bad/* mnt/new/");
-    assert_failed(&case.sh("rm -r mnt/bad"), 1, "cannot remove 'mnt/bad/aaaa': Input/output error");
+    let removed = case.sh("rm -r mnt/bad/*");
+    assert_failed(&removed, 1, "cannot remove 'mnt/bad/aaaa': Input/output error");
     let replaced = case.sh("rmdir mnt/bad
          mv mnt/new mnt/bad
          ls mnt/bad

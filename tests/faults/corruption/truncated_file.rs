@@ -89,7 +89,9 @@ fn a_file_with_only_meta_pages_mounts_read_only() {
         output.stderr.contains(" is truncated: 18432 bytes are in use, but it has only 2048\n"),
         "{output}"
     );
-    assert_failed(&case.sh("ls mnt"), 2, "Input/output error");
+    // The exit status of ls differs between GNU and uutils.
+    let listed = case.sh("ls mnt").expect_failure();
+    assert!(listed.stderr.contains("Input/output error"), "{listed}");
     case.boltfs(&["umount", "mnt"]).expect_success();
 }
 
