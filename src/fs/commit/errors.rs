@@ -95,7 +95,8 @@ fn avoid_damage() -> Vec<Note> {
     vec![
         Note::fact("that bucket is damaged, and it or a nested bucket was edited"),
         Note::hint(
-            "copy its readable keys (cp -r BUCKET/* NEW/) and remove it (rm -r, then rmdir)",
+            "copy its readable keys (cp -r BUCKET/* NEW/) and remove it \
+             (rm -r BUCKET/*, then rmdir)",
         ),
         Note::hint("or undo the edits in it (see .boltfs/base)"),
     ]
