@@ -1,0 +1,115 @@
+"""The transactions that the real bbolt has committed, and the files that a power failure leaves."""
+
+import hashlib
+import json
+import shutil
+import subprocess
+from dataclasses import dataclass
+
+PAGE = 4096
+# The share of the failures after which the file has an earlier length.
+STALE_LENGTH = 0.2
+# `salvage` adds this bucket, which is no part of any state.
+LOST_AND_FOUND = "/" + b"lost+found".hex()
+
+
+@dataclass
+class Cut:
+    """A database file after a power failure."""
+
+    data: bytes
+    # The IDs of the last transaction that is safe, and of the later ones.
+    txids: range
+    # True if the file has every page of the B+tree of some transaction.
+    has_complete_tree: bool
+
+
+@dataclass
+class Verdict:
+    """The result of the real bbolt for a file."""
+
+    # True if bbolt reads a state that the database once had.
+    reads_true_state: bool = False
+    # True if bbolt also writes to the file, and its own check passes afterwards.
+    is_good: bool = False
+    # The entries that are wrong or missing, as a share of the nearest true state.
+    error_share: float = 1.0
+
+
+class History:
+    """The recorded transactions of one workload. See `record` in workload.go."""
+
+    def __init__(self, workload, shape, transactions, seed, directory):
+        self.workload = workload
+        prefix = f"{directory}/history"
+        subprocess.run(
+            [workload, "record", shape, str(transactions), str(seed), prefix], check=True
+        )
+        with open(f"{prefix}.jsonl") as lines:
+            self.transactions = [json.loads(line) for line in lines]
+        disk = {}
+        with open(f"{prefix}.pages", "rb") as pages:
+            for tx in self.transactions:
+                tx["written"] = [(page, pages.read(PAGE)) for page in tx["written"]]
+                disk.update(tx["written"])
+                tx["tree"] = [(page, disk[page]) for page in tx["tree"]]
+        # The first state is the empty database, which is no recovery.
+        self.digests = {tx["digest"] for tx in self.transactions[1:]}
+
+    def cut(self, rng, window, kept):
+        """Simulates a failure that keeps `kept` % of the writes of the last `window` commits."""
+        end = rng.randrange(len(self.transactions) // 3, len(self.transactions)) + 1
+        committed = self.transactions[:end]
+        disk = {}
+        for index, tx in enumerate(committed):
+            for page, data in tx["written"]:
+                if index < end - window or rng.random() * 100 < kept:
+                    disk[page] = data
+
+        length = committed[-1]["length"]
+        if rng.random() < STALE_LENGTH:
+            length = committed[rng.randrange(end - window - 1, end - 1)]["length"]
+        pages = [disk.get(page, bytes(PAGE)) for page in range(length)]
+
+        def is_complete(tx):
+            return all(page < length and pages[page] == data for page, data in tx["tree"])
+
+        last = committed[-1]["txid"]
+        return Cut(
+            data=b"".join(pages),
+            txids=range(last - window - 1, last + 1),
+            has_complete_tree=any(map(is_complete, reversed(committed[1:]))),
+        )
+
+    def judge(self, path, cut):
+        """Lets the real bbolt read, write and check a copy of the file at `path`."""
+        if not path.exists():
+            return Verdict()
+        copy = shutil.copy(path, path.with_name("judged"))
+        judged = subprocess.run([self.workload, "judge", copy], capture_output=True, timeout=120)
+        lines = judged.stdout.decode().splitlines()
+        if "@ read" not in lines:
+            return Verdict()
+        entries = [
+            line for line in lines if line.startswith("/") and not line.startswith(LOST_AND_FOUND)
+        ]
+        if hashlib.sha256("\n".join(entries).encode()).hexdigest() in self.digests:
+            return Verdict(reads_true_state=True, is_good="@ checked" in lines, error_share=0.0)
+        return Verdict(error_share=self.error_share(set(entries), cut.txids))
+
+    def error_share(self, entries, txids):
+        """Compares `entries` with the nearest state among `txids`.
+
+        Earlier states do not count: a small one would be nearest to any result that lacks much.
+        """
+        state, nearest = set(), None
+        for tx in self.transactions:
+            state.difference_update(tx["removed"])
+            state.update(tx["added"])
+            if tx["txid"] not in txids:
+                continue
+            if nearest is None or len(state ^ entries) <= len(nearest ^ entries):
+                nearest = set(state)
+        paths = {entry.split()[0] for entry in entries}
+        missing = sum(entry.split()[0] not in paths for entry in nearest)
+        return (len(entries - nearest) + missing) / len(nearest)

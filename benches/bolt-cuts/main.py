@@ -1,0 +1,180 @@
+"""Measures `boltfs check` and its advice on bbolt files after simulated power failures.
+
+Exits with 1 if an advised command produces a wrong state and exits with 0.
+"""
+
+import argparse
+import itertools
+import json
+import random
+import re
+import shutil
+import statistics
+import subprocess
+import sys
+import tempfile
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Optional
+
+from history import History, Verdict
+
+# The workloads of workload.go.
+SHAPES = ["nested", "nested-nofl", "raft", "queue-nofl", "wallet"]
+# The number of transactions whose writes are at risk, and the percentage of those that is kept.
+WINDOWS = [1, 2, 3, 10, 50]
+KEPT = [50, 90, 99]
+TRANSACTIONS = 400
+
+
+@dataclass
+class Run:
+    """One run of boltfs."""
+
+    words: list
+    status: int
+    output: str
+
+
+@dataclass
+class Result:
+    """The outcome of one power failure."""
+
+    name: str
+    shape: str
+    has_complete_tree: bool
+    check: Run
+    advised: Optional[Run]
+    before: Verdict
+    after: Verdict
+
+
+def run_boltfs(program, directory, words):
+    done = subprocess.run(
+        [program, *words],
+        cwd=directory,
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        errors="replace",
+        timeout=120,
+    )
+    return Run(words, done.returncode, done.stderr + done.stdout)
+
+
+def advice(check):
+    """Returns the arguments of the `repair` or `salvage` that ends the output of `check`."""
+    found = re.search(r": boltfs ((?:repair|salvage) .*)\n\Z", check.output)
+    return found[1].split() if found else None
+
+
+def measure(args, history, shape, name, cut):
+    with tempfile.TemporaryDirectory(dir=args.work) as directory:
+        db = Path(directory, "db")
+        db.write_bytes(cut.data)
+        before = after = history.judge(db, cut)
+        check, advised = run_boltfs(args.boltfs, directory, ["check", "db"]), None
+        if words := advice(check):
+            advised = run_boltfs(args.boltfs, directory, words)
+            after = history.judge(db.with_name("OUT") if "OUT" in words else db, cut)
+    return Result(name, shape, cut.has_complete_tree, check, advised, before, after)
+
+
+def measure_workload(args, shape, seed):
+    with tempfile.TemporaryDirectory(dir=args.work) as directory:
+        history = History(args.workload, shape, TRANSACTIONS, seed, directory)
+    for window, kept, number in itertools.product(WINDOWS, KEPT, range(args.repeat)):
+        name = f"{shape}_s{seed}_k{window}_p{kept}_{number}"
+        cut = history.cut(random.Random(name), window, kept)
+        result = measure(args, history, shape, name, cut)
+        if args.keep and not result.before.is_good:
+            (args.work / f"{name}.db").write_bytes(cut.data)
+        yield result
+
+
+def is_misleading(result):
+    return result.advised is not None and result.advised.status == 0 and not result.after.is_good
+
+
+def warns(check):
+    return check.status == 0 and "warning:" in check.output
+
+
+def share(count, total):
+    return f"{count} of {total} ({100 * count / total:.1f} %)" if total else "0"
+
+
+def print_tables(results):
+    damaged = [r for r in results if not r.before.is_good]
+    intact = [r for r in results if r.before.is_good]
+    recoverable = [r for r in damaged if r.has_complete_tree or r.after.reads_true_state]
+    found = sum(r.check.status == 1 for r in damaged)
+    warned = sum(warns(r.check) for r in damaged)
+    passed = sum(r.check.status == 0 for r in damaged)
+    recovered = sum(r.after.is_good for r in recoverable)
+    print(f"{len(results)} power failures damaged {len(damaged)} files.")
+    print(f"Of those, {len(recoverable)} still contained a true state.")
+    print(f"`check` exits with 1 for {sum(r.check.status == 1 for r in intact)} of the others.\n")
+    print("| result | damaged files |\n| --- | ---: |")
+    for row in [
+        ("`check` exits with 1", share(found, len(damaged))),
+        ("`check` only warns", warned),
+        ('`check` says "sound"', share(passed - warned, len(damaged))),
+        ("`check` fails with another exit status", len(damaged) - found - passed),
+        (
+            "the command that `check` recommends recovers a true state",
+            share(recovered, len(recoverable)),
+        ),
+        ("that command produces a wrong state and exits with 0", sum(map(is_misleading, results))),
+    ]:
+        print("| {} | {} |".format(*row))
+
+    salvaged = [r for r in damaged if r.advised and r.advised.words[0] == "salvage"]
+    print("\n| workload | salvaged files | median of wrong or missing entries |")
+    print("| --- | ---: | ---: |")
+    for shape in [*SHAPES, "all"]:
+        shares = [r.after.error_share for r in salvaged if shape in (r.shape, "all")]
+        if shares:
+            print(f"| {shape} | {len(shares)} | {100 * statistics.median(shares):.0f} % |")
+
+
+def parse_arguments():
+    parser = argparse.ArgumentParser(prog="scripts/bench-recovery bbolt", description=__doc__)
+    parser.add_argument(
+        "--seeds", type=int, nargs="+", default=[1, 2, 3], metavar="N", help="default: 1 2 3"
+    )
+    parser.add_argument(
+        "--shapes", nargs="+", choices=SHAPES, default=SHAPES, help="the workloads; default: all"
+    )
+    parser.add_argument(
+        "--repeat",
+        type=int,
+        default=6,
+        metavar="N",
+        help="failures for each seed, workload and each of the 15 disk models; default: 6",
+    )
+    parser.add_argument("--keep", action="store_true", help="keep the damaged files")
+    # scripts/bench-recovery passes these.
+    for name in ["--boltfs", "--workload", "--work"]:
+        parser.add_argument(name, type=Path, required=True, help=argparse.SUPPRESS)
+    return parser.parse_args()
+
+
+def main():
+    args = parse_arguments()
+    shutil.rmtree(args.work, ignore_errors=True)
+    args.work.mkdir()
+    results = []
+    with open(args.work / "results.jsonl", "w") as log:
+        for seed, shape in itertools.product(args.seeds, args.shapes):
+            print(f"== {shape}, seed {seed}", file=sys.stderr)
+            for result in measure_workload(args, shape, seed):
+                results.append(result)
+                print(json.dumps(asdict(result)), file=log, flush=True)
+    print_tables(results)
+    print(f"\nThe result of each failure is in {log.name}", file=sys.stderr)
+    return 1 if any(map(is_misleading, results)) else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
