@@ -106,6 +106,7 @@ impl EtcdCompaction {
         let keeps_alarm = stays_in_cluster(&path, &destination, base);
         refuse_damaged(&path, &job.report)?;
         verify_etcd(&path, base)?;
+        job.guard_original()?;
         let plan = plan(base, self.revision).map_err(|e| plan_failure(&path, &e))?;
         let alarms = Cluster::read(base).alarms;
         let has_alarm = alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace);

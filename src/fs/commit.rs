@@ -8,6 +8,7 @@ pub mod finish;
 pub(super) mod handover;
 mod inspect;
 pub mod lost_commit;
+mod lost_rollback;
 pub mod output_lock;
 pub mod proof;
 mod refusal;

@@ -15,13 +15,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::commit::destination::Destination;
 use super::commit::lost_commit::{refuse_overwriting, refuse_overwriting_mounted};
 use super::copy::salvaged::SalvageLosses;
 use super::copy::snapshot_hash;
 use super::database::advice::{
     copy_again, read_only_mount_command, salvage_command, warn_of_refusal,
 };
+use super::database::verdict::{Effort, Subject, Verdict};
 use super::database::{doubt, lost_writes};
 use super::store::Store;
 use super::vfs::Vfs;
@@ -32,6 +32,7 @@ use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
+use crate::host::terminal::progress::Progress;
 use crate::host::text::quote::Quotable;
 
 /// Largest database that is checked in the background, in bytes.
@@ -45,15 +46,39 @@ pub fn first_commit_reads_all(store: &Store) -> bool {
 }
 
 impl Store {
-    /// Refuses the next commit if it could destroy the only copy of a newer commit. A backup keeps
-    /// the old pages, and so does a commit to a data directory.
+    /// Returns the verdict on the mounted state. The first call reads all of it, and warns of
+    /// damage.
+    pub fn verdict(&self) -> &Verdict {
+        self.verdict_with(Effort::Minimal)
+    }
+
+    /// Like [`verdict`](Self::verdict). `effort` applies only if there is no verdict yet.
+    pub fn verdict_with(&self, effort: Effort) -> &Verdict {
+        let base = self.vfs.snapshot();
+        let verdict = self.verdict.get_or_init(|| {
+            let report = self.doubts.check(base, &self.progress);
+            Verdict::of(self.subject(base), report, effort, &self.progress)
+        });
+        warn(&self.vfs, self.path(), verdict);
+        verdict
+    }
+
+    /// Returns the findings of the [verdict](Self::verdict).
+    pub fn check(&self) -> &Report {
+        self.verdict().report()
+    }
+
+    /// Returns the subject of the verdict. `base` is any mapping of the mounted state.
+    fn subject<'a>(&self, base: &'a Snapshot) -> Subject<'a> {
+        Subject { state: base, program: self.vfs.program(), is_chosen: base.newer().is_some() }
+    }
+
+    /// Refuses the next commit if it could destroy the only copy of a newer commit.
     ///
     /// # Errors
     /// As [`refuse_overwriting`].
     pub(crate) fn refuse_overwriting_lost_commit(&self) -> Result<()> {
-        let overwrites = self.destination == Destination::Database { backup: None }
-            && self.commit_target.is_none();
-        if !overwrites || self.vfs.committed_txid().is_some() {
+        if !self.overwrites_only_copy() {
             return Ok(());
         }
         match self.live_mount_point() {
@@ -101,7 +126,8 @@ pub fn check_before_mount(store: &Store) {
         warn_of_refusal("a commit will be refused", &refusal);
     }
     if doubt::is_small(base) {
-        store.check();
+        store.verdict();
+        store.warn_of_rollback_refusal();
     }
 }
 
@@ -136,7 +162,8 @@ fn other_state_hint(path: &Path, slot: u8) -> Note {
 
 /// Warns of the errors that a check of the mounted state has found. Only the first call for a mount
 /// has an effect.
-pub fn warn(vfs: &Vfs, path: &Path, report: &Report) {
+fn warn(vfs: &Vfs, path: &Path, verdict: &Verdict) {
+    let report = verdict.report();
     let error_count = report.findings.count(Severity::Error);
     let mut errors = report.findings.iter().filter(|finding| finding.severity() == Severity::Error);
     let unlisted_count = error_count.saturating_sub(errors.clone().count() as u64);
@@ -157,11 +184,13 @@ pub fn warn(vfs: &Vfs, path: &Path, report: &Report) {
     if vfs.snapshot().is_cut() {
         return; // `check_before_mount` has warned of the truncation, the cause of the rest
     }
-    log_damage(vfs, path, report, first);
+    log_damage(vfs, path, verdict, first);
 }
 
-/// Logs the `first` error of `report`, with its consequences and the next step.
-fn log_damage(vfs: &Vfs, path: &Path, report: &Report, first: &Finding) {
+/// Logs the `first` error of `verdict`, with its consequences and the next step.
+fn log_damage(vfs: &Vfs, path: &Path, verdict: &Verdict, first: &Finding) {
+    let report = verdict.report();
+    let rollback = verdict.rollback();
     let more = match report.findings.count(Severity::Error) {
         1 => String::new(),
         n => format!(" (and {} more)", n - 1),
@@ -169,12 +198,17 @@ fn log_damage(vfs: &Vfs, path: &Path, report: &Report, first: &Finding) {
     let other = report.other.as_ref().filter(|other| other.is_sound());
     let rest = match vfs.snapshot().root().root_page() {
         Err(_) => "no bucket can be read without the root page",
-        Ok(_) if vfs.options().view.read_only => "the undamaged part can be read",
+        Ok(_) if vfs.options().view.read_only || rollback.is_some() => {
+            "the undamaged part can be read"
+        }
         Ok(_) => "the undamaged part can be read and edited",
     };
     let base = vfs.snapshot();
     let can_repair = Plan::of(base, report).is_some_and(|plan| !plan.is_empty());
-    let next = if can_repair && base.newer().is_none() {
+    let next = if let Some(rollback) = rollback {
+        let state = lost_writes::describe_state(rollback);
+        Note::hint(format!("to roll back to {state}")).run(CommandLine::on("repair", path))
+    } else if can_repair && base.newer().is_none() {
         Note::hint("to repair the file").run(CommandLine::on("repair", path))
     } else {
         Note::hint("to save the remaining data").run(salvage_command(path))
@@ -224,11 +258,16 @@ pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
         let mut throttle = Throttle::start(&cancelled);
         let options = check::Options { threads: 1, ..snapshot_hash::check_options() };
         let report = check(&snapshot, options, &mut |_| throttle.pause());
-        let report = lost_writes::add_stale_page_errors(&snapshot, report);
+        let verdict =
+            Verdict::of(store.subject(&snapshot), report, Effort::Minimal, &Progress::default());
         // If the file was truncated meanwhile, the findings are worthless.
-        if !cancelled.load(Ordering::Relaxed) && snapshot.map().cut().is_none() {
-            store.doubts.add_from_check(&snapshot, &report);
-            warn(&store.vfs, store.path(), store.base_check.get_or_init(|| report));
+        if cancelled.load(Ordering::Relaxed) || snapshot.map().cut().is_some() {
+            return;
+        }
+        // A commit may have reached its own verdict meanwhile, and changed the file.
+        if store.verdict.set(verdict).is_ok() {
+            store.doubts.add_from_check(&snapshot, store.check());
+            store.warn_of_rollback_refusal();
         }
     };
     let started = thread::Builder::new().name("check".to_owned()).spawn(work);

@@ -7,6 +7,7 @@ pub mod doubt;
 pub mod file_type;
 pub mod last_write;
 pub mod lost_writes;
+pub mod verdict;
 
 use std::fs::{self, File};
 use std::io::{self, Write};

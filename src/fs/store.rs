@@ -19,6 +19,7 @@ use super::commit::request::CommitPolicy;
 use super::copy::snapshot_hash::{self, SnapshotHash};
 use super::database::directory::verify_writable;
 use super::database::doubt::Doubts;
+use super::database::verdict::Verdict;
 use super::database::{OpenDatabase, OpenMode};
 use super::overlay::{Owner, ViewOptions};
 use super::program::OpenError;
@@ -56,8 +57,8 @@ pub struct Store {
     pub(super) is_internal: bool,
     pub(super) vfs: Arc<Vfs>,
     pub(super) written: Mutex<CommitState>,
-    /// The findings of the check of the mounted state, once it has run.
-    pub(super) base_check: OnceLock<check::Report>,
+    /// The verdict on the mounted state, once it was checked.
+    pub(super) verdict: OnceLock<Verdict>,
     /// The doubts about the database. The check adds to them.
     pub(super) doubts: Doubts,
     /// Warnings about unsafe edits that the staged edits alone do not show.
@@ -179,7 +180,7 @@ impl Store {
                 has_undo_record: false,
                 unknown: None,
             }),
-            base_check: OnceLock::new(),
+            verdict: OnceLock::new(),
             doubts,
             known_unsafe: Mutex::default(),
             inspection: Mutex::default(),

@@ -7,7 +7,7 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use crate::bolt::{self, Bucket, Element, Snapshot};
-use crate::fs::database::lost_writes;
+use crate::fs::database::verdict::{Effort, Verdict};
 use crate::fs::store::Store;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -41,7 +41,7 @@ pub fn examine(path: &Path, database: &LockedDatabase) -> Result<()> {
     let progress = Progress::shown(path);
     let state = &database.snapshot;
     let report = database.doubts.check(state, &progress);
-    let examination = lost_writes::examine_checked(state, database.program, report, &progress);
+    let examination = Verdict::of(database.subject(), report, Effort::File, &progress).examination;
     if examination.is_tree_damaged() {
         let first = examination.report.findings.iter().next();
         let first = first.map(|first| format!("{}: {}", first.place, first.text));

@@ -21,9 +21,8 @@ use crate::fs::commit::write::{Target, write};
 use crate::fs::copy::snapshot_hash::{self, SnapshotHash};
 use crate::fs::copy::{self, Model, Placement};
 use crate::fs::database::doubt::Doubts;
-use crate::fs::database::lost_writes::{
-    describe_suspicion, find_stale_pages, has_lost_write, search_other_roots,
-};
+use crate::fs::database::lost_writes::describe_suspicion;
+use crate::fs::database::verdict::{Effort, Subject, Verdict};
 use crate::fs::program::Program;
 use crate::fs::recovery::{refuse_if_journal_exists, warn_of_edits};
 use crate::host::command_line::CommandLine;
@@ -57,6 +56,13 @@ pub struct LockedDatabase {
     pub program: Option<&'static dyn Program>,
     /// The user has given `--force`.
     pub force: bool,
+}
+
+impl LockedDatabase {
+    /// Returns the state as the subject of a [`Verdict`].
+    pub fn subject(&self) -> Subject<'_> {
+        Subject { state: &self.snapshot, program: self.program, is_chosen: false }
+    }
 }
 
 /// The database and the destination of a transaction on its pages.
@@ -158,6 +164,38 @@ impl Job {
         self.destination.writes_database() && !snapshot_hash::is_snapshot(self.base())
     }
 
+    fn verdict(&self, effort: Effort) -> Verdict {
+        Verdict::of(self.source.subject(), self.report.duplicate(), effort, &self.progress)
+    }
+
+    fn lost_write_refusal(&self, verdict: &Verdict) -> Failure {
+        Failure::of(format!("{} has lost a write", self.path.maybe_quote()))
+            .with_all(quote_finding(verdict.report().findings.iter().next()))
+            .with(Note::fact("nothing was written; --force goes on with the stale content"))
+            .with(self.see_check())
+    }
+
+    fn see_check(&self) -> Note {
+        Note::hint("see what to do").run(CommandLine::on("check", &self.path))
+    }
+
+    /// Guards a job that rewrites the content, but may keep the original: after a lost write, it
+    /// needs `--output`, `--backup` or `--force`, and its result is in doubt.
+    ///
+    /// # Errors
+    /// The database has lost a write, and would be replaced.
+    pub fn guard_original(&self) -> Result<()> {
+        let verdict = self.verdict(Effort::Minimal);
+        if !verdict.has_lost_write() {
+            return Ok(());
+        }
+        if self.destination == (Destination::Database { backup: None }) && !self.source.force {
+            return Err(self.lost_write_refusal(&verdict));
+        }
+        self.source.doubts.add_damaged_tree();
+        Ok(())
+    }
+
     /// Guards a job that drops the unused pages. After a lost write, they hold the true content.
     ///
     /// A proof of a stale page is refused. A mere sign is not, because a mass deletion looks the
@@ -166,24 +204,17 @@ impl Job {
     /// # Errors
     /// A page is proved to be stale, or the user has declined.
     pub fn guard_unused_pages(&self, force: bool) -> Result<()> {
-        let (state, program) = (self.base(), self.source.program);
+        // The original of a copy keeps its pages, so a hint does not matter.
+        let is_copy = self.destination.output().is_some();
+        let verdict = self.verdict(if is_copy { Effort::State } else { Effort::File });
+        if !force && verdict.has_lost_write() {
+            return Err(self.lost_write_refusal(&verdict));
+        }
+        let examination = verdict.examination;
+        if is_copy || examination.is_verified() {
+            return Ok(());
+        }
         let shown = self.path.maybe_quote();
-        let see_check = Note::hint("see what to do").run(CommandLine::on("check", &self.path));
-        let mut examination = find_stale_pages(state, program, self.report.duplicate());
-        if !force && has_lost_write(state, program, &examination, &self.progress) {
-            return Err(Failure::of(format!("{shown} has lost a write"))
-                .with_all(quote_finding(examination.report.findings.iter().next()))
-                .with(Note::fact("nothing was written; --force goes on with the stale content"))
-                .with(see_check));
-        }
-        // The original keeps its pages.
-        if self.destination.output().is_some() {
-            return Ok(());
-        }
-        search_other_roots(&mut examination, state, program, &self.progress);
-        if examination.is_verified() {
-            return Ok(());
-        }
         let worst = examination.report.findings.iter().find(|it| it.severity() > Severity::Note);
         let hint = examination.hints.first();
         let may_be_deletion =
@@ -197,7 +228,7 @@ impl Job {
         );
         let must_ask = self.destination.writes_database() && !force && prompt::is_possible();
         if must_ask && !prompt::confirm(None, "Erase the unused pages") {
-            return Err(Failure::new("nothing was written", see_check));
+            return Err(Failure::new("nothing was written", self.see_check()));
         }
         Ok(())
     }

@@ -11,8 +11,10 @@ use crate::bolt::repair::Plan;
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::report::unlisted_pages;
+use crate::fs::copy::snapshot_hash;
 use crate::fs::database::doubt::Doubt;
 use crate::fs::database::lost_writes;
+use crate::fs::database::verdict::{Effort, Subject, Verdict};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::side_file::backup_name;
@@ -178,23 +180,14 @@ impl FileRepair {
         let force = request.force;
         let base = job.base();
         let progress = &job.progress;
-        let examination = lost_writes::examine_checked(
-            base,
-            job.source.program,
-            job.report.duplicate(),
-            progress,
-        );
+        let subject = Subject { is_chosen: request.meta.is_some(), ..job.source.subject() };
+        let Verdict { examination, cure } =
+            Verdict::of(subject, job.report.duplicate(), Effort::File, progress);
         let mut is_damaged = has_findings(&examination);
         let structure_plan = Plan::of(base, &job.report);
         let mut trust = trust_in(&examination);
         let mut rollback = None;
-        match lost_writes::choose_cure(
-            base,
-            job.source.program,
-            &examination,
-            request.meta,
-            progress,
-        ) {
+        match cure {
             Cure::Keep => {}
             Cure::RollBack(other) | Cure::Salvage(Some(other)) => {
                 trust = Trust::Unverified;
@@ -208,7 +201,9 @@ impl FileRepair {
 
         // With a newer state in the file, keeping `base` is itself a rollback.
         if let Some(current) = newer_state(base) {
-            let current_examination = lost_writes::examine(&current, job.source.program, progress);
+            let report = snapshot_hash::check(&current, progress);
+            let current_examination =
+                lost_writes::examine(&current, job.source.program, report, progress);
             let chosen = Rollback::new(&current, &current_examination, base.clone(), examination);
             is_damaged |= has_findings(&current_examination);
             // The disk that lost a write of the newer state may have lost one of this state, too.

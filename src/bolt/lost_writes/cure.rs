@@ -23,6 +23,7 @@ const MAX_EXAMINED: usize = 4;
 type Examine<'a> = dyn Fn(&Snapshot, Report) -> Examination + 'a;
 
 /// The way to a usable database.
+#[derive(Debug)]
 pub enum Cure {
     /// The state keeps its content. At most its freelist, its meta pages and the shape of its
     /// B+tree need a repair.

@@ -219,9 +219,9 @@ pub struct PolicyArgs {
     /// Commit even if that loses data or breaks etcd or kube-apiserver
     ///
     /// Commits edits that etcd or kube-apiserver could not read, and gives up a newer commit whose
-    /// meta page is damaged. In an etcd data directory it also drops the keys of the v2 store, and
-    /// ignores edits of cluster members. It does not ask about unsafe edits, and writes even if a
-    /// process uses the database without a visible lock.
+    /// meta page is damaged, or the rollback after a lost write. In an etcd data directory it also
+    /// drops the keys of the v2 store, and ignores edits of cluster members. It does not ask about
+    /// unsafe edits, and writes even if a process uses the database without a visible lock.
     #[arg(long)]
     force: bool,
 }
@@ -394,6 +394,7 @@ pub fn force_long_help(extra_cases: &str) -> String {
          - etcd or kube-apiserver could not read the result\n\
          - a Kubernetes object is at the wrong key, or needs a running kube-apiserver\n\
          - a newer commit whose meta page is damaged would be destroyed\n\
+         - the rollback that cures a lost write would be destroyed\n\
          - a process uses the database without a visible lock, as through an overlay\n\
          - an etcd snapshot would be replaced by a file of another owner\n\
          - an etcd data directory is damaged, and needs boltfs repair\n\

@@ -114,6 +114,9 @@ impl Store {
         if let Err(refusal) = self.refuse_overwriting_lost_commit() {
             return Some(refusal);
         }
+        if let Some(refusal) = self.known_rollback_refusal() {
+            return Some(refusal);
+        }
         if let Some(target) = &self.commit_target
             && let Some(refusal) = target.refusal(&self.vfs, staged)
         {

@@ -37,11 +37,9 @@ use super::request::CommitPolicy;
 use super::write::{Target, catch_panic, write};
 use crate::bolt::writer::{self, Stats};
 use crate::bolt::{
-    Changes, CommitError, CommitOptions, Committed, DbFile, Disk, Error, Meta, Snapshot, check,
+    Changes, CommitError, CommitOptions, Committed, DbFile, Disk, Error, Meta, Snapshot,
 };
 use crate::fs::copy::{self, Model, Placement};
-use crate::fs::damage;
-use crate::fs::database::lost_writes;
 use crate::fs::overlay::FileSet;
 use crate::fs::program::tree::KeyStats;
 use crate::fs::store::{CommitState, FileStamp, Store};
@@ -168,7 +166,7 @@ impl Store {
         }
         self.verify_undisturbed(&written)?;
 
-        let mut notes = Vec::new();
+        let mut notes = Vec::from_iter(self.guard_rollback(policy)?);
         if let Some(file) = self.destination.backup()
             && !written.backed_up
         {
@@ -440,17 +438,6 @@ impl Store {
         let options =
             CommitOptions { before_meta: Some(&before_meta), ..CommitOptions::proven_by(report) };
         disk.explain_refusal(commit(&disk, options))
-    }
-
-    /// Returns the findings of a check of the mounted state. The first call reads all of it, and
-    /// warns of damage.
-    pub fn check(&self) -> &check::Report {
-        let base = self.vfs.snapshot();
-        let report = self.base_check.get_or_init(|| {
-            lost_writes::add_stale_page_errors(base, self.doubts.check(base, &self.progress))
-        });
-        damage::warn(&self.vfs, self.path(), report);
-        report
     }
 
     /// Verifies that the file is still at its path, and that no other process has written to it.

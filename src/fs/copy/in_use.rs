@@ -17,7 +17,7 @@ use crate::fs::copy;
 use crate::fs::database;
 use crate::fs::database::advice::unusable;
 use crate::fs::database::doubt::{self, Doubts};
-use crate::fs::database::lost_writes::add_stale_page_errors;
+use crate::fs::database::verdict::{Effort, Subject, Verdict};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::space;
@@ -146,10 +146,17 @@ fn verify(
     let report = doubts.check(&state, progress);
     require_sound(&report)?;
     // The proof of a stale page needs the older state and the unused pages, which a copy can lack.
-    if let Ok(original) = Snapshot::open(source.clone(), OpenOptions::default())
-        && original.meta() == state.meta()
-        && add_stale_page_errors(&original, report).free.is_none()
-    {
+    let open_unchanged = || {
+        let original = Snapshot::open(source.clone(), OpenOptions::default()).ok();
+        original.filter(|original| original.meta() == state.meta())
+    };
+    let Some(original) = open_unchanged() else {
+        return Ok(());
+    };
+    let subject = Subject { state: &original, program: None, is_chosen: false };
+    let verdict = Verdict::of(subject, report, Effort::Minimal, progress);
+    // After a commit, the application may have reused the pages that were tested.
+    if verdict.has_lost_write() && open_unchanged().is_some() {
         doubts.add_damaged_tree();
     }
     Ok(())

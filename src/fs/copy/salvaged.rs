@@ -140,7 +140,7 @@ pub fn salvage(
     let doubts = Doubts::without_advice(path);
     let examination = meta_state.as_ref().map(|state| {
         doubts.add_from_metas(state);
-        lost_writes::examine_checked(state, owner, doubts.check(state, progress), progress)
+        lost_writes::examine(state, owner, doubts.check(state, progress), progress)
     });
     let has_lost_root = matches!(start.doubt, Some(Doubt::Older(_) | Doubt::NoRoot));
     let mut job = Job {

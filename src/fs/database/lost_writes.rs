@@ -1,10 +1,9 @@
-//! The verdict on a database that may have lost writes, and the messages about it that several
-//! commands share.
+//! Runs the tests for lost writes, and words the messages about them that several commands share.
+//! [`Verdict`](super::verdict::Verdict) decides what the results mean.
 
-use crate::bolt::check::{Report, Severity, show_path};
-use crate::bolt::lost_writes::{self, Cure, Evidence, Examination, Rollback};
+use crate::bolt::check::{Report, show_path};
+use crate::bolt::lost_writes::{self, Evidence, Examination, Rollback};
 use crate::bolt::{Snapshot, salvage};
-use crate::fs::copy::snapshot_hash;
 use crate::fs::program::Program;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::{Phase, Progress};
@@ -22,17 +21,8 @@ pub fn back_up_data_directory() -> Note {
 /// Maximum number of buckets that a sentence names.
 const MAX_NAMED: usize = 5;
 
-/// Runs all tests on `state`, a state of a database of `program`.
+/// Runs all tests on `state`, whose check gave `report`, for a caller that needs no cure.
 pub fn examine(
-    state: &Snapshot,
-    program: Option<&dyn Program>,
-    progress: &Progress,
-) -> Examination {
-    examine_checked(state, program, snapshot_hash::check(state, progress), progress)
-}
-
-/// Like [`examine`], for a state whose check gave `report`.
-pub fn examine_checked(
     state: &Snapshot,
     program: Option<&dyn Program>,
     report: Report,
@@ -44,7 +34,7 @@ pub fn examine_checked(
 }
 
 /// Completes the `examination` of [`find_stale_pages`] with the test that can read the whole file.
-pub fn search_other_roots(
+pub(super) fn search_other_roots(
     examination: &mut Examination,
     state: &Snapshot,
     program: Option<&dyn Program>,
@@ -60,7 +50,7 @@ pub fn search_other_roots(
 }
 
 /// Runs the tests that read only the pages of `state`, with those that `program` makes possible.
-pub fn find_stale_pages(
+pub(super) fn find_stale_pages(
     state: &Snapshot,
     program: Option<&dyn Program>,
     report: Report,
@@ -73,48 +63,6 @@ pub fn find_stale_pages(
         examination.distrust_overwritten_state(state, records, &is_record_key);
     }
     examination
-}
-
-/// Returns `report`, the check of `state`, with an error for each stale page that its warnings
-/// prove. A commit then reuses no page. Reads nothing if there are no warnings.
-pub fn add_stale_page_errors(state: &Snapshot, report: Report) -> Report {
-    if report.findings.count(Severity::Warning) == 0 || report.free.is_none() {
-        return report;
-    }
-    lost_writes::examine(state, report).report
-}
-
-/// Finds the cure for `state`, given its `examination`. A state that the user has chosen with
-/// `meta` is not exchanged for another one.
-pub fn choose_cure(
-    state: &Snapshot,
-    program: Option<&dyn Program>,
-    examination: &Examination,
-    meta: Option<u8>,
-    progress: &Progress,
-) -> Cure {
-    if meta.is_none() {
-        let tick = progress.each(Phase::Searching, state.meta().hwm);
-        lost_writes::cure(state, examination, &tick, &|other, report| {
-            find_stale_pages(other, program, report)
-        })
-    } else if examination.is_tree_damaged() {
-        Cure::Salvage(None)
-    } else {
-        Cure::Keep
-    }
-}
-
-/// Returns true if `state` has provably lost a write. With a lost freelist, the proof is an earlier
-/// state that has more keys.
-pub fn has_lost_write(
-    state: &Snapshot,
-    program: Option<&dyn Program>,
-    examination: &Examination,
-    progress: &Progress,
-) -> bool {
-    examination.is_tree_damaged()
-        || !matches!(choose_cure(state, program, examination, None, progress), Cure::Keep)
 }
 
 /// Says how far the keys of a state that is not verified can be trusted. `scope` follows "keys".

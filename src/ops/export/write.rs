@@ -19,7 +19,7 @@ use crate::fs::commit::disks::{LimitedDisk, ProgressDisk};
 use crate::fs::commit::errors::write_advice;
 use crate::fs::copy::limits::CopyLimits;
 use crate::fs::database::doubt::Doubt;
-use crate::fs::database::lost_writes::{find_stale_pages, has_lost_write};
+use crate::fs::database::verdict::Effort;
 use crate::fs::store::Store;
 use crate::fs::vfs::Vfs;
 use crate::host::command_line::CommandLine;
@@ -87,7 +87,8 @@ pub fn export_to(
     });
     match result {
         Ok(Counts { buckets, keys, encrypted }) => {
-            if is_whole && has_stale_page(&store) {
+            // A cursor alone misses a stale page.
+            if is_whole && store.verdict_with(Effort::State).has_lost_write() {
                 store.doubts().add_damaged_tree();
             }
             let doubt = store.doubts().of_copy(is_inexact);
@@ -108,14 +109,6 @@ pub fn export_to(
             })
         }
     }
-}
-
-/// Returns true if the database has provably lost a write, which a cursor alone would miss.
-fn has_stale_page(store: &Store) -> bool {
-    let (report, vfs) = (store.check().duplicate(), store.vfs());
-    let (state, program) = (vfs.snapshot(), vfs.program());
-    let examination = find_stale_pages(state, program, report);
-    has_lost_write(state, program, &examination, &Progress::shown(store.path()))
 }
 
 /// The result of an export.

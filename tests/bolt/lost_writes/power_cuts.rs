@@ -27,7 +27,7 @@ fn record_histories(rng: &mut Rng) -> Vec<Vec<Commit>> {
 }
 
 /// Returns the file of the first of `commits`, plus the later page writes that `arrives` accepts.
-fn replay(commits: &[Commit], mut arrives: impl FnMut(usize) -> bool) -> Vec<u8> {
+pub(super) fn replay(commits: &[Commit], mut arrives: impl FnMut(usize) -> bool) -> Vec<u8> {
     let mut disk = commits[0].file.clone();
     for pair in commits.windows(2) {
         let before = &pair[0].file;

@@ -1,0 +1,86 @@
+//! Protects the rollback that cures a database after a lost write.
+//!
+//! Any commit overwrites the older meta page, and may reuse the pages of earlier states. It also
+//! writes a freelist that matches the damaged tree, so the file can look sound afterwards.
+
+use super::destination::Destination;
+use super::request::CommitPolicy;
+use crate::bolt::lost_writes::Rollback;
+use crate::fs::database::advice::{warn_of_dry_run_refusal, warn_of_refusal};
+use crate::fs::database::lost_writes::{describe_cost, describe_state};
+use crate::fs::store::Store;
+use crate::host::command_line::CommandLine;
+use crate::host::failure::{Failure, FailureKind, Result};
+use crate::host::terminal::message::Note;
+use crate::host::text::quote::Quotable;
+
+impl Store {
+    /// Returns true if the next commit is the first one, and leaves no copy of the database as it
+    /// is. A backup keeps the old pages, and so does a commit to a data directory.
+    pub(in crate::fs) fn overwrites_only_copy(&self) -> bool {
+        self.destination == Destination::Database { backup: None }
+            && self.commit_target.is_none()
+            && self.vfs.committed_txid().is_none()
+    }
+
+    /// Returns the refusal of a commit that would destroy a rollback. Reads nothing, and so returns
+    /// `None` as long as there is no verdict.
+    pub(super) fn known_rollback_refusal(&self) -> Option<Failure> {
+        let rollback = self.verdict.get()?.rollback()?;
+        self.overwrites_only_copy().then(|| self.rollback_refusal(rollback))
+    }
+
+    /// Warns the user of a mount if its commit is known to be refused.
+    pub(in crate::fs) fn warn_of_rollback_refusal(&self) {
+        if self.live_mount_point().is_none() || self.vfs.options().view.read_only {
+            return;
+        }
+        if !self.policy.force
+            && let Some(refusal) = self.known_rollback_refusal()
+        {
+            warn_of_refusal("a commit will be refused", &refusal);
+        }
+    }
+
+    /// Reaches the verdict before a commit. Returns a warning if `--force` gives up a rollback.
+    ///
+    /// # Errors
+    /// The commit would destroy a rollback.
+    pub(super) fn guard_rollback(&self, policy: CommitPolicy) -> Result<Option<Note>> {
+        let Some(rollback) = self.verdict().rollback() else {
+            return Ok(None);
+        };
+        if self.destination == Destination::DryRun && self.commit_target.is_none() && !policy.force
+        {
+            warn_of_dry_run_refusal(&self.rollback_refusal(rollback));
+        }
+        if !self.overwrites_only_copy() {
+            return Ok(None);
+        }
+        if !policy.force {
+            return Err(self.rollback_refusal(rollback).with_kind(FailureKind::Refused));
+        }
+        let state = describe_state(rollback);
+        Ok(Some(Note::warning(format!("--force has given up the rollback to {state}"))))
+    }
+
+    fn rollback_refusal(&self, rollback: &Rollback) -> Failure {
+        let shown = self.path().maybe_quote();
+        let state = describe_state(rollback);
+        let what = format!("{shown} has lost a write: a commit would destroy the way back");
+        let effect = format!("a rollback to {state} gives {}", describe_cost(rollback));
+        let failure = Failure::new(what, Note::detail(effect));
+        let Some(point) = self.live_mount_point() else {
+            let check = CommandLine::on("check", self.path());
+            return failure
+                .with(Note::hint("see how to roll back").run(check))
+                .with(Note::hint("or commit anyway: add --backup FILE for a copy, or --force"));
+        };
+        // The mount holds the lock that `repair` needs.
+        let repair = CommandLine::new("repair").placeholder("COPY");
+        let unmount = CommandLine::new("umount").flag("--force").path(point);
+        failure
+            .with(Note::step("roll back a copy first").run(format!("cp {shown} COPY; {repair}")))
+            .with(Note::step(format!("to commit to {shown} anyway")).run(unmount))
+    }
+}

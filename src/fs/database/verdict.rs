@@ -1,0 +1,106 @@
+//! [`Verdict`]: whether a database has lost a write, and what cures it. Every command that acts on
+//! the answer takes it from here, so that none destroys the cure that `boltfs check` advises.
+
+use super::doubt;
+use super::lost_writes::{find_stale_pages, search_other_roots};
+use crate::bolt::Snapshot;
+use crate::bolt::check::{Report, Severity};
+use crate::bolt::lost_writes::{self, Cure, Examination, Rollback};
+use crate::bolt::meta::other_slot;
+use crate::fs::program::Program;
+use crate::host::terminal::progress::{Phase, Progress};
+
+/// The amount that is read, after the check, of a state that shows no sign of damage. After the
+/// first sign, all tests run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Effort {
+    /// Nothing, unless the state is [small](doubt::is_small). This misses a stale page that leaves
+    /// the B+tree and the freelist consistent, such as an overflow page.
+    Minimal,
+    /// The pages of the state. This finds every cure.
+    State,
+    /// The unused pages too. They can add a hint, which alone changes no cure.
+    File,
+}
+
+/// A state whose check has run.
+#[derive(Clone, Copy)]
+pub struct Subject<'a> {
+    /// The state.
+    pub state: &'a Snapshot,
+    /// The application that the database belongs to.
+    pub program: Option<&'a dyn Program>,
+    /// True if the user has chosen the state with `--meta`. It is not exchanged for another one.
+    pub is_chosen: bool,
+}
+
+/// The result of the tests for lost writes on one state.
+pub struct Verdict {
+    /// The evidence.
+    pub examination: Examination,
+    /// The way to a usable database.
+    pub cure: Cure,
+}
+
+impl Verdict {
+    /// Judges `subject`, whose check gave `report`.
+    pub fn of(
+        subject: Subject<'_>,
+        report: Report,
+        effort: Effort,
+        progress: &Progress,
+    ) -> Verdict {
+        let Subject { state, program, .. } = subject;
+        if effort == Effort::Minimal && !doubt::is_small(state) && !shows_damage(state, &report) {
+            let examination =
+                Examination { report, hints: Vec::new(), has_unexplained_leak: false };
+            return Verdict { examination, cure: Cure::Keep };
+        }
+        let mut examination = find_stale_pages(state, program, report);
+        // The search can find the second sign that makes the first one a proof.
+        if effort == Effort::File || !examination.is_verified() {
+            search_other_roots(&mut examination, state, program, progress);
+        }
+        Verdict { cure: choose_cure(subject, &examination, progress), examination }
+    }
+
+    /// Returns the report of the check, with an error for each stale page. A commit with such a
+    /// report reuses no page.
+    pub fn report(&self) -> &Report {
+        &self.examination.report
+    }
+
+    /// Returns true if the state provably lacks content that was written to it.
+    pub fn has_lost_write(&self) -> bool {
+        self.examination.is_tree_damaged() || self.rollback().is_some()
+    }
+
+    /// Returns the rollback that `boltfs repair` would make without `--force`.
+    pub fn rollback(&self) -> Option<&Rollback> {
+        match &self.cure {
+            Cure::RollBack(rollback) => Some(rollback),
+            Cure::Keep | Cure::Salvage(_) => None,
+        }
+    }
+}
+
+/// Returns true if `report`, the check of `state`, or the meta pages give a reason for more tests.
+fn shows_damage(state: &Snapshot, report: &Report) -> bool {
+    if report.worst().is_some_and(|worst| worst > Severity::Note) {
+        return true;
+    }
+    // A lost meta page leaves the one from two transactions earlier.
+    let other = state.metas().get(other_slot(state.slot()));
+    other.is_some_and(|other| other.txid.abs_diff(state.meta().txid) > 2)
+}
+
+fn choose_cure(subject: Subject<'_>, examination: &Examination, progress: &Progress) -> Cure {
+    let Subject { state, program, is_chosen } = subject;
+    if is_chosen {
+        return if examination.is_tree_damaged() { Cure::Salvage(None) } else { Cure::Keep };
+    }
+    let tick = progress.each(Phase::Searching, state.meta().hwm);
+    lost_writes::cure(state, examination, &tick, &|other, report| {
+        find_stale_pages(other, program, report)
+    })
+}
