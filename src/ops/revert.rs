@@ -50,6 +50,8 @@ pub struct Revert {
     pub source: DatabaseSource,
     /// The destination of the new commit.
     pub destination: Destination,
+    /// The options of the new commit.
+    pub policy: CommitPolicy,
     /// The commit to undo.
     pub commit: CommitRef,
     /// Leave out the changes that conflict, instead of refusing.
@@ -120,7 +122,7 @@ impl Revert {
         }
         let notes = self.accept(&store, &found)?;
         store.set_undo(found.plan);
-        let policy = CommitPolicy { force: self.source.force, strict: false };
+        let policy = self.policy;
         let mut report =
             commit::refused(&store, policy).unwrap_or_else(|| commit::write(&store, policy));
         if !report.failed {

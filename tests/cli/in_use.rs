@@ -12,7 +12,7 @@ use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::{Node, Options, Oracle, Rng, Tree};
 
 /// The command as `--help` lists it, and its arguments.
-const READERS: [(&str, &str); 24] = [
+const READERS: [(&str, &str); 25] = [
     ("ls", "db members"),
     ("cat", "db /registry/configmaps/shop/app"),
     ("grep", "db -l 10.0.0.99 .etcd"),
@@ -27,6 +27,7 @@ const READERS: [(&str, &str); 24] = [
     ("get", "db cluster clusterVersion"),
     ("sequence", "db key"),
     ("export", "db out members"),
+    ("undo", "db"),
     ("check", "db"),
     ("salvage", "db out"),
     ("compact", "db out"),
@@ -40,7 +41,7 @@ const READERS: [(&str, &str); 24] = [
 ];
 
 /// The commands that write a database or a data directory, or open none, and `snapshot` itself.
-const OTHERS: [&str; 26] = [
+const OTHERS: [&str; 25] = [
     "apply",
     "commit",
     "create",
@@ -64,7 +65,6 @@ const OTHERS: [&str; 26] = [
     "snapshot",
     "status",
     "umount",
-    "undo",
     "value",
     "wipe",
 ];
@@ -79,10 +79,41 @@ fn each_command_has_a_row() {
     assert_eq!(help.lines().collect::<BTreeSet<_>>(), rows.collect());
 }
 
+/// The commands of [`OTHERS`] that commit no edits.
+const WITHOUT_EDITS: [&str; 15] = [
+    "create",
+    "discard",
+    "etcd compact",
+    "etcd decode",
+    "etcd encode",
+    "etcd restore",
+    "generate",
+    "journal",
+    "key",
+    "name",
+    "repair",
+    "snapshot",
+    "status",
+    "value",
+    "wipe",
+];
+
+// Proves T43.
+#[test]
+fn each_command_that_commits_accepts_strict_and_force() {
+    let case = Case::new();
+    let committers = OTHERS.into_iter().filter(|name| !WITHOUT_EDITS.contains(name));
+    for name in committers.chain(["sequence", "undo", "etcd undelete"]) {
+        case.sh_ok(&format!("boltfs {name} --strict --force --help"));
+    }
+}
+
 // Proves R7.
 #[test]
 fn the_hint_of_each_reader_gives_the_result_of_an_idle_database() {
     let case = Case::cluster();
+    // `undo` needs a transaction to show.
+    case.sh_ok("boltfs mkdir db notes");
     for (command, arguments) in READERS {
         let line = format!("rm -rf out; boltfs {command} {arguments}");
         let idle = case.sh(&line);
@@ -101,8 +132,13 @@ fn the_hint_of_each_reader_gives_the_result_of_an_idle_database() {
 #[test]
 fn a_form_that_writes_has_neither_the_option_nor_the_hint() {
     let case = Case::cluster();
-    let writers =
-        ["sequence db key 9", "compact --in-place db", "etcd undelete db /a", "check db --meta 0"];
+    let writers = [
+        "sequence db key 9",
+        "compact --in-place db",
+        "etcd undelete db /a",
+        "check db --meta 0",
+        "undo db 42",
+    ];
     while_in_use(&case.db(), || {
         for line in writers {
             let refused = case.sh(&format!("boltfs {line}")).expect_failure();

@@ -3,12 +3,12 @@
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
-use clap::Args;
 use clap::builder::{PathBufValueParser, TypedValueParser};
+use clap::{ArgGroup, Args};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use super::args::SourceArgs;
+use super::args::{SnapshotFlag, SourceArgs, StrictArgs};
 use crate::bolt::Snapshot;
 use crate::bolt::lost_writes::Rollback;
 use crate::cli::exit::{SUCCESS, failure_if, reported};
@@ -57,6 +57,8 @@ const MAX_LISTED: usize = 30;
 #[command(mut_args(|arg| {
     if arg.get_id() == "database" { arg.help("Database file or etcd snapshot") } else { arg }
 }))]
+#[command(mut_arg("snapshot", |arg| arg.conflicts_with("transaction")))]
+#[command(group(ArgGroup::new("forced").args(["transaction", "snapshot"])))]
 pub struct UndoArgs {
     #[command(flatten)]
     source: SourceArgs,
@@ -81,9 +83,16 @@ pub struct UndoArgs {
     #[arg(long, requires = "transaction")]
     partial: bool,
 
+    #[command(flatten)]
+    snapshot: SnapshotFlag,
+
+    #[command(flatten)]
+    strict: StrictArgs,
+
     /// Undo even if the record may belong to another file, the previous state may have a stale
-    /// page, DB.old-DATE cannot be kept, or a process uses DB without a visible lock
-    #[arg(long, requires = "transaction")]
+    /// page, DB.old-DATE cannot be kept, DB has lost a write, or a process uses DB without a
+    /// visible lock
+    #[arg(long, requires = "forced")]
     force: bool,
 }
 
@@ -126,11 +135,15 @@ impl UndoArgs {
     /// the list goes to standard error.
     fn show(&self, path: &Path) -> Result<()> {
         let options = self.source.view.wal.open_options(&self.source.lock);
+        let options = self.snapshot.with_force(self.force).applied_to(options);
         let opened = open::open(path, Access::Read, WalMode::Leave, &options)?;
         warn_of_edits(path);
         let (database, state) = (&self.source.database, &opened.snapshot);
         let (history, last) = (history_of(path), state.meta().txid);
-        let previous = state_before(database, state, last);
+        let previous = state_before(database, state, last).map_err(|failure| {
+            let note = Note::fact("a copy that was made during commits lacks the older state, too");
+            failure.with_all(opened.original.is_some().then_some(note))
+        });
         let mut records = history.latest_per_txid(state);
         // A rollback outranks a stale record of the same number.
         records.retain(|(file, stale)| file.txid() != last || stale.is_none() || previous.is_err());
@@ -224,7 +237,8 @@ impl UndoArgs {
             None => Destination::Database { backup },
         };
         let source = DatabaseSource { force: self.force, ..self.source.source() };
-        Revert { source, destination, commit, partial: self.partial }
+        let policy = self.strict.policy(self.force);
+        Revert { source, destination, policy, commit, partial: self.partial }
     }
 
     fn roll_back(&self, txid: u64) -> Result<u8> {
