@@ -300,6 +300,7 @@ fn describe_reason(reason: Reason) -> &'static str {
         Reason::NotEmpty => "the bucket has later writes",
         Reason::Dependent => "depends on another conflict",
         Reason::HoldsMovedValue => "has the old value of a key that is not restored",
+        Reason::MovedValueDeleted => "its value was moved to a key that was deleted since",
         Reason::Damaged => "the database is damaged here",
     }
 }

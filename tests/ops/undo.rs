@@ -2,6 +2,7 @@
 
 mod identity;
 mod limits;
+mod moved_keys;
 mod records;
 
 use std::fs;

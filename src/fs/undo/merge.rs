@@ -2,7 +2,8 @@
 //!
 //! Each place is judged by itself, and the changes that depend on a conflict are then left out too.
 //! This keeps an invariant: a value disappears only if the commit has stored that very value, and
-//! if it cannot be a moved value whose old key is not restored.
+//! if it cannot be a moved value whose old key is not restored. Likewise, a deleted key comes back
+//! only if it cannot be a moved value that a later transaction has deleted.
 
 use std::collections::HashSet;
 
@@ -24,6 +25,8 @@ pub enum Reason {
     Dependent,
     /// The key may be the last holder of a moved value.
     HoldsMovedValue,
+    /// The key may have been moved, and a later transaction has deleted it at its new place.
+    MovedValueDeleted,
     /// The database cannot be read or edited here.
     Damaged,
 }
@@ -88,6 +91,7 @@ pub(super) fn merge(delta: &Delta, state: &Snapshot) -> Merged {
         },
         sound_pages: HashSet::new(),
         todo: Vec::new(),
+        deleted_values: HashSet::new(),
     };
     merge.find_buckets();
     let places = delta.top_down.iter().flat_map(|&id| delta.places_of(id));
@@ -98,6 +102,9 @@ pub(super) fn merge(delta: &Delta, state: &Snapshot) -> Merged {
         if let Decision::Skip(_) = decision {
             merge.todo.push(at);
         }
+    }
+    if !merge.deleted_values.is_empty() {
+        merge.skip_sources_of_deleted_values();
     }
     if !merge.todo.is_empty() {
         merge.skip_dependents();
@@ -116,6 +123,8 @@ struct Merge<'a> {
     sound_pages: HashSet<u64>,
     /// The skipped places whose dependents are not skipped yet.
     todo: Vec<PlaceId>,
+    /// The [`fingerprint`]s of the values that the commit has stored, and whose keys are gone.
+    deleted_values: HashSet<u64>,
 }
 
 impl<'a> Merge<'a> {
@@ -170,8 +179,14 @@ impl<'a> Merge<'a> {
         let current = self.current(place)?;
         let value = current.filter(|element| !element.is_bucket()).map(|element| element.value);
         let is_bucket = current.is_some() && value.is_none();
-        match (self.bucket(place.parent).counterpart, place.before) {
-            (Counterpart::Damaged, _) => return Ok(Decision::Skip(Reason::Damaged)),
+        let parent = self.bucket(place.parent).counterpart;
+        if matches!(parent, Counterpart::Damaged) {
+            return Ok(Decision::Skip(Reason::Damaged));
+        }
+        if let (Entry::Value(mark), None) = (place.after, value) {
+            self.deleted_values.insert(fingerprint(delta, place, mark));
+        }
+        match (parent, place.before) {
             (_, Entry::Absent) if current.is_none() => return Ok(Decision::Unchanged),
             (_, Entry::Value(old)) if value == Some(delta.bytes(old)) => {
                 return Ok(Decision::Unchanged);
@@ -233,6 +248,24 @@ impl<'a> Merge<'a> {
         if self.result.decisions[at] == Decision::Restore {
             self.result.decisions[at] = Decision::Skip(reason);
             self.todo.push(at);
+        }
+    }
+
+    /// Skips each deleted key whose value the commit has stored under a key that is gone since.
+    fn skip_sources_of_deleted_values(&mut self) {
+        let delta = self.delta;
+        for (at, place) in delta.places.iter().enumerate() {
+            let Entry::Value(old) = place.before else {
+                continue;
+            };
+            // A move deletes its source.
+            if place.after.is_value() {
+                continue;
+            }
+            let value = fingerprint(delta, place, whole_mark(delta.bytes(old)));
+            if self.deleted_values.contains(&value) {
+                self.skip(at, Reason::MovedValueDeleted);
+            }
         }
     }
 

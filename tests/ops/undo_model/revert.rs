@@ -67,6 +67,15 @@ impl Revert {
             raised_sequences: 0,
         };
         revert.result = revert.merge_entries(&[], [before, after, now]);
+        for source in sources_of_deleted_values(change, now) {
+            if node(&revert.result, &source).is_some() {
+                // The buckets around the key may come back without it, or stay away.
+                let outermost = (1..=source.len()).map(|len| source[..len].to_vec());
+                revert.contested.extend(outermost.filter(|path| now.bucket(path).is_none()));
+                set(&mut revert.result, &source, node(now, &source).cloned());
+                revert.conflicts.push(source);
+            }
+        }
         if let Some(Move { from, to }) = moved {
             let is_as_in = |tree, path: &Path| node(now, path) == node(tree, path);
             let has_parent = now.bucket(&from[..from.len() - 1]).is_some();
@@ -177,6 +186,25 @@ impl Revert {
             assert!(is_kept || entry(now, &new) != moved, "--partial lost {}", text(&new));
         }
     }
+}
+
+/// Returns the keys that `change` has deleted, and whose value it has stored under a key that `now`
+/// lacks. The keys of a moved bucket are left out.
+fn sources_of_deleted_values(Change { before, after, moved }: &Change, now: &Tree) -> Vec<Path> {
+    let is_key = |tree, path: &Path| matches!(node(tree, path), Some(Node::Value(_)));
+    let is_in_move = |path: &Path| {
+        moved.as_ref().is_some_and(|it| path.starts_with(&it.from) || path.starts_with(&it.to))
+    };
+    let mut targets = paths([after]);
+    targets.retain(|it| !is_key(now, it) && !is_in_move(it) && node(before, it) != node(after, it));
+    let is_move = |source: &Path, target: &Path| {
+        let is_empty = entry(before, source) == Some(Entry::Value(b""));
+        node(before, source) == node(after, target) && (!is_empty || source.last() == target.last())
+    };
+    let mut sources = paths([before]);
+    sources.retain(|it| is_key(before, it) && !is_key(after, it) && !is_key(now, it));
+    sources.retain(|it| !is_in_move(it) && targets.iter().any(|target| is_move(it, target)));
+    sources.into_iter().collect()
 }
 
 /// Returns true if `result` has an entry that was missing both after the commit and before the undo.
