@@ -1,8 +1,10 @@
 //! Three-way merge of an exported directory with a database that was changed since the export.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::ops::ControlFlow;
 use std::path::Path;
+
+use sha2::{Digest, Sha256};
 
 use super::advice::{export_command, with_view};
 use super::changes::Change;
@@ -19,6 +21,7 @@ use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::ops::direct::compare::{for_each_difference, is_same, is_same_entry};
 use crate::ops::direct::path::{PathEntry, for_each_child, lookup, tree_name};
+use crate::ops::direct::value::read_value;
 use crate::ops::direct::vfs_failure;
 
 /// A key or bucket that differs between the base copy and the database.
@@ -49,10 +52,37 @@ pub fn name_changes(changes: &[TheirChange]) -> String {
 pub struct PathConflict {
     /// The path in the directory; a bucket's ends in `/`.
     path: String,
-    /// The new path, if the bucket was moved in the directory.
+    /// The new path, if the entry was moved in the directory.
     moved_to: Option<String>,
     /// The path of the entry that the database has there.
     theirs: Option<String>,
+}
+
+/// The paths of keys by the [`fingerprint`] of their values.
+type KeysByValue = HashMap<[u8; 32], String>;
+
+/// Identifies the value of the key `entry`. Empty values are all alike, so the name stands in.
+fn fingerprint(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<[u8; 32]> {
+    let value = read_value(vfs, entry)?.unwrap_or_default();
+    let name = if value.is_empty() { &entry.name[..] } else { &[] };
+    let hash = Sha256::new().chain_update([u8::from(value.is_empty())]);
+    Ok(hash.chain_update(name).chain_update(value).finalize().into())
+}
+
+/// Returns the key among the `deleted` ones whose value `change` stores in `ours`. A scan cannot
+/// tell that from a move.
+fn source_among<'a>(
+    deleted: &'a KeysByValue,
+    ours: &Vfs,
+    change: &Change,
+) -> vfs::Result<Option<&'a String>> {
+    if deleted.is_empty() || change.is_bucket || change.kind == ChangeKind::Deleted {
+        return Ok(None);
+    }
+    let Some(entry) = change.entry_in(ours)? else {
+        return Ok(None);
+    };
+    Ok(deleted.get(&fingerprint(ours, &entry)?))
 }
 
 /// The three states of a merge.
@@ -194,6 +224,8 @@ impl<'a> Merge<'a> {
         };
         let new_buckets: HashSet<&str> =
             changes.iter().filter(is_new).map(|change| change.path.trim_end_matches('/')).collect();
+        let deleted =
+            self.deleted_on_both_sides().map_err(|e| vfs_failure(self.store, "the changes", &e))?;
         let mut conflicts = Vec::new();
         let mut reported_paths = HashSet::new();
         for change in changes {
@@ -202,14 +234,19 @@ impl<'a> Merge<'a> {
                 ChangeKind::Deleted => None,
                 _ => self.find_deleted_ancestor(&change.path, &new_buckets).map_err(to_failure)?,
             };
-            let outcome = self.decide(&ours, change, deleted_ancestor.is_some());
+            let source = source_among(&deleted, &ours, change).map_err(to_failure)?;
+            let outcome = self.decide(&ours, change, deleted_ancestor.is_some(), source);
             if !matches!(outcome.map_err(to_failure)?, MergeOutcome::Conflict(_)) {
                 continue;
             }
             let (path, moved_to) = match (deleted_ancestor, &change.from) {
                 (Some(deleted_ancestor), _) => (deleted_ancestor, None),
                 (None, Some(from)) => (format!("{from}/"), Some(change.path.clone())),
-                (None, None) => (change.path.clone(), None),
+                // To move a file back from an existing key would delete that key.
+                (None, None) => match source.filter(|_| change.kind == ChangeKind::Added) {
+                    Some(source) => (source.clone(), Some(change.path.clone())),
+                    None => (change.path.clone(), None),
+                },
             };
             if reported_paths.insert(path.clone()) {
                 let theirs = change.entry_in(&self.store.vfs()).map_err(to_failure)?;
@@ -218,6 +255,31 @@ impl<'a> Merge<'a> {
             }
         }
         Ok(conflicts)
+    }
+
+    /// Returns the exported keys that both the directory and the database have deleted.
+    fn deleted_on_both_sides(&self) -> vfs::Result<KeysByValue> {
+        let (base, theirs) = (&self.merge_base, self.store.vfs());
+        let mut deleted = KeysByValue::new();
+        let mut add = |current: Option<&PathEntry>, exported: Option<&PathEntry>| {
+            if let (None, Some(key)) = (current, exported.filter(|entry| !entry.is_bucket())) {
+                deleted.insert(fingerprint(base, key)?, key.path.clone());
+            }
+            Ok(ControlFlow::Continue(()))
+        };
+        for change in self.changes.iter().filter(|change| change.kind == ChangeKind::Deleted) {
+            let Some(exported) = change.entry_in(base)? else {
+                continue;
+            };
+            let current = change.entry_in(&theirs)?;
+            let current = current.filter(|entry| entry.is_bucket() == exported.is_bucket());
+            if exported.is_bucket() {
+                for_each_difference([&theirs, base], [current, Some(exported)], &mut add)?;
+            } else {
+                let _ = add(current.as_ref(), Some(&exported))?;
+            }
+        }
+        Ok(deleted)
     }
 
     /// Returns the paths where the database differs from the directory, and either an interrupted
@@ -259,12 +321,14 @@ impl<'a> Merge<'a> {
         Ok(None)
     }
 
-    /// Merges one `change` of the directory, which is staged in `ours`.
+    /// Merges one `change` of the directory, which is staged in `ours`. `deleted_source` is the key
+    /// that it may have been moved from, if the database has deleted that key.
     fn decide(
         &self,
         ours: &Vfs,
         change: &Change,
         is_bucket_gone: bool,
+        deleted_source: Option<&String>,
     ) -> vfs::Result<MergeOutcome> {
         let edit = match change.kind {
             ChangeKind::Deleted => UserEdit::Delete,
@@ -293,7 +357,7 @@ impl<'a> Merge<'a> {
             (MergeFact::TheirsIsOurs, _) => equals_theirs(ours),
             // Edits that cancel each other out are not pending.
             (MergeFact::OursIsBase, _) => Ok(false),
-            (MergeFact::SourceIsBase, None) => Ok(true),
+            (MergeFact::SourceIsBase, None) => Ok(deleted_source.is_none()),
             // No other comparison covers the bucket at its old path.
             (MergeFact::SourceIsBase, Some(from)) => {
                 let old = lookup(&self.merge_base, from.as_ref())?;
@@ -323,7 +387,7 @@ fn steps_to_resolve(store: &Store, directory: &Path, conflict: &PathConflict) ->
     let ours = directory.join(&conflict.path);
     let ours = ours.maybe_quote();
     let export = export_command(store.path(), view);
-    // A moved bucket can never match the database, so the move must be undone.
+    // A moved entry can never match the database, so the move must be undone.
     if let Some(to) = &conflict.moved_to {
         return [
             Note::step(format!("move {} back to {ours}", directory.join(to).maybe_quote())),

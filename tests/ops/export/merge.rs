@@ -40,10 +40,8 @@ fn a_bucket_moved_on_both_sides_is_a_conflict() {
         let case = Case::rich();
         case.sh_ok(&format!("boltfs export db out; mv out/c/deep out/x2; {theirs}"));
         if !has_birth_times(&case) {
-            // Both sides have deleted `c/deep`, and each keeps its new bucket.
-            let output =
-                case.sh_ok("boltfs apply --merge out; boltfs ls -R db | grep '^[cx]' | sort");
-            assert_eq!(output.text(), format!("c/\nx2/\nx2/k\n{left}"), "{theirs}");
+            // The bucket counts as new, and its key as moved.
+            assert_refused(&case, "apply --merge out", "back to out/c/deep/k");
             continue;
         }
         assert_refused(&case, "apply --merge out", "back to out/c/deep/");
@@ -53,6 +51,37 @@ fn a_bucket_moved_on_both_sides_is_a_conflict() {
         let output = output.expect_success();
         assert_eq!(output.text(), format!("c/\n{left}"), "{theirs}");
     }
+}
+
+// Proves U4, U340.
+#[test]
+fn a_moved_key_that_the_database_has_deleted_is_a_conflict() {
+    for (ours, advice) in [
+        ("mv out/users/ann out/users/anne", "move out/users/anne back to out/users/ann"),
+        ("mv out/users/ann out/users/bob", "make out/users/bob match"),
+        ("cp -r out/users out/people; rm -r out/users", "move out/people/ann back"),
+    ] {
+        let case = Case::new();
+        case.sh_ok(&format!(
+            "for name in ann bob; do printf \"$name's data\" | boltfs put -p db users/$name; done
+             boltfs export db out; {ours}; cp db before; boltfs rm db users/ann"
+        ));
+        assert_refused(&case, "apply --merge out", advice);
+        // Any other later write leaves the move alone.
+        case.sh_ok("cp before db; boltfs rm db b/k; boltfs apply --merge out");
+    }
+}
+
+// Proves U4.
+#[test]
+fn a_key_that_both_sides_have_moved_alike_is_no_conflict() {
+    let case = Case::new();
+    case.sh_ok(
+        "boltfs export db out; mv out/b/k out/b/moved; printf new > out/b/new
+         boltfs mv db b/k b/moved; boltfs apply --merge out",
+    );
+    assert_eq!(case.value("b", "moved").as_deref(), Some("value"));
+    assert_eq!(case.value("b", "new").as_deref(), Some("new"));
 }
 
 /// The directory has moved another bucket to the path of the deleted one.
