@@ -120,7 +120,7 @@ pub fn check_before_mount(store: &Store) {
         logging::warn(warning);
     }
     // A command without a mount is refused at once. A mount is refused only after the edits.
-    if !vfs.options().about.mountpoint.is_empty()
+    if store.is_mount()
         && let Err(refusal) = store.refuse_overwriting_lost_commit()
     {
         warn_of_refusal("a commit will be refused", &refusal);

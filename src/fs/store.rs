@@ -408,6 +408,11 @@ impl Store {
         command.flag_if(view.keys_only, "--etcd")
     }
 
+    /// Returns true if the store serves a mount, even one that has ended, and not a command.
+    pub(super) fn is_mount(&self) -> bool {
+        !self.vfs.options().about.mountpoint.is_empty()
+    }
+
     /// Returns the mount point, unless there is none or the mount is ending.
     pub(super) fn live_mount_point(&self) -> Option<&str> {
         let point = self.vfs.options().about.mountpoint.as_str();

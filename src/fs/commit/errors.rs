@@ -48,7 +48,7 @@ impl Store {
             _ => Vec::new(),
         };
         // The report of a command without a mount says that nothing was changed.
-        if !self.vfs.options().about.mountpoint.is_empty() {
+        if self.is_mount() {
             notes.push(Note::fact(format!("{shown} is as it was")));
         }
         Failure::of(format!("{bucket}{why}")).with_all(notes)
@@ -60,7 +60,7 @@ impl Store {
             let recover = self.recover_command(self.path()).placeholder_option("--output", "FILE");
             let text = "or, once it is unmounted, put the edits into a copy on another disk";
             hints.push(Note::hint(text).run(recover));
-        } else if self.vfs.options().about.mountpoint.is_empty() {
+        } else if !self.is_mount() {
             // A command without a mount has no journal, and can be run again with another option.
             hints.push(Note::hint("or write a copy to another disk, with --output FILE"));
         }

@@ -66,11 +66,13 @@ impl Store {
         let staged = self.vfs.staged_snapshot();
         // The commit reports edits that cannot be inspected.
         let collected = self.collect_unsafe(&staged).ok()?;
-        let target = self.commit_target.as_ref().filter(|_| self.may_have_changes());
-        let risk = target.and_then(|target| target.risk_to_confirm());
-        let risk = risk.or_else(|| self.undo_forecast(&staged));
+        let risk = self.risk_to_confirm(&staged);
         let has_unsafe = collected.unsafe_count() > 0;
-        if !has_unsafe && risk.is_none() || self.refusal(&staged, self.policy).is_some() {
+        if !has_unsafe && risk.is_none() {
+            return None;
+        }
+        // Do not ask about a commit that will be refused anyway.
+        if self.refusal(&staged, self.policy).is_some() {
             return None;
         }
         if !has_unsafe {
@@ -78,8 +80,22 @@ impl Store {
         }
         let edits = plural::count(collected.unsafe_count(), "unsafe edit");
         let warning = Message::warning(format!("{edits} to {}", self.target().maybe_quote()));
-        let risk = risk.into_iter().flat_map(|risk| [vec![Note::warning(risk.text)], risk.notes]);
-        Some(warning.with_all(self.unsafe_list(&collected, mount_point)).with_all(risk.flatten()))
+        let warning = warning.with_all(self.unsafe_list(&collected, mount_point));
+        let Some(risk) = risk else {
+            return Some(warning);
+        };
+        Some(warning.with(Note::warning(risk.text)).with_all(risk.notes))
+    }
+
+    /// Returns a risk of committing the `staged` edits, whether or not they are unsafe.
+    fn risk_to_confirm(&self, staged: &StagedSnapshot) -> Option<Message> {
+        if let Some(target) = &self.commit_target
+            && self.may_have_changes()
+            && let Some(risk) = target.risk_to_confirm()
+        {
+            return Some(risk);
+        }
+        self.undo_forecast(staged)
     }
 
     /// Records that the edits are the input of `boltfs load`, so that advice refers to its lines.
@@ -88,15 +104,14 @@ impl Store {
     }
 
     fn unsafe_list(&self, collected: &NoteCollector, mount_point: Option<&str>) -> Vec<Note> {
-        let info = &self.vfs.options().about;
         let origin = if self.is_load.load(Ordering::Relaxed) {
             EditOrigin::Load
         } else if let Some(point) = mount_point {
             EditOrigin::LiveMount(point)
-        } else if info.mountpoint.is_empty() {
-            EditOrigin::Command
-        } else {
+        } else if self.is_mount() {
             EditOrigin::EndingMount
+        } else {
+            EditOrigin::Command
         };
         collected.unsafe_list(self.target(), origin)
     }

@@ -42,10 +42,10 @@ impl Store {
         if self.vfs.edits_key_space(staged) {
             return None;
         }
-        let backup = if self.vfs.options().about.mountpoint.is_empty() {
-            "to keep a copy of the database, add --backup FILE".to_owned()
-        } else {
+        let backup = if self.is_mount() {
             format!("copy {} first, as a mount with --backup FILE does", self.path().maybe_quote())
+        } else {
+            "to keep a copy of the database, add --backup FILE".to_owned()
         };
         Some(
             Message::warning(what)
