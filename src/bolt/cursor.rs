@@ -88,7 +88,7 @@ impl<'a> Cursor<'a> {
             disordered: false,
             greatest_key: &[],
             returned_keys: None,
-            page_budget: bucket.snapshot().meta().hwm,
+            page_budget: bucket.state().meta().hwm,
             pending_error: None,
         };
         match bucket.root_page() {
@@ -155,7 +155,7 @@ impl<'a> Cursor<'a> {
             return Err(Error::page(pgid, Damage::Cycle));
         }
         self.page_budget -= 1;
-        let page = self.bucket.snapshot().page(pgid)?;
+        let page = self.bucket.state().page(pgid)?;
         let Bounds { low, high } = self.bounds.last().copied().unwrap_or_default();
         // A lookup for a key below all branch keys descends into the first child.
         let from = (index > 0).then_some(child.key);
@@ -221,7 +221,7 @@ impl<'a> Cursor<'a> {
             if page.is_leaf() {
                 return Some(page.leaf(index));
             }
-            self.bucket.snapshot().pager().enter_child(page, index, |_| true);
+            self.bucket.state().pager().enter_child(page, index, |_| true);
             if let Err(e) = self.enter(index) {
                 return Some(Err(e));
             }
@@ -341,12 +341,13 @@ impl fmt::Debug for Cursor<'_> {
 
 #[cfg(all(test, feature = "cli"))]
 mod tests {
-    use crate::bolt::Db;
+    use crate::bolt::{Db, Snapshot};
 
     #[test]
     fn shared_leaves_are_not_entered() {
         let directory = tempfile::tempdir().unwrap();
-        let mut db = Db::create(directory.path().join("db")).unwrap();
+        let path = directory.path().join("db");
+        let mut db = Db::create(&path).unwrap();
         let mut put = |step, value: &[u8]| {
             db.update(|root| {
                 let mut bucket = root.create_bucket_if_missing(b"b")?;
@@ -355,7 +356,7 @@ mod tests {
                     .try_for_each(|key| bucket.put(&key.to_be_bytes(), value))
             })
             .unwrap();
-            db.snapshot().clone()
+            Snapshot::open(std::fs::read(&path).unwrap().into(), Default::default()).unwrap()
         };
         let states = [put(1, &[1; 400]), put(999, &[2; 400])];
         let [mut old, mut new] =

@@ -139,7 +139,7 @@ impl Db {
     /// [`Error::Io`] if the database must be opened again after [`CommitError::Unknown`].
     pub fn begin_read(&self) -> Result<ReadTransaction<'_>> {
         self.store.verify_current("read the database")?;
-        Ok(ReadTransaction::begin(self.snapshot()))
+        Ok(ReadTransaction::begin(self.store.snapshot()))
     }
 
     /// Begins a read-write transaction. Its changes are discarded unless
@@ -190,8 +190,8 @@ impl Db {
     /// # Errors
     /// Any error from `read`, or an I/O error if the file was truncated or unreadable meanwhile.
     pub fn view<T>(&self, read: impl for<'t> FnOnce(Bucket<'t>) -> Result<T>) -> Result<T> {
-        let tx = ReadTransaction::begin(self.snapshot());
-        let result = read(self.snapshot().root());
+        let tx = ReadTransaction::begin(self.store.snapshot());
+        let result = read(self.store.snapshot().root());
         tx.finish().and(result)
     }
 
@@ -219,11 +219,9 @@ impl Db {
 
     /// Returns the current state, for use with the lower-level API. Do not read a clone of the
     /// snapshot after a commit: later commits reuse its pages.
-    ///
-    #[doc = example!(db)]
-    /// assert_eq!(db.snapshot().meta().txid, 2);
-    #[doc = example!(end)]
     #[doc(hidden)]
+    #[deprecated(note = "unsound: a later commit changes the bytes of a clone of the snapshot; \
+            use `begin_read`")]
     pub fn snapshot(&self) -> &Snapshot {
         self.store.snapshot()
     }
@@ -234,7 +232,7 @@ impl fmt::Debug for Db {
         f.debug_struct("Db")
             .field("path", &self.store.file().path())
             .field("is_writable", &self.store.file().is_writable())
-            .field("txid", &self.snapshot().meta().txid)
+            .field("txid", &self.store.snapshot().meta().txid)
             .finish_non_exhaustive()
     }
 }

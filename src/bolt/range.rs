@@ -27,7 +27,7 @@ impl<'a> Bucket<'a> {
             bound: bound.map(|key| key.to_vec()),
             stack: None,
             last_key: None,
-            page_budget: self.snapshot().meta().hwm,
+            page_budget: self.state().meta().hwm,
         };
         Range {
             front: end(Direction::Ascending, keys.start_bound()),
@@ -124,7 +124,7 @@ impl<'a> End<'a> {
         while let Some((page, index)) = self.next_index() {
             if !page.is_leaf() {
                 if self.direction == Direction::Ascending {
-                    self.bucket.snapshot().pager().enter_child(&page, index, |_| true);
+                    self.bucket.state().pager().enter_child(&page, index, |_| true);
                 }
                 let child = self.child(page, index)?;
                 self.enter(child)?;
@@ -178,7 +178,7 @@ impl<'a> End<'a> {
             return Err(Error::page(pgid, Damage::Cycle));
         }
         self.page_budget -= 1;
-        self.bucket.snapshot().page(pgid)
+        self.bucket.state().page(pgid)
     }
 
     /// Pushes `page`, without the indexes that lie before the bound. A page that is out of order

@@ -346,7 +346,13 @@ impl<'a> Bucket<'a> {
     }
 
     /// Returns the snapshot that the bucket belongs to.
+    pub(crate) fn state(&self) -> &'a Snapshot {
+        self.snapshot
+    }
+
+    /// Returns the snapshot that the bucket belongs to.
     #[doc(hidden)]
+    #[deprecated(note = "unsound: a later commit changes the bytes of a clone of the snapshot")]
     pub fn snapshot(&self) -> &'a Snapshot {
         self.snapshot
     }

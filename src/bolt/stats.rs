@@ -104,7 +104,7 @@ impl Stats<'_> {
 
 /// Measures `bucket`. `progress` receives the number of pages read.
 pub fn stats<'a>(bucket: Bucket<'a>, progress: &mut dyn FnMut(u64)) -> Stats<'a> {
-    let map = bucket.snapshot().map();
+    let map = bucket.state().map();
     // If the walk is repeated, unreadable bytes are already known to be lost.
     map.steady(|| Walk::new(bucket).run(progress))
 }
@@ -165,7 +165,7 @@ impl<'a> Walk<'a> {
             compacted_pages: 0,
         };
         let mut walk = Walk {
-            snapshot: bucket.snapshot(),
+            snapshot: bucket.state(),
             frames: Vec::new(),
             open_buckets: Vec::new(),
             stats,

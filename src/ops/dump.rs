@@ -139,7 +139,7 @@ fn write_content(bucket: Bucket<'_>, mut path: Vec<u8>, out: &mut impl Write) ->
             continue;
         };
         path.truncate(*len);
-        if let Some(nested) = write_entry(bucket.snapshot(), &element, &mut path, out)? {
+        if let Some(nested) = write_entry(bucket.state(), &element, &mut path, out)? {
             stack.push((nested.iter(), path.len()));
         }
     }

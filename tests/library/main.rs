@@ -5,8 +5,15 @@ mod six_uses;
 mod transactions;
 
 use std::io::ErrorKind;
+use std::path::Path;
 
-use boltfs::bolt::{Db, Error};
+use boltfs::bolt::{Db, Error, OpenOptions, Snapshot};
+
+/// Opens the current state in a copy of the file's bytes.
+fn state_of(path: &Path) -> Result<Snapshot, Error> {
+    let bytes = std::fs::read(path).map_err(Error::other)?;
+    Snapshot::open(bytes.into(), OpenOptions::default())
+}
 
 #[test]
 fn a_database_is_created_updated_and_read() -> Result<(), Box<dyn std::error::Error>> {
@@ -33,7 +40,7 @@ fn a_database_is_created_updated_and_read() -> Result<(), Box<dyn std::error::Er
     assert_eq!((count, gone), (999, true));
     assert!(db.check().is_sound());
     drop(db);
-    assert_eq!(Db::open_read_only(&path)?.snapshot().meta().txid, 3);
+    assert_eq!(state_of(&path)?.meta().txid, 3);
 
     Ok(())
 }

@@ -6,6 +6,8 @@ use std::ops::RangeBounds;
 
 use boltfs::bolt::{Bucket, Db, Element, Result};
 
+use crate::state_of;
+
 fn keys<'a>(elements: impl Iterator<Item = Result<Element<'a>>>) -> Vec<&'a [u8]> {
     elements.map(|element| element.unwrap().key).collect()
 }
@@ -46,7 +48,8 @@ fn a_range_has_the_keys_within_its_bounds_in_both_directions() {
             all.iter().try_for_each(|key| bucket.put(key, b""))
         });
         filled.unwrap();
-        let bucket = db.snapshot().root().bucket(&name).unwrap().unwrap();
+        let state = state_of(&path).unwrap();
+        let bucket = state.root().bucket(&name).unwrap().unwrap();
         let limits: Vec<_> = (0..16).chain([99, 100, 199, 200]).map(key).collect();
         let bounds = limits.iter().map(Vec::as_slice);
         let bounds = bounds.flat_map(|key| [Included(key), Excluded(key)]);
@@ -66,10 +69,10 @@ fn a_range_over_any_fixture_ends_and_reports_damage() {
     for file in std::fs::read_dir(fixtures).unwrap() {
         let path = file.unwrap().path();
         // Some fixtures cannot be opened, and other files are no databases.
-        let Ok(db) = Db::open_read_only(&path) else {
+        let Ok(state) = state_of(&path) else {
             continue;
         };
-        let root = db.snapshot().root();
+        let root = state.root();
         let buckets = root.iter().flatten().filter(Element::is_bucket);
         for bucket in buckets.flat_map(|element| root.sub_bucket(&element)) {
             let mut cursor = bucket.iter();

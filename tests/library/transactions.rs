@@ -246,11 +246,12 @@ fn the_outcome_of_a_commit_survives_conversions() -> Result<()> {
 
 #[test]
 fn debug_shows_no_data() -> Result<()> {
-    let (_directory, _, mut db) = sample()?;
+    let (_directory, path, mut db) = sample()?;
     let tx = db.begin_read()?;
-    let bucket = db.snapshot().root().bucket(b"b")?.unwrap();
+    let state = crate::state_of(&path)?;
+    let bucket = state.root().bucket(b"b")?.unwrap();
     let mut text = format!("{db:?} {tx:?} {:?}", tx.open_bucket("b")?);
-    text += &format!("{:?}", (bucket.iter(), bucket.range(..), db.snapshot(), db.snapshot().map()));
+    text += &format!("{:?}", (bucket.iter(), bucket.range(..), &state, state.map()));
     let tx = db.begin_write()?;
     tx.open_bucket("b")?.put("k", "secret")?;
     text += &format!("{tx:?} {:?}", tx.open_bucket("b")?);

@@ -72,7 +72,7 @@ impl BaseDir<'_> {
             Ino::of_base(self.slot, element.offset)
         };
         ino.ok_or_else(|| {
-            let snapshot = self.bucket.snapshot();
+            let snapshot = self.bucket.state();
             let damage = Damage::OutOfRange { hwm: snapshot.meta().hwm };
             Error::page(snapshot.pgid_at(element.offset), damage)
         })

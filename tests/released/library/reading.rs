@@ -30,7 +30,9 @@ fn a_database_is_changed_and_read() {
     })
     .unwrap();
     assert!(db.check().is_sound());
-    assert_eq!(db.snapshot().slot(), 1);
+    #[expect(deprecated)]
+    let state = db.snapshot();
+    assert_eq!(state.slot(), 1);
     drop(db);
     let db = Db::open_read_only(&path).unwrap();
     let count = db.view(|root| Ok(root.bucket(b"b")?.unwrap().iter().count()));
@@ -60,7 +62,9 @@ fn a_state_is_read_bucket_by_bucket() {
     assert!(!state.bucket_ref(&element).unwrap().is_inline());
     assert_eq!(state.element_at(offset).unwrap().key, b"b");
     let bucket = root.sub_bucket(&element).unwrap();
-    assert_eq!(bucket.snapshot().slot(), state.slot());
+    #[expect(deprecated)]
+    let same_state = bucket.snapshot();
+    assert_eq!(same_state.slot(), state.slot());
     assert_eq!((bucket.sequence(), bucket.value(b"two").unwrap().is_some()), (0, true));
     assert!(bucket.bucket(b"inner").unwrap().is_some());
     bucket.verify_path(b"two", |_page| false).unwrap();
