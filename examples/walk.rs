@@ -1,17 +1,16 @@
 //! Lists all buckets and keys: `walk DB`. Reports corrupted pages, and continues after them.
-use boltfs::bolt::check::show_key;
-use boltfs::bolt::{Bucket, Db};
+use boltfs::bolt::{Db, ReadBucket};
 
-fn walk(bucket: Bucket<'_>, depth: usize) {
-    for element in bucket.iter() {
-        match element {
+fn walk(bucket: ReadBucket<'_>, depth: usize) {
+    for item in bucket.iter() {
+        match item {
             Err(e) => println!("{:depth$}damaged: {e}", ""),
-            Ok(e) if !e.is_bucket() => {
-                println!("{:depth$}{} = {} bytes", "", show_key(e.key), e.value.len());
+            Ok((key, Some(value))) => {
+                println!("{:depth$}\"{}\" = {} bytes", "", key.escape_ascii(), value.len());
             }
-            Ok(e) => {
-                println!("{:depth$}{}/", "", show_key(e.key));
-                match bucket.sub_bucket(&e) {
+            Ok((name, None)) => {
+                println!("{:depth$}\"{}\"/", "", name.escape_ascii());
+                match bucket.open_bucket(name) {
                     Ok(inner) if depth < 200 => walk(inner, depth + 2),
                     Ok(_) => println!("{:depth$}…", ""),
                     Err(e) => println!("{:depth$}damaged: {e}", ""),
@@ -23,9 +22,8 @@ fn walk(bucket: Bucket<'_>, depth: usize) {
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let path = std::env::args().nth(1).ok_or("usage: walk DB")?;
-    Db::open_read_only(path)?.view(|root| {
-        walk(root, 0);
-        Ok(())
-    })?;
-    Ok(())
+    let db = Db::open_read_only(path)?;
+    let tx = db.begin_read()?;
+    walk(tx.root(), 0);
+    Ok(tx.finish()?)
 }

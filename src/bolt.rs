@@ -17,8 +17,6 @@
 //! | find corruption | [`Db::check`] | [`check::Report`] |
 //!
 //! Keys, values and the names of buckets are bytes; pass a string, an array, a slice or a vector.
-//! [`Db::view`] and [`Db::update`] run a short transaction as a closure, with a [`Bucket`] or a
-//! [`BucketMut`].
 //!
 //! The `?` operator converts every error of this library to [`Error`]. If your function has errors
 //! of its own too, return `Box<dyn std::error::Error>`, or convert them with
@@ -31,16 +29,22 @@
 //! - Transactions are atomic and durable. bbolt can read everything that this library writes.
 //! - bbolt's file lock is held while a [`Db`] is open, which excludes every program that respects
 //!   the lock.
-//! - If another program truncates the file during a transaction, [`ReadTransaction::finish`],
-//!   [`WriteTransaction::commit`], [`Db::view`] and [`Db::update`] return an error. The process
-//!   survives the SIGBUS only if [`survive_lost_bytes`] was called.
+//! - If another program truncates the file during a transaction, [`ReadTransaction::finish`] and
+//!   [`WriteTransaction::commit`] return an error. The process survives the SIGBUS only if
+//!   [`survive_lost_bytes`] was called.
+//!
+//! The lock is advisory, and keys and values are slices of the mapped file. If anything ignores the
+//! lock and writes to the file or truncates it, even `std::fs::write` in your own program, slices
+//! that you hold change. As with any mapped file, that is undefined behaviour: for example, a
+//! `&str` may stop being UTF-8. If you cannot rule out such writes, open a copy of the file.
 //!
 //! # The lower-level API
 //!
 //! These pages leave out the components from which `boltfs` builds its commands: `Snapshot`,
-//! `commit`, and modules such as `repair`, `salvage`, `compact` and `stats`. They are documented in
-//! the source, and those of earlier releases remain public. `docs/reference/format.md` in the repository
-//! describes the file format.
+//! `commit`, and modules such as `repair`, `salvage`, `compact` and `stats`. They also leave out
+//! `Db::view` and `Db::update`, which run a transaction as a closure. All of these are documented in
+//! the source, and those of earlier releases remain public. `docs/reference/format.md` in the
+//! repository describes the file format.
 
 #![warn(missing_debug_implementations)]
 
@@ -99,15 +103,10 @@ pub mod wipe;
 #[doc(hidden)]
 pub mod writer;
 
-pub use db::{
-    BucketMut, Db, KeyBounds, ReadBucket, ReadTransaction, WriteBucket, WriteTransaction,
-};
+pub use db::{Db, KeyBounds, ReadBucket, ReadTransaction, WriteBucket, WriteTransaction};
 #[doc(inline)]
 pub use error::{Error, Result};
 pub use map::survive_lost_bytes;
-#[doc(inline)]
-pub use page::Element;
-pub use snapshot::Bucket;
 #[doc(inline)]
 pub use writer::CommitError;
 
@@ -117,6 +116,7 @@ pub use self::{
     bucket::BucketRef,
     create::empty_database,
     cursor::Cursor,
+    db::BucketMut,
     edit::{BucketEdit, Changes, Edit, Edits, Source},
     error::{Damage, EditError, Limit, OpenError},
     file::{DbFile, Disk},
@@ -124,8 +124,9 @@ pub use self::{
     layered::Layered,
     map::Map,
     meta::{Meta, Metas},
+    page::Element,
     pageset::PageSet,
     range::Range,
-    snapshot::{OpenOptions, Snapshot},
+    snapshot::{Bucket, OpenOptions, Snapshot},
     writer::{CommitOptions, Committed, commit},
 };

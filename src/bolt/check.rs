@@ -97,6 +97,7 @@ pub struct Report {
     /// The state of the other meta page, if it was checked.
     pub other: Option<OtherMeta>,
     /// Number of times the tree was walked: once if there was nothing to report.
+    #[doc(hidden)]
     pub walks: u32,
 }
 

@@ -189,6 +189,7 @@ impl Db {
     ///
     /// # Errors
     /// Any error from `read`, or an I/O error if the file was truncated or unreadable meanwhile.
+    #[doc(hidden)]
     pub fn view<T>(&self, read: impl for<'t> FnOnce(Bucket<'t>) -> Result<T>) -> Result<T> {
         let tx = ReadTransaction::begin(self.store.snapshot());
         let result = read(self.store.snapshot().root());
@@ -207,6 +208,7 @@ impl Db {
     /// Any error from `change`, or a failed commit. After [`CommitError::Unknown`] the database
     /// must be reopened. If [`CommitError::is_committed`] returns true, the transaction is durable
     /// despite the error and must not be repeated.
+    #[doc(hidden)]
     pub fn update<T>(
         &mut self,
         change: impl for<'t, 'a> FnOnce(&mut BucketMut<'t, 'a>) -> Result<T>,

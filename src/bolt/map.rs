@@ -229,8 +229,9 @@ fn map_bytes(file: &File, layer: Option<&Layer>, len: usize) -> io::Result<Mmap>
     // - A database in use: `live` only compares and copies its pages, between fences, and
     //   discards them if a commit has intervened.
     // A program that ignores locks, or a live mount whose journal is being shown, can still
-    // change the bytes. They are plain integers, bounds-checked at each use, so the worst
-    // outcome is a wrong value. Truncated pages become zeros.
+    // change the bytes. This crate treats them as plain integers, bounds-checked at each use,
+    // so it reads a wrong value at worst. A caller of the library may rely on more, such as valid
+    // UTF-8; the documentation of `bolt` states that limit. Truncated pages become zeros.
     let bytes = unsafe { MmapOptions::new().len(len).map(top)? };
     let Some(Layer { below, .. }) = layer else {
         return Ok(bytes);

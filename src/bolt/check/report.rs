@@ -12,6 +12,7 @@ use crate::bolt::text::{escaped_head, is_mostly_text, is_text, push_escaped};
 pub type DescribeTrailing = fn(&Snapshot) -> Option<(Kind, String)>;
 
 /// Maximum number of findings kept per severity. Further findings are only counted.
+#[doc(hidden)]
 pub const KEPT: usize = 1000;
 /// Bytes that the bucket paths in one list of findings or losses may take together: 1,000 findings
 /// in a bucket 20,000 levels deep must not take gigabytes.
@@ -185,12 +186,14 @@ pub(in crate::bolt) fn path_bytes(path: &[Vec<u8>]) -> usize {
 }
 
 /// Formats a bucket path for safe printing: each name as in [`show_key`], without quotes.
+#[doc(hidden)]
 pub fn show_path(path: &[Vec<u8>]) -> String {
     let names: Vec<String> = path.iter().map(|name| format_key(name)).collect();
     names.join("/")
 }
 
 /// Formats a key in quotes for safe printing: as text if it is mostly text, otherwise in hex.
+#[doc(hidden)]
 pub fn show_key(key: &[u8]) -> String {
     format!("\"{}\"", format_key(key))
 }
@@ -352,7 +355,7 @@ impl Findings {
         self.counts == [0; 3]
     }
 
-    /// Iterates over the kept findings, worst first: at most [`KEPT`] of each severity.
+    /// Iterates over the kept findings, worst first: at most 1,000 of each severity.
     pub fn iter(&self) -> std::slice::Iter<'_, Finding> {
         self.kept.iter()
     }
