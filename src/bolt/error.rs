@@ -361,11 +361,12 @@ impl fmt::Display for Error {
     }
 }
 
+// The message includes that of the cause, so the chain of sources continues below the cause.
 impl std::error::Error for Error {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         match self {
-            Error::Io { source, .. } | Error::LostEdit { source, .. } => Some(source),
-            Error::Other(e) => Some(&**e),
+            Error::Io { source, .. } | Error::LostEdit { source, .. } => source.source(),
+            Error::Other(e) => e.source(),
             _ => None,
         }
     }

@@ -185,7 +185,7 @@ impl fmt::Display for AfterCommit {
 
 impl std::error::Error for AfterCommit {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        Some(&*self.0)
+        self.0.source()
     }
 }
 
@@ -250,7 +250,7 @@ impl fmt::Display for CommitError {
 impl std::error::Error for CommitError {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         match self {
-            CommitError::NotCommitted(why) | CommitError::Unknown { why, .. } => Some(why),
+            CommitError::NotCommitted(why) | CommitError::Unknown { why, .. } => why.source(),
             CommitError::Changed { .. } => None,
         }
     }

@@ -245,6 +245,41 @@ fn the_outcome_of_a_commit_survives_conversions() -> Result<()> {
 }
 
 #[test]
+fn a_chain_of_errors_names_each_cause_once() {
+    #[derive(Debug)]
+    struct Outer(io::Error);
+    impl std::fmt::Display for Outer {
+        fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            f.write_str("outer cause")
+        }
+    }
+    impl std::error::Error for Outer {
+        fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+            Some(&self.0)
+        }
+    }
+    let cause = || io::Error::other(Outer(io::Error::other("inner cause")));
+    let unknown = || CommitError::Unknown { why: Error::io("sync", cause()), shows: None, txid: 7 };
+    let errors: [&dyn std::error::Error; 6] = [
+        &Error::io("read", cause()),
+        &Error::LostEdit { what: "a value".to_owned(), source: cause() },
+        &Error::other(cause()),
+        &CommitError::NotCommitted(Error::io("write", cause())),
+        &unknown(),
+        &Error::from(unknown()),
+    ];
+    for error in errors {
+        let chain = std::iter::successors(Some(error), |e| e.source());
+        let text = chain.map(|e| e.to_string()).collect::<Vec<_>>().join(": ");
+        assert_eq!(
+            ["outer cause", "inner cause"].map(|c| text.matches(c).count()),
+            [1, 1],
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn debug_shows_no_data() -> Result<()> {
     let (_directory, path, mut db) = sample()?;
     let tx = db.begin_read()?;
