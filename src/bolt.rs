@@ -27,6 +27,8 @@
 //! - No file makes this library panic, loop forever, or read out of bounds. Corruption is reported
 //!   as an [`Error`] that names the page. The rest of the file can still be read.
 //! - Transactions are atomic and durable. bbolt can read everything that this library writes.
+//! - A commit to a file in which [`Db::check`] finds a problem only appends. If a rollback would
+//!   repair the file, the commit is refused: see [`Db::allow_commit_after_lost_write`].
 //! - bbolt's file lock is held while a [`Db`] is open, which excludes every program that respects
 //!   the lock.
 //! - If another program truncates the file during a transaction, [`ReadTransaction::finish`] and
@@ -76,7 +78,7 @@ pub(crate) mod map;
 pub(crate) mod memory;
 pub(crate) mod nesting;
 pub(crate) mod range;
-#[cfg(feature = "cli")]
+#[cfg_attr(not(feature = "cli"), allow(dead_code))]
 pub(crate) mod raw;
 mod readahead;
 pub(crate) mod snapshot;
@@ -90,7 +92,7 @@ pub(crate) mod create;
 pub(crate) mod db;
 pub(crate) mod edit;
 pub(crate) mod free;
-#[cfg(feature = "cli")]
+#[cfg_attr(not(feature = "cli"), allow(dead_code, unused_imports))]
 pub(crate) mod lost_writes;
 #[doc(hidden)]
 pub mod repair;

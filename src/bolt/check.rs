@@ -388,7 +388,6 @@ fn find_first_users(
 
 /// Returns the bucket of each of `pages` that `snapshot` reaches, until the paths take
 /// [`MAX_NAME_BYTES`]. This takes a walk.
-#[cfg(feature = "cli")]
 pub(super) fn places_of(
     snapshot: &Snapshot,
     pages: impl Iterator<Item = u64>,

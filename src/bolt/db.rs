@@ -179,6 +179,21 @@ impl Db {
         self.store.check()
     }
 
+    /// Allows commits to a file that has lost a write, as after a power failure on a disk that
+    /// ignores flushes.
+    ///
+    /// If such a file still holds a complete earlier state, `boltfs repair` can roll back to it. A
+    /// commit destroys that way back, so [`WriteTransaction::commit`] refuses the file by default.
+    /// Copy the file before you call this method.
+    ///
+    #[doc = example!(db)]
+    /// std::fs::copy(&path, path.with_extension("damaged"))?;
+    /// db.allow_commit_after_lost_write();
+    #[doc = example!(end)]
+    pub fn allow_commit_after_lost_write(&mut self) {
+        self.store.allow_commit_after_lost_write();
+    }
+
     /// Runs a closure as a read-only transaction. `read` receives the root bucket. For string keys
     /// and your own error type, use [`begin_read`](Self::begin_read).
     ///

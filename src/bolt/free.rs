@@ -17,18 +17,45 @@ pub struct FreePages {
     list: PageSet,
     /// Leaves in use that the check found to have no overflow pages and no nested buckets.
     plain_leaves: PageSet,
+    /// Free pages below this one go into the freelist, but must not be overwritten.
+    first_reusable: u64,
 }
 
 impl FreePages {
     /// Records that `pages` are unreachable in `state`, and that only its meta page refers to
     /// `list`.
     pub(super) fn proven(state: Meta, pages: PageSet, list: PageSet) -> FreePages {
-        FreePages { state, pages, list, plain_leaves: PageSet::new() }
+        FreePages { state, pages, list, plain_leaves: PageSet::new(), first_reusable: 0 }
     }
 
     /// Adds the leaves of this state that lead to no other page.
     pub(super) fn with_plain_leaves(self, plain_leaves: PageSet) -> FreePages {
         FreePages { plain_leaves, ..self }
+    }
+
+    /// Protects the content of all pages of this state, also from the commits that follow.
+    pub(super) fn append_only(self) -> FreePages {
+        FreePages { first_reusable: self.state.hwm, ..self }
+    }
+
+    /// Drops the pages that are not among `listed`, so that leaked pages stay leaked.
+    pub(super) fn without_leaks(self, listed: impl Iterator<Item = u64>) -> FreePages {
+        FreePages { pages: listed.filter(|&pgid| self.pages.contains(pgid)).collect(), ..self }
+    }
+
+    /// Returns the proof that `pages` are free in `state`, which a commit with this proof wrote.
+    pub(super) fn after_commit(&self, state: Meta, pages: PageSet) -> FreePages {
+        let proof = FreePages::proven(state, pages, PageSet::new());
+        FreePages { first_reusable: self.first_reusable, ..proof }
+    }
+
+    /// Returns the pages that a commit may overwrite.
+    pub(super) fn reusable(&self) -> PageSet {
+        let mut pages = self.pages.clone();
+        for pgid in self.pages.iter().take_while(|&pgid| pgid < self.first_reusable) {
+            pages.remove(pgid);
+        }
+        pages
     }
 
     /// Returns leaves of this state that lead to no other page: a walk need not read them again.

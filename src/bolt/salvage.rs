@@ -37,7 +37,7 @@ pub(in crate::bolt) mod pages;
 mod plan;
 mod report;
 mod roots;
-#[cfg(feature = "cli")]
+#[cfg_attr(not(feature = "cli"), allow(dead_code))]
 pub(crate) mod search;
 mod start;
 mod survey;
@@ -48,6 +48,5 @@ mod walk;
 pub use fill::Rule;
 pub use plan::Salvage;
 pub use report::{Found, Kind, Missing, Path, Stray};
-#[cfg(feature = "cli")]
 pub(super) use start::page_size;
 pub use start::{About, Candidate, Doubt, Log, Options, Start};

@@ -65,7 +65,6 @@ impl Snapshot {
     ///
     /// # Errors
     /// As [`open`](Self::open).
-    #[cfg(feature = "cli")]
     pub(crate) fn as_if(map: Map, meta: Meta, slot: u8) -> Result<Snapshot> {
         let stored = Metas::find(&map).ok();
         let mut metas = stored
@@ -83,7 +82,6 @@ impl Snapshot {
     ///
     /// # Errors
     /// As [`open`](Self::open).
-    #[cfg(feature = "cli")]
     pub(crate) fn with_state(&self, meta: Meta, slot: u8) -> Result<Snapshot> {
         let state = Snapshot::as_if(self.map.clone(), meta, slot)?;
         Ok(Snapshot { metas: self.metas, ..state })

@@ -3,6 +3,7 @@
 mod commits;
 // Quick tier: needs bbolt.
 mod detection;
+mod library;
 mod mixtures;
 mod multiple_files;
 mod power_cuts;

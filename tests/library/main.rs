@@ -1,8 +1,24 @@
 //! The library alone, as `cargo test --no-default-features` builds it.
 
+/// The helpers that need only the library.
+#[allow(dead_code)]
+#[path = "../common"]
+mod common {
+    pub mod build;
+    pub mod commits;
+    pub mod disk;
+    pub mod read;
+    pub mod rng;
+    mod splitmix;
+    pub mod staged;
+    mod tier;
+    pub mod tree;
+}
+
 mod range;
 mod six_uses;
 mod transactions;
+mod unsound_files;
 
 use std::io::ErrorKind;
 use std::path::Path;

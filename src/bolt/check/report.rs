@@ -329,7 +329,6 @@ impl Findings {
     }
 
     /// Removes and returns the kept findings that `is_wanted` selects.
-    #[cfg(feature = "cli")]
     pub(in crate::bolt) fn take(&mut self, is_wanted: impl Fn(&Finding) -> bool) -> Vec<Finding> {
         let taken: Vec<_> = self.kept.extract_if(.., |found| is_wanted(found)).collect();
         for finding in &taken {

@@ -9,6 +9,7 @@ use crate::bolt::edit::Changes;
 use crate::bolt::error::{Error, Result};
 use crate::bolt::file::{DbFile, Disk};
 use crate::bolt::free::FreePages;
+use crate::bolt::lost_writes::{Cure, cure, examine};
 use crate::bolt::map::Map;
 use crate::bolt::snapshot::{OpenOptions, Snapshot};
 use crate::bolt::writer::{CommitError, CommitOptions, Committed, commit};
@@ -23,6 +24,8 @@ pub(super) struct LockedDb {
     proof: Option<Proof>,
     /// True if the outcome of the last commit is unknown. No further transaction may follow.
     must_reopen: bool,
+    /// True if a commit must first rule out that a rollback is the cure of the file.
+    protects_rollback: bool,
 }
 
 /// The source of the proof of which pages are free in the current state.
@@ -37,7 +40,7 @@ impl LockedDb {
     /// Opens the current state in `map`, the content of the locked `file`.
     pub fn open(file: DbFile, map: Map) -> Result<LockedDb> {
         let snapshot = Snapshot::open(map, OpenOptions::default())?;
-        Ok(LockedDb { file, snapshot, proof: None, must_reopen: false })
+        Ok(LockedDb { file, snapshot, proof: None, must_reopen: false, protects_rollback: true })
     }
 
     pub fn file(&self) -> &DbFile {
@@ -50,6 +53,10 @@ impl LockedDb {
 
     pub fn check(&self) -> Report {
         check(&self.snapshot, Default::default(), &mut |_| ())
+    }
+
+    pub fn allow_commit_after_lost_write(&mut self) {
+        self.protects_rollback = false;
     }
 
     /// Fails if the snapshot may be older than the file. `doing` is the verb phrase for the error.
@@ -66,11 +73,25 @@ impl LockedDb {
         if staged.is_unchanged() {
             return Ok(());
         }
-        let proof = self.proof.take().unwrap_or_else(|| Proof::Checked(Box::new(self.check())));
+        let proof = match self.proof.take() {
+            Some(proof) => proof,
+            None => Proof::Checked(Box::new(self.check_before_commit()?)),
+        };
         let outcome = self.write(staged, &proof);
+        self.conclude(outcome, proof)
+    }
+
+    /// Adapts to the `outcome` of a commit that started from `proof`.
+    fn conclude(
+        &mut self,
+        outcome: Result<Committed, CommitError>,
+        proof: Proof,
+    ) -> Result<(), CommitError> {
         self.must_reopen = matches!(outcome, Err(CommitError::Unknown { .. }));
         match outcome {
             Ok(committed) => {
+                // From now on, a rollback would discard this transaction.
+                self.protects_rollback = false;
                 let txid = committed.meta.txid;
                 self.switch_to(committed).map_err(|e| CommitError::from(e).after_commit(txid))
             }
@@ -79,6 +100,39 @@ impl LockedDb {
                 Err(e)
             }
         }
+    }
+
+    /// Checks the current state. Unless it is sound, the report lets a commit only append: pages
+    /// that appear free may hold the data that the tree has lost.
+    ///
+    /// # Errors
+    /// The cure of the file is a rollback. Even a commit that only appends would destroy it, because
+    /// it overwrites the older meta page and replaces the pages that show the loss.
+    fn check_before_commit(&self) -> Result<Report> {
+        let state = &self.snapshot;
+        let report = self.check();
+        if report.is_sound() {
+            return Ok(report);
+        }
+        let mut examination = examine(state, report);
+        if self.protects_rollback {
+            examination.compare_with_other_roots(state, &|| ());
+            if let Cure::RollBack(_) = cure(state, &examination, &|| (), &examine) {
+                let why = "it has lost a write, and a commit would destroy the earlier state that \
+                    `boltfs repair` can restore; repair it, or call \
+                    Db::allow_commit_after_lost_write";
+                let source = io::Error::new(io::ErrorKind::InvalidData, why);
+                return Err(Error::io("change the database", source));
+            }
+        }
+        let mut report = examination.report;
+        if report.freelist_ok
+            && let Ok(Some(listed)) = state.freelist()
+        {
+            report.free = report.free.map(|free| free.without_leaks(listed));
+        }
+        report.free = report.free.map(FreePages::append_only);
+        Ok(report)
     }
 
     fn write(&self, staged: &TxChanges, proof: &Proof) -> Result<Committed, CommitError> {
@@ -109,6 +163,19 @@ mod tests {
     use super::*;
     use crate::bolt::meta::{Meta, NO_FREELIST};
     use crate::bolt::{Db, empty_database};
+
+    /// The file may hold the new state, whose pages the old proof calls free.
+    #[test]
+    fn no_transaction_follows_an_unknown_outcome() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut db = Db::create(directory.path().join("db")).unwrap();
+        let unknown = CommitError::Unknown { why: Error::lost(), shows: None, txid: 2 };
+        for (error, is_usable) in [(Error::lost().into(), true), (unknown, false)] {
+            let proof = Proof::Checked(Box::new(db.check()));
+            db.store.conclude(Err(error), proof).unwrap_err();
+            assert_eq!([db.begin_read().is_ok(), db.begin_write().is_ok()], [is_usable; 2]);
+        }
+    }
 
     #[test]
     fn a_commit_without_a_freelist_passes_on_the_pages_that_a_check_finds_free() {

@@ -114,7 +114,9 @@ impl<'db> WriteTransaction<'db> {
     /// Writes all changes atomically, and returns when they are durable. Writes nothing if there
     /// are no changes.
     ///
-    /// The first commit of a `Db` reads the whole tree, to find out which pages are free.
+    /// The first commit of a `Db` reads the whole tree, to find out which pages are free. If the
+    /// file is not [sound](crate::bolt::check::Report::is_sound), the commit only appends, because
+    /// pages that appear free may hold lost data.
     ///
     #[doc = example!(write)]
     /// tx.open_bucket("users")?.put("dave", "guest")?;
@@ -125,6 +127,10 @@ impl<'db> WriteTransaction<'db> {
     /// An I/O error, or corruption in a page that the changes touch. Nothing was committed, unless
     /// [`Error::as_commit_error`] returns [`CommitError::Unknown`]. In that case the database must
     /// be opened again.
+    ///
+    /// [`Error::Io`] with [`InvalidData`](std::io::ErrorKind::InvalidData) if the file is not sound,
+    /// and a rollback would repair it. See
+    /// [`Db::allow_commit_after_lost_write`](crate::bolt::Db::allow_commit_after_lost_write).
     pub fn commit(self) -> Result<()> {
         Ok(self.commit_staged()?)
     }

@@ -7,7 +7,6 @@ use super::pages::{IntactElements, Pages};
 use super::report::{Found, Kind, LOST_AND_FOUND, Missing, Stray};
 use super::start::{Log, Start};
 use super::survey::{Cause, Survey};
-#[cfg(feature = "cli")]
 use super::versions::Versions;
 use crate::bolt::check::{MAX_NAME_BYTES, path_bytes};
 use crate::bolt::error::{Damage, Error, Result};
@@ -96,7 +95,6 @@ impl<'a> Salvage<'a> {
 
     /// Like [`plan`](Self::plan), for a file that has lost writes: pages that look stale are
     /// rejected, and holes are filled with older content from `versions`.
-    #[cfg(feature = "cli")]
     pub(super) fn plan_mixture(
         map: &'a Map,
         start: &'a Start,

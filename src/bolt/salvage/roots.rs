@@ -116,7 +116,6 @@ pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta]) -> Vec<Root> {
 }
 
 /// Returns true if the pages `a` and `b` hold mostly the same names.
-#[cfg(feature = "cli")]
 pub(super) fn have_similar_names(catalog: &Catalog<'_>, a: u64, b: u64) -> bool {
     are_similar(&names(catalog, a), &names(catalog, b))
 }

@@ -76,7 +76,6 @@ impl<'a> Items<'a> {
         items
     }
 
-    #[cfg(feature = "cli")]
     pub fn peek(&self) -> Option<Item<'a>> {
         self.stack.last().copied()
     }

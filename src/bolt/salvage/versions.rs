@@ -10,7 +10,6 @@ use super::catalog::Catalog;
 use super::tree::{Item, Items, get, mentions, top_page};
 use super::walk::Link;
 use crate::bolt::page::{Element, Page};
-#[cfg(feature = "cli")]
 use crate::bolt::readahead::Scan;
 
 /// Maximum number of versions that are kept for a bucket, or tried for a first key.
@@ -38,7 +37,6 @@ pub(super) struct Older<'a> {
 }
 
 impl<'a> Versions<'a> {
-    #[cfg(feature = "cli")]
     pub fn from_roots(catalog: &'a Catalog<'a>, roots: &[u64], is_accounted: bool) -> Versions<'a> {
         let pages = catalog.pages;
         let mut starting_with: HashMap<_, Vec<u64>> = HashMap::new();

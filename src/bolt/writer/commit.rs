@@ -127,7 +127,7 @@ struct Prepared {
     written: PageSet,
     probes: Vec<TruncationProbe>,
     pages_unlisted: u64,
-    free: Option<PageSet>,
+    free: Option<FreePages>,
     /// Bytes that the file must have.
     len: u64,
 }
@@ -283,7 +283,7 @@ impl<'a> Commit<'a, '_> {
             hwm = hwm.max(newer.hwm.min(pages));
         } else {
             if let Some(free) = self.options.free {
-                available = PageSet::clone(free);
+                available = free.reusable();
             }
             available.insert_run(base_hwm, hwm.saturating_sub(base_hwm));
             available.remove_run(0, FIRST_DATA_PAGE);
@@ -332,7 +332,6 @@ impl<'a> Commit<'a, '_> {
             }
             _ => (NO_FREELIST, 0),
         };
-        let proven_free = free.filter(|_| self.options.free.is_some());
         let mut stats = tx.stats;
         stats.pages_freed = tx.freed().len();
         let Written { pages: written, hwm, probes } = tx.sink.finish()?;
@@ -340,10 +339,12 @@ impl<'a> Commit<'a, '_> {
         let pages_with_meta = written.len() + 1;
         stats.bytes_written = pages_with_meta * page_size as u64;
         let meta = Meta { root, freelist, hwm, txid, ..*self.base.meta() };
+        // Only a proof leads to a proof: a stored freelist may list pages that are in use.
+        let free = self.options.free.zip(free).map(|(proof, free)| proof.after_commit(meta, free));
 
         // 4. Sync the pages and the file length.
         let len = self.grow_and_sync(&meta, old_len)?;
-        Ok(Prepared { meta, stats, written, probes, pages_unlisted, free: proven_free, len })
+        Ok(Prepared { meta, stats, written, probes, pages_unlisted, free, len })
     }
 
     /// Extends the file to hold the state `meta`, and syncs it. Returns the length that the file
@@ -393,7 +394,7 @@ impl<'a> Commit<'a, '_> {
             held: self.prior.map_or_else(Vec::new, |prior| {
                 prior.live().map(|pages| Arc::downgrade(&pages)).collect()
             }),
-            free: free.map(|free| FreePages::proven(meta, free, PageSet::new())),
+            free,
             metas,
         }
     }

@@ -12,10 +12,10 @@ use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::tier::{is_full, scaled};
 use crate::common::{Options, Oracle, Rng, TempDir, Tree};
 
-const COMMITS: usize = 130;
+pub(super) const COMMITS: usize = 130;
 
 /// Records each workload with and without a stored freelist.
-fn record_histories(rng: &mut Rng) -> Vec<Vec<Commit>> {
+pub(super) fn record_histories(rng: &mut Rng) -> Vec<Vec<Commit>> {
     let mut histories = Vec::new();
     for workload in [Workload::Objects, Workload::RaftLog, Workload::Documents] {
         for no_freelist_sync in [false, true] {
