@@ -42,13 +42,9 @@ fn edit_and_commit(bytes: &[u8], base: &Snapshot, before: &Reading, rng: &mut Rn
 
     let mut staged = Staged::new(&before.tree, vec![]);
     staged.mutate(rng, 512);
-    let options = CommitOptions {
-        free: report.free.as_ref().filter(|_| rng.one_in(2)),
-        avoid: Some(&report.dangling),
-        damaged: report.free.is_none(),
-        abandon_freelist: !report.freelist_ok,
-        ..CommitOptions::default()
-    };
+    let mut options = CommitOptions::proven_by(&report);
+    // Without the proof of free pages, the writer relies on the stored freelist.
+    options.free = options.free.filter(|_| rng.one_in(2));
     let changes = staged.changes(base, &before.tree);
     match commit(&disk, base, None, changes, &options) {
         Err(CommitError::NotCommitted(why)) => {
@@ -58,6 +54,7 @@ fn edit_and_commit(bytes: &[u8], base: &Snapshot, before: &Reading, rng: &mut Rn
         Err(why) => panic!("{why}"),
         Ok(_) => {
             let after = disk.snapshot();
+            assert_lists_no_reachable_page(&after);
             let found = read(&after);
             let expected = staged.tree();
             // Misplaced keys come from a stale page. They can shadow other keys, or appear once the
@@ -79,6 +76,14 @@ fn edit_and_commit(bytes: &[u8], base: &Snapshot, before: &Reading, rng: &mut Rn
             Outcome::Committed(disk.bytes())
         }
     }
+}
+
+/// bbolt's next write would overwrite such a page.
+fn assert_lists_no_reachable_page(state: &Snapshot) {
+    let reachable = findings(state).0.reachable;
+    let listed = state.freelist().expect("the new freelist is readable").into_iter().flatten();
+    let live: Vec<_> = listed.filter(|&pgid| reachable.contains(pgid)).collect();
+    assert!(live.is_empty(), "the freelist has pages in use: {live:?}");
 }
 
 fn is_too_long(e: &Error) -> bool {
@@ -235,9 +240,8 @@ fn commit_to_damaged<'a>(
     report: &'a Report,
     changes: Changes<'a>,
 ) {
-    let options =
-        CommitOptions { avoid: Some(&report.dangling), damaged: true, ..CommitOptions::default() };
-    commit(disk, base, None, changes, &options).unwrap();
+    commit(disk, base, None, changes, &CommitOptions::proven_by(report)).unwrap();
+    assert_lists_no_reachable_page(&disk.snapshot());
 }
 
 /// Corrupts `bytes` as faulty memory, faulty disks and crashes do.

@@ -19,6 +19,7 @@ mod range;
 mod six_uses;
 mod transactions;
 mod unsound_files;
+mod writer;
 
 use std::io::ErrorKind;
 use std::path::Path;

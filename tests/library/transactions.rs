@@ -82,6 +82,46 @@ fn two_handles_of_one_bucket_see_the_same_content() -> Result<()> {
 }
 
 #[test]
+fn a_closure_sees_committed_and_staged_values() -> Result<()> {
+    let (_directory, _, mut db) = sample()?;
+    db.update(|root| {
+        let mut bucket = root.bucket(b"b")?.unwrap();
+        bucket.put(b"c", b"staged")?;
+        bucket.put(b"g", b"staged")?;
+        bucket.delete(b"d")?;
+        assert_eq!(bucket.value(b"b")?, Some("secret".as_bytes()));
+        assert_eq!(bucket.value(b"c")?, Some("staged".as_bytes()));
+        assert_eq!((bucket.value(b"d")?, bucket.value(b"inner")?), (None, None));
+        assert_eq!(keys(bucket.iter()), "b c f g inner");
+        assert_eq!(keys(bucket.range(..="c")), "b c");
+        assert_eq!(keys(bucket.range("g"..).rev()), "inner g");
+        Ok(())
+    })?;
+    Ok(())
+}
+
+#[test]
+fn a_bucket_that_is_created_again_starts_empty() -> Result<()> {
+    let (_directory, _, mut db) = sample()?;
+    let tx = db.begin_write()?;
+    tx.delete_bucket("b")?;
+    tx.create_bucket("b")?;
+    assert_eq!(keys(tx.bucket("b")?.unwrap().iter()), "");
+    Ok(())
+}
+
+#[test]
+fn a_sequence_number_is_committed() -> Result<()> {
+    let (_directory, _, mut db) = sample()?;
+    let tx = db.begin_write()?;
+    tx.open_bucket("b")?.set_sequence(7)?;
+    tx.commit()?;
+    assert_eq!(db.begin_read()?.bucket("b")?.unwrap().sequence(), 7);
+    assert_eq!(db.begin_write()?.open_bucket("b")?.sequence()?, 7);
+    Ok(())
+}
+
+#[test]
 fn the_handle_of_a_deleted_bucket_refuses_everything() -> Result<()> {
     let (_directory, _, mut db) = sample()?;
     let tx = db.begin_write()?;
