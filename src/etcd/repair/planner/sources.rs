@@ -41,8 +41,8 @@ use crate::etcd::repair::rebuild::{JoinOptions, Rebuilder, RebuiltContent};
 use crate::etcd::repair::volumes;
 use crate::etcd::wal::continuity::{Continuity, Mismatch};
 use crate::etcd::wal::frame::FrameError;
-use crate::etcd::wal::read::Wal;
-use crate::etcd::wal::replay::{self, ReplayError};
+use crate::etcd::wal::read::{ForcedCut, Wal};
+use crate::etcd::wal::replay::{self, ReplayError, Replayed};
 use crate::fs::commit::disks::LimitedDisk;
 use crate::fs::copy;
 use crate::fs::database::OpenDatabase;
@@ -73,7 +73,7 @@ pub struct Sources<'a> {
     options: PlannerOptions<'a>,
     progress: &'a Progress,
     /// The `consistent_index` of the database, or 0 if it is unreadable.
-    applied: u64,
+    database_index: u64,
     /// The WAL begins at entry 1, but the database is older: etcd has started a new WAL beside it.
     is_new_wal: bool,
     /// The highest raft index that is committed according to the WALs of other members.
@@ -102,7 +102,7 @@ impl<'a> Sources<'a> {
             goal: Goal::Best,
             options,
             progress,
-            applied: applied_of_database(files),
+            database_index: applied_of_database(files),
             is_new_wal: false,
             peer_commit_index: 0,
             not_replayed: inputs.contradicted.clone(),
@@ -197,9 +197,12 @@ impl<'a> Sources<'a> {
             attempts.push(Attempt::Database(database));
         }
         // If the database is an attempt already, the newest B+tree must be strictly newer.
-        let min_applied =
-            if attempts.is_empty() { self.applied } else { self.applied.saturating_add(1) };
-        let has_newer_tree = self.rebuilder.applied() >= min_applied;
+        let min_index = if attempts.is_empty() {
+            self.database_index
+        } else {
+            self.database_index.saturating_add(1)
+        };
+        let has_newer_tree = self.pages_index() >= min_index;
         let received = self.files.received.iter();
         attempts.extend(received.map(|received| Attempt::Received(&received.database)));
         attempts.push(Attempt::WalAlone);
@@ -225,7 +228,7 @@ impl<'a> Sources<'a> {
             Attempt::Received(OpenDatabase { file, snapshot: state }) => {
                 let index = applied_of(state);
                 let wal = self.wal.continuing(index);
-                if wal_last_index.max(index) < self.applied
+                if wal_last_index.max(index) < self.database_index
                     || inspect(state.map(), state.meta().root, &wal, &|| {}).is_some()
                 {
                     return Ok(None);
@@ -234,7 +237,7 @@ impl<'a> Sources<'a> {
             }
             Attempt::WalAlone => {
                 let is_whole = self.wal.begins_with_cluster() && self.wal.unread_up_to().is_none();
-                if wal_last_index < self.applied || !is_whole {
+                if wal_last_index < self.database_index || !is_whole {
                     return Ok(None);
                 }
                 let empty = self.write_database(&RebuiltContent::default())?;
@@ -242,7 +245,7 @@ impl<'a> Sources<'a> {
             }
             Attempt::Backup(related) => self.replay_backup(related, diagnosis),
             Attempt::NewestTree => {
-                let wal = self.wal.continuing(self.rebuilder.applied());
+                let wal = self.wal.continuing(self.pages_index());
                 let Some(content) = self.rebuilder.undamaged_tree(&wal) else {
                     return Ok(None);
                 };
@@ -259,8 +262,8 @@ impl<'a> Sources<'a> {
 
     /// Adds the doubts that concern the directory, whatever the source.
     fn add_directory_doubts(&self, mut best: Candidate, diagnosis: &Diagnosis) -> Candidate {
-        let wal = self.wal.continuing(self.applied);
-        let has_run_truncated = self.files.directory.has_run_truncated(&wal, self.applied);
+        let wal = self.wal.continuing(self.database_index);
+        let has_run_truncated = self.files.directory.has_run_truncated(&wal, self.database_index);
         let is_from_file = matches!(best.source, StateSource::NewestTree | StateSource::Pages);
         let doubts = &mut best.report.unproved;
         if is_from_file && let Some(doubt) = self.rebuilder.doubt() {
@@ -322,7 +325,7 @@ impl<'a> Sources<'a> {
             }
         };
         let wal_last_index = self.wal.last_entry().map_or(0, |entry| entry.index);
-        if self.goal == Goal::Best && wal_last_index < self.applied {
+        if self.goal == Goal::Best && wal_last_index < self.database_index {
             return Ok(Err(NotReplayed::WalEndsEarly));
         }
         let source = StateSource::Backup(input.path.clone());
@@ -340,86 +343,47 @@ impl<'a> Sources<'a> {
 
     /// Replays the WAL over `base`, and audits the result.
     fn replay(&self, file: &DbFile, base: &Snapshot, source: StateSource) -> Result<Replay> {
-        let base_applied = applied_of(base);
-        let wal = self.wal.continuing(base_applied);
-        let revision = match self.goal {
-            Goal::Best => None,
-            Goal::Replay { revision } => revision,
-        };
-        // The first entry of a restored cluster was not applied to an empty database.
-        let lacks_start = base_applied == 0 && wal.is_restored();
-        if lacks_start || revision.is_none() && wal.behind_gap().next().is_some() {
+        let base_index = applied_of(base);
+        let wal = self.wal.continuing(base_index);
+        if self.has_gap(&wal, base_index) {
             return Ok(Err(NotReplayed::Gap));
         }
-        let index = match replay::index(base, &wal) {
-            Ok(index) => index,
+        let keys = match replay::index(base, &wal) {
+            Ok(keys) => keys,
             Err(e) => return Ok(Err(failed(&ReplayError::Index(e)))),
         };
 
-        let database = Snapshot::open(self.files.map.clone(), OpenOptions::default()).ok();
-        let mut options = ReplayOptions {
-            include_uncommitted: self.options.include_uncommitted,
-            applied_beside_wal: Some(self.applied),
-            revision_beside_wal: database.and_then(|database| last_revision(&database).ok()),
-            revision,
-        };
-        let confirmed_assumptions = if base_applied < self.applied {
-            find_assumptions(base, &index, &wal, options)
+        let options = self.replay_options();
+        // Only a base that is older than the database can be tested against it.
+        let confirmed = if base_index < self.database_index {
+            find_assumptions(base, &keys, &wal, options)
         } else {
             None
         };
-        options.applied_beside_wal = Some(self.known_committed(&source));
+        let options =
+            ReplayOptions { applied_beside_wal: Some(self.known_committed(&source)), ..options };
         let limit = committed_limit(base, &wal, options);
-        let assumptions = confirmed_assumptions.unwrap_or_default();
-        let replayed = match replay::replay_assuming(base, &index, &wal, limit, assumptions) {
+        let assumptions = confirmed.unwrap_or_default();
+        let replayed = match replay::replay_assuming(base, &keys, &wal, limit, assumptions) {
             Ok(replayed) => replayed,
             Err(e) => return Ok(Err(failed(&e))),
         };
-
-        // A WAL that runs from entry 1 to the last entry that the pages have applied has not lost
-        // its end. Any later revisions on the pages belong to another history, as the audit shows.
-        let has_whole_wal =
-            source == StateSource::WalAlone && self.rebuilder.applied() <= replayed.applied;
-        let is_behind = replayed.revision < self.rebuilder.last_revision();
-        if self.goal == Goal::Best && is_behind && replayed.uncommitted == 0 && !has_whole_wal {
+        if self.goal == Goal::Best && self.ends_before_pages(&source, &replayed) {
             return Ok(Err(NotReplayed::WalEndsEarly));
         }
 
-        // The revision of the database confirms only the entries that it has applied.
-        let mut ambiguities = replayed.ambiguities.clone();
-        ambiguities.retain(|open| confirmed_assumptions.is_none() || open.entry > self.applied);
+        let cuts = crossed_cuts(&wal, &source, base_index, replayed.applied);
         let mut report = RebuildReport::default();
-        let doubts = &mut report.unproved;
-        // etcd itself would replay across a forced cut from its own database.
-        let mut cuts = wal.forced_cuts().to_vec();
-        cuts.retain(|cut| {
-            source != StateSource::Database
-                && base_applied < cut.first
-                && cut.first <= replayed.applied
-        });
-        // Up to the index of the pages, the audit finds a missing write, but only that of a key.
-        let on_pages = self.applied.max(self.rebuilder.applied());
-        let unaudited = cuts.iter().filter(|cut| on_pages < cut.first || cut.changes_auth);
-        doubts.extend(
-            unaudited.map(|cut| Unproved::ForcedCut { first: cut.first, entries: cut.count() }),
-        );
-        if self.goal == Goal::Best {
-            doubts.extend(ambiguities.into_iter().map(Unproved::Ambiguous));
-            doubts.extend(self.doubts_about_end(replayed.applied, replayed.uncommitted));
-        } else {
-            // An undamaged directory has these and skipped requests too, and every command only
-            // warns of them.
-            warn_of_ambiguities(&ambiguities);
-            if revision.is_none() {
-                doubts.extend(self.doubts_about_end(replayed.applied, 0));
-            }
-        }
+        report.unproved.extend(self.doubts_about_cuts(&cuts));
+        report.unproved.extend(self.doubts_about_replay(&replayed, confirmed.is_some()));
+
         let OpenDatabase { file, snapshot } = layered(file, base, &replayed)?;
         let live = match LiveKeys::read(&snapshot) {
             Ok(live) => live,
             Err(e) => return Ok(Err(failed(&ReplayError::Index(e)))),
         };
-        let earlier_evidence = revision.map(|_| {
+        // A replay that stops at a revision is audited against the evidence up to its own end.
+        let earlier_evidence = self.last_revision_wanted().map(|_| {
             self.evidence.up_to(Horizon {
                 revision: replayed.revision,
                 entry: replayed.applied,
@@ -432,19 +396,100 @@ impl<'a> Sources<'a> {
         if self.goal == Goal::Best && !cuts.is_empty() && candidate.audit.is_refuted_by_pages() {
             return Ok(Err(NotReplayed::Gap));
         }
-        let unproved_end = unproved_end(base, &index, &wal, options, &replayed);
+        let unproved_end = unproved_end(base, &keys, &wal, options, &replayed);
         Ok(Ok(Candidate { unproved_end, ..candidate }))
+    }
+
+    /// Returns the revision at which the user wants a replay to stop, if any.
+    fn last_revision_wanted(&self) -> Option<i64> {
+        match self.goal {
+            Goal::Best => None,
+            Goal::Replay { revision } => revision,
+        }
+    }
+
+    /// Returns true if `wal` lacks entries that a replay after the entry `base_index` needs.
+    fn has_gap(&self, wal: &Wal<'_>, base_index: u64) -> bool {
+        // The first entry of a restored cluster was not applied to an empty database.
+        if base_index == 0 && wal.is_restored() {
+            return true;
+        }
+        // A replay that stops at a revision may end before the gap.
+        self.last_revision_wanted().is_none() && wal.behind_gap().next().is_some()
+    }
+
+    /// Returns the options of a replay that knows only the database next to the WAL.
+    fn replay_options(&self) -> ReplayOptions {
+        let database = Snapshot::open(self.files.map.clone(), OpenOptions::default()).ok();
+        ReplayOptions {
+            include_uncommitted: self.options.include_uncommitted,
+            applied_beside_wal: Some(self.database_index),
+            revision_beside_wal: database.and_then(|database| last_revision(&database).ok()),
+            revision: self.last_revision_wanted(),
+        }
+    }
+
+    /// Returns true if the pages have revisions that `replayed` lacks, because the WAL has lost its
+    /// end.
+    fn ends_before_pages(&self, source: &StateSource, replayed: &Replayed<'_>) -> bool {
+        // The skipped requests may have created those revisions.
+        if replayed.uncommitted > 0 {
+            return false;
+        }
+        // A WAL that runs from entry 1 to the last entry that the pages have applied has not lost
+        // its end. Any later revisions on the pages belong to another history, as the audit shows.
+        if *source == StateSource::WalAlone && self.pages_index() <= replayed.applied {
+            return false;
+        }
+        replayed.revision < self.rebuilder.last_revision()
+    }
+
+    /// Returns the `consistent_index` of the newest state on any page of the database.
+    fn pages_index(&self) -> u64 {
+        self.rebuilder.applied()
+    }
+
+    /// Returns a doubt for each of the `cuts` whose entries the audit would not miss.
+    fn doubts_about_cuts(&self, cuts: &[ForcedCut]) -> Vec<Unproved> {
+        // Up to this index, the audit finds a missing write, but only that of a key.
+        let audited_index = self.database_index.max(self.pages_index());
+        cuts.iter()
+            .filter(|cut| audited_index < cut.first || cut.changes_auth)
+            .map(|cut| Unproved::ForcedCut { first: cut.first, entries: cut.count() })
+            .collect()
+    }
+
+    /// Returns the doubts about the entries and the end of `replayed`. `is_confirmed` is true if the
+    /// revision of the database has confirmed the assumptions of the replay.
+    fn doubts_about_replay(&self, replayed: &Replayed<'_>, is_confirmed: bool) -> Vec<Unproved> {
+        let mut ambiguities = replayed.ambiguities.clone();
+        if is_confirmed {
+            // The database confirms only the entries that it has applied.
+            ambiguities.retain(|open| open.entry > self.database_index);
+        }
+        let Goal::Replay { revision } = self.goal else {
+            let mut doubts: Vec<_> = ambiguities.into_iter().map(Unproved::Ambiguous).collect();
+            doubts.extend(self.doubts_about_end(replayed.applied, replayed.uncommitted));
+            return doubts;
+        };
+        // An undamaged directory has ambiguous and skipped requests too, and every command only
+        // warns of them.
+        warn_of_ambiguities(&ambiguities);
+        match revision {
+            Some(_) => Vec::new(),
+            None => self.doubts_about_end(replayed.applied, 0),
+        }
     }
 
     /// Returns the highest committed index according to the database, its pages and other members.
     fn known_committed(&self, source: &StateSource) -> u64 {
         let on_pages = match source {
             StateSource::WalAlone | StateSource::NewestTree | StateSource::Pages => {
-                self.rebuilder.applied()
+                self.pages_index()
             }
             _ => 0,
         };
-        self.applied.max(self.peer_commit_index).max(on_pages)
+        self.database_index.max(self.peer_commit_index).max(on_pages)
     }
 
     /// Returns the reasons why there may have been writes after the entry `last`. `requests` is the
@@ -506,6 +551,22 @@ impl<'a> Sources<'a> {
     }
 }
 
+/// Returns the forced cuts among the entries after `base_index` up to `end_index`, which a replay
+/// over `source` has applied.
+fn crossed_cuts(
+    wal: &Wal<'_>,
+    source: &StateSource,
+    base_index: u64,
+    end_index: u64,
+) -> Vec<ForcedCut> {
+    // etcd itself would replay across a forced cut from its own database.
+    if *source == StateSource::Database {
+        return Vec::new();
+    }
+    let cuts = wal.forced_cuts().iter().copied();
+    cuts.filter(|cut| base_index < cut.first && cut.first <= end_index).collect()
+}
+
 /// Surveys the pages of the database.
 pub fn survey<'a>(files: &'a DirectoryFiles, wal: &Wal<'a>, progress: &Progress) -> Rebuilder<'a> {
     let tick = progress.each(Phase::Searching, Rebuilder::pages(&files.map));
@@ -543,7 +604,7 @@ impl<'a> Sources<'a> {
     /// Joins the records of all pages with the WAL.
     fn join_pages(&self) -> Result<Candidate> {
         let wal = &self.wal;
-        let applied_index = self.rebuilder.applied();
+        let pages_index = self.pages_index();
         let wal_end = wal.last_entry().map_or(0, |entry| entry.index);
         let committed = self.last_committed_entry(wal_end);
         let last_index = if self.options.include_uncommitted { wal_end } else { committed };
@@ -580,12 +641,12 @@ impl<'a> Sources<'a> {
                 report.unproved.push(Unproved::OnlyMemberIdsMatch);
             }
         }
-        let state_index = last_index.max(applied_index);
+        let state_index = last_index.max(pages_index);
         let skipped_entries = wal_end - last_index;
         let end_doubts = self.doubts_about_end(state_index, skipped_entries);
         report.unproved.extend(end_doubts);
         if Exactness::of(&report) < Exactness::Exact {
-            report.unproved.extend(self.wal_gaps_after(applied_index));
+            report.unproved.extend(self.wal_gaps_after(pages_index));
         }
 
         if Exactness::of(&report) == Exactness::Mixture && !self.options.keep_later {
@@ -619,11 +680,11 @@ impl<'a> Sources<'a> {
             let revision = last_revision(state).ok()?;
             Some(WholeState { snapshot, revision })
         };
-        let wal = self.wal.continuing(self.applied);
+        let wal = self.wal.continuing(self.database_index);
         let database = Snapshot::open(self.files.map.clone(), OpenOptions::default()).ok();
         let database = database.filter(|state| {
-            self.applied > 0
-                && self.applied == self.rebuilder.applied()
+            self.database_index > 0
+                && self.database_index == self.pages_index()
                 && is_well_formed(state)
                 && inspect(state.map(), state.meta().root, &wal, &|| {}).is_none()
         });
