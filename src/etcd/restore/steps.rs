@@ -1,4 +1,4 @@
-//! The steps of a restore: read the source, then install it as a new `member`.
+//! The steps of a restore: read the source, plan the new `member`, write it, and report.
 
 use std::path::Path;
 
@@ -36,6 +36,30 @@ use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 
+/// The decisions of a restore, which are all made before anything is written.
+struct InstallPlan {
+    /// The new cluster.
+    cluster: NewCluster,
+    /// The revision of the source.
+    revision: i64,
+    /// The number of revisions to skip.
+    bump: Option<i64>,
+    /// The data directory as it is before the restore.
+    replaced: ReplacedDirectory,
+    /// The source is the data directory that is replaced.
+    is_in_place: bool,
+    /// The size of the old cluster, if one member is split off it; else 0.
+    split_members: usize,
+    /// The members of the old cluster that the new one lacks.
+    left_out: LeftOut,
+    /// The number of other members that may have writes which the source lacks.
+    members_ahead: usize,
+    /// The warning that the replaced directory belongs to another cluster than the source.
+    foreign: Option<Note>,
+    /// The writes that only the replaced directory has.
+    later_writes: Option<LaterWrites>,
+}
+
 impl Restore {
     /// Restores the files of the source as they are.
     pub(super) fn run_on_files(&self) -> Result<RestoreOutcome> {
@@ -48,7 +72,7 @@ impl Restore {
         let source_db = source.opened.original.as_ref().unwrap_or(&source.opened.file);
         let replaced_db = if is_in_place { Some(source_db.clone()) } else { target_db };
         let is_inexact = source.is_inexact;
-        let installed = self.install(&path, source, &target, replaced_db.as_ref(), &progress)?;
+        let installed = self.install(&path, &source, &target, replaced_db.as_ref(), &progress)?;
         Ok(RestoreOutcome { message: installed.message, is_inexact })
     }
 
@@ -66,40 +90,75 @@ impl Restore {
     pub(super) fn install(
         &self,
         path: &Path,
-        mut source: RestoreSource,
+        source: &RestoreSource,
         target: &DataDir,
         replaced_db: Option<&DbFile>,
         progress: &Progress,
     ) -> Result<Installed> {
         let layout = Layout::of(target)?;
+        let plan = self.plan_install(path, source, target)?;
+        let mut installed = self.describe_plan(&plan, source, layout);
+        let state = source.new_state(plan.bump);
+        if self.dry_run {
+            let keys = state.keys().map_err(|e| explain(&e, Vec::new()))?;
+            installed.message.text = self.outcome(keys, target, &plan.cluster);
+            self.report_dry_run(&plan, source, &mut installed);
+            return Ok(installed);
+        }
+
+        self.confirm_unproved_end(source)?;
+        let layout = &installed.layout;
+        let _created = CreatedDirectory::for_member(&layout.member, source)?;
+        let (kept, keys) = write_member(&state, layout, replaced_db, &plan.cluster, progress)
+            .map_err(|e| {
+                let later = plan.later_writes.map(LaterWrites::warning_after_failure);
+                explain(&e, installed.warnings.iter().cloned().chain(later).collect())
+            })?;
+        let access = target.repair_access();
+
+        installed.kept = kept;
+        installed.message.text = self.outcome(keys, target, &plan.cluster);
+        self.report_replacement(&plan, source, &mut installed);
+        report_access(access, &mut installed);
+        if !plan.is_in_place && !plan.replaced.has_run {
+            advise_chown(target, source, &mut installed);
+        }
+        if source.purpose == Purpose::Restore {
+            let steps = next_steps(&plan, &installed);
+            installed.message.notes.extend(steps);
+        }
+        Ok(installed)
+    }
+
+    /// Decides on the new cluster and its revision, and finds what the restore leaves out.
+    ///
+    /// # Errors
+    /// The restore is refused.
+    fn plan_install(
+        &self,
+        path: &Path,
+        source: &RestoreSource,
+        target: &DataDir,
+    ) -> Result<InstallPlan> {
         let replaced = ReplacedDirectory::read(target);
         self.refuse_losses(target, replaced.v2_keys)?;
 
         let state = &source.opened.snapshot;
         let revision = last_revision(state).map_err(|e| damage_failure(path, &e))?;
+        let bump = self.bump(&replaced, revision, source.served_revision);
         let mut old_cluster = Cluster::read(state);
-        old_cluster.members = source.members.take().unwrap_or(old_cluster.members);
-        let restored = Restored {
-            source: &old_cluster,
-            revision,
-            bump: self.bump(&replaced, revision, source.served_revision),
-        };
+        if let Some(members) = &source.members {
+            old_cluster.members.clone_from(members);
+        }
+        let restored = Restored { source: &old_cluster, revision, bump };
         let cluster = self.members.new_cluster(path, &restored, source.member_id)?;
         if !self.force {
             open::refuse_untested(path, state)?;
             refuse_earlier_ids(&cluster, &old_cluster.members, &replaced.member_ids)?;
         }
-        let split_members = split_members(&old_cluster, &cluster, &source);
-        let is_restore = source.purpose == Purpose::Restore;
+
+        let split_members = split_members(&old_cluster, &cluster, source);
         let is_in_place = source.origin.as_ref().is_some_and(|dir| dir.member() == target.member());
-        let foreign = if is_in_place { None } else { self.warning_if_foreign(target, state) };
-        // The revisions of two clusters cannot be compared.
-        let later_writes = if foreign.is_some() { None } else { self.later_writes(target, state) };
-        let members_ahead = members_ahead(&old_cluster, &source);
-        let has_steps = is_restore && !self.dry_run;
-        let before_start = |note| if has_steps { hint_to_step(note) } else { note };
-        let mut notes: Vec<_> = source.notes.drain(..).map(before_start).collect();
-        notes.extend(notes_on_revision(&restored, &replaced, self.bump));
         let left_out = match cluster.members() {
             [own] => {
                 let other_origin = source.origin.as_ref().filter(|_| !is_in_place);
@@ -109,60 +168,85 @@ impl Restore {
             }
             _ => LeftOut::Nobody,
         };
-        let mut installed = Installed::new(&cluster, left_out, layout, notes);
-        if is_restore && split_members.len() > 1 {
+        let foreign = if is_in_place { None } else { self.warning_if_foreign(target, state) };
+        // The revisions of two clusters cannot be compared.
+        let later_writes = if foreign.is_some() { None } else { self.later_writes(target, state) };
+        Ok(InstallPlan {
+            split_members: split_members.len(),
+            members_ahead: members_ahead(&old_cluster, source),
+            cluster,
+            revision,
+            bump,
+            replaced,
+            is_in_place,
+            left_out,
+            foreign,
+            later_writes,
+        })
+    }
+
+    /// Returns the part of the report that a dry run and a restore share.
+    fn describe_plan(
+        &self,
+        plan: &InstallPlan,
+        source: &RestoreSource,
+        layout: Layout,
+    ) -> Installed {
+        let is_restore = source.purpose == Purpose::Restore;
+        let mut notes = source.notes.clone();
+        if is_restore && !self.dry_run {
+            // The hints on the source apply before etcd starts.
+            notes = notes.into_iter().map(hint_to_step).collect();
+        }
+        notes.extend(notes_on_revision(plan, self.bump));
+
+        let mut installed = Installed::new(&plan.cluster, plan.left_out.clone(), layout, notes);
+        if is_restore && plan.split_members > 1 {
             installed.warn([Note::warning(format!(
                 "the old cluster had {} members; a restore makes a new cluster of one",
-                split_members.len()
+                plan.split_members
             ))]);
         }
-        installed.warn(foreign);
-        installed.warn(notices::may_be_ahead(members_ahead));
-        installed.warn(notices::alarms(state));
+        installed.warn(plan.foreign.clone());
+        installed.warn(notices::may_be_ahead(plan.members_ahead));
+        installed.warn(notices::alarms(&source.opened.snapshot));
+        installed
+    }
 
-        let new_state = source.new_state(restored.bump);
-        if self.dry_run {
-            let keys = new_state.keys().map_err(|e| explain(&e, Vec::new()))?;
-            installed.message.text = self.outcome(keys, target, &cluster);
-            installed
-                .warn(later_writes.into_iter().flat_map(|w| self.notes_on_later_writes(w, None)));
+    /// Adds the notes that only a dry run has.
+    fn report_dry_run(
+        &self,
+        plan: &InstallPlan,
+        source: &RestoreSource,
+        installed: &mut Installed,
+    ) {
+        if let Some(writes) = plan.later_writes {
+            installed.warn(self.notes_on_later_writes(writes, None));
+        }
+        if plan.members_ahead > 0 {
             // `check` of several members takes no --wal-dir.
             let origin = source.origin.as_ref().filter(|dir| dir.wal() == dir.member().join("wal"));
-            let comparison = notices::compare_first(members_ahead, origin.map(DataDir::root));
-            installed.warn((members_ahead > 0).then_some(comparison));
-            installed.message.notes.extend(restore_other_members(&cluster, restored.bump));
-            return Ok(installed);
+            installed.warn([notices::compare_first(plan.members_ahead, origin.map(DataDir::root))]);
         }
+        installed.message.notes.extend(restore_other_members(&plan.cluster, plan.bump));
+    }
 
-        self.confirm_unproved_end(&source)?;
-        let layout = &installed.layout;
-        let _created = CreatedDirectory::for_member(&layout.member, &source)?;
-        let (kept, keys) = write_member(&new_state, layout, replaced_db, &cluster, progress)
-            .map_err(|e| {
-                let later = later_writes.map(LaterWrites::warning_after_failure);
-                explain(&e, installed.warnings.iter().cloned().chain(later).collect())
-            })?;
-        installed.message.text = self.outcome(keys, target, &cluster);
-        if is_restore {
-            installed.message.notes.extend(notes_on_replacement(
-                layout,
-                &kept,
-                later_writes.is_some(),
-            ));
+    /// Adds the notes on the `member` that was replaced.
+    fn report_replacement(
+        &self,
+        plan: &InstallPlan,
+        source: &RestoreSource,
+        installed: &mut Installed,
+    ) {
+        if source.purpose == Purpose::Restore {
+            let has_later_writes = plan.later_writes.is_some();
+            let notes = notes_on_replacement(&installed.layout, &installed.kept, has_later_writes);
+            installed.message.notes.extend(notes);
         }
-        let later = later_writes.map(|w| self.notes_on_later_writes(w, kept.member.as_deref()));
-        installed.warn(later.into_iter().flatten().map(notices::hint_to_offer));
-        repair_access(target, &mut installed);
-        if !is_in_place && !replaced.has_run {
-            advise_chown(target, &source, &mut installed);
+        if let Some(writes) = plan.later_writes {
+            let notes = self.notes_on_later_writes(writes, installed.kept.member.as_deref());
+            installed.warn(notes.into_iter().map(notices::hint_to_offer));
         }
-        if is_restore {
-            installed.message.notes.extend(restore_other_members(&cluster, restored.bump));
-            let steps = next_steps(&installed, &kept);
-            installed.message.notes.extend(steps);
-        }
-        installed.kept = kept;
-        Ok(installed)
     }
 
     /// At a terminal, asks whether to go on if the unproved end of the WAL changes keys.
@@ -260,9 +344,10 @@ fn notes_on_replacement(layout: &Layout, kept: &Kept, has_later_writes: bool) ->
     notes
 }
 
-/// Corrects owners and modes in `target`. The new `member` is in place, so a failure is a warning.
-fn repair_access(target: &DataDir, installed: &mut Installed) {
-    match target.repair_access() {
+/// Reports the correction of owners and modes. The new `member` is in place, so a failure is a
+/// warning.
+fn report_access(correction: Result<Option<String>>, installed: &mut Installed) {
+    match correction {
         Ok(None) => {}
         Ok(Some(note)) => installed.message.notes.push(note.into()),
         Err(failure) => {
@@ -272,15 +357,12 @@ fn repair_access(target: &DataDir, installed: &mut Installed) {
     }
 }
 
-fn notes_on_revision(
-    restored: &Restored<'_>,
-    replaced: &ReplacedDirectory,
-    bump: Bump,
-) -> Vec<Note> {
-    let is_automatic = bump == Bump::Automatic;
-    let revision = restored.revision.saturating_add(restored.bump.unwrap_or(0));
+fn notes_on_revision(plan: &InstallPlan, rule: Bump) -> Vec<Note> {
+    let replaced = &plan.replaced;
+    let is_automatic = rule == Bump::Automatic;
+    let revision = plan.revision.saturating_add(plan.bump.unwrap_or(0));
     let mut notes = Vec::new();
-    if restored.bump.is_some() {
+    if plan.bump.is_some() {
         notes.push(Note::fact(format!(
             "the revision is raised to {revision}, and older ones are marked as compacted"
         )));
@@ -314,12 +396,14 @@ fn restore_other_members(cluster: &NewCluster, bump: Option<i64>) -> Vec<Note> {
 }
 
 /// Returns the steps that start the new cluster.
-fn next_steps(installed: &Installed, kept: &Kept) -> Vec<Note> {
-    let flags = match (&installed.layout.separate_wal, &kept.member) {
+fn next_steps(plan: &InstallPlan, installed: &Installed) -> Vec<Note> {
+    let flags = match (&installed.layout.separate_wal, &installed.kept.member) {
         (None, None) => "(if it uses --wal-dir, first restore again with that option)",
         _ => "with its usual flags",
     };
-    notices::steps_to_start(&installed.layout, flags, &installed.left_out)
+    let mut steps = restore_other_members(&plan.cluster, plan.bump);
+    steps.extend(notices::steps_to_start(&installed.layout, flags, &installed.left_out));
+    steps
 }
 
 // Chooses the state to restore: the source as it is, or the state that is recovered from a damaged
@@ -431,7 +515,7 @@ impl Restore {
         };
         plan.unproved_end.iter().for_each(|end| logging::warn(end.warning()));
         let progress = Progress::shown(&self.source);
-        self.install(&self.source, source, &target, replaced_db, &progress)
+        self.install(&self.source, &source, &target, replaced_db, &progress)
     }
 
     /// Restores the state of a damaged data directory, if the state is provably its last one.
