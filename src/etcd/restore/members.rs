@@ -13,7 +13,7 @@ use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::meta::{Cluster, Member};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
-use crate::host::text::quote::Quotable;
+use crate::host::text::quote::{Quotable, always_quoted};
 
 /// The options that describe the new cluster.
 #[derive(Debug, Clone, Default)]
@@ -114,7 +114,7 @@ impl MemberOptions {
         };
         let urls = match &self.peer_urls[..] {
             [] => chosen_member.map_or(Vec::new(), |member| member.peer_urls.clone()),
-            urls => urls.to_vec(),
+            urls => urls.iter().map(|url| parse_peer_url(url)).collect::<Result<_>>()?,
         };
         if urls.is_empty() {
             return Err(Failure::new(
@@ -166,12 +166,54 @@ fn parse_members(pairs: &[String]) -> Result<Vec<(String, Vec<String>)>> {
     for member in pairs {
         let Some((name, url)) = member.split_once('=').filter(|(name, _)| !name.is_empty()) else {
             return Err(Failure::new(
-                format!("{} is not a member", crate::host::text::quote::always_quoted(&member)),
+                format!("{} is not a member", always_quoted(&member)),
                 "give NAME=URL, as etcd has it in --initial-cluster",
             ));
         };
         let urls = members.entry(name.to_owned()).or_default();
-        urls.push(url.to_owned());
+        urls.push(parse_peer_url(url)?);
     }
     Ok(members.into_iter().collect())
+}
+
+/// Returns `text` without surrounding spaces, if etcd accepts it as a peer URL. etcd starts with any
+/// text that is stored in its data directory, but no other member can join then.
+fn parse_peer_url(text: &str) -> Result<String> {
+    let url = text.trim();
+    let Some(defect) = defect_of_peer_url(url) else {
+        return Ok(url.to_owned());
+    };
+    Err(Failure::new(
+        format!("{} is not a peer URL: {defect}", always_quoted(&text)),
+        "give it as etcd has it in --initial-advertise-peer-urls, such as https://10.0.0.1:2380",
+    ))
+}
+
+/// Returns the reason why etcd's `types.NewURLs` refuses `url`, if it does.
+fn defect_of_peer_url(url: &str) -> Option<&'static str> {
+    let (scheme, rest) = url.split_once("://").unwrap_or_default();
+    match &scheme.to_ascii_lowercase()[..] {
+        "http" | "https" => {}
+        // Newer releases accept any path of a socket.
+        "unix" | "unixs" => return rest.is_empty().then_some("it names no socket"),
+        _ => return Some("it must start with http://, https://, unix:// or unixs://"),
+    }
+    let address = rest.split(['?', '#']).next().unwrap_or_default();
+    if address.contains('/') {
+        return Some("it must not have a path, or end in a slash");
+    }
+    let address = address.rsplit('@').next().unwrap_or_default();
+    (!is_host_and_port(address)).then_some("its address must have the form HOST:PORT")
+}
+
+fn is_host_and_port(address: &str) -> bool {
+    let Some((host, port)) = address.rsplit_once(':') else {
+        return false;
+    };
+    let ipv6 = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+    if ipv6.is_none() && host.contains(':') {
+        return false;
+    }
+    let is_invalid = |c: char| c.is_ascii_control() || " []\\^`{|}".contains(c);
+    !ipv6.unwrap_or(host).contains(is_invalid) && port.bytes().all(|byte| byte.is_ascii_digit())
 }

@@ -6,6 +6,7 @@ mod deleted_files;
 mod flags;
 mod later_writes;
 mod members;
+mod new_member;
 mod outlook;
 mod report;
 
