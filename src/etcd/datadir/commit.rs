@@ -76,8 +76,11 @@ impl CommitTarget for DataDirTarget {
         let prior = written.prior.as_ref();
         let committed = store.write_verified(&database, prior, |disk, options| {
             committing.commit(disk, |disk, base, changes| {
-                let MergedMembers { edits, cluster, uncounted } =
+                let MergedMembers { edits, mut cluster, uncounted } =
                     self.new_cluster.merge(base, changes.edits)?;
+                if matches!(self.left_out(), LeftOut::Nobody) {
+                    cluster.mark_whole();
+                }
                 let moved = changes.moved;
                 let changes = Changes { edits, moved };
                 let mut committed = writer::commit(disk, base, prior, changes, &options)
@@ -127,8 +130,9 @@ pub struct MemberFacts {
     pub id: u64,
     /// Number of keys in the v2 store.
     pub v2_keys: u64,
-    /// etcd has run on this `member`.
-    pub has_run: bool,
+    /// An earlier command may have split this `member` off a larger cluster, and etcd has not run
+    /// on it since.
+    pub has_pending_split: bool,
     /// Clients may have seen writes that the opened state lacks, because of damage or
     /// `--ignore-wal`.
     pub lacks_writes: bool,
@@ -250,6 +254,11 @@ impl DataDirTarget {
         ]))
     }
 
+    /// Returns the members of the old cluster that the new one lacks.
+    fn left_out(&self) -> LeftOut {
+        LeftOut::of(&self.old_members, self.new_cluster.own_name(), self.facts.has_pending_split)
+    }
+
     /// Returns the notes on the last commit.
     pub(in crate::etcd) fn notes_on_last_commit(&self) -> Vec<Note> {
         let Some(Replacement { kept, cluster }) = self.committed.lock().clone() else {
@@ -271,8 +280,7 @@ impl DataDirTarget {
             notes.push(Note::warning("the keys of the v2 store are gone"));
         }
         notes.extend(self.alarm.lock().clone());
-        let left_out =
-            LeftOut::of(&self.old_members, self.new_cluster.own_name(), self.facts.has_run);
+        let left_out = self.left_out();
         notes.extend(notices::steps_to_start(&self.layout, "with its usual flags", &left_out));
         notes.extend(notices::after_replacement(&self.layout, &kept));
         notes

@@ -31,6 +31,12 @@ impl WalFiles {
     pub fn has_run(&self) -> bool {
         !self.read().is_ok_and(|wal| wal.hard_state.term == 1)
     }
+
+    /// Returns true if etcd has never run on this WAL, and the command that wrote it may have split
+    /// its member off a larger cluster. `NewCluster::mark_whole` describes the vote.
+    pub fn has_pending_split(&self) -> bool {
+        self.read().is_ok_and(|wal| wal.hard_state.term == 1 && wal.hard_state.vote != 0)
+    }
 }
 
 impl DataDir {
@@ -75,6 +81,11 @@ impl DataDir {
     /// Returns false if the WAL shows that etcd has never run here.
     pub fn has_run(&self) -> bool {
         self.member().exists() && WalFiles::open(self.wal()).ok().is_none_or(|wal| wal.has_run())
+    }
+
+    /// Returns [`WalFiles::has_pending_split`] for the WAL, if there is one.
+    pub fn has_pending_split(&self) -> bool {
+        WalFiles::open(self.wal()).is_ok_and(|wal| wal.has_pending_split())
     }
 
     /// Returns the revision of the database or, if its B+tree is unreadable, of its newest page.

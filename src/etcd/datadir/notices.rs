@@ -79,11 +79,11 @@ pub enum LeftOut {
 }
 
 impl LeftOut {
-    /// Compares the `old` members with a new cluster of `own_name` alone. `has_run` is false if
-    /// etcd has never run on the old `member`.
-    pub fn of(old: &[Member], own_name: &str, has_run: bool) -> LeftOut {
+    /// Compares the `old` members with a new cluster of `own_name` alone. `may_be_split` is true if
+    /// the cluster may have had members that `old` lacks.
+    pub fn of(old: &[Member], own_name: &str, may_be_split: bool) -> LeftOut {
         if old.len() <= 1 {
-            return if has_run { LeftOut::Nobody } else { LeftOut::Unknown };
+            return if may_be_split { LeftOut::Unknown } else { LeftOut::Nobody };
         }
         // A member that has never started has no name.
         let is_other = |member: &&Member| !member.name.is_empty() && member.name != own_name;

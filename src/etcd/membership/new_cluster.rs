@@ -36,6 +36,8 @@ pub struct NewCluster {
     members: Vec<Member>,
     /// The ID of the local member, whose data directory is created.
     own_id: u64,
+    /// The only member replaces a whole cluster, so no old member is left that could boot again.
+    is_whole: bool,
 }
 
 /// An error in a list of members.
@@ -78,7 +80,7 @@ impl NewCluster {
             return Err(ClusterError::SameAddresses(one.name.clone(), other.name.clone()));
         }
         match members.iter().find(|member| member.name == own_name) {
-            Some(&Member { id, .. }) => Ok(NewCluster { members, own_id: id }),
+            Some(&Member { id, .. }) => Ok(NewCluster { members, own_id: id, is_whole: false }),
             None => Err(ClusterError::NotAmong(own_name.to_owned())),
         }
     }
@@ -93,7 +95,14 @@ impl NewCluster {
         let own_id = member_id(&peer_urls, token);
         let member = Member { id: own_id, name, peer_urls, ..Member::default() };
         let members = vec![member];
-        NewCluster { members, own_id }
+        NewCluster { members, own_id, is_whole: false }
+    }
+
+    /// Records that no member of the old cluster is left out, for later commands of the same
+    /// recovery: the WAL then has no vote in term 1, like that of a cluster which etcd has
+    /// bootstrapped. `etcdutl snapshot restore` always writes a vote, and raft ignores both.
+    pub(in crate::etcd) fn mark_whole(&mut self) {
+        self.is_whole = self.members.len() == 1;
     }
 
     /// Returns the members, sorted by member ID.
@@ -136,7 +145,7 @@ impl NewCluster {
             };
             writer.record(RecordType::Entry, &entry.to_bytes());
         }
-        let vote = self.members.first().map_or(0, |member| member.id);
+        let vote = self.members.first().filter(|_| !self.is_whole).map_or(0, |member| member.id);
         let state = HardState { term: FIRST_TERM, vote, commit: self.last_entry() };
         writer.record(RecordType::HardState, &state.to_bytes());
         let conf_state = self.encode_conf_state();

@@ -263,7 +263,7 @@ impl Opened {
         let summary = wal_read.summary;
         let id = wal_read.member_id();
         let v2_keys = wal_read.v2_keys;
-        let has_run = files.has_run();
+        let has_pending_split = files.has_pending_split();
         let unproved_end = wal_read.unproved_end.take();
         lacks_writes |= self.exactness().may_lack_writes() || summary.is_some_and(|wal| wal.is_cut);
         drop(wal_read);
@@ -272,8 +272,14 @@ impl Opened {
         if let Some(replayed) = replayed {
             self.continue_with(replayed);
         }
-        self.member =
-            Some(MemberFacts { directory, id, v2_keys, has_run, lacks_writes, unproved_end });
+        self.member = Some(MemberFacts {
+            directory,
+            id,
+            v2_keys,
+            has_pending_split,
+            lacks_writes,
+            unproved_end,
+        });
         self.wal = summary;
         if let Some(summary) = summary
             && mode == WalMode::Replay

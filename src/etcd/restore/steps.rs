@@ -151,7 +151,7 @@ impl Restore {
             old_cluster.members.clone_from(members);
         }
         let restored = Restored { source: &old_cluster, revision, bump };
-        let cluster = self.members.new_cluster(path, &restored, source.member_id)?;
+        let mut cluster = self.members.new_cluster(path, &restored, source.member_id)?;
         if !self.force {
             open::refuse_untested(path, state)?;
             refuse_earlier_ids(&cluster, &old_cluster.members, &replaced.member_ids)?;
@@ -161,13 +161,14 @@ impl Restore {
         let is_in_place = source.origin.as_ref().is_some_and(|dir| dir.member() == target.member());
         let left_out = match cluster.members() {
             [own] => {
-                let other_origin = source.origin.as_ref().filter(|_| !is_in_place);
-                let has_run = (replaced.has_run || !target.member().exists())
-                    && other_origin.is_none_or(DataDir::has_run);
-                LeftOut::of(split_members, &own.name, has_run)
+                let mut directories = source.origin.iter().chain([target]);
+                LeftOut::of(split_members, &own.name, directories.any(DataDir::has_pending_split))
             }
             _ => LeftOut::Nobody,
         };
+        if matches!(left_out, LeftOut::Nobody) {
+            cluster.mark_whole();
+        }
         let foreign = if is_in_place { None } else { self.warning_if_foreign(target, state) };
         // The revisions of two clusters cannot be compared.
         let later_writes = if foreign.is_some() { None } else { self.later_writes(target, state) };

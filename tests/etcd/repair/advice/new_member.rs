@@ -53,3 +53,16 @@ fn a_peer_url_is_accepted_if_etcdctl_accepts_it() {
     }
     assert_eq!(accepted, 3);
 }
+
+// Proves K330.
+#[test]
+fn no_task_on_a_one_member_cluster_has_steps_for_other_members() {
+    let dirs = single_member();
+    for task in
+        ["rm d /a", "rm d /b", "etcd restore d d", "etcd restore d new", "put new /d /dev/null"]
+    {
+        let report = dirs.case.sh_ok(&format!("boltfs {task}")).stderr;
+        assert!(report.contains("start etcd") && !report.contains("member add"), "{report}");
+    }
+    assert_eq!(dirs.keys_served("new").len(), 2);
+}
