@@ -8,7 +8,7 @@ mod generations;
 mod large;
 mod layout;
 mod load;
-mod nospace;
+pub mod nospace;
 mod overlay;
 mod refusals;
 mod releases;

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use super::layer::state_of;
 use super::member::{Kept, Layout, NewMember};
-use super::notices::{self, LeftOut};
+use super::notices::{self, Inherited, LeftOut};
 use super::state::BUMP;
 use super::unproved_end::UnprovedEnd;
 use crate::bolt::{Changes, CommitError, Committed, DbFile, Error, Snapshot, writer};
@@ -99,8 +99,8 @@ impl CommitTarget for DataDirTarget {
         if let Some(replacement) = replacement {
             self.record_replacement(replacement);
         }
-        *self.alarm.lock() =
-            state_of(&database).map_or(Vec::new(), |state| notices::alarms(&state));
+        *self.inherited.lock() =
+            state_of(&database).map(|state| Inherited::of(&state)).unwrap_or_default();
 
         let file =
             database.file().try_clone().map_err(|e| Error::io("open the new database", e))?;
@@ -151,8 +151,8 @@ pub struct DataDirTarget {
     pub(in crate::etcd) committed: Mutex<Option<Replacement>>,
     /// The copy of the database for the first commit, if one was begun.
     pub(in crate::etcd) early_copy: Mutex<Option<EarlyCopy>>,
-    /// The notes on an alarm that the last commit has left active.
-    pub(in crate::etcd) alarm: Mutex<Vec<Note>>,
+    /// The alarm and the authentication setting after the last commit.
+    inherited: Mutex<Inherited>,
 }
 
 /// The result of replacing `member`, once or several times.
@@ -209,7 +209,7 @@ impl DataDirTarget {
             old_members,
             committed: Mutex::new(None),
             early_copy: Mutex::new(early_copy),
-            alarm: Mutex::default(),
+            inherited: Mutex::default(),
         })
     }
 
@@ -279,9 +279,15 @@ impl DataDirTarget {
         if self.facts.v2_keys > 0 {
             notes.push(Note::warning("the keys of the v2 store are gone"));
         }
-        notes.extend(self.alarm.lock().clone());
+        let inherited = *self.inherited.lock();
+        notes.extend(inherited.warnings());
         let left_out = self.left_out();
-        notes.extend(notices::steps_to_start(&self.layout, "with its usual flags", &left_out));
+        notes.extend(notices::steps_to_start(
+            &self.layout,
+            "with its usual flags",
+            &left_out,
+            inherited,
+        ));
         notes.extend(notices::after_replacement(&self.layout, &kept));
         notes
     }

@@ -96,17 +96,23 @@ impl LeftOut {
 ///
 /// The old members reject the new cluster ID, so nothing tells them that they were removed. Their
 /// directories must be gone before etcd starts.
-pub fn steps_to_start(layout: &Layout, flags: &str, left_out: &LeftOut) -> Vec<Note> {
+pub fn steps_to_start(
+    layout: &Layout,
+    flags: &str,
+    left_out: &LeftOut,
+    inherited: Inherited,
+) -> Vec<Note> {
     let mut notes: Vec<_> = layout.displaced.iter().map(Displaced::step_into_place).collect();
     let flags = match (&layout.displaced, &layout.separate_wal) {
         // etcd's usual --wal-dir has the WAL of the `member` that was moved aside.
         (Some(_), Some(wal)) => format!("with --wal-dir {}", wal.as_os_str().maybe_quote()),
         _ => flags.to_owned(),
     };
-    let start = Note::step(format!("start etcd {flags}, then restart kube-apiserver"));
+    let mut start = vec![Note::step(format!("start etcd {flags}, then restart kube-apiserver"))];
+    start.extend(inherited.step_to_disarm());
     let (condition, others) = match left_out {
         LeftOut::Nobody => {
-            notes.push(start);
+            notes.extend(start);
             return notes;
         }
         LeftOut::Unknown => ("if the cluster had other members: ", &[][..]),
@@ -130,9 +136,11 @@ pub fn steps_to_start(layout: &Layout, flags: &str, left_out: &LeftOut) -> Vec<N
             "{condition}on each other member, stop etcd and move the data directory and any \
              --wal-dir away; keep etcd stopped there"
         )),
-        start,
+    ]);
+    notes.extend(start);
+    notes.extend([
         Note::step(format!("{condition}add one other member"))
-            .run(format!("etcdctl member add {add}")),
+            .run(inherited.etcdctl(&format!("member add {add}"))),
         Note::step(format!("{condition}start the added member with {JOIN_FLAGS}")),
         Note::detail("the cluster has no quorum until its second member runs"),
         Note::detail("with their usual flags, the emptied members would form an empty cluster"),
@@ -201,19 +209,48 @@ pub(super) fn identity(cluster: &NewCluster) -> Vec<Note> {
     ]
 }
 
-/// Returns advice on clearing the alarms that the new cluster has inherited from `state`, if any.
-pub fn alarms(state: &Snapshot) -> Vec<Note> {
-    let Some(alarm) = Cluster::read(state).alarms.first().map(|alarm| alarm.kind) else {
-        return Vec::new();
-    };
-    let next = match alarm {
-        AlarmKind::NoSpace => "`boltfs etcd compact` frees space and clears it, or else run",
-        _ => "when its cause is fixed, run",
-    };
-    vec![
-        Note::warning(format!("the alarm {alarm} is still active, so etcd refuses writes")),
-        Note::hint(next).run("etcdctl alarm disarm"),
-    ]
+/// The state that a new cluster inherits, as far as it changes the steps after its start.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Inherited {
+    /// The first active alarm.
+    alarm: Option<AlarmKind>,
+    /// Authentication is enabled.
+    has_auth: bool,
+}
+
+impl Inherited {
+    /// Reads the database of the new cluster.
+    pub fn of(state: &Snapshot) -> Inherited {
+        let cluster = Cluster::read(state);
+        Inherited { alarm: cluster.alarms.first().map(|alarm| alarm.kind), has_auth: cluster.auth }
+    }
+
+    /// Returns the warning of an active alarm, if there is one.
+    pub fn warnings(self) -> Vec<Note> {
+        let Some(alarm) = self.alarm else {
+            return Vec::new();
+        };
+        let what = format!("the alarm {alarm} is still active, so etcd refuses writes");
+        let mut notes = vec![Note::warning(what)];
+        if alarm == AlarmKind::NoSpace {
+            notes.push(Note::detail(
+                "before etcd starts, `boltfs etcd compact` frees space and clears the alarm",
+            ));
+        }
+        notes
+    }
+
+    /// Returns the etcdctl command with `arguments`, which need the role `root`.
+    fn etcdctl(self, arguments: &str) -> String {
+        let user = if self.has_auth { " --user root" } else { "" };
+        format!("etcdctl {arguments}{user}")
+    }
+
+    /// Returns the step that clears the alarm in the running cluster, if there is one.
+    fn step_to_disarm(self) -> Option<Note> {
+        let text = format!("when the cause of the alarm {} is fixed, clear it", self.alarm?);
+        Some(Note::step(text).run(self.etcdctl("alarm disarm")))
+    }
 }
 
 /// Returns the notes on the new WAL and the `kept` directories of a replaced `member`.

@@ -141,7 +141,8 @@ impl Reporter<'_> {
         }
         offers.extend(self.offer_of_whole_state());
         let mut steps = Vec::from_iter(self.step_into_place.clone());
-        steps.extend(notices::steps_to_start(layout, &flags, &self.installed.left_out));
+        let Installed { left_out, inherited, .. } = self.installed;
+        steps.extend(notices::steps_to_start(layout, &flags, left_out, *inherited));
         if let [start] = &mut steps[..] {
             start.kind = NoteKind::Hint;
         } else {

@@ -14,7 +14,7 @@ use crate::bolt::DbFile;
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
 use crate::etcd::datadir::exchange::{self, Replacement};
 use crate::etcd::datadir::member::{Kept, Layout};
-use crate::etcd::datadir::notices::{self, LeftOut, hint_to_step};
+use crate::etcd::datadir::notices::{self, Inherited, LeftOut, hint_to_step};
 use crate::etcd::datadir::path::find_file;
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::new_cluster::NewCluster;
@@ -201,7 +201,9 @@ impl Restore {
         }
         notes.extend(notes_on_revision(plan, self.bump));
 
-        let mut installed = Installed::new(&plan.cluster, plan.left_out.clone(), layout, notes);
+        let inherited = Inherited::of(&source.opened.snapshot);
+        let mut installed =
+            Installed::new(&plan.cluster, plan.left_out.clone(), inherited, layout, notes);
         if is_restore && plan.split_members > 1 {
             installed.warn([Note::warning(format!(
                 "the old cluster had {} members; a restore makes a new cluster of one",
@@ -210,7 +212,7 @@ impl Restore {
         }
         installed.warn(plan.foreign.clone());
         installed.warn(notices::may_be_ahead(plan.members_ahead));
-        installed.warn(notices::alarms(&source.opened.snapshot));
+        installed.warn(inherited.warnings());
         installed
     }
 
@@ -403,7 +405,12 @@ fn next_steps(plan: &InstallPlan, installed: &Installed) -> Vec<Note> {
         _ => "with its usual flags",
     };
     let mut steps = restore_other_members(&plan.cluster, plan.bump);
-    steps.extend(notices::steps_to_start(&installed.layout, flags, &installed.left_out));
+    steps.extend(notices::steps_to_start(
+        &installed.layout,
+        flags,
+        &installed.left_out,
+        installed.inherited,
+    ));
     steps
 }
 

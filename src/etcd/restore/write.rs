@@ -6,7 +6,7 @@ use std::thread;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Snapshot};
 use crate::etcd::datadir::layer::{commit_to, state_of};
 use crate::etcd::datadir::member::{Kept, Layout, NewMember};
-use crate::etcd::datadir::notices::LeftOut;
+use crate::etcd::datadir::notices::{Inherited, LeftOut};
 use crate::etcd::datadir::state::bump_record;
 use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::repair::audit::LiveKeys;
@@ -153,6 +153,8 @@ pub struct Installed {
     pub kept: Kept,
     /// The members of the old cluster that the new one lacks.
     pub left_out: LeftOut,
+    /// The alarm and the authentication setting of the new cluster.
+    pub inherited: Inherited,
 }
 
 impl Installed {
@@ -160,6 +162,7 @@ impl Installed {
     pub(super) fn new(
         cluster: &NewCluster,
         left_out: LeftOut,
+        inherited: Inherited,
         layout: Layout,
         notes: Vec<Note>,
     ) -> Installed {
@@ -169,6 +172,7 @@ impl Installed {
             layout,
             kept: Kept::default(),
             left_out,
+            inherited,
         }
     }
 

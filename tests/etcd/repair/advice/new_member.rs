@@ -1,8 +1,14 @@
 //! The options and the steps of the commands that write a new `member`.
 
+use std::time::Duration;
+
 use crate::common::environment::new_command;
-use crate::common::process::run;
+use crate::common::process::{run, wait_until};
+use crate::etcd::datadir::cluster::Cluster;
+use crate::etcd::datadir::nospace::{QUOTA, fill_to_quota};
 use crate::etcd::support::data_dirs::DataDirs;
+
+const WAIT_LIMIT: Duration = Duration::from_secs(120);
 
 /// Returns the data directory `d` of a stopped one-member cluster, with the keys `/a` to `/c`.
 fn single_member() -> DataDirs {
@@ -65,4 +71,38 @@ fn no_task_on_a_one_member_cluster_has_steps_for_other_members() {
         assert!(report.contains("start etcd") && !report.contains("member add"), "{report}");
     }
     assert_eq!(dirs.keys_served("new").len(), 2);
+}
+
+/// Returns the arguments of the etcdctl command in `report` that starts with `words`.
+#[track_caller]
+fn printed_etcdctl<'a>(report: &'a str, words: &str) -> Vec<&'a str> {
+    let (_, after_start) = report.split_once(". start etcd").expect(report);
+    let mut commands = after_start.lines().filter_map(|line| line.split_once(": etcdctl "));
+    let (_, command) = commands.find(|(_, command)| command.starts_with(words)).expect(report);
+    command.split(' ').map(|word| if word == "root" { "root:secret" } else { word }).collect()
+}
+
+// Proves K401.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_etcdctl_commands_follow_the_start_and_work_with_authentication() {
+    let cluster = Cluster::new(&[QUOTA]);
+    let members = cluster.grow(cluster.start(0));
+    members[0].ask(&["user", "add", "root:secret"]);
+    members[0].ask(&["user", "grant-role", "root", "root"]);
+    fill_to_quota(&members[0]);
+    members[0].ask(&["auth", "enable"]);
+    drop(members);
+    cluster.sh("mv m0 saved");
+
+    for task in ["repair m0 --force-new-cluster", "etcd restore m0 m0", "sequence m0 cluster 7"] {
+        let report = cluster.sh(&format!(
+            "rm -rf m0; cp -a --sparse=always saved m0
+             boltfs {task} --include-uncommitted || test $? = 1"
+        ));
+        let etcd = cluster.launch(0);
+        let disarm = printed_etcdctl(&report, "alarm disarm");
+        wait_until("the alarm is cleared", WAIT_LIMIT, || etcd.ctl(&disarm).is_success());
+        etcd.ask(&printed_etcdctl(&report, "member add"));
+    }
 }
