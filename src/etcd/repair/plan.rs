@@ -59,6 +59,8 @@ pub enum NotReplayed {
     },
     /// A later entry is missing.
     Gap,
+    /// The database has applied entries that `etcd --force-new-cluster` has cut from the WAL.
+    AppliedCut,
     /// An entry cannot be replayed exactly.
     Failed {
         /// The error of the replay.

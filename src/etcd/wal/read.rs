@@ -48,6 +48,8 @@ pub struct Wal<'a> {
     selected: usize,
     /// The entries that each `etcd --force-new-cluster` has cut off, in index order.
     forced_cuts: Vec<ForcedCut>,
+    /// The location of each of those entries, with the first index of its cut.
+    cut_entries: Vec<(u64, Location)>,
     /// The damage since the last entry.
     unread: Option<Unread>,
     /// The first entry may have been applied to an existing database: damage before the first
@@ -349,6 +351,7 @@ impl<'a> Wal<'a> {
             damage: self.damage.clone(),
             snapshots: self.snapshots.clone(),
             forced_cuts: self.forced_cuts.clone(),
+            cut_entries: self.cut_entries.clone(),
             runs: Arc::clone(&self.runs),
             metadata: self.metadata,
             hard_state: self.hard_state,
@@ -422,10 +425,14 @@ impl<'a> Wal<'a> {
 
     /// Returns the entry with this index, of whichever run.
     pub fn entry(&self, index: u64) -> Option<RaftEntry<'a>> {
+        self.entry_at(self.location(index)?)
+    }
+
+    fn location(&self, index: u64) -> Option<&Location> {
         let candidates = self.runs.partition_point(|run| run.first <= index);
         let run = self.runs.get(candidates.checked_sub(1)?)?;
         let position = usize::try_from(index - run.first).ok()?;
-        self.entry_at(run.locations.get(position)?)
+        run.locations.get(position)
     }
 
     fn entry_at(&self, location: &Location) -> Option<RaftEntry<'a>> {
@@ -502,7 +509,7 @@ impl ForcedCut {
     }
 }
 
-impl Wal<'_> {
+impl<'a> Wal<'a> {
     /// Records the entries that `entry` replaces, if `etcd --force-new-cluster` has written it.
     fn record_forced_cut(&mut self, entry: &RaftEntry<'_>) {
         // Every proposed ConfChange has a request ID.
@@ -517,6 +524,9 @@ impl Wal<'_> {
                     matches!(cut.content, EntryData::Request(data)
                     if matches!(Request::read(data), Ok(Request::Auth(_))))
                 });
+            let locations = (entry.index..=last).map_while(|index| self.location(index).copied());
+            let locations: Vec<_> = locations.map(|location| (entry.index, location)).collect();
+            self.cut_entries.extend(locations);
             self.forced_cuts.push(ForcedCut { first: entry.index, last, changes_auth });
         }
     }
@@ -524,6 +534,14 @@ impl Wal<'_> {
     /// Returns the entries that each `etcd --force-new-cluster` has cut off, in index order.
     pub(in crate::etcd) fn forced_cuts(&self) -> &[ForcedCut] {
         &self.forced_cuts
+    }
+
+    /// Returns the entries of `cut`, whose bytes etcd leaves in the WAL. Returns `None` if damage
+    /// has destroyed any of them.
+    pub(in crate::etcd) fn entries_of(&self, cut: ForcedCut) -> Option<Vec<RaftEntry<'a>>> {
+        let locations = self.cut_entries.iter().filter(|(first, _)| *first == cut.first);
+        let entries: Vec<_> = locations.filter_map(|(_, at)| self.entry_at(at)).collect();
+        (entries.len() as u64 == cut.count()).then_some(entries)
     }
 
     /// Returns the last index at which a database with the `consistent_index` `applied` may reflect

@@ -124,6 +124,21 @@ fn a_zeroed_page_after_etcds_forced_new_cluster_loses_nothing_unreported() {
     }
 }
 
+// Proves K402.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_writes_after_etcds_forced_new_cluster_survive_the_page_of_the_cut_write() {
+    let cluster = Cluster::new(&[]);
+    let etcd = force_new_cluster_after(&cluster, &["put", "/only", "here"]);
+    fill(&Gateway::new(&etcd), 20..60);
+    let truth = read_keys(&Gateway::new(&etcd));
+    etcd.stop();
+    MemberFiles(cluster.case.join("m0")).zero_pages_with("/only");
+    let repair = boltfs(&cluster.case, "repair m0");
+    println!("{repair}");
+    assert_exact(&truth, &read_keys(&Gateway::new(&cluster.start(0))));
+}
+
 // Proves K41, K43.
 #[test]
 #[ignore = "slow: scripts/test --all"]

@@ -45,6 +45,9 @@ impl fmt::Display for NotReplayed {
             NotReplayed::Mismatch { mismatch, .. } => mismatch.fmt(f),
             NotReplayed::OtherHistory(ownership) => ownership.fmt(f),
             NotReplayed::Gap => f.write_str("a later WAL entry is missing"),
+            NotReplayed::AppliedCut => f.write_str(
+                "the database has writes that etcd --force-new-cluster has cut from the WAL",
+            ),
             NotReplayed::Failed { why, .. } => f.write_str(why),
         }
     }

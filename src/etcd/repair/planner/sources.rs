@@ -394,7 +394,7 @@ impl<'a> Sources<'a> {
         let candidate = Candidate::new(source, &file, &snapshot, &live, report, evidence);
         // etcd has applied the cut entries, so the replay has compared wrong revisions after them.
         if self.goal == Goal::Best && !cuts.is_empty() && candidate.audit.is_refuted_by_pages() {
-            return Ok(Err(NotReplayed::Gap));
+            return Ok(Err(NotReplayed::AppliedCut));
         }
         let unproved_end = unproved_end(base, &keys, &wal, options, &replayed);
         Ok(Ok(Candidate { unproved_end, ..candidate }))

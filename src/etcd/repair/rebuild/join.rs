@@ -293,7 +293,8 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         }
     }
 
-    /// Answers whether the request has passed etcd's checks of alarms and permissions.
+    /// Answers whether etcd has applied the request, and it has passed the checks of alarms and
+    /// permissions.
     fn is_admitted(&self, step: &WalStep<'a>, request: &Request<'a>) -> Answer {
         let may_be_refused = match request {
             Request::Checkpoint(_) => false,
@@ -301,8 +302,12 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
             _ => self.inputs.may_have_alarm || self.inputs.may_have_auth,
         };
         // A request that has created a revision was admitted.
-        if may_be_refused && self.timeline.wrote(self.step) != Answer::Yes {
+        if self.timeline.wrote(self.step) == Answer::Yes {
+            Answer::Yes
+        } else if may_be_refused {
             Answer::likely(self.inputs.verdicts.of(step.index).guess())
+        } else if step.may_be_skipped {
+            Answer::Likely
         } else {
             Answer::Yes
         }

@@ -11,7 +11,7 @@ use std::collections::{HashMap, HashSet};
 use crate::etcd::mvcc::record::Record;
 use crate::etcd::wal::apply::auth::Caller;
 use crate::etcd::wal::entry::EntryData;
-use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::read::{ForcedCut, Wal};
 use crate::etcd::wal::request::{Operation, Put, Request};
 use crate::etcd::wal::timeline::EMPTY_REVISION;
 
@@ -51,6 +51,8 @@ pub struct WalStep<'a> {
     pub max_revisions: u32,
     /// The most revisions that all earlier steps can create.
     pub max_revisions_before: i64,
+    /// The step has an index of a forced cut, so etcd may not have applied it.
+    pub may_be_skipped: bool,
 }
 
 /// A put in any branch of a request.
@@ -88,6 +90,8 @@ pub struct Steps<'a> {
     granted_leases: HashSet<i64>,
     /// The raft index of the last entry that was read.
     previous_index: Option<u64>,
+    /// The last raft index of the forced cuts so far, or 0.
+    last_cut_off: u64,
 }
 
 impl<'a> Steps<'a> {
@@ -116,9 +120,7 @@ impl<'a> Steps<'a> {
                 self.push_step(entry.index - 1, None, missing_entries);
             }
             if let Ok(at) = cuts.binary_search_by_key(&entry.index, |cut| cut.first) {
-                // Each entry that was cut off can have created one revision.
-                let cut_off = u32::try_from(cuts[at].count()).unwrap_or(u32::MAX);
-                self.push_step(entry.index, None, cut_off);
+                self.add_cut(wal, cuts[at]);
             }
             if let EntryData::Request(encoded) = entry.content {
                 self.add_request(entry.index, encoded);
@@ -129,6 +131,23 @@ impl<'a> Steps<'a> {
             puts.sort_unstable_by_key(AttemptedPut::value);
         }
         self
+    }
+
+    /// Adds the entries that `etcd --force-new-cluster` has cut off. The database may have applied
+    /// them, and then skips the later entries of the same indexes.
+    fn add_cut(&mut self, wal: &Wal<'a>, cut: ForcedCut) {
+        self.last_cut_off = self.last_cut_off.max(cut.last);
+        // Users and roles are replayed from the raft log alone, so a change of them is unknown.
+        let Some(entries) = wal.entries_of(cut).filter(|_| !cut.changes_auth) else {
+            // Each entry can have created one revision.
+            return self.push_step(cut.first, None, u32::try_from(cut.count()).unwrap_or(u32::MAX));
+        };
+        for entry in entries {
+            if let EntryData::Request(encoded) = entry.content {
+                // The indexes of the steps never fall.
+                self.add_request(cut.first, encoded);
+            }
+        }
     }
 
     fn add_request(&mut self, index: u64, encoded: &'a [u8]) {
@@ -184,6 +203,7 @@ impl<'a> Steps<'a> {
             encoded,
             max_revisions,
             max_revisions_before,
+            may_be_skipped: index <= self.last_cut_off,
         });
     }
 
