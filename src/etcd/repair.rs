@@ -30,6 +30,7 @@ use super::datadir::diagnosis::{Diagnosis, DirectoryFiles};
 use super::datadir::member::backups_of;
 use super::datadir::outlook::Outlook;
 use super::directory::DataDir;
+use super::membership::members::abandoned_members;
 use super::mvcc::append::last_revision;
 use super::open::{self, Options};
 use super::program::Etcd;
@@ -204,7 +205,9 @@ impl Repair {
         let files = open::directory_files(directory, mode, &options)?;
         let progress = Progress::shown(&self.database);
         let diagnosis = files.diagnose(&files.read_wal()?, &progress);
-        let is_split = self.force_new_cluster && diagnosis.members.iter().count() > 1;
+        let has_others = diagnosis.members.iter().count() > 1
+            || !abandoned_members(&files.read_wal()?).is_empty();
+        let is_split = self.force_new_cluster && has_others;
         if diagnosis.faults.is_empty() && !is_split {
             self.refuse_unused_name()?;
             self.refuse_unused_inputs(&files, &diagnosis, &progress)?;

@@ -16,6 +16,7 @@ use super::unproved_end::UnprovedEnd;
 use crate::bolt::{Changes, CommitError, Committed, DbFile, Error, Snapshot, writer};
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::force_new_cluster::{ForceNewCluster, MergedMembers};
+use crate::etcd::membership::members::add_abandoned;
 use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::membership::peers::Peers;
 use crate::etcd::meta::{Cluster, Member};
@@ -130,6 +131,8 @@ pub struct MemberFacts {
     pub id: u64,
     /// Number of keys in the v2 store.
     pub v2_keys: u64,
+    /// The members that an attempt with `etcd --force-new-cluster` has removed.
+    pub abandoned: Vec<Member>,
     /// An earlier command may have split this `member` off a larger cluster, and etcd has not run
     /// on it since.
     pub has_pending_split: bool,
@@ -199,7 +202,8 @@ impl DataDirTarget {
                 .with(Note::hint("to edit, give the member a name first").run(restore)));
         };
         let layout = Layout::of(&facts.directory)?;
-        let old_members = Cluster::read(base).members;
+        let mut old_members = Cluster::read(base).members;
+        add_abandoned(&mut old_members, &facts.abandoned);
         let members_ahead = Peers::of(&old_members, facts.id).possibly_ahead().count();
         notices::warn_of_split(member, old_members.len(), members_ahead, is_dry_run);
         Ok(DataDirTarget {

@@ -10,9 +10,10 @@ use super::peers::Peers;
 use crate::etcd::buckets::{MEMBERS_BUCKET, REMOVED_BUCKET};
 use crate::etcd::meta::{Cluster, Member};
 use crate::etcd::proto::{Attributes, AttributesRequest, ConfChange};
+use crate::etcd::repair::audit::requests::Write;
 use crate::etcd::wal::apply::rules::minor_version_of;
 use crate::etcd::wal::buckets::Buckets;
-use crate::etcd::wal::entry::EntryData;
+use crate::etcd::wal::entry::{EntryData, RaftEntry};
 use crate::etcd::wal::read::{IndexRange, Wal};
 use crate::etcd::wal::request::Request;
 use crate::etcd::wal::snap::RaftSnapshot;
@@ -325,6 +326,60 @@ pub fn former_members(database: &Cluster, wal: &Wal<'_>, index: u64) -> Vec<Memb
     let mut stored = members_in_bucket(database, wal, index).members;
     stored.retain(|id, _| !current.members.contains_key(id) && !later_ids.contains(id));
     stored.into_values().collect()
+}
+
+/// Returns the ID of the member that `entry` removes, if `etcd --force-new-cluster` has written it.
+/// Every proposed ConfChange has a request ID.
+pub(in crate::etcd) fn removed_by_force(entry: &RaftEntry<'_>) -> Option<u64> {
+    let EntryData::ConfChange(data) = entry.content else {
+        return None;
+    };
+    let change = ConfChange::from_bytes_lossy(data);
+    (change.kind == REMOVE && change.id == 0).then_some(change.member)
+}
+
+/// Returns the members that `etcd --force-new-cluster` has removed, unless the new cluster has been
+/// used since. Until then the forced start is only an attempt, which may even have panicked, and
+/// those members may have the cluster's last writes.
+pub fn abandoned_members(wal: &Wal<'_>) -> Vec<Member> {
+    let wal = wal.continuing(u64::MAX);
+    let Some(IndexRange { first, last }) = wal.range() else {
+        return Vec::new();
+    };
+    let entries = (first..=last).rev().filter_map(|index| wal.entry(index));
+    let removals: Vec<_> = entries
+        .take_while(|entry| !is_use_of_cluster(entry))
+        .filter_map(|entry| Some((entry.index, removed_by_force(&entry)?)))
+        .collect();
+    let Some(&(start, _)) = removals.last() else {
+        return Vec::new();
+    };
+    let mut before = members_from_wal(&wal, start.saturating_sub(1), None).unwrap_or_default();
+    add_published_names(&mut before, &wal);
+    // A later raft snapshot has lost all but the ID. Such a member counts as a voter that has run.
+    let unknown = |id| Member { id, name: format!("{id:x}"), ..Member::default() };
+    let ids: BTreeSet<u64> = removals.into_iter().map(|(_, id)| id).collect();
+    ids.into_iter().map(|id| before.members.remove(&id).unwrap_or_else(|| unknown(id))).collect()
+}
+
+/// Adds those of the `abandoned` members to `members` that it lacks.
+pub fn add_abandoned(members: &mut Vec<Member>, abandoned: &[Member]) {
+    for member in abandoned {
+        if members.iter().all(|known| known.id != member.id) {
+            members.push(member.clone());
+        }
+    }
+}
+
+/// Returns true if a client has written a key or changed the members with `entry`. etcd itself
+/// publishes its name and revokes leases.
+fn is_use_of_cluster(entry: &RaftEntry<'_>) -> bool {
+    match entry.content {
+        EntryData::ConfChange(data) => ConfChange::from_bytes_lossy(data).id != 0,
+        EntryData::Request(_) => {
+            Write::of(*entry).is_some_and(|write| write.revoked_lease.is_none())
+        }
+    }
 }
 
 /// Returns the content of bucket `members` after the entry `index`.

@@ -14,7 +14,8 @@ use crate::etcd::datadir::wal_files::WalFiles;
 use crate::etcd::datadir::{deleted, notices};
 use crate::etcd::directory::{DataDir, PathKind, classify};
 use crate::etcd::is_etcd;
-use crate::etcd::meta::Cluster;
+use crate::etcd::membership::members;
+use crate::etcd::meta::{Cluster, Member};
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::replay::Replayed;
 use crate::fs::database::advice::for_path_error;
@@ -175,6 +176,11 @@ impl<'a> WalRead<'a> {
     /// Returns the ID of the member that wrote the WAL.
     pub fn member_id(&self) -> u64 {
         self.wal.metadata.member
+    }
+
+    /// Returns the members that an attempt with `etcd --force-new-cluster` has removed.
+    pub fn abandoned_members(&self) -> Vec<Member> {
+        members::abandoned_members(&self.wal)
     }
 
     /// Replays the entries that `base` lacks, hands the result to `store`, and warns of all

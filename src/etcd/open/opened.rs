@@ -263,6 +263,7 @@ impl Opened {
         let summary = wal_read.summary;
         let id = wal_read.member_id();
         let v2_keys = wal_read.v2_keys;
+        let abandoned = wal_read.abandoned_members();
         let has_pending_split = files.has_pending_split();
         let unproved_end = wal_read.unproved_end.take();
         lacks_writes |= self.exactness().may_lack_writes() || summary.is_some_and(|wal| wal.is_cut);
@@ -276,6 +277,7 @@ impl Opened {
             directory,
             id,
             v2_keys,
+            abandoned,
             has_pending_split,
             lacks_writes,
             unproved_end,

@@ -27,6 +27,7 @@ use super::plan::{Plan, Refusal, StateSource};
 use super::rebuild::report::Unproved;
 use super::state::Recovered;
 use crate::etcd::datadir::diagnosis::{Diagnosis, DirectoryFiles, applied_of};
+use crate::etcd::membership::members::{abandoned_members, add_abandoned};
 use crate::etcd::membership::peers::Peers;
 use crate::etcd::membership::quorum::{Quorum, RaftLog};
 use crate::etcd::meta::Cluster;
@@ -124,8 +125,12 @@ fn recover_from(
 
     let index = applied_of(&best.snapshot);
     let logs = peers.iter().copied().chain([&own_log]);
-    let quorum = Quorum::new(logs, &Cluster::read(&best.snapshot).members);
-    let members = files.members(&best.snapshot, &wal, &inputs);
+    let abandoned = abandoned_members(&wal);
+    let mut raft_members = Cluster::read(&best.snapshot).members;
+    add_abandoned(&mut raft_members, &abandoned);
+    let quorum = Quorum::new(logs, &raft_members);
+    let mut members = files.members(&best.snapshot, &wal, &inputs);
+    add_abandoned(&mut members, &abandoned);
     let member_id = infer_member_id(&wal, &quorum.voters, &peers);
     let others = Peers::of(&members, member_id);
     let other_members = others.possibly_ahead().count();

@@ -17,6 +17,7 @@ use crate::etcd::datadir::member::{Kept, Layout};
 use crate::etcd::datadir::notices::{self, Inherited, LeftOut, hint_to_step};
 use crate::etcd::datadir::path::find_file;
 use crate::etcd::directory::DataDir;
+use crate::etcd::membership::members::add_abandoned;
 use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::membership::peers::Peers;
 use crate::etcd::meta::{Cluster, Member};
@@ -149,6 +150,9 @@ impl Restore {
         let mut old_cluster = Cluster::read(state);
         if let Some(members) = &source.members {
             old_cluster.members.clone_from(members);
+        }
+        if let Some(member) = &source.opened.member {
+            add_abandoned(&mut old_cluster.members, &member.abandoned);
         }
         let restored = Restored { source: &old_cluster, revision, bump };
         let mut cluster = self.members.new_cluster(path, &restored, source.member_id)?;

@@ -206,6 +206,27 @@ fn a_learner_does_not_count_for_quorum() {
     put(&Gateway::new(&cluster.start(1)), "/written", "x");
 }
 
+// Proves K403.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_forced_start_without_later_writes_does_not_hide_the_other_members() {
+    let cluster = Cluster::new(&[]);
+    let first = cluster.start(0);
+    first.add_member("m1", &cluster.peers[1], &[]);
+    let second = cluster.start(1);
+    fill(&Gateway::new(&first), 0..3);
+    drop((first, second));
+    let flags = ["--force-new-cluster"];
+    Etcd::start_existing_with(&cluster.case.join("m0"), "m0", &cluster.peers[0], &flags).stop();
+
+    for task in ["repair d --force-new-cluster", "etcd restore d d", "rm d /app/k000"] {
+        let fresh = "rm -rf d; cp -a --sparse=always m0 d";
+        let report = cluster.sh(&format!("{fresh}; boltfs {task} || test $? = 1"));
+        assert_contains(&report, "1 other member may have later writes");
+        assert_contains(&report, &format!("member add m1 --peer-urls={}", cluster.peers[1]));
+    }
+}
+
 // Proves K239, K243.
 #[test]
 #[ignore = "slow: scripts/test --all"]
