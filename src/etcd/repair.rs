@@ -30,7 +30,6 @@ use super::datadir::diagnosis::{Diagnosis, DirectoryFiles};
 use super::datadir::member::backups_of;
 use super::datadir::outlook::Outlook;
 use super::directory::DataDir;
-use super::membership::members::abandoned_members;
 use super::mvcc::append::last_revision;
 use super::open::{self, Options};
 use super::program::Etcd;
@@ -205,10 +204,9 @@ impl Repair {
         let files = open::directory_files(directory, mode, &options)?;
         let progress = Progress::shown(&self.database);
         let diagnosis = files.diagnose(&files.read_wal()?, &progress);
-        let has_others = diagnosis.members.iter().count() > 1
-            || !abandoned_members(&files.read_wal()?).is_empty();
-        let is_split = self.force_new_cluster && has_others;
-        if diagnosis.faults.is_empty() && !is_split {
+        // No file proves that members which join would get the state of the database: the raft log
+        // can lack entries that the database has applied. With a new WAL, they get a snapshot.
+        if diagnosis.faults.is_empty() && !self.force_new_cluster {
             self.refuse_unused_name()?;
             self.refuse_unused_inputs(&files, &diagnosis, &progress)?;
             self.warn_of_obstacle(&files, &diagnosis)?;
@@ -276,8 +274,8 @@ impl Repair {
             copy::unchanged(file, path, NewFileOption::Backup, progress)?;
         }
         let bump = if plan.exactness() == Exactness::Exact { Bump::Keep } else { Bump::Automatic };
-        let installed =
-            self.restore_request(bump).run_recovered(files, &recovered, Purpose::Repair);
+        let purpose = if self.force_new_cluster { Purpose::NewCluster } else { Purpose::Repair };
+        let installed = self.restore_request(bump).run_recovered(files, &recovered, purpose);
         // The temporary file with the recovered state uses disk space until it is closed.
         let Recovered { plan, file, snapshot, .. } = recovered;
         drop((file, snapshot));
@@ -399,7 +397,6 @@ impl Repair {
         if let Some(old_member) = backups_of(files.directory.member()).pop() {
             let add_input = |command: CommandLine, path| command.path_option("--from", path);
             let again = self.from.iter().fold(CommandLine::on("repair", &old_member), add_input);
-            let again = again.flag_if(self.force_new_cluster, "--force-new-cluster");
             let next = Note::hint("to repeat an earlier repair with it")
                 .run(again.placeholder_option("--output", "NEWDIR"));
             return Err(Failure::new(what, next));

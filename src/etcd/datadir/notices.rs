@@ -71,8 +71,7 @@ pub fn how_to_replace() -> String {
 pub enum LeftOut {
     /// The new cluster has replaced all members.
     Nobody,
-    /// etcd has never run on the old `member`, so an earlier command of the same recovery may have
-    /// split it off a larger cluster.
+    /// An earlier step of the same recovery may have split the member off a larger cluster.
     Unknown,
     /// The member is split off a larger cluster. Holds the others that have ever started.
     Members(Vec<Member>),

@@ -166,7 +166,9 @@ impl Restore {
         let left_out = match cluster.members() {
             [own] => {
                 let mut directories = source.origin.iter().chain([target]);
-                LeftOut::of(split_members, &own.name, directories.any(DataDir::has_pending_split))
+                let may_be_split = source.purpose == Purpose::NewCluster
+                    || directories.any(DataDir::has_pending_split);
+                LeftOut::of(split_members, &own.name, may_be_split)
             }
             _ => LeftOut::Nobody,
         };

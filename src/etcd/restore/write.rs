@@ -138,6 +138,8 @@ pub enum Purpose {
     Restore,
     /// `repair` has refused to split a cluster unless it was told to, and has a report of its own.
     Repair,
+    /// `repair --force-new-cluster` says that there were other members, even if no file lists them.
+    NewCluster,
 }
 
 /// A new `member`, or the one that would be written without `--dry-run`.

@@ -124,6 +124,32 @@ fn a_zeroed_page_after_etcds_forced_new_cluster_loses_nothing_unreported() {
     }
 }
 
+// Proves K404.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn members_join_a_repaired_forced_cluster_without_diverging() {
+    for runs in [1, 2] {
+        let mut cluster = Cluster::new(&[]);
+        let etcd = force_new_cluster_after(&cluster, &["put", "/only", "here"]);
+        fill(&Gateway::new(&etcd), 20..23);
+        let (truth, seen) = read(&Gateway::new(&etcd));
+        etcd.stop();
+        for _ in 0..runs {
+            assert_contains(
+                &exits(&cluster.case, 0, "repair m0 --force-new-cluster"),
+                "member add",
+            );
+        }
+        cluster.sh("rm -r m1 m2");
+        cluster.peers[1..].fill_with(free_url);
+        for member in &cluster.grow(cluster.start(0)) {
+            let (keys, revision) = read(&Gateway::new(member));
+            assert_exact(&truth, &keys);
+            assert_eq!(revision, seen);
+        }
+    }
+}
+
 // Proves K402.
 #[test]
 #[ignore = "slow: scripts/test --all"]
