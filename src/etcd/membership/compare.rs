@@ -5,13 +5,15 @@
 //! length of a WAL means nothing, because a leader that is cut off keeps appending entries. If
 //! the repair of a member is not exact, `repair::continuation` ranks the recovered states instead.
 //!
-//! Members that have diverged form *sides*. Numbers do not show which side is right: two members
-//! that start from empty directories are a quorum too. So a majority outvotes only a member that has
-//! no writes of its own, and otherwise the user chooses. Members with the same raft log have no
-//! writes of their own: if their databases differ, one of them is inconsistent. The exception is a
-//! member from whose WAL `etcd --force-new-cluster` has cut entries: later members never got those.
+//! Directories that are no longer one cluster form *sides*: their committed entries, their cluster
+//! IDs or their member lists disagree. Numbers do not show which side is right: two members that
+//! start from empty directories are a quorum too. So a majority outvotes only a member that has no
+//! writes of its own, and otherwise the user chooses. Members with the same raft log have no writes
+//! of their own: if their databases differ, one of them is inconsistent. The exception is a member
+//! from whose WAL `etcd --force-new-cluster` has cut entries: later members never got those.
 
 use std::cmp::{Ordering, Reverse};
+use std::collections::BTreeSet;
 
 use super::members;
 use super::quorum::{Position, Quorum, RaftLog, Reach, superseded};
@@ -44,6 +46,38 @@ pub struct WalDivergence {
     pub has_own_writes: [bool; 2],
 }
 
+/// The proof that two directories are not members of one cluster, whatever their entries are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Separation {
+    /// The numbers of the two members.
+    pub members: [usize; 2],
+    /// The proof.
+    pub cause: SeparationCause,
+    /// For each member, true if it may have writes that the other lacks.
+    has_own_writes: [bool; 2],
+}
+
+/// The fact in which the clusters of two directories differ.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SeparationCause {
+    /// The WALs have these cluster IDs.
+    ClusterIds([u64; 2]),
+    /// A cluster ID is lost with its WAL, and the databases have no member in common.
+    NoCommonMember,
+    /// The first raft log begins with a restore, and the second with an empty database. A restore
+    /// with the original `--initial-cluster` keeps all IDs.
+    Restored,
+    /// The first member has removed the second, which does not know that.
+    Removed,
+}
+
+impl SeparationCause {
+    /// Returns true if the two have different raft logs, whose indexes cannot be compared.
+    pub fn is_other_log(self) -> bool {
+        self != SeparationCause::Removed
+    }
+}
+
 /// The result of a comparison. Members are numbered in the order in which they were given.
 #[derive(Debug, Clone)]
 pub struct MemberComparison {
@@ -53,6 +87,8 @@ pub struct MemberComparison {
     pub wals: Vec<WalDivergence>,
     /// The differences between intact databases, at most one for each pair of members.
     pub records: Vec<RecordDivergence>,
+    /// The members that are not of one cluster, at most one for each pair.
+    pub separations: Vec<Separation>,
     /// The member to continue with, for each side; none if no member has a position.
     pub choices: Vec<Choice>,
     /// The pairs of members whose divergence only a third member shows.
@@ -115,7 +151,7 @@ impl Tail {
 }
 
 impl MemberComparison {
-    /// Compares `members`, which must belong to one cluster.
+    /// Compares `members`.
     pub fn of(members: &[MemberState<'_>]) -> MemberComparison {
         let positions: Vec<_> = members.iter().map(|m| position(m, members)).collect();
         let ranking = rank(members, &positions);
@@ -123,26 +159,13 @@ impl MemberComparison {
             positions,
             wals: Vec::new(),
             records: Vec::new(),
+            separations: Vec::new(),
             choices: Vec::new(),
             implied: Vec::new(),
         };
         for (place, &ahead) in ranking.iter().enumerate() {
             for &behind in &ranking[place + 1..] {
-                let pair = [ahead, behind];
-                if let Some(divergence) =
-                    wal_divergence(members, pair).or_else(|| term_divergence(members, pair))
-                {
-                    comparison.wals.push(divergence);
-                }
-                if let Some(mut divergence) = compare_records(members, pair) {
-                    if !comparison.is_split(pair) && share_request(members, pair, 0) {
-                        divergence.has_own_writes = [0, 1].map(|side| {
-                            divergence.has_own_writes[side] && members[pair[side]].has_forced_cut()
-                        });
-                        divergence.inconsistent = only_damaged(members, pair);
-                    }
-                    comparison.records.push(divergence);
-                }
+                comparison.compare_pair(members, [ahead, behind]);
             }
         }
         comparison.implied = comparison.imply_divergences(members);
@@ -154,6 +177,28 @@ impl MemberComparison {
         };
         comparison.choices = comparison.sides().into_iter().filter_map(choose).collect();
         comparison
+    }
+
+    /// Records the differences between two members, of which the first is further ahead.
+    fn compare_pair(&mut self, members: &[MemberState<'_>], pair: [usize; 2]) {
+        let orders = [pair, [pair[1], pair[0]]];
+        if let Some(separation) = orders.into_iter().find_map(|pair| other_log(members, pair)) {
+            self.separations.push(separation);
+            return;
+        }
+        let conflict = wal_divergence(members, pair).or_else(|| term_divergence(members, pair));
+        self.wals.extend(conflict);
+        if let Some(mut divergence) = compare_records(members, pair) {
+            if !self.is_split(pair) && share_request(members, pair, 0) {
+                divergence.has_own_writes = [0, 1].map(|side| {
+                    divergence.has_own_writes[side] && members[pair[side]].has_forced_cut()
+                });
+                divergence.inconsistent = only_damaged(members, pair);
+            }
+            self.records.push(divergence);
+        }
+        self.separations
+            .extend(orders.into_iter().find_map(|pair| removal(members, pair, conflict)));
     }
 
     /// Returns the members of `side` that have a position, the furthest ahead first.
@@ -225,20 +270,23 @@ impl MemberComparison {
         splits
             .map(|found| (found.members, found.has_own_writes))
             .chain(self.records.iter().map(|found| (found.members, found.has_own_writes)))
+            .chain(self.separations.iter().map(|found| (found.members, found.has_own_writes)))
             .flat_map(|(members, has_writes)| members.into_iter().zip(has_writes))
             .any(|(number, has_writes)| number == member && has_writes)
     }
 
-    /// Returns true if two members have different committed data.
+    /// Returns true if two members have different committed data, or are not of one cluster.
     pub fn has_diverged(&self) -> bool {
         self.diverged_pairs().next().is_some()
     }
 
-    /// Iterates over the pairs of members that have different committed data.
+    /// Iterates over the pairs of members that have different committed data, or are not of one
+    /// cluster.
     pub fn diverged_pairs(&self) -> impl Iterator<Item = [usize; 2]> + '_ {
         let splits = self.wals.iter().filter(|divergence| divergence.is_split);
         let records = self.records.iter().map(|divergence| divergence.members);
-        splits.map(|divergence| divergence.members).chain(records)
+        let separations = self.separations.iter().map(|separation| separation.members);
+        splits.map(|divergence| divergence.members).chain(records).chain(separations)
     }
 
     /// Returns true if two members have different entries or records, committed or not.
@@ -267,8 +315,10 @@ impl MemberComparison {
         let before = rank(members, &self.positions).into_iter().take_while(|&n| n != member);
         let is_ahead = |&other: &usize| self.positions[other] != self.positions[member];
         // A member with a corrupted database still has this side's raft log.
-        let is_split =
-            |n| self.wals.iter().any(|found| found.is_split && found.members.contains(&n));
+        let is_split = |n| {
+            self.wals.iter().any(|found| found.is_split && found.members.contains(&n))
+                || self.separations.iter().any(|found| found.members.contains(&n))
+        };
         let logs = (0..members.len())
             .filter(|&n| side.contains(&n) || self.is_outvoted(n) && !is_split(n))
             .map(|n| &members[n].log);
@@ -286,6 +336,51 @@ impl MemberComparison {
             side,
         }
     }
+}
+
+/// Returns the proof that two members have different raft logs, if there is one.
+fn other_log(members: &[MemberState<'_>], pair: [usize; 2]) -> Option<Separation> {
+    let cause = match pair.map(|n| members[n].wal.as_ref()) {
+        [Some(one), Some(other)] if one.metadata.cluster != other.metadata.cluster => {
+            SeparationCause::ClusterIds([one.metadata.cluster, other.metadata.cluster])
+        }
+        [Some(one), Some(other)] if one.is_restored() && other.begins_with_cluster() => {
+            SeparationCause::Restored
+        }
+        [Some(_), Some(_)] => return None,
+        _ => {
+            let [ids, other_ids] = pair.map(|n| members[n].known_ids());
+            if ids.is_empty() || other_ids.is_empty() || !ids.is_disjoint(&other_ids) {
+                return None;
+            }
+            SeparationCause::NoCommonMember
+        }
+    };
+    Some(Separation { members: pair, cause, has_own_writes: [true; 2] })
+}
+
+/// Returns the separation of two members if the first has removed the second, as
+/// `etcd --force-new-cluster` does. `conflict` is the first difference between their WALs.
+fn removal(
+    members: &[MemberState<'_>],
+    pair: [usize; 2],
+    conflict: Option<WalDivergence>,
+) -> Option<Separation> {
+    let [one, other] = pair.map(|n| &members[n]);
+    let is_removed = match other.id() {
+        Some(id) => one.has_removed(id) && !other.has_removed(id),
+        // The member ID is lost, but a forced start removes every other member.
+        None => one.removed_by_force().any(|id| other.members().iter().any(|it| it.id == id)),
+    };
+    if !is_removed {
+        return None;
+    }
+    let ends = [one.position()?.index, other.position()?.index];
+    let first_unshared = conflict.map_or(ends[0].min(ends[1]).saturating_add(1), |it| it.index);
+    let has_own_writes = [0, 1].map(|at| {
+        first_unshared <= ends[at] && members[pair[at]].may_have_written_from(first_unshared)
+    });
+    Some(Separation { members: pair, cause: SeparationCause::Removed, has_own_writes })
 }
 
 /// Returns true if two members have committed the same request at the same index, from the index
@@ -489,6 +584,25 @@ impl<'a> MemberState<'a> {
         self.entry(index).is_none()
             || self.health == Health::Lossy
             || entries.any(|entry| Write::of(entry).is_some())
+    }
+
+    /// Iterates over the IDs of the members that `etcd --force-new-cluster` has removed here.
+    fn removed_by_force(&self) -> impl Iterator<Item = u64> + '_ {
+        self.entries_after(0).filter_map(|entry| members::removed_by_force(&entry))
+    }
+
+    /// Returns true if the member `id` is removed at the committed index.
+    fn has_removed(&self, id: u64) -> bool {
+        let in_raft = |wal| members::raft_membership(&self.cluster, wal, self.committed());
+        self.cluster.removed.contains(&id)
+            || self.wal.as_ref().is_some_and(|wal| in_raft(wal).has_removed(id))
+            || self.removed_by_force().any(|removed| removed == id)
+    }
+
+    /// Returns the IDs of the current and the removed members.
+    fn known_ids(&self) -> BTreeSet<u64> {
+        let current = self.members().into_iter().map(|member| member.id);
+        current.chain(self.cluster.removed.iter().copied()).collect()
     }
 
     fn has_forced_cut(&self) -> bool {

@@ -3,10 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use super::audit::{AuditEvidence, LiveKeys, OtherState};
+use super::ownership::{Ownership, ownership};
 use super::plan::{Overrides, Plan, Refusal, StateSource};
 use super::planner::{PlannerOptions, recover};
 use super::state::Recovered;
-use crate::bolt::Map;
+use crate::bolt::{Map, Snapshot};
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
 use crate::etcd::datadir::notices::keep_v2_keys;
 use crate::etcd::membership::compare::{Choice, Health, MemberComparison, MemberState};
@@ -30,6 +31,8 @@ pub struct RepairCommand {
     pub command: CommandLine,
     /// The notes to print before the command: its outcome, and any data loss or missing input.
     pub caveats: Vec<Note>,
+    /// The chosen members of the other sides with which this side shares no history.
+    pub unrelated: Vec<usize>,
 }
 
 /// A repair that was planned on trial.
@@ -129,14 +132,18 @@ impl RepairPlanner<'_> {
         let sides = comparison.choices.iter().zip(&results).enumerate();
         let sides: Vec<_> = sides
             .filter_map(|(side, (choice, result))| {
-                let live = LiveKeys::read(&result.as_ref()?.snapshot).ok()?;
-                Some((side, &self.paths[choice.member], live))
+                let state = &result.as_ref()?.snapshot;
+                Some((side, choice.member, state, LiveKeys::read(state).ok()?))
             })
             .collect();
-        for (side, _, own) in &sides {
-            let others = sides.iter().filter(|(other, ..)| other != side);
-            let lacks = others.map(|(_, path, other)| describe_lack(own, other, path));
-            repairs[*side].caveats.extend(lacks);
+        for (side, _, own_state, own_keys) in &sides {
+            let repair = &mut repairs[*side];
+            for (_, member, state, keys) in sides.iter().filter(|(other, ..)| other != side) {
+                repair.caveats.push(describe_lack(own_keys, keys, &self.paths[*member]));
+                if share_no_history(own_state, state) {
+                    repair.unrelated.push(*member);
+                }
+            }
         }
         Ok(repairs)
     }
@@ -242,6 +249,7 @@ impl RepairPlanner<'_> {
         let drops_v2_keys = refusals.iter().any(|refusal| matches!(refusal, Refusal::V2Keys));
         RepairCommand {
             directory: member,
+            unrelated: Vec::new(),
             command: command.flag_if(refusals.iter().any(needs_force), "--force"),
             caveats: warning.into_iter().chain(drops_v2_keys.then(keep_v2_keys)).collect(),
         }
@@ -320,6 +328,13 @@ impl RepairPlanner<'_> {
         };
         recover(files, &diagnosis, recovery, &progress)
     }
+}
+
+/// Returns true if the records of two states contradict each other, and none ties them together.
+fn share_no_history(one: &Snapshot, other: &Snapshot) -> bool {
+    let verdicts = [ownership(one, &[other]), ownership(other, &[one])];
+    let is_tied = |verdict: &Ownership| matches!(verdict, Ownership::Own | Ownership::Diverged);
+    verdicts.contains(&Ownership::Foreign) && !verdicts.iter().any(is_tied)
 }
 
 fn needs_backup(refusal: &Refusal) -> bool {

@@ -1,4 +1,4 @@
-//! `boltfs check DIR1 DIR2 DIR3`: compares the members of one etcd cluster.
+//! `boltfs check DIR1 DIR2 DIR3`: compares the members of an etcd cluster.
 
 mod report;
 
@@ -17,7 +17,8 @@ use crate::etcd::datadir::diagnosis::DirectoryFiles;
 use crate::etcd::directory::DataDir;
 use crate::etcd::is_etcd;
 use crate::etcd::membership::compare::{
-    Choice, Health, MemberComparison, MemberState, RecordDivergence, WalDivergence,
+    Choice, Health, MemberComparison, MemberState, RecordDivergence, Separation, SeparationCause,
+    WalDivergence,
 };
 use crate::etcd::membership::quorum::Reach;
 use crate::etcd::open::{self};
@@ -35,7 +36,7 @@ use crate::host::text::visible;
 /// Returns the exit status.
 ///
 /// # Errors
-/// The paths are not the data directories of different members of one cluster.
+/// The paths are not the data directories of different members.
 pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8> {
     if options.wal.dir.is_some() {
         return Err(Failure::new(
@@ -74,7 +75,7 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
         verdicts.push(examined.verdict);
         plans.push(examined.plan);
     }
-    verify_one_cluster(paths, &directories, &members)?;
+    refuse_copies(paths, &directories, &members)?;
 
     let checked_files = files.iter().zip(&verdicts).map(|(files, verdict)| match verdict {
         MemberVerdict::Unchecked(_) => None,
@@ -135,8 +136,9 @@ fn compare_members<'a>(
         .zip(verdicts)
         .enumerate()
         .map(|(n, (path, verdict))| MemberDirectory::new(path, &members, n, verdict));
+    let mut cluster_ids = members.iter().filter_map(MemberState::cluster_id);
     Ok(MembersReport {
-        cluster_id: members.iter().find_map(MemberState::cluster_id),
+        cluster_id: cluster_ids.next().filter(|&first| cluster_ids.all(|id| id == first)),
         directories: directories.collect(),
         repairs,
         comparison,
@@ -185,19 +187,11 @@ fn examine<'a>(
     })
 }
 
-// Verifies that data directories belong to different members of one cluster.
-
 const EACH_MEMBER_ONCE: &str = "give each member once: a copy would count twice towards a quorum";
 
-fn not_one_cluster(what: String) -> Failure {
-    Failure::new(what, "give the directories of one cluster").with(Note::fact(
-        "a repair, an edit or a restore creates a new cluster; the old member is in member.old-…",
-    ))
-}
-
-/// Refuses directories of different clusters, and the same member twice. `paths`, `directories` and
-/// `members` have the same order.
-fn verify_one_cluster(
+/// Refuses the same member of a cluster twice. `paths`, `directories` and `members` have the same
+/// order.
+fn refuse_copies(
     paths: &[PathBuf],
     directories: &[DataDir],
     members: &[MemberState<'_>],
@@ -210,34 +204,14 @@ fn verify_one_cluster(
         if directories[a] == directories[b] {
             return Err(Failure::new(format!("{both} are the same directory"), EACH_MEMBER_ONCE));
         }
-        if let (Some(id), Some(other_id)) = (one.cluster_id(), other.cluster_id())
-            && id != other_id
-        {
-            let what = format!("{both} have different cluster IDs, {id:x} and {other_id:x}");
-            return Err(not_one_cluster(what));
-        }
         if let Some(id) = one.id()
             && other.id() == Some(id)
+            && other.cluster_id() == one.cluster_id()
         {
             return Err(Failure::new(format!("{both} are both member {id:x}"), EACH_MEMBER_ONCE));
         }
-        // Without a WAL there is no cluster ID, but the database lists the members.
-        if (one.id().is_none() || other.id().is_none()) && have_no_member_in_common(one, other) {
-            let what = format!("{both} belong to clusters with no member in common");
-            return Err(not_one_cluster(what));
-        }
     }
     Ok(())
-}
-
-fn have_no_member_in_common(one: &MemberState<'_>, other: &MemberState<'_>) -> bool {
-    let member_ids = |state: &MemberState<'_>| {
-        let current = state.members().into_iter().map(|member| member.id);
-        current.chain(state.cluster.removed.iter().copied()).collect::<Vec<_>>()
-    };
-    let ids = member_ids(one);
-    let other_ids = member_ids(other);
-    !ids.is_empty() && !other_ids.is_empty() && !ids.iter().any(|id| other_ids.contains(id))
 }
 
 // The text output of `boltfs check DIR1 DIR2 DIR3`.
@@ -262,7 +236,9 @@ fn report_message(report: &MembersReport<'_>) -> Message {
         let line = wal_line(report, divergence);
         if divergence.is_split { Note::error(line) } else { Note::fact(line) }
     });
-    let mut findings: Vec<_> = records.chain(wals).collect();
+    let separations =
+        comparison.separations.iter().map(|it| Note::error(separation_line(report, it)));
+    let mut findings: Vec<_> = separations.chain(records).chain(wals).collect();
     for (number, directory) in report.directories.iter().enumerate() {
         let causes = match &directory.verdict {
             MemberVerdict::Damaged(causes) => causes.iter().map(String::as_str).collect(),
@@ -317,6 +293,20 @@ fn format_table(report: &MembersReport<'_>) -> Vec<String> {
             .to_owned()
     });
     lines.collect()
+}
+
+/// Says why two directories are not members of one cluster.
+fn separation_line(report: &MembersReport<'_>, separation: &Separation) -> String {
+    let [one, other] = separation.members.map(|number| report.quoted_path(number));
+    let cause = match separation.cause {
+        SeparationCause::ClusterIds([id, other_id]) => {
+            format!("they have different cluster IDs, {id:x} and {other_id:x}")
+        }
+        SeparationCause::NoCommonMember => "they have no member in common".to_owned(),
+        SeparationCause::Restored => format!("only {one} was restored from a snapshot"),
+        SeparationCause::Removed => format!("{one} has removed {other} from its members"),
+    };
+    format!("{one} and {other} are not one cluster: {cause}")
 }
 
 /// Describes a conflict between two WALs.
@@ -384,6 +374,15 @@ fn report_json(report: &MembersReport<'_>) -> Value {
             "message": records_line(report, divergence),
         })
     });
+    let separations = comparison.separations.iter().map(|separation| {
+        json!({
+            "kind": "cluster",
+            "directories": separation.members.map(path_of),
+            "message": separation_line(report, separation),
+        })
+    });
+    let differences: Vec<_> =
+        wal_differences.chain(record_differences).chain(separations).collect();
     let side_json = |(choice, repair): (&Choice, &RepairCommand)| {
         let passed_over: Vec<_> = choice.passed_over.iter().copied().map(path_of).collect();
         let missing_voters: Vec<_> = report.missing_voters(choice).into_iter().map(hex).collect();
@@ -392,6 +391,7 @@ fn report_json(report: &MembersReport<'_>) -> Value {
             "state_of": path_of(choice.member),
             "command": repair.command.to_string(),
             "passed_over": passed_over,
+            "shares_no_history_with": repair.unrelated.iter().copied().map(path_of).collect::<Vec<_>>(),
             "missing_voters": missing_voters,
             "last_requests": {
                 "committed": choice.tail.committed,
@@ -406,7 +406,7 @@ fn report_json(report: &MembersReport<'_>) -> Value {
         "cluster_id": report.cluster_id.map(hex),
         "members": members,
         "diverged": comparison.has_diverged(),
-        "differences": wal_differences.chain(record_differences).collect::<Vec<_>>(),
+        "differences": differences,
         "has_quorum": report.only_side().is_some_and(|(choice, _)| report.has_quorum(choice)),
         "continue_with": report.only_side().map(side_json),
         "sides": report.sides().map(side_json).collect::<Vec<_>>(),
@@ -420,6 +420,7 @@ fn member_json(report: &MembersReport<'_>, number: usize) -> Value {
     json!({
         "directory": directory.path.to_string_lossy(),
         "member_id": directory.id.map(hex),
+        "cluster_id": directory.cluster_id.map(hex),
         "name": directory.name,
         "last_term": position.and_then(|position| position.term),
         "last_index": position.map(|position| position.index),

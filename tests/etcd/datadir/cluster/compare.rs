@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{Cluster, WAIT_LIMIT};
 use crate::common::Etcd;
 use crate::common::etcd::etcdctl;
-use crate::common::process::{run, wait_until};
+use crate::common::process::{free_url, run, wait_until};
 use crate::etcd::datadir::{advised_command, key_names, put_keys};
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::RARE_COMMITS;
@@ -178,7 +178,7 @@ fn cluster_with_lagging_member() -> Cluster {
     cluster
 }
 
-// Proves K281.
+// Proves K281, K405, K406.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn check_accepts_lag_and_reports_divergence_and_damage() {
@@ -190,6 +190,7 @@ fn check_accepts_lag_and_reports_divergence_and_damage() {
     assert_different_records_are_found(&cluster);
     assert_damage_hides_no_other_member(&cluster);
     assert_separate_histories_are_found(&cluster);
+    assert_other_clusters_are_sides(&cluster);
     assert_other_paths_are_refused(&cluster);
 }
 
@@ -237,18 +238,36 @@ fn assert_separate_histories_are_found(cluster: &Cluster) {
     etcd.stop();
     let (message, report) = cluster.compare("m1 forced", 1);
     let kinds = column(&report["differences"], "kind");
-    assert_eq!(kinds, json!(["wal", "mvcc"]), "{message}");
+    assert_eq!(kinds, json!(["wal", "mvcc", "cluster"]), "{message}");
     assert_contains(&message, "forced has /other/1, m1 has /a/1");
     // The leader has never changed, so both entries have the same term.
     assert_contains(&message, "different entries at index");
     assert!(!message.contains("(terms"), "{message}");
 }
 
+fn assert_other_clusters_are_sides(cluster: &Cluster) {
+    cluster.sh("boltfs etcd restore m1/member/snap/db restored");
+    for (damage, cause) in
+        [(":", "different cluster IDs"), ("rm -r restored/member/wal", "no member in common")]
+    {
+        cluster.sh(damage);
+        let (message, report) = cluster.compare("m0 restored", 1);
+        assert_contains(&message, cause);
+        assert_eq!(column(&report["sides"], "state_of"), json!(["m0", "restored"]), "{message}");
+        assert_eq!(column(&report["sides"], "shares_no_history_with"), json!([[], []]));
+    }
+
+    let stranger = Etcd::launch(&cluster.case.join("stranger"), "one", &free_url(), &[]);
+    stranger.wait_until_healthy();
+    put_keys(&stranger, "/strange", 12);
+    stranger.stop();
+    let (message, _) = cluster.compare("m0 m1 stranger", 1);
+    assert_contains(&message, "share no history");
+    assert!(!message.contains("boltfs repair") && !message.contains("start the"), "{message}");
+}
+
 fn assert_other_paths_are_refused(cluster: &Cluster) {
-    cluster.sh("mkdir empty; boltfs etcd restore m1/member/snap/db restored");
-    cluster.assert_check_refuses("m0 restored", "different cluster IDs");
-    cluster.sh("rm -r restored/member/wal");
-    cluster.assert_check_refuses("m0 restored", "no member in common");
+    cluster.sh("mkdir empty");
     cluster.assert_check_refuses("m0 m1 rotten", "m0 and rotten are both member");
     cluster.assert_check_refuses("broken broken/member", "the same directory");
     cluster.assert_check_refuses("m0 m1/member/snap/db", "is not a directory");

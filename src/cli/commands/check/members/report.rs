@@ -63,6 +63,7 @@ impl MemberVerdict {
 pub struct MemberDirectory<'a> {
     pub path: &'a Path,
     pub id: Option<u64>,
+    pub cluster_id: Option<u64>,
     pub name: Option<String>,
     /// The highest committed raft index, according to this directory alone.
     pub committed_index: u64,
@@ -87,6 +88,7 @@ impl<'a> MemberDirectory<'a> {
         MemberDirectory {
             path,
             id: state.id(),
+            cluster_id: state.cluster_id(),
             name: named_member.map(|member| member.name),
             committed_index: state.committed(),
             revision: state.database.and_then(|database| last_revision(database).ok()),
@@ -97,6 +99,7 @@ impl<'a> MemberDirectory<'a> {
 
 /// The directories in the order of the command line, and their comparison.
 pub struct MembersReport<'a> {
+    /// The cluster ID, if all readable WALs have the same.
     pub cluster_id: Option<u64>,
     pub directories: Vec<MemberDirectory<'a>>,
     pub comparison: MemberComparison,
@@ -165,19 +168,67 @@ impl MembersReport<'_> {
         Some(steps)
     }
 
+    /// Lists the directories of the side of `choice`.
+    fn name_side(&self, choice: &Choice) -> String {
+        let paths: Vec<_> = choice.side.iter().map(|&n| self.quoted_path(n)).collect();
+        paths.join(", ")
+    }
+
+    /// Returns the pairs of chosen members whose sides share no history.
+    fn unrelated_pairs(&self) -> Vec<[usize; 2]> {
+        let mut pairs = Vec::new();
+        for (choice, repair) in self.sides() {
+            let later = repair.unrelated.iter().filter(|&&other| other > choice.member);
+            pairs.extend(later.map(|&other| [choice.member, other]));
+        }
+        pairs
+    }
+
+    /// Returns true if two members have different raft logs from their first entry on.
+    fn have_other_logs(&self, [one, other]: [usize; 2]) -> bool {
+        let separations = self.comparison.separations.iter();
+        let mut pairs = separations.filter(|it| it.cause.is_other_log()).map(|it| it.members);
+        pairs.any(|pair| pair == [one, other] || pair == [other, one])
+    }
+
+    /// Describes directories of which some have neither their cluster nor their data in common. The
+    /// steps of a repair would empty all other sides, so none is advised.
+    fn describe_clusters(&self, warnings: Vec<Note>) -> Message {
+        let mut message =
+            Message::outcome("the directories belong to different clusters").with_all(warnings);
+        for (choice, repair) in self.sides() {
+            let paths = choice.side.iter().map(|&n| self.directories[n].path);
+            let check = paths.fold(CommandLine::new("check"), CommandLine::path);
+            let purpose = format!("check the side of {} by itself", self.name_side(choice));
+            message.notes.push(Note::hint(purpose).run(check));
+            message.notes.extend(as_details(&repair.caveats));
+        }
+        message
+    }
+
     /// Shows each side with the outcome of its repair and the command.
     fn describe_sides(&self) -> Message {
+        let unrelated = self.unrelated_pairs();
+        let warnings = unrelated.iter().map(|pair| {
+            let [one, other] = pair.map(|n| self.quoted_path(n));
+            Note::warning(format!("{one} and {other} share no history; empty neither of them"))
+        });
+        if unrelated.iter().any(|&pair| self.have_other_logs(pair)) {
+            return self.describe_clusters(warnings.collect());
+        }
         let is_kept = |&member: &usize| !self.comparison.is_outvoted(member);
         let pair = self.comparison.diverged_pairs().find(|pair| pair.iter().all(is_kept));
         let [one, other] = pair.unwrap_or_default().map(|n| self.directories[n].path);
         let diff = CommandLine::on("diff", one).database(other);
-        let mut message = Message::outcome(
-            "the members have different data, and boltfs cannot tell which is right",
-        )
-        .with(Note::hint("stop all members, keep all directories, and compare first").run(diff));
+        let verdict = if self.comparison.separations.is_empty() {
+            "the members have different data, and boltfs cannot tell which is right"
+        } else {
+            "the members are no longer one cluster, and boltfs cannot tell which side is right"
+        };
+        let compare = Note::hint("stop all members, keep all directories, and compare first");
+        let mut message = Message::outcome(verdict).with_all(warnings).with(compare.run(diff));
         for (choice, repair) in self.sides() {
-            let paths: Vec<_> = choice.side.iter().map(|&n| self.quoted_path(n)).collect();
-            let purpose = format!("to keep only the side of {}", paths.join(", "));
+            let purpose = format!("to keep only the side of {}", self.name_side(choice));
             let command = match self.steps_into_place([repair.directory]) {
                 Some(steps) => {
                     let commands = steps.into_iter().filter_map(|step| step.command);
@@ -186,11 +237,7 @@ impl MembersReport<'_> {
                 None => Command::from(&repair.command),
             };
             message.notes.push(Note::hint(purpose).run(command));
-            // As details, the caveats stay with their side.
-            let caveats = Message::default().with_all(repair.caveats.clone());
-            let details =
-                caveats.ordered_notes().map(|note| Note { kind: NoteKind::Detail, ..note.clone() });
-            message.notes.extend(details);
+            message.notes.extend(as_details(&repair.caveats));
         }
         message
     }
@@ -392,4 +439,10 @@ impl MembersReport<'_> {
             parts.join("; ")
         ))
     }
+}
+
+/// Turns the `caveats` of a side into details, which stay with the line before them.
+fn as_details(caveats: &[Note]) -> Vec<Note> {
+    let caveats = Message::default().with_all(caveats.to_vec());
+    caveats.ordered_notes().map(|note| Note { kind: NoteKind::Detail, ..note.clone() }).collect()
 }
