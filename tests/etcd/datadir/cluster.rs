@@ -220,7 +220,7 @@ fn a_database_received_from_the_leader_is_the_database() {
 }
 
 /// An alarm is replicated state: a member without it would apply writes that the others refuse.
-// Proves K5.
+// Proves K5, K407.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_full_cluster_is_compacted_member_by_member_and_stays_one_cluster() {
@@ -231,7 +231,10 @@ fn a_full_cluster_is_compacted_member_by_member_and_stays_one_cluster() {
         assert_contains(&member.ask(&["alarm", "list"]), "NOSPACE");
     }
     members.into_iter().for_each(Etcd::stop);
-    let report = cluster.sh("for member in m0 m1 m2; do boltfs etcd compact $member; done");
+    let check = cluster.sh("boltfs check m0 m1 m2");
+    assert!(check.contains("NOSPACE") && check.ends_with("etcdctl alarm disarm\n"), "{check}");
+    let compactions = check.lines().filter_map(|line| Some(line.split_once("free space: ")?.1));
+    let report = cluster.sh(&compactions.collect::<Vec<_>>().join("\n"));
     assert_contains(&report, "etcdctl alarm disarm");
     let members = [0, 1, 2].map(|n| cluster.launch(n));
     wait_until("the cluster has quorum", WAIT_LIMIT, || members[0].ctl(&["get", "x"]).is_success());

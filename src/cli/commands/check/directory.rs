@@ -440,6 +440,14 @@ impl StartOutlook {
         vec![Note::fact(quorum), Note::detail(voters.join(", "))]
     }
 
+    /// Returns the kinds of the active alarms, each once.
+    pub fn alarms(&self) -> Vec<AlarmKind> {
+        let mut kinds: Vec<_> = self.outlook.alarms.iter().map(|alarm| alarm.kind).collect();
+        kinds.sort_by_key(ToString::to_string);
+        kinds.dedup();
+        kinds
+    }
+
     /// Lists the active alarms, and gives advice on one of them. Any other alarm takes precedence
     /// over NOSPACE, because `boltfs etcd compact` clears only that one.
     fn describe_alarms(&self) -> Vec<Note> {
@@ -447,14 +455,8 @@ impl StartOutlook {
         let Some(first) = alarms.first() else {
             return Vec::new();
         };
-        let mut kinds: Vec<_> = alarms.iter().map(|alarm| alarm.kind.to_string()).collect();
-        kinds.sort_unstable();
-        kinds.dedup();
         let worst = alarms.iter().find(|alarm| alarm.kind != AlarmKind::NoSpace);
-        let kinds = kinds.join(", ");
-        let mut notes = vec![Note::warning(format!(
-            "etcd refuses writes, because an alarm is active: {kinds}"
-        ))];
+        let mut notes = vec![warning_of_alarms(&self.alarms())];
         notes.extend(self.alarm_advice(worst.unwrap_or(first)));
         notes
     }
@@ -483,6 +485,12 @@ impl StartOutlook {
             _ => vec![Note::hint("if the keys are right, start etcd and run").run(DISARM)],
         }
     }
+}
+
+/// Returns the warning that alarms of these `kinds` are active.
+pub fn warning_of_alarms(kinds: &[AlarmKind]) -> Note {
+    let kinds: Vec<_> = kinds.iter().map(ToString::to_string).collect();
+    Note::warning(format!("etcd refuses writes, because an alarm is active: {}", kinds.join(", ")))
 }
 
 /// Returns the name and the peer URLs of a member; its ID if it has never started.

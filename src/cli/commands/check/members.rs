@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use self::report::{MemberDirectory, MemberVerdict, MembersReport};
-use super::directory;
+use super::directory::{self, StartOutlook};
 use super::json::advice_json;
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::cli::exit::{FAILURE, SUCCESS, TROUBLE};
@@ -171,8 +171,10 @@ fn examine<'a>(
     let causes: Vec<_> = diagnosis.faults.iter().map(|fault| fault.cause.clone()).collect();
     let is_complete = diagnosis.plan.as_ref().is_none_or(|plan| plan.is_complete());
     let (health, verdict) = if causes.is_empty() {
-        let obstacle = diagnosis.start.map(|start| start.describe_obstacle()).unwrap_or_default();
-        (Health::Intact, MemberVerdict::Sound { obstacle })
+        let start = diagnosis.start.as_ref();
+        let obstacle = start.map(StartOutlook::describe_obstacle).unwrap_or_default();
+        let alarms = start.map(StartOutlook::alarms).unwrap_or_default();
+        (Health::Intact, MemberVerdict::Sound { obstacle, alarms })
     } else if is_complete {
         (Health::Repairable, MemberVerdict::Damaged(causes))
     } else {
@@ -427,6 +429,7 @@ fn member_json(report: &MembersReport<'_>, number: usize) -> Value {
         "committed_index": position.map(|_| directory.committed_index),
         "database_revision": directory.revision,
         "verdict": directory.verdict.word(),
+        "alarms": directory.verdict.alarms().iter().map(ToString::to_string).collect::<Vec<_>>(),
         "reasons": directory.verdict.reasons(),
         "failure": match &directory.verdict {
             MemberVerdict::Unchecked(failure) => Some(failure.kind().name()),

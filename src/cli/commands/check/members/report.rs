@@ -2,10 +2,12 @@
 
 use std::path::Path;
 
+use crate::cli::commands::check::directory::warning_of_alarms;
 use crate::etcd::datadir::notices::how_to_replace;
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::compare::{Choice, MemberComparison, MemberState};
 use crate::etcd::membership::quorum::Reach;
+use crate::etcd::meta::AlarmKind;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::repair::continuation::RepairCommand;
 use crate::host::command_line::CommandLine;
@@ -21,6 +23,8 @@ pub enum MemberVerdict {
     Sound {
         /// The reason why etcd cannot serve from it all the same, with the next step.
         obstacle: Vec<Note>,
+        /// The alarms that are active after the replay of its WAL.
+        alarms: Vec<AlarmKind>,
     },
     /// The directory is damaged. Holds the causes, as sentences.
     Damaged(Vec<String>),
@@ -47,6 +51,14 @@ impl MemberVerdict {
 
     fn is_due_to(&self, kind: FailureKind) -> bool {
         matches!(self, MemberVerdict::Unchecked(failure) if failure.kind() == kind)
+    }
+
+    /// Returns the active alarms of a sound directory.
+    pub fn alarms(&self) -> &[AlarmKind] {
+        match self {
+            MemberVerdict::Sound { alarms, .. } => alarms,
+            MemberVerdict::Damaged(_) | MemberVerdict::Unchecked(_) => &[],
+        }
     }
 
     /// Returns the reasons for the verdict, as sentences.
@@ -268,6 +280,32 @@ impl MembersReport<'_> {
         ]
     }
 
+    /// Warns of the active alarms of the member of `choice`, whose raft log the others follow. A
+    /// repair prints its own advice on them.
+    fn describe_alarms(&self, choice: &Choice) -> Vec<Note> {
+        let alarms = self.directories[choice.member].verdict.alarms();
+        if alarms.is_empty() {
+            return Vec::new();
+        }
+        let mut notes = vec![warning_of_alarms(alarms)];
+        if !self.has_quorum(choice) {
+            return notes;
+        }
+        if alarms.contains(&AlarmKind::NoSpace) {
+            for &member in choice.side.iter().filter(|&&member| self.is_healthy(member)) {
+                let compact = CommandLine::on("etcd compact", self.directories[member].path);
+                notes.push(Note::hint("before the start, free space").run(compact));
+            }
+        }
+        notes
+    }
+
+    /// Returns the last hint for members that can start: the one that clears their alarms.
+    fn hint_to_disarm(&self, choice: &Choice) -> Option<Note> {
+        let has_alarm = !self.directories[choice.member].verdict.alarms().is_empty();
+        has_alarm.then(|| Note::hint("when they run, clear the alarm").run("etcdctl alarm disarm"))
+    }
+
     /// Returns the verdict on the members, with the next steps.
     pub fn advice(&self) -> Message {
         if let Some(paths) = self.paths_with(MemberVerdict::may_be_running) {
@@ -284,10 +322,11 @@ impl MembersReport<'_> {
         let shown = self.quoted_path(choice.member);
         let can_start = self.has_quorum(choice);
         let obstacles = self.directories.iter().flat_map(|directory| match &directory.verdict {
-            MemberVerdict::Sound { obstacle } if can_start => obstacle.as_slice(),
+            MemberVerdict::Sound { obstacle, .. } if can_start => obstacle.as_slice(),
             _ => &[],
         });
         let mut notes: Vec<_> = obstacles.cloned().collect();
+        notes.extend(self.describe_alarms(choice));
         let (healthy, others): (Vec<_>, Vec<_>) =
             (0..self.directories.len()).partition(|&number| self.is_healthy(number));
         let started = healthy.iter().copied().filter(|&n| can_start && n != repair.directory);
@@ -300,7 +339,10 @@ impl MembersReport<'_> {
             };
             let verdict = format!("the members are sound; {shown} {}", self.describe_lead(choice));
             let next = steps_into_place.unwrap_or_else(|| vec![Note::hint(action)]);
-            return Message::outcome(verdict).with_all(notes).with_all(next);
+            return Message::outcome(verdict)
+                .with_all(notes)
+                .with_all(next)
+                .with_all(self.hint_to_disarm(choice));
         }
         let verdict = if choice.passed_over.is_empty() {
             format!("continue with {shown}: it {}", self.describe_lead(choice))
@@ -344,6 +386,7 @@ impl MembersReport<'_> {
                     how_to_replace()
                 )),
             ]);
+            notes.extend(self.hint_to_disarm(choice));
         } else {
             notes.push(Note::hint("stop all members, and run").run(&repair.command));
         }
