@@ -1,6 +1,7 @@
 //! Combined accidents on histories that a real etcd has written: a recovery is never worse than its
 //! inputs. See `tests/fixtures/etcd/accidents/README.md`.
 
+mod attempts;
 mod hints;
 mod history;
 mod operator;
@@ -154,6 +155,16 @@ impl Trial<'_> {
     }
 }
 
+/// Unpacks the archive of recordings with this name.
+fn unpack(name: &str) -> TempDir {
+    let recordings = TempDir::new(name);
+    let root = env!("CARGO_MANIFEST_DIR");
+    let archive = format!("{root}/tests/fixtures/etcd/accidents/{name}.tar.xz");
+    let arguments = ["--no-same-owner", "-xJf", &archive];
+    run(new_command("tar").args(arguments).current_dir(recordings.path())).expect_success();
+    recordings
+}
+
 /// The unpacked histories, and the counts of outcomes so far.
 struct Judge {
     recordings: TempDir,
@@ -164,11 +175,7 @@ struct Judge {
 
 impl Judge {
     fn new() -> Judge {
-        let recordings = TempDir::new("histories");
-        let root = env!("CARGO_MANIFEST_DIR");
-        let archive = format!("{root}/tests/fixtures/etcd/accidents/histories.tar.xz");
-        let arguments = ["--no-same-owner", "-xJf", &archive];
-        run(new_command("tar").args(arguments).current_dir(recordings.path())).expect_success();
+        let recordings = unpack("histories");
         Judge { recordings, recoveries: BTreeMap::new(), counts: BTreeMap::new(), violations: 0 }
     }
 

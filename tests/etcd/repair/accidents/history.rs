@@ -49,7 +49,10 @@ impl Ledger {
     fn read(history: &Path) -> Ledger {
         let mut ledger: Ledger =
             serde_json::from_slice(&fs::read(history.join("ledger.json")).unwrap()).unwrap();
-        ledger.continuation = read_state(&history.join("older-written/m0"));
+        let continued = history.join("older-written/m0");
+        if continued.exists() {
+            ledger.continuation = read_state(&continued);
+        }
         let logged = checksums_in_wal(&history.join("last/m0/member/wal"));
         let is_logged = |write: &&Write| write.checksum.is_some_and(|sum| logged.contains(&sum));
         ledger.wal_start = ledger.writes.iter().find(is_logged).unwrap().revision;
@@ -99,6 +102,11 @@ pub enum Fate {
     NoDatabase,
     NoWal,
     Gone,
+    /// The recorded `copy` after an attempt of the operator, which may then have lost pages.
+    Attempted {
+        copy: &'static str,
+        lost_pages: Option<u64>,
+    },
 }
 
 impl Fate {
@@ -130,6 +138,7 @@ impl Fate {
             Fate::OlderWritten => "older-written",
             Fate::Emptied => "emptied",
             Fate::EmptiedWritten => "emptied-written",
+            Fate::Attempted { copy, .. } => copy,
             _ => "last",
         })
     }
@@ -141,13 +150,19 @@ impl Fate {
 
     /// Returns true if the member has run with a raft log that the ledger's cluster never had.
     pub fn has_diverged(self) -> bool {
-        matches!(self, Fate::OlderWritten | Fate::Emptied | Fate::EmptiedWritten)
+        matches!(
+            self,
+            Fate::OlderWritten | Fate::Emptied | Fate::EmptiedWritten | Fate::Attempted { .. }
+        )
     }
 
     /// Applies the damage of this fate to a `member` directory.
     pub fn damage(self, member: &Path) {
         let database = member.join("snap/db");
-        let mut bytes = fs::read(&database).unwrap();
+        // A start that has panicked may have left no database.
+        let Ok(mut bytes) = fs::read(&database) else {
+            return;
+        };
         match self {
             Fate::NoDatabase => return fs::remove_file(database).unwrap(),
             Fate::NoWal => return fs::remove_dir_all(member.join("wal")).unwrap(),
@@ -155,7 +170,7 @@ impl Fate {
                 let used = bytes.iter().rposition(|&byte| byte != 0).unwrap();
                 bytes.truncate(used * percent / 100 / PAGE * PAGE);
             }
-            Fate::LostPages { seed } => {
+            Fate::LostPages { seed } | Fate::Attempted { lost_pages: Some(seed), .. } => {
                 let mut rng = Rng::new(seed);
                 let rarity = rng.range(2, 10);
                 bytes.chunks_mut(PAGE).filter(|_| rng.one_in(rarity)).for_each(|page| page.fill(0));
@@ -224,7 +239,7 @@ impl Accident {
         lesser
     }
 
-    fn history(&self, recordings: &Path, is_purged: bool) -> PathBuf {
+    pub fn history(&self, recordings: &Path, is_purged: bool) -> PathBuf {
         let wal = if is_purged { "purged" } else { "whole" };
         recordings.join(format!("{}-{wal}", self.fates.len()))
     }

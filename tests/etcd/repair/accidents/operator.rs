@@ -36,6 +36,8 @@ pub struct Recovery {
     pub has_seen_backup: bool,
     /// The old members that were still in place when the new cluster started.
     pub second_cluster: Vec<String>,
+    /// The old members that were started as they were.
+    pub started: Vec<String>,
     /// The number of real members that have served `state` as one cluster.
     pub running_members: usize,
 }
@@ -55,6 +57,8 @@ pub struct Operator<'a> {
     ending: Ending,
     /// The paths that the operator gives to the first `check`.
     pub paths: Vec<String>,
+    /// The member whose side the operator keeps. By default, that is the cluster's own side.
+    pub favourite: Option<String>,
     commands: Vec<String>,
     place: TempDir,
     pub recovery: Recovery,
@@ -99,7 +103,16 @@ impl<'a> Operator<'a> {
         let place = TempDir::new("accident");
         let paths = accident.create(recordings, place.path());
         let recovery = Recovery::default();
-        Operator { accident, ledger, ending, paths, commands: Vec::new(), place, recovery }
+        Operator {
+            accident,
+            ledger,
+            ending,
+            paths,
+            favourite: None,
+            commands: Vec::new(),
+            place,
+            recovery,
+        }
     }
 
     /// Recovers the cluster.
@@ -169,7 +182,9 @@ impl<'a> Operator<'a> {
             let (names, _) = hint.text.split_once(": ").unwrap();
             let fates: Vec<_> = members_in(names).map(|member| self.fate(member)).collect();
             let strangers = fates.iter().filter(|fate| fate.has_diverged()).count();
-            (fates.iter().map(|fate| fate.revision(self.ledger)).max(), Reverse(strangers))
+            let is_favourite = members_in(names).any(|it| Some(it) == self.favourite.as_deref());
+            let revision = fates.iter().map(|fate| fate.revision(self.ledger)).max();
+            (is_favourite, revision, Reverse(strangers))
         });
         self.recovery.is_undecided |= own_side.is_some();
         let steps: Vec<_> = hints.iter().filter(|hint| hint.is_numbered).collect();
@@ -200,6 +215,7 @@ impl<'a> Operator<'a> {
     /// Starts `members` as they are. At worst, those that are furthest behind elect the leader.
     pub fn start_old_members(&mut self, mut members: Vec<&str>) {
         members.sort_by_key(|member| self.fate(member).revision(self.ledger));
+        self.recovery.started = members.iter().map(|&member| member.to_owned()).collect();
         let leader = members[self.accident.fates.len() / 2];
         let started = self.run(&format!("boltfs etcd restore {leader} new --include-uncommitted"));
         assert!(started.is_success(), "{}", self.recovery.transcript);
