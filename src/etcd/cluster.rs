@@ -7,4 +7,5 @@ pub mod layout;
 pub mod manifests;
 pub(crate) mod put;
 pub mod selector;
+pub mod unreadable;
 pub mod validation;

@@ -31,6 +31,9 @@ const CONTENT_TYPE: u32 = 4;
 const API_VERSION: u32 = 1;
 const KIND: u32 = 2;
 
+/// The number of the field `uid` in `ObjectMeta`.
+pub const UID_FIELD: u32 = 5;
+
 /// The content of a `runtime.Unknown`.
 pub struct Envelope<'a> {
     /// The apiVersion.
@@ -236,4 +239,16 @@ pub fn kind_of(stored: &[u8]) -> Option<(String, String)> {
     let api_version = node.get("apiVersion")?.as_text()?;
     let kind = node.get("kind")?.as_text()?;
     Some((api_version.to_owned(), kind.to_owned()))
+}
+
+/// Returns the UID of a stored object, also of a kind that the schema lacks.
+pub fn uid_of(stored: &[u8]) -> Option<String> {
+    let uid = match metadata(stored) {
+        Some((_, metadata)) => {
+            let field = Fields::new(metadata).flatten().find(|field| field.number == UID_FIELD)?;
+            std::str::from_utf8(field.bytes().ok()?).ok()?.to_owned()
+        }
+        None => read(stored)?.text_at(&["metadata", "uid"]).to_owned(),
+    };
+    (!uid.is_empty()).then_some(uid)
 }

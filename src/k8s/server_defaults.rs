@@ -25,6 +25,26 @@ use crate::value::object::{Node, Value};
 /// Applies the server's changes to `value`, which replaces `before` at `key`. `sibling` is the
 /// value of another object of the same resource.
 pub fn finish(key: &[u8], value: &[u8], before: Option<&[u8]>, sibling: Option<&[u8]>) -> Finished {
+    finish_with_uid(key, value, before, sibling, || new_uid(key, value))
+}
+
+/// Like [`finish`] at a new key, but an object without a UID gets that of `uid`.
+pub fn finish_new(
+    key: &[u8],
+    value: &[u8],
+    uid: impl Fn() -> String,
+    sibling: Option<&[u8]>,
+) -> Finished {
+    finish_with_uid(key, value, None, sibling, uid)
+}
+
+fn finish_with_uid(
+    key: &[u8],
+    value: &[u8],
+    before: Option<&[u8]>,
+    sibling: Option<&[u8]>,
+    new_uid: impl Fn() -> String,
+) -> Finished {
     if before.is_some_and(|before| is_complete(value, before)) {
         return Finished::AsWritten;
     }
@@ -41,7 +61,7 @@ pub fn finish(key: &[u8], value: &[u8], before: Option<&[u8]>, sibling: Option<&
         return Finished::Removed;
     }
 
-    let node = complete_object(&written, old.as_ref(), &parts, || new_uid(key, value));
+    let node = complete_object(&written, old.as_ref(), &parts, new_uid);
     // Use the encoding of the other objects, JSON or CBOR: every server version reads those.
     let encoding_model = before
         .or(sibling)
@@ -249,8 +269,8 @@ fn finalizer_count(node: &Node) -> usize {
     count("metadata") + if is_namespace { count("spec") } else { 0 }
 }
 
-/// Returns a unique UID.
-fn new_uid(key: &[u8], value: &[u8]) -> String {
+/// Returns a UID that is unique to this process, `key` and `value`.
+pub fn new_uid(key: &[u8], value: &[u8]) -> String {
     let length = (key.len() as u64).to_le_bytes();
     let hash = Sha256::new()
         .chain_update(NOW.to_le_bytes())

@@ -13,6 +13,7 @@ mod redact;
 mod replace;
 // Quick tier.
 mod server_fields;
+mod unreadable;
 // Quick tier.
 mod yaml_input;
 

@@ -60,6 +60,8 @@ pub enum Concern {
     Lost(&'static str),
     /// A new object without a UID.
     NoUid,
+    /// The object replaces an unreadable one, whose UID is unknown.
+    UnknownUid,
     /// A new object that is marked for deletion.
     Terminating,
     /// A pod that is being deleted loses a finalizer: its containers may still run.
@@ -128,6 +130,10 @@ impl fmt::Display for Concern {
             Concern::Lost(field) => write!(f, "{field} was removed: copy it from .boltfs/base"),
             Concern::NoUid => f.write_str(
                 "the new object has no metadata.uid: controllers need one to identify it",
+            ),
+            Concern::UnknownUid => f.write_str(
+                "the old UID cannot be read, so the garbage collector will delete the object's \
+                 dependents: if it has any, copy the uid of their ownerReferences to metadata.uid",
             ),
             Concern::Terminating => f.write_str(
                 "the cluster will continue to delete it and its contents: remove \

@@ -9,6 +9,7 @@ use std::ops::Range;
 
 pub use super::concern::Concern;
 use super::layout::{KeyLayout, with_identity};
+use super::unreadable::{replaces_unreadable, substitute_uid};
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::append::KeyChange;
 use crate::etcd::mvcc::history::stored_before;
@@ -18,13 +19,14 @@ use crate::k8s::convert::{join_api_version, split_api_version};
 use crate::k8s::creation_time::is_from_manifest;
 use crate::k8s::encryption::ENCRYPTED;
 use crate::k8s::format::cbor;
-use crate::k8s::object::{self, MAGIC};
+use crate::k8s::object::{self, MAGIC, UID_FIELD};
 use crate::k8s::object_key::ObjectKey;
 use crate::k8s::schema::Schema;
 use crate::k8s::verify::verify;
 use crate::k8s::{custom_resources, display, requirements, service};
 use crate::value::codec::protobuf::Fields;
 use crate::value::object::{Node, text_encoding};
+use crate::value::text::is_text;
 
 /// A warning about one changed key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,7 +70,7 @@ pub fn review(
             continue;
         }
         let stored = position.and_then(|position| index.get(snapshot, position));
-        let concerns = match validator.encryption(key, value, stored.map(|kv| kv.value)) {
+        let mut concerns = match validator.encryption(key, value, stored.map(|kv| kv.value)) {
             // AES-CBC and secretbox also decrypt the object of another key.
             Ok(Encryption::Ciphertext(plaintext)) => Vec::from_iter(validator.check_placement(
                 &String::from_utf8_lossy(key),
@@ -78,6 +80,9 @@ pub fn review(
             Ok(encryption) => validator.check(key, value, before, encryption),
             Err(concern) => vec![concern],
         };
+        if before.is_some_and(|before| has_substitute_uid(key, value, before)) {
+            concerns.push(Concern::UnknownUid);
+        }
         if concerns.iter().any(|concern| is_about_origin(concern, value)) {
             disputed.insert(&key[..], value);
         }
@@ -97,6 +102,12 @@ pub fn review(
     }));
     warnings.sort_by(|a, b| a.key.cmp(&b.key));
     warnings
+}
+
+/// Returns true if `value` got a new UID, because `before` and its earlier revisions are unreadable.
+fn has_substitute_uid(key: &[u8], value: &[u8], before: &[u8]) -> bool {
+    let is_edit = object::metadata(value).is_some_and(|new| object::metadata(before) == Some(new));
+    !is_edit && object::uid_of(value).is_some_and(|uid| uid == substitute_uid(key, before))
 }
 
 /// The way in which a written value is stored.
@@ -154,6 +165,9 @@ impl Validator<'_> {
         encryption: Encryption,
     ) -> Vec<Concern> {
         let was_encrypted = before.is_some_and(|value| value.starts_with(ENCRYPTED));
+        // Another application may keep text below the prefix of the cluster.
+        let was_text = !was_encrypted && before.is_some_and(is_text);
+        let before = before.filter(|before| !replaces_unreadable(&self.layout, key, value, before));
         let key_text = String::from_utf8_lossy(key);
         let root = self.layout.cluster_of(&key_text);
         let siblings = self.siblings.of(key, root);
@@ -169,7 +183,8 @@ impl Validator<'_> {
         };
         // The first object of a resource has no siblings.
         let is_object_key = root.is_some_and(|root| key_text.rfind('/') > Some(root.len()));
-        let must_be_object = expected_kind.is_some() || (is_object_key && before.is_none());
+        let must_be_object =
+            expected_kind.is_some() || (is_object_key && before.is_none() && !was_text);
         if let Some(reason) = decoding_error(value, before, must_be_object) {
             return vec![Concern::Unreadable(reason)];
         }
@@ -620,8 +635,6 @@ impl NewUids {
 
 /// Returns the UID of the stored object `value`, if it is among `wanted`. Decodes few objects.
 fn wanted_uid<'w>(value: &[u8], wanted: &'w KeysByUid) -> Option<&'w [u8]> {
-    /// The number of the field `uid` in `ObjectMeta`.
-    const UID_FIELD: u32 = 5;
     let find = |uid: &[u8]| wanted.get_key_value(uid).map(|(uid, _)| &uid[..]);
     if let Some((_, metadata)) = object::metadata(value) {
         let uid = Fields::new(metadata).flatten().find(|field| field.number == UID_FIELD)?;

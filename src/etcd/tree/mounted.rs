@@ -8,6 +8,8 @@ use super::originals;
 use crate::bolt::page::BUCKET_FLAG;
 use crate::bolt::{Bucket, Element, Result, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, LEASE_BUCKET, bucket};
+use crate::etcd::cluster::layout::KeyLayout;
+use crate::etcd::cluster::unreadable::{KeyRevisions, finish_replacement, replaces_unreadable};
 use crate::etcd::cluster::validation::{self, Concern};
 use crate::etcd::mvcc::append;
 use crate::etcd::mvcc::index::Index;
@@ -31,12 +33,14 @@ pub struct EtcdTree {
     siblings: HashMap<u64, Box<[u8]>>,
     /// The encoding of key segments as file names.
     style: NameStyle,
+    revisions: KeyRevisions,
 }
 
 impl EtcdTree {
     /// Creates the tree of the keys in `index`.
     pub fn new(index: Index, snapshot: &Snapshot, style: NameStyle) -> EtcdTree {
-        EtcdTree { siblings: sibling_steps(&index, snapshot, style), index, style }
+        let siblings = sibling_steps(&index, snapshot, style);
+        EtcdTree { index, siblings, style, revisions: KeyRevisions::default() }
     }
 
     /// Returns the file offset of a file's record, or of the first record below a directory.
@@ -308,8 +312,15 @@ impl Tree for EtcdTree {
             let mut positions = self.index.range(snapshot, ObjectKey::of(key)?.resource);
             Some(self.index.read(snapshot, positions.next()?)?.value)
         };
-        let neighbor = if before.is_none() { find_neighbor() } else { None };
-        finish(key, value, before, neighbor)
+        let Some(before) = before else {
+            return finish(key, value, None, find_neighbor());
+        };
+        let layout = KeyLayout::new(snapshot, &self.index, Vec::new());
+        if replaces_unreadable(&layout, key, value, before) {
+            let uid = || self.revisions.former_uid(snapshot, &self.index, key);
+            return finish_replacement(key, value, before, uid, find_neighbor());
+        }
+        finish(key, value, Some(before), None)
     }
 
     fn append<'a>(

@@ -168,8 +168,9 @@ impl EncryptionKeys {
                     Err(_) => self.key_for_new(etcd_key, plaintext)?,
                 }
             }
-            Some(_) => None,
-            None => self.key_for_new(etcd_key, plaintext)?,
+            Some(before) if is_object(before) || !is_object(plaintext) => None,
+            // An object that replaces a corrupt value is a new one.
+            _ => self.key_for_new(etcd_key, plaintext)?,
         };
         // Copied ciphertext is not encrypted a second time.
         if plaintext.starts_with(ENCRYPTED) {
