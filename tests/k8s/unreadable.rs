@@ -129,3 +129,20 @@ fn the_yaml_of_another_application_stays_text() {
     case.sh_ok("echo old | boltfs put db /app/files/a; boltfs put db /app/files/a f");
     assert_eq!(live_values(&case.db())["/app/files/a"], text.as_bytes());
 }
+
+#[test]
+fn decode_fails_on_a_damaged_object_and_prints_other_values() {
+    let case = Case::cluster();
+    case.sh_ok(&format!("boltfs etcd get db -o raw {APP} >stored"));
+    for (input, words) in [
+        (r"perl -pe 's/\n/\r\n/' stored", "CR LF"),
+        ("head -c 100 stored", "length prefix"),
+        (r#"echo '{"apiVersion":"v1","ki'"#, "JSON is truncated"),
+        (&format!("echo {APP}; tail -c +3 stored"), "not a Kubernetes object"),
+    ] {
+        let output = case.sh(&format!("{{ {input}; }} | boltfs etcd decode")).expect_failure();
+        assert!(output.stdout.is_empty() && output.stderr.contains(words), "{output}");
+    }
+    let plain = case.sh_ok(r"printf '/app/a/b\n{text\n' | boltfs etcd decode");
+    assert_eq!(plain.text(), "{text\n");
+}

@@ -22,7 +22,12 @@ use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
 use crate::host::text::visible;
 use crate::k8s::display::{ObjectForm, ShownValue};
-use crate::k8s::encryption::{DecryptError, EncryptionKeys};
+use crate::k8s::encryption::EncryptionKeys;
+use crate::k8s::format::cbor;
+use crate::k8s::object::MAGIC;
+use crate::k8s::object_key::ObjectKey;
+use crate::k8s::schema::Schema;
+use crate::k8s::verify::verify;
 use crate::value::text;
 
 /// Maximum input size, in bytes.
@@ -92,9 +97,8 @@ impl DecodeArgs {
                     let written = out.write_all(heading.as_bytes());
                     printed(written.and_then(|()| out.write_all(&text)))?;
                 }
-                Err(e) => {
-                    let what = format!("{} is {e}", pair.name());
-                    say(Failure::of(what).with_all(e.advice()));
+                Err(failure) => {
+                    say(failure.with_all(advice_on_line_ends(&input)));
                     status = FAILURE;
                 }
             }
@@ -191,15 +195,22 @@ fn parse_json_pairs(input: &[u8]) -> Option<Vec<Pair>> {
 }
 
 /// Decrypts a value, and formats it as a mount would.
-fn render_value(
-    keys: &EncryptionKeys,
-    pair: &Pair,
-    form: ObjectForm,
-) -> std::result::Result<Vec<u8>, DecryptError> {
-    let text = match &pair.key[..] {
-        b"" => keys.decrypt_anywhere(&pair.value)?,
-        key => keys.decrypt(key, &pair.value)?,
+fn render_value(keys: &EncryptionKeys, pair: &Pair, form: ObjectForm) -> Result<Vec<u8>> {
+    let decrypted = match &pair.key[..] {
+        b"" => keys.decrypt_anywhere(&pair.value),
+        key => keys.decrypt(key, &pair.value),
     };
+    let text = decrypted
+        .map_err(|e| Failure::of(format!("{} is {e}", pair.name())).with_all(e.advice()))?;
+    if must_be_object(&pair.key, &text)
+        && let Err(why) = verify(Schema::get(), &text)
+    {
+        return Err(Failure::new(
+            format!("{} is a damaged object: {why}", pair.name()),
+            Note::hint("for several keys, or to rule out damage in transit")
+                .run("etcdctl get KEY -w json | boltfs etcd decode"),
+        ));
+    }
     Ok(match ShownValue::of(&text, form) {
         ShownValue::Object(text) => text,
         ShownValue::AsStored => {
@@ -210,4 +221,24 @@ fn render_value(
             text
         }
     })
+}
+
+/// Returns true if `value` starts like a Kubernetes object, or `key` is that of a built-in one.
+fn must_be_object(key: &[u8], value: &[u8]) -> bool {
+    let prefixes = [MAGIC, cbor::MAGIC, br#"{"apiVersion":"#];
+    prefixes.iter().any(|prefix| value.starts_with(prefix))
+        || ObjectKey::of(key).is_some_and(|key| key.is_kubernetes() && key.known.is_some())
+}
+
+/// Returns the advice for input that has passed through a terminal, which puts a CR before each LF.
+fn advice_on_line_ends(input: &[u8]) -> Vec<Note> {
+    let count = |end: &[u8]| input.windows(end.len()).filter(|part| *part == end).count();
+    let line_feeds = count(b"\n");
+    if line_feeds == 0 || count(b"\r\n") < line_feeds {
+        return Vec::new();
+    }
+    vec![
+        Note::fact("each LF of the input has become CR LF, as it does in a terminal"),
+        Note::hint("run kubectl exec, docker exec or ssh without -t"),
+    ]
 }
