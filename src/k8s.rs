@@ -13,6 +13,7 @@
 //! | [`placement`] | checks that an object is at the key where kube-apiserver looks for it |
 //! | [`requirements`] | the conditions that an object must meet to be stored without a server |
 //! | [`service`], [`job`] | the addresses of a Service; the generated selector of a Job |
+//! | [`daemon_set`] | the template generation of a DaemonSet |
 //! | [`documents`] | the objects of a manifest file |
 //! | [`verify`] | checks that kube-apiserver can decode a stored value |
 //! | [`convert`] | conversion between API versions |
@@ -30,6 +31,7 @@ pub mod columns;
 pub mod convert;
 pub(crate) mod creation_time;
 pub mod custom_resources;
+pub mod daemon_set;
 pub mod deletion_mark;
 pub mod display;
 pub mod documents;

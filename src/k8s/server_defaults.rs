@@ -17,7 +17,7 @@ use super::object::{self, MAGIC, built_in_kind};
 use super::placement::{Identity, KeyParts};
 use super::resources::Resource;
 use super::schema::Schema;
-use super::{job, requirements, scalar, service};
+use super::{daemon_set, job, requirements, scalar, service};
 pub use crate::fs::program::tree::Finished;
 use crate::value::codec::protobuf::Fields;
 use crate::value::object::{Node, Value};
@@ -132,6 +132,7 @@ fn complete_object(
     }
 
     match (kind, old) {
+        ("DaemonSet", Some(old)) => daemon_set::advance_generations(&mut node, old),
         ("Job", _) => job::set_selector(&mut node, old),
         ("Secret", _) => merge_string_data(&mut node),
         ("Service", Some(old)) => {
@@ -204,8 +205,8 @@ fn is_complete(value: &[u8], before: &[u8]) -> bool {
     };
 
     (kind, metadata) == previous
-        // These kinds also have fields outside of their metadata that the server changes.
-        && !matches!(kind, "Job" | "Namespace" | "Secret" | "Service")
+        // For these kinds, the server's changes also depend on fields outside of the metadata.
+        && !matches!(kind, "DaemonSet" | "Job" | "Namespace" | "Secret" | "Service")
         && is_set(NAME)
         && is_set(UID)
         && is_set(CREATION_TIMESTAMP)
@@ -367,7 +368,7 @@ const STATE_ANNOTATIONS: [&str; 11] = [
     "batch.kubernetes.io/",
     "csi.volume.kubernetes.io/",
     "deployment.kubernetes.io/",
-    "deprecated.daemonset.template.generation",
+    daemon_set::TEMPLATE_GENERATION,
     "kubernetes.io/service-account.",
     "meta.helm.sh/",
     "node.alpha.kubernetes.io/",

@@ -226,3 +226,43 @@ fn an_object_without_its_namespace_is_stored_with_a_warning() {
     let stored = get_object(&case, "/registry/configmaps/gone/a");
     assert_eq!(stored["metadata"]["name"], "a");
 }
+
+// Proves K441.
+#[test]
+fn a_changed_template_raises_the_template_generation_of_a_daemon_set() {
+    let case = Case::cluster();
+    let key = "/registry/daemonsets/shop/agent";
+    let daemon_set = |metadata: &str, image: &str| {
+        let pod = format!("spec: {{containers: [{{name: c, image: {image}}}]}}");
+        let template = format!("template: {{metadata: {{labels: {{a: b}}}}, {pod}}}");
+        let spec = format!("spec: {{selector: {{matchLabels: {{a: b}}}}, {template}}}");
+        manifest("apps/v1 DaemonSet", &format!("shop/agent{metadata}"), &spec)
+    };
+    let annotation = "deprecated.daemonset.template.generation";
+    let assert_generations = |template: &str, object: u32| {
+        let metadata = &get_object(&case, key)["metadata"];
+        assert_eq!(metadata["annotations"][annotation], template);
+        assert_eq!(metadata["generation"], object);
+    };
+    put_manifest(&case, &daemon_set(&format!(", annotations: {{{annotation}: '4'}}"), "one"));
+    let first = get_object(&case, key);
+    case.sh_ok(&format!("boltfs cat db {key} >first"));
+
+    case.sh_ok(&format!("VISUAL='sed -i s/one/two/' boltfs edit db {key}"));
+    assert_generations("5", 2);
+    put_manifest(&case, &daemon_set("", "three"));
+    assert_generations("6", 3);
+    put_manifest(&case, &daemon_set(", labels: {c: d}", "three"));
+    assert_generations("6", 3);
+    // An edit of an outdated file must not bring back the number of the first template.
+    case.sh_ok(&format!("sed s/one/four/ first | boltfs put db {key}"));
+    assert_generations("7", 4);
+
+    // A copy of an earlier revision and a raw write keep their bytes.
+    case.sh_ok(&format!("boltfs put db {key} first"));
+    assert_eq!(get_object(&case, key), first);
+    case.sh_ok(&format!(
+        "boltfs cat db --raw {key} | sed s/one/six/ >raw; boltfs put db --raw {key} raw"
+    ));
+    assert_generations("4", 1);
+}

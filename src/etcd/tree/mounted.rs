@@ -20,6 +20,7 @@ use crate::fs::program::tree::{
     Appended, Entries, Finished, LeasedValue, NewValues, Original, Tree,
 };
 use crate::fs::program::{HistorySource, Undecryptable};
+use crate::k8s::object;
 use crate::k8s::object_key::ObjectKey;
 use crate::k8s::resources::ROOTS;
 use crate::k8s::server_defaults::finish;
@@ -319,6 +320,13 @@ impl Tree for EtcdTree {
         if replaces_unreadable(&layout, key, value, before) {
             let uid = || self.revisions.former_uid(snapshot, &self.index, key);
             return finish_replacement(key, value, before, uid, find_neighbor());
+        }
+        // The template generation of an earlier revision belongs to the template of that revision.
+        let is_daemon_set = object::metadata(value).is_some_and(|(kind, _)| kind == "DaemonSet");
+        let is_copy =
+            |stored| self.index.keys().decrypt(key, stored).is_ok_and(|old| *old == *value);
+        if is_daemon_set && self.revisions.values(snapshot, key).any(is_copy) {
+            return Finished::AsWritten;
         }
         finish(key, value, Some(before), None)
     }

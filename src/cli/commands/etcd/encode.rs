@@ -13,9 +13,11 @@ use crate::fs::database::advice::for_path_error;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
+use crate::host::terminal::printer::say_note;
 use crate::host::terminal::stdout::printed;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
+use crate::k8s::daemon_set::TEMPLATE_GENERATION;
 use crate::k8s::display::{self, Saved};
 use crate::k8s::placement::{self, Identity, KeyParts, Location};
 use crate::k8s::resources::{ROOTS, directory_of};
@@ -91,6 +93,12 @@ impl EncodeArgs {
         })?;
         let mut out = io::stdout().lock();
         printed(out.write_all(&encrypted).and_then(|()| out.flush()))?;
+        // Without the stored object, a change of the template cannot be detected.
+        if object::built_in_kind(&object) == "DaemonSet" {
+            say_note(&Note::hint(format!(
+                "a changed template replaces Pods only if you raise the annotation {TEMPLATE_GENERATION}"
+            )));
+        }
         Ok(SUCCESS)
     }
 }

@@ -1,0 +1,44 @@
+//! The template generation of a DaemonSet.
+//!
+//! The controller takes a Pod for current if its label has this number, whatever its spec is. So
+//! kube-apiserver raises the number with each change of the template. The controllers of the other
+//! workloads compare the templates themselves, or their hashes.
+
+use super::custom_resources::is_same;
+use crate::value::object::{Node, Value};
+
+/// The annotation that holds the template generation.
+pub const TEMPLATE_GENERATION: &str = "deprecated.daemonset.template.generation";
+
+/// Gives `written` at least the generations that it would have as an update of `old`.
+pub fn advance_generations(written: &mut Node, old: &Node) {
+    let template = ["spec", "template"];
+    let is_changed =
+        written.at(&template).zip(old.at(&template)).is_some_and(|(new, old)| !is_same(new, old));
+    let step = i64::from(is_changed);
+
+    let annotation = ["metadata", "annotations", TEMPLATE_GENERATION];
+    let next = number_at(old, &annotation).saturating_add(step);
+    if number_at(written, &annotation) < next
+        && let Some(annotations) = written.map_at(&["metadata", "annotations"])
+    {
+        annotations.set(TEMPLATE_GENERATION, Node::text(next.to_string()));
+    }
+
+    // `kubectl rollout status` takes the old status for current until this number is higher.
+    let generation = ["metadata", "generation"];
+    let next = number_at(old, &generation).saturating_add(step);
+    if number_at(written, &generation) < next
+        && let Some(metadata) = written.get_mut("metadata")
+    {
+        metadata.set("generation", Node::new(Value::Number(next.to_string())));
+    }
+}
+
+/// Returns the number at `path`, which may be a string; 0 if there is none.
+fn number_at(object: &Node, path: &[&str]) -> i64 {
+    match object.at(path).map(|node| &node.value) {
+        Some(Value::Number(number) | Value::Text(number)) => number.parse().unwrap_or(0),
+        _ => 0,
+    }
+}
