@@ -5,6 +5,7 @@ mod deletions;
 mod helm;
 mod history;
 mod incidents;
+mod key_rotation;
 mod plan;
 mod planner;
 mod relations;
@@ -218,6 +219,7 @@ impl Undelete<'_> {
                 namespace: self.namespace,
                 revision: self.revision,
                 overwrite: self.overwrite,
+                force: self.source.force,
             };
             UndeletePlan::new(history, &request)
         })
@@ -491,6 +493,13 @@ impl Undelete<'_> {
                 Note::fact("kube-apiserver could not read it either"),
                 Note::hint("add the old key to kube-apiserver's key file, and give that file"),
             ],
+            PlanError::RetiredKey(..) => vec![
+                Note::fact("if that key is retired, kube-apiserver would not become ready"),
+                Note::hint(
+                    "to encrypt it again, add --encryption-config for the present and the old key file",
+                ),
+                Note::hint("if kube-apiserver's key file still has the old key, add --force"),
+            ],
         }
     }
 }
@@ -565,6 +574,7 @@ impl HistorySource for Planned {
 // 4. `resolve` maps an argument to keys, and `selection` to the revision to which they go back.
 // 5. `planner` compares the values of that revision with the live keys, through `difference`.
 // 6. `relations` checks the result against the rest of the cluster: volumes, addresses, owners.
+// 7. `key_rotation` checks the encryption keys of the values against those of the live ones.
 
 impl UndeletePlan {
     /// Plans the request.
@@ -588,6 +598,7 @@ impl UndeletePlan {
             planner.add_target(Target::of_directory(Vec::new()), request.revision)?;
         }
         planner.check_relations()?;
+        planner.check_encryption_keys(request.force)?;
         planner.count_remaining_deletions();
         planner.note_routine_keys();
         planner.locate_values();

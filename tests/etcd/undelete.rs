@@ -2,6 +2,7 @@
 
 mod history;
 mod incidents;
+mod key_rotation;
 // Quick tier: needs etcd.
 mod keys;
 mod neighbours;

@@ -32,6 +32,8 @@ pub struct UndeleteRequest<'a> {
     pub revision: Option<i64>,
     /// Replace the live values that differ, too.
     pub overwrite: bool,
+    /// Accept values under an encryption key that no live value uses.
+    pub force: bool,
 }
 
 /// The writes that undo a deletion, and everything that the user must know about them.
@@ -142,6 +144,8 @@ pub enum KeyFinding {
     UnreadableClaim,
     /// The volume was released with the reclaim policy `Delete`.
     StorageMayBeDeleted,
+    /// No live value shows that the cluster still has this encryption key of the value.
+    UnprovedKey(String),
     /// The CRD with this name, which defines the restored custom resource, is gone.
     NoDefinition(String),
     /// Every owner of the restored object is gone.
@@ -172,6 +176,7 @@ impl KeyFinding {
         !matches!(
             self,
             KeyFinding::StorageMayBeDeleted
+                | KeyFinding::UnprovedKey(_)
                 | KeyFinding::Overwritten
                 | KeyFinding::CreatedLater
                 | KeyFinding::Maintained
@@ -220,6 +225,9 @@ pub enum PlanError {
     /// The given key files cannot decrypt a value, so kube-apiserver could not either.
     #[error("{} is {}", visible::key(.0), .1)]
     Undecryptable(Vec<u8>, DecryptError),
+    /// The resource has live values, and none of them uses this encryption key of the value.
+    #[error("{} is encrypted with the {}, which no live object of its kind uses", visible::key(.0), .1)]
+    RetiredKey(Vec<u8>, String),
 }
 
 impl UndeletePlan {

@@ -35,7 +35,7 @@ pub struct Planner<'h, 'a> {
     /// The keys in the targets that were deleted in normal operation.
     pub routine_keys: Vec<&'a [u8]>,
     /// The change that has supplied the earlier value of each key.
-    earlier: HashMap<&'a [u8], PastChange<'a>>,
+    pub earlier: HashMap<&'a [u8], PastChange<'a>>,
 }
 
 /// The reason for which a key is brought back.

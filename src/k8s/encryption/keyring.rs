@@ -176,13 +176,25 @@ impl EncryptionKeys {
         if plaintext.starts_with(ENCRYPTED) {
             return Ok(Cow::Borrowed(plaintext));
         }
-        let encrypted = key.and_then(|key| {
-            let data = cipher::encrypt(key.provider, &key.secret, etcd_key, plaintext)?;
-            let provider = key.provider.name().as_bytes();
-            let name = key.name.as_bytes();
-            Some([ENCRYPTED, provider, VERSION, name, b":", &data].concat())
-        });
+        let encrypted = key.and_then(|key| key.encrypt(etcd_key, plaintext));
         Ok(encrypted.map_or(Cow::Borrowed(plaintext), Cow::Owned))
+    }
+
+    /// Returns the value `stored` of `etcd_key` under the key that has encrypted `model`, the value
+    /// of `model_etcd_key`. Returns `None` unless both values are encrypted with known keys.
+    pub fn reencrypt(
+        &self,
+        etcd_key: &[u8],
+        stored: &[u8],
+        model_etcd_key: &[u8],
+        model: &[u8],
+    ) -> Option<Vec<u8>> {
+        let (plaintext, old_key) = self.decrypt_with_key(etcd_key, stored).ok()?;
+        let (_, new_key) = self.decrypt_with_key(model_etcd_key, model).ok()?;
+        if old_key == new_key {
+            return Some(stored.to_vec());
+        }
+        new_key.encrypt(etcd_key, &plaintext)
     }
 
     /// Returns the key for a new object, or `None` if the object is stored unencrypted.
@@ -261,6 +273,18 @@ impl<'a> EncryptedValue<'a> {
     }
 }
 
+/// Returns the provider and the key name of an encrypted value, as in `aescbc key "key1"`. A name
+/// is cut at its first colon, because the ciphertext may have colons too.
+pub fn key_label(stored: &[u8]) -> Option<String> {
+    let mut parts = stored.strip_prefix(ENCRYPTED)?.split(|&byte| byte == b':');
+    let mut next = || {
+        let part = parts.next()?;
+        Some(String::from_utf8_lossy(part.get(..MAX_NAME_LEN).unwrap_or(part)))
+    };
+    let (provider, _version, name) = (next()?, next()?, next()?);
+    Some(format!("{} key {name:?}", provider.escape_debug()))
+}
+
 /// Returns true if `plaintext` starts like a stored object: protobuf, JSON or CBOR.
 fn is_object(plaintext: &[u8]) -> bool {
     plaintext.starts_with(MAGIC)
@@ -294,6 +318,15 @@ pub struct EncryptionKey {
     pub name: String,
     /// The secret, with a [length](Provider::secret_lengths) that the provider accepts.
     pub secret: Vec<u8>,
+}
+
+impl EncryptionKey {
+    /// Returns the value to store for `plaintext` at `etcd_key`.
+    fn encrypt(&self, etcd_key: &[u8], plaintext: &[u8]) -> Option<Vec<u8>> {
+        let data = cipher::encrypt(self.provider, &self.secret, etcd_key, plaintext)?;
+        let provider = self.provider.name().as_bytes();
+        Some([ENCRYPTED, provider, VERSION, self.name.as_bytes(), b":", &data].concat())
+    }
 }
 
 impl fmt::Debug for EncryptionKey {

@@ -294,7 +294,9 @@ fn report_plan(history: &LoadedHistory<Arc<UndeletePlan>>, undelete: &Undelete<'
     for (finding, keys) in &plan.findings {
         let (text, hints) = (finding_text(finding), finding_notes(finding));
         let details = key_details(finding, keys);
-        if finding.is_loss() || *finding == KeyFinding::StorageMayBeDeleted {
+        let is_risk =
+            matches!(finding, KeyFinding::StorageMayBeDeleted | KeyFinding::UnprovedKey(_));
+        if finding.is_loss() || is_risk {
             warnings.push(Message::warning(text + ":").with_all(details).with_all(hints));
         } else {
             message = message.with(Note::fact(text + ":")).with_all(details).with_all(hints);
@@ -448,6 +450,9 @@ fn finding_text(finding: &KeyFinding) -> String {
             "the volumes of these claims are unknown, because the objects are encrypted"
         }
         F::StorageMayBeDeleted => "the reclaim policy of these volumes erases a released volume",
+        F::UnprovedKey(label) => &format!(
+            "kube-apiserver cannot read these objects unless its key file still has the {label}"
+        ),
         F::NoDefinition(_) => "these objects are not served until their definition is back",
         F::NoOwner => {
             "the garbage collector will delete these objects again: their owners are gone"
@@ -503,6 +508,7 @@ fn finding_notes(finding: &KeyFinding) -> Vec<Note> {
             ];
         }
         F::NoDefinition(name) => Note::hint(format!("undelete crd/{} too", line(name))),
+        F::UnprovedKey(_) => Note::hint("check that file before you start kube-apiserver"),
         F::NoOwner => Note::hint("undelete the owners too"),
         F::MayBeMarked => {
             Note::hint("to remove their deletion marks, add --encryption-config FILE")
