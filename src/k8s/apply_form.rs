@@ -117,9 +117,6 @@ pub fn needs_server_side(manifest: &Node) -> bool {
 /// # Errors
 /// The conversion would lose fields.
 pub fn to_manifest(object: Node, served: Option<&[&str]>) -> Result<Node, NotApplicable> {
-    if has_unknown_fields(&object) {
-        return Err(NotApplicable::UnknownFields);
-    }
     let stored_version = object.text_at(&["apiVersion"]).to_owned();
     let (group, version) = split_api_version(&stored_version);
     let mut versions: Vec<&str> = match served {
@@ -138,11 +135,16 @@ pub fn to_manifest(object: Node, served: Option<&[&str]>) -> Result<Node, NotApp
         versions.push("v1");
     }
     versions.sort_by_key(|version| std::cmp::Reverse(version_priority(version)));
-    let converted = versions
-        .iter()
-        .find_map(|version| convert(Schema::get(), &object, &join_api_version(group, version)));
+    let api_versions: Vec<_> =
+        versions.iter().map(|version| join_api_version(group, version)).collect();
 
-    converted.map(strip).ok_or_else(|| NotApplicable::NotServed(stored_version.clone()))
+    // Only the fields that the manifest contains can keep it from being applied.
+    let manifest = strip(object);
+    if has_unknown_fields(&manifest) {
+        return Err(NotApplicable::UnknownFields);
+    }
+    let converted = api_versions.iter().find_map(|to| convert(Schema::get(), &manifest, to));
+    converted.ok_or(NotApplicable::NotServed(stored_version))
 }
 
 /// Removes the fields that the server sets.
@@ -183,6 +185,11 @@ fn strip_spec(kind: &str, spec: &mut Node) {
             spec.remove(&["healthCheckNodePort"]);
         }
         "Pod" => spec.remove(&["nodeName"]),
+        "StatefulSet" => {
+            for claim in spec.items_mut("volumeClaimTemplates") {
+                claim.remove(&["status"]);
+            }
+        }
         "PersistentVolume" => {
             if let Some(claim) = spec.get_mut("claimRef") {
                 claim.remove(&["uid", "resourceVersion"]);

@@ -172,6 +172,17 @@ fn fields_that_the_schema_lacks_are_preserved() {
     assert!(report.starts_with("leftOut: "), "{report}");
 }
 
+// Proves K100.
+#[test]
+fn an_unknown_field_in_the_status_omits_no_manifest() {
+    // The Namespace `shop`, with field 63 in its status.
+    let stored = b"k8s\0\x0a\x0f\x0a\x02v1\x12\x09Namespace\
+        \x12\x0d\x0a\x06\x0a\x04shop\x1a\x03\xf8\x03\0\x1a\0\x22\0";
+    assert!(yaml_of(stored).contains("$unknown"));
+    let manifest = apply_form::to_manifest(decode(stored), None).unwrap();
+    assert_eq!(manifest.text_at(&["metadata", "name"]), "shop");
+}
+
 // Proves K4.
 #[test]
 fn a_definition_is_applied_in_the_version_that_is_served() {
