@@ -18,6 +18,7 @@
 //! | [`verify`] | checks that kube-apiserver can decode a stored value |
 //! | [`convert`] | conversion between API versions |
 //! | [`server_defaults`], [`apply_form`] | add and remove the fields that kube-apiserver sets |
+//! | [`field_managers`] | the clients that have set the fields of an object |
 //! | [`deletion_mark`] | recognizes and removes the mark of an object that is being deleted |
 //! | [`display`], [`columns`] | a stored value as editable text, and back; `kubectl get` tables |
 //! | [`api`] | selectors and tables of the Kubernetes API |
@@ -36,6 +37,7 @@ pub mod deletion_mark;
 pub mod display;
 pub mod documents;
 pub mod encryption;
+pub mod field_managers;
 pub mod format;
 pub mod job;
 pub mod object;

@@ -3,11 +3,13 @@
 use std::fmt;
 
 use super::convert::{convert, join_api_version, split_api_version, version_priority};
+use super::field_managers::{LAST_APPLIED, is_set_by_client};
 use super::format::protobuf_decode::UNKNOWN;
 use super::format::yaml_write;
 use super::object::built_in_kind;
 pub use super::object::read;
 use super::schema::Schema;
+use super::service;
 use crate::value::object::{MapMember, Node, Value, json};
 
 /// Fields of `metadata` that only the server sets. Owner references contain UIDs that do not exist
@@ -25,15 +27,19 @@ const SERVER_METADATA: [&str; 10] = [
     "clusterName",
 ];
 
-/// Annotations that the server, kubectl and controllers keep their own state in.
-const STATE_ANNOTATIONS: [&str; 6] = [
+/// Annotations that the server and controllers keep their own state in.
+const STATE_ANNOTATIONS: [&str; 5] = [
     "kubernetes.io/service-account.uid",
-    "kubectl.kubernetes.io/last-applied-configuration",
     "deployment.kubernetes.io/revision",
     "pv.kubernetes.io/bind-completed",
     "pv.kubernetes.io/bound-by-controller",
     "control-plane.alpha.kubernetes.io/leader",
 ];
+
+/// The kinds whose manifests lose the last applied configuration. A server-side apply with kubectl's
+/// default field manager replaces that annotation by the whole manifest. The next client-side apply
+/// would then remove what the cluster has added: it would unbind a volume, or fail.
+const WITHOUT_LAST_APPLIED: [&str; 3] = ["PersistentVolume", "PersistentVolumeClaim", "Pod"];
 
 /// Labels by which the Job controller finds its pods. They are derived from the Job's UID.
 const JOB_LABELS: [&str; 4] = [
@@ -102,11 +108,14 @@ pub fn needs_server_side(manifest: &Node) -> bool {
     // kube-apiserver's limit for all annotations of an object, less a margin for those that
     // kubectl and controllers add.
     const MAX_ANNOTATION_BYTES: usize = 255 * 1024;
+    let mut manifest = manifest.clone();
     let mut text = String::new();
-    if let Some(annotations) = manifest.at(&["metadata", "annotations"]) {
+    if let Some(annotations) = manifest.get_mut("metadata").and_then(|m| m.get_mut("annotations")) {
+        // kubectl replaces this annotation.
+        annotations.remove(&[LAST_APPLIED]);
         json::write(&mut text, annotations);
     }
-    json::write(&mut text, manifest);
+    json::write(&mut text, &manifest);
     text.len() > MAX_ANNOTATION_BYTES
 }
 
@@ -150,11 +159,15 @@ pub fn to_manifest(object: Node, served: Option<&[&str]>) -> Result<Node, NotApp
 /// Removes the fields that the server sets.
 pub fn strip(mut object: Node) -> Node {
     let kind = built_in_kind(&object).to_owned();
+    let assigned = assigned_fields(&object);
     object.remove(&["status"]);
     if let Some(metadata) = object.get_mut("metadata") {
         metadata.remove(&SERVER_METADATA);
         if let Some(annotations) = metadata.get_mut("annotations") {
             annotations.remove(&STATE_ANNOTATIONS);
+            if WITHOUT_LAST_APPLIED.contains(&&*kind) {
+                annotations.remove(&[LAST_APPLIED]);
+            }
         }
         drop_if_empty(metadata, "annotations");
     }
@@ -167,24 +180,38 @@ pub fn strip(mut object: Node) -> Node {
         object.remove(&["data"]);
     }
     if let Some(spec) = object.get_mut("spec") {
+        spec.remove(&assigned);
         strip_spec(&kind, spec);
     }
     drop_if_empty(&mut object, "spec");
     object
 }
 
-/// Removes the fields that the server assigns in the `spec` of some kinds.
+/// Returns the fields of `spec` that a client may choose, but has left to the cluster.
+fn assigned_fields(object: &Node) -> Vec<&'static str> {
+    let groups: &[&[&'static str]] = match built_in_kind(object) {
+        // A headless service must stay headless.
+        "Service" if service::cluster_ip(object) == "None" => &[],
+        "Service" => &[&["clusterIP", "clusterIPs"], &["healthCheckNodePort"]],
+        "Pod" => &[&["nodeName"]],
+        _ => &[],
+    };
+    let is_chosen = |group: &[&str]| group.iter().any(|field| is_set_by_client(object, field));
+    groups.iter().filter(|group| !is_chosen(group)).flat_map(|group| *group).copied().collect()
+}
+
+/// Returns the cluster IP or the node that a manifest asks for, as text: `cluster IP 10.0.0.10`.
+pub fn chosen_place(manifest: &Node) -> Option<String> {
+    match (built_in_kind(manifest), manifest.text_at(&["spec", "nodeName"])) {
+        ("Service", _) => service::addresses(manifest).next().map(|ip| format!("cluster IP {ip}")),
+        ("Pod", node) if !node.is_empty() => Some(format!("node {node}")),
+        _ => None,
+    }
+}
+
+/// Removes the fields that only the server sets in the `spec` of some kinds.
 fn strip_spec(kind: &str, spec: &mut Node) {
     match kind {
-        "Service" => {
-            let address = spec.get("clusterIP").and_then(Node::as_text);
-            // A headless service must stay headless.
-            if address != Some("None") {
-                spec.remove(&["clusterIP", "clusterIPs"]);
-            }
-            spec.remove(&["healthCheckNodePort"]);
-        }
-        "Pod" => spec.remove(&["nodeName"]),
         "StatefulSet" => {
             for claim in spec.items_mut("volumeClaimTemplates") {
                 claim.remove(&["status"]);

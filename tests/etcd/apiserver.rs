@@ -4,6 +4,7 @@
 //! runs the tests with each.
 
 mod manifests;
+mod next_deployment;
 mod output;
 mod recipes;
 mod repaired_directory;

@@ -253,7 +253,10 @@ fn an_object_to_apply_has_nothing_that_the_server_sets() {
         assert!(object::is_known(Schema::get(), &applied), "{key}");
         object::encode(Schema::get(), &read(&text).unwrap(), None).unwrap();
     }
-    let pod = decode(&protobuf_objects()["/registry/pods/default/pod-1"]);
+    // kubectl has set the node of this Pod. Without the records of that, the scheduler has.
+    let mut pod = decode(&protobuf_objects()["/registry/pods/default/pod-1"]);
+    assert_eq!(apply_form::strip(pod.clone()).text_at(&["spec", "nodeName"]), "node-1");
+    pod.get_mut("metadata").unwrap().remove(&["managedFields", "annotations"]);
     assert!(!yaml_write::write(&apply_form::strip(pod)).contains("nodeName"));
 }
 

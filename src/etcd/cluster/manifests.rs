@@ -13,9 +13,13 @@ use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
 use crate::k8s::apply_form::{self, NotApplicable};
 use crate::k8s::convert::split_api_version;
+use crate::k8s::field_managers::{LAST_APPLIED, server_side_appliers};
 use crate::k8s::object::{self, ENCRYPTED, built_in_kind};
 use crate::k8s::object_key::Roots;
 use crate::value::object::{Node, Value};
+
+/// The field manager with which the user is advised to apply the manifests.
+pub const FIELD_MANAGER: &str = "boltfs";
 
 /// The objects to export.
 #[derive(Debug, Clone, Copy)]
@@ -57,6 +61,13 @@ pub struct Manifests {
     pub too_large: Vec<Vec<u8>>,
     /// The keys of the Jobs and Pods that have finished, and are exported nevertheless.
     pub running_again: Vec<Vec<u8>>,
+    /// The keys of the Services and Pods that keep the cluster IP or the node that a client chose,
+    /// each with that value.
+    pub chosen_places: Vec<(Vec<u8>, String)>,
+    /// True if an object has the last applied configuration of client-side `kubectl apply`.
+    pub has_last_applied: bool,
+    /// The clients that have managed objects with server-side apply, and lose their fields.
+    pub appliers: BTreeSet<String>,
     /// The names of the PersistentVolumes that exported claims are bound to.
     claimed_volumes: BTreeSet<String>,
     /// The names of the exported PersistentVolumes.
@@ -100,8 +111,15 @@ enum ApplyRank {
     Namespace,
     Definition,
     Class,
+    Volume,
+    /// The token controller deletes a token Secret whose account does not exist.
+    ServiceAccount,
     /// The objects that pods and role bindings need.
     Prerequisite,
+    /// The server must not allocate the address of such a Service to another one first.
+    ServiceWithAddress,
+    /// A container gets environment variables only for the Services that exist when it starts.
+    Service,
     Other,
     CustomResource,
     /// Webhooks, admission policies and aggregated APIs.
@@ -187,8 +205,14 @@ impl Manifests {
         if !scope.all && relations.is_recreated(&object) {
             return Err(OmissionReason::Recreated);
         }
-        let rank = self.rank(&object);
+        let appliers = server_side_appliers(&object).filter(|&name| name != FIELD_MANAGER);
+        let appliers: Vec<_> = appliers.map(str::to_owned).collect();
         let manifest = self.to_manifest(object).map_err(OmissionReason::Inapplicable)?;
+        self.appliers.extend(appliers);
+        self.has_last_applied |= manifest.at(&["metadata", "annotations", LAST_APPLIED]).is_some();
+        if let Some(place) = apply_form::chosen_place(&manifest) {
+            self.chosen_places.push((kv.key.to_vec(), place));
+        }
         if has_finished {
             self.running_again.push(kv.key.to_vec());
         }
@@ -201,7 +225,7 @@ impl Manifests {
             "PersistentVolumeClaim" => self.claimed_volumes.extend(text(&["spec", "volumeName"])),
             _ => {}
         }
-        Ok(rank)
+        Ok(self.rank(&manifest))
     }
 
     /// Returns the PersistentVolumes that exported claims are bound to, but that are not exported.
@@ -215,7 +239,7 @@ impl Manifests {
         apply_form::to_manifest(object, served.as_deref())
     }
 
-    /// Returns the rank of an object in the apply order. kube-apiserver rejects an object whose
+    /// Returns the rank of a manifest in the apply order. kube-apiserver rejects an object whose
     /// namespace or kind does not exist yet, and a pod without its service account. A webhook whose
     /// service is not running rejects everything that is applied after it.
     fn rank(&self, object: &Node) -> ApplyRank {
@@ -225,9 +249,18 @@ impl Manifests {
             "Namespace" => ApplyRank::Namespace,
             "CustomResourceDefinition" => ApplyRank::Definition,
             "PriorityClass" | "StorageClass" | "RuntimeClass" | "IngressClass" => ApplyRank::Class,
-            "ServiceAccount" | "Secret" | "ConfigMap" | "ClusterRole" | "Role" | "LimitRange" => {
-                ApplyRank::Prerequisite
+            "PersistentVolume" => ApplyRank::Volume,
+            "ServiceAccount" => ApplyRank::ServiceAccount,
+            "Secret"
+            | "ConfigMap"
+            | "ClusterRole"
+            | "Role"
+            | "LimitRange"
+            | "PersistentVolumeClaim" => ApplyRank::Prerequisite,
+            "Service" if apply_form::chosen_place(object).is_some() => {
+                ApplyRank::ServiceWithAddress
             }
+            "Service" => ApplyRank::Service,
             "APIService" => ApplyRank::ApiExtension,
             _ if group == "admissionregistration.k8s.io" => ApplyRank::ApiExtension,
             _ if self.api.definition(group, kind).is_some() => ApplyRank::CustomResource,

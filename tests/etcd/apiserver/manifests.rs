@@ -35,14 +35,14 @@ const WORKLOADS: [&str; 6] =
     ["daemonset", "deployment", "job", "replicaset", "replicationcontroller", "statefulset"];
 
 /// A running kube-controller-manager; killed on drop.
-struct ControllerManager {
+pub(super) struct ControllerManager {
     child: Child,
     log: PathBuf,
 }
 
 impl ControllerManager {
     /// Starts all default controllers for the server whose files are in `directory`.
-    fn start(server: &ApiServer, directory: &Path) -> ControllerManager {
+    pub(super) fn start(server: &ApiServer, directory: &Path) -> ControllerManager {
         let program = PathBuf::from(std::env::var_os("KUBE_APISERVER").unwrap());
         let log = directory.join("controllers.log");
         let file = File::create(&log).unwrap();
@@ -62,7 +62,7 @@ impl ControllerManager {
 
     /// Waits until `condition` holds. Fails as soon as a controller panics.
     #[track_caller]
-    fn wait_until(&mut self, what: &str, mut condition: impl FnMut() -> bool) {
+    pub(super) fn wait_until(&mut self, what: &str, mut condition: impl FnMut() -> bool) {
         let what = format!("{what}; see {}", self.log.display());
         wait_until(&what, WAIT_LIMIT, || {
             // Each kubectl takes time from the controllers.

@@ -28,8 +28,16 @@ fn command_in(page: &str, start: &str) -> String {
 }
 
 #[track_caller]
-fn recipe(start: &str) -> String {
+pub(super) fn recipe(start: &str) -> String {
     command_in(PAGE, start)
+}
+
+/// Returns the revision before the deletion of the namespace `shop`, from a list of incidents.
+#[track_caller]
+pub(super) fn revision_before_deletion(incidents: &str) -> String {
+    let (_, incident) = incidents.split_once("namespace/shop").expect(incidents);
+    let (_, revision) = incident.lines().find_map(|line| line.split_once("--revision ")).unwrap();
+    revision.to_owned()
 }
 
 /// Saves the database of a cluster with many objects as `db`.
@@ -76,7 +84,7 @@ fn the_recipes_apply_a_lost_cluster_to_a_running_one() {
 
     // The files of a mount have the same manifests.
     let mount = recipe("boltfs -r -o k8s=apply db mnt");
-    let apply = recipe("kubectl apply --server-side -R -f");
+    let apply = recipe("kubectl apply --server-side --field-manager=boltfs -R -f");
     let files = "mnt/.etcd/registry/configmaps/shop";
     bash(&format!("mkdir mnt; {mount} && {apply} {files} && kubectl diff -R -f {files}"));
     bash("boltfs umount mnt");
@@ -110,9 +118,7 @@ fn a_deleted_namespace_comes_back_while_the_cluster_runs() {
     bash(&recipe("etcdctl snapshot save s.db"));
     bash(r#"kubectl patch configmap app -n other -p '{"data": {"state": "later"}}'"#);
 
-    let incidents = bash(&recipe("boltfs etcd undelete s.db"));
-    let (_, incident) = incidents.split_once("namespace/shop").expect(&incidents);
-    let (_, revision) = incident.lines().find_map(|line| line.split_once("--revision ")).unwrap();
+    let revision = revision_before_deletion(&bash(&recipe("boltfs etcd undelete s.db")));
     let apply = recipe("boltfs etcd get s.db --revision N");
     bash(&apply.replace(" N ", &format!(" {revision} ")).replace("NS", "shop"));
     for (namespace, state) in [("shop", "old"), ("other", "later")] {

@@ -308,3 +308,53 @@ fn objects_that_a_controller_recreates_are_omitted() {
     let all = get(&case, "-n shop --all").expect_success();
     assert_eq!(printed_names(&all, "yaml"), ["orphan", "web", "web-1", "web-1-a"]);
 }
+
+/// Returns an object whose `spec` has `field`, which `manager` has set.
+fn managed(path: &str, kind: &str, field: &str, value: &str, manager: &str) -> (String, Value) {
+    let fields = json!({"f:spec": {format!("f:{field}"): {}}});
+    let entry = json!({"manager": manager, "operation": "Update", "fieldsV1": fields});
+    let content = json!({"metadata": {"managedFields": [entry]}, "spec": {field: value}});
+    object(path, "v1", kind, content)
+}
+
+// Proves K443, K444.
+#[test]
+fn manifests_keep_what_a_client_has_set_and_follow_their_prerequisites() {
+    const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+    let annotations = json!({LAST_APPLIED: r#"{"spec":{"clusterIP":"10.0.0.3"}}"#});
+    let applied =
+        json!({"metadata": {"annotations": annotations}, "spec": {"clusterIP": "10.0.0.3"}});
+    let case = case_with_objects(&[
+        managed(
+            "services/specs/shop/any",
+            "Service",
+            "clusterIP",
+            "10.0.0.1",
+            "before-first-apply",
+        ),
+        managed("services/specs/shop/dns", "Service", "clusterIP", "10.0.0.2", "kubeadm"),
+        object("services/specs/shop/file", "v1", "Service", applied),
+        managed("pods/shop/pinned", "Pod", "nodeName", "n1", "kubectl-run"),
+        managed("pods/shop/scheduled", "Pod", "nodeName", "n2", "kube-scheduler"),
+        object("secrets/shop/token", "v1", "Secret", json!({})),
+        object("serviceaccounts/shop/ci", "v1", "ServiceAccount", json!({})),
+    ]);
+    let output = get(&case, "-n shop -o json").expect_success();
+    let objects = printed_objects(&output);
+    let printed: Vec<_> =
+        objects.iter().map(|object| json!([object["metadata"]["name"], object["spec"]])).collect();
+    let expected = json!([
+        ["ci", null],
+        ["token", null],
+        ["dns", {"clusterIP": "10.0.0.2"}],
+        ["file", {"clusterIP": "10.0.0.3"}],
+        ["any", null],
+        ["pinned", {"nodeName": "n1"}],
+        ["scheduled", null],
+    ]);
+    assert_eq!(json!(printed), expected);
+    assert_eq!(objects[3]["metadata"]["annotations"], annotations);
+    for words in ["10.0.0.2", "10.0.0.3", "node n1", "--field-manager"] {
+        assert!(output.stderr.contains(words), "{output}");
+    }
+}

@@ -109,9 +109,9 @@ impl TypedValueParser for FormatParser {
 /// -o jsonpath, boltfs prints the `boltfs etcd shell` command that runs kubectl on the database.
 ///
 /// With --namespace and no kind, or with --apply, prints the objects of a namespace or of the whole
-/// cluster as manifests for `kubectl apply --server-side -f -`. Fields set by the server are
-/// removed. Objects that the cluster recreates, and Jobs and Pods that have finished, are omitted
-/// and listed.
+/// cluster as manifests for `kubectl apply --server-side --field-manager=boltfs -f -`. Fields set
+/// by the server are removed; a cluster IP or node that a client chose is kept. Objects that the
+/// cluster recreates, and Jobs and Pods that have finished, are omitted and listed.
 ///
 /// Exit status: 0 everything was found; 1 a key was not found, damage may hide keys, or an object
 /// cannot be applied as it is; 2 the database cannot be read, or the request needs kubectl.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io::Write;
 
 use crate::bolt::Snapshot;
-use crate::etcd::cluster::manifests::{Manifests, OmissionReason};
+use crate::etcd::cluster::manifests::{FIELD_MANAGER, Manifests, OmissionReason};
 use crate::etcd::mvcc::index::Index;
 use crate::host::failure::Result;
 use crate::host::terminal::backlog::{Backlog, queued_stdout};
@@ -116,6 +116,18 @@ pub(super) fn advise(manifests: &Manifests) {
                 .with(Note::hint("use kubectl apply --server-side")),
         );
     }
+    if !manifests.chosen_places.is_empty() {
+        say_note(&Note::fact("these keep the cluster IP or the node that a client has chosen:"));
+        say_details(
+            manifests.chosen_places.iter().map(|(key, place)| {
+                Note::detail(format!("{}: {}", visible::key(key), line(place)))
+            }),
+        );
+        say_note(&Note::hint(
+            "if an address is taken or a node is gone, remove clusterIP and clusterIPs, or nodeName",
+        ));
+    }
+    advice_on_next_deployment(manifests).iter().for_each(say_note);
     if manifests.needs_second_pass {
         say_note(&Note::hint(
             "kubectl accepts custom resources only after their definitions: apply this twice",
@@ -135,6 +147,32 @@ pub(super) fn advise(manifests: &Manifests) {
             .with(Note::hint(missing)),
         );
     }
+}
+
+/// Returns the steps with which the tools that have deployed the objects can change them again.
+/// `kubectl apply` gives all fields to its own field manager.
+fn advice_on_next_deployment(manifests: &Manifests) -> Vec<Note> {
+    let mut notes = Vec::new();
+    if manifests.has_last_applied {
+        // For its default field manager, the server replaces the last applied configuration.
+        notes.push(
+            Note::hint("so that later runs of kubectl apply work as before, apply this with")
+                .run(format!("kubectl apply --server-side --field-manager={FIELD_MANAGER} -f -")),
+        );
+    }
+    let (helm, others): (Vec<_>, Vec<_>) =
+        manifests.appliers.iter().map(|name| line(name)).partition(|name| name == "helm");
+    if !helm.is_empty() {
+        notes.extend([
+            Note::hint("add --server-side=false to the next helm upgrade, and to a helm rollback"),
+            Note::detail("--force-conflicts would keep the fields that the chart has dropped"),
+        ]);
+    }
+    if !others.is_empty() {
+        let others = others.join(", ");
+        notes.push(Note::hint(format!("add --force-conflicts to server-side applies by {others}")));
+    }
+    notes
 }
 
 /// Warns if the manifests come from several clusters, and would overwrite each other.
