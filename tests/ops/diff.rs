@@ -45,3 +45,20 @@ fn diff_compares_etcd_databases_by_key() {
     assert!(text.contains("a/.etcd/registry/secrets/shop/db-password is deleted"), "{text}");
     assert!(!text.contains("b/key/"), "{text}");
 }
+
+/// A key that is also a prefix has another file name, even if its value is the same.
+#[test]
+fn diff_skips_only_the_etcd_keys_that_are_equal() {
+    let case = Case::cluster();
+    let output = case.sh_ok(
+        "for key in /a/b /a/b/c /a/b-c /a/c /a/d; do echo old | boltfs put db $key; done
+         cp db new
+         boltfs diff db new
+         for key in /a/b /a/b/c /a/d /a/c/d; do echo new | boltfs put new $key; done
+         not boltfs diff --stat db new",
+    );
+    let text = output.text();
+    let paths =
+        text.lines().filter_map(|line| line.trim().strip_prefix(".etcd/a/")?.split(' ').next());
+    assert_eq!(paths.collect::<Vec<_>>(), ["b%", "c", "c%", "d", "c/d", "b/c"], "{text}");
+}

@@ -444,7 +444,7 @@ impl Vfs {
     /// with the stored size in bytes of each entry of the second bucket.
     ///
     /// Returns `None` if the buckets have to be listed with [`readdir`](Self::readdir): one of them
-    /// is a root, is in a key tree, has staged edits, or is damaged.
+    /// is a root, has staged edits, or is damaged.
     pub fn list_unequal(
         pair: [(&Vfs, Ino); 2],
         on_progress: &mut dyn FnMut(u64),
@@ -452,7 +452,9 @@ impl Vfs {
         let [(old, old_ino), (new, new_ino)] = pair;
         let losses = || pair.map(|(vfs, _)| vfs.snapshot().map().losses());
         let losses_before = losses();
-        if !old.is_unedited_bucket(old_ino) || !new.is_unedited_bucket(new_ino) {
+        let is_unedited =
+            |(vfs, ino): (&Vfs, Ino)| vfs.is_unedited_bucket(ino) || vfs.is_unedited_key_dir(ino);
+        if !pair.into_iter().all(is_unedited) {
             return None;
         }
         let Ok(Some(old_dir)) = old.base.dir(old_ino) else {
@@ -463,8 +465,8 @@ impl Vfs {
         };
 
         // A merge join of the two buckets, which gives up at the first unreadable element.
-        let mut old_elements = old_dir.bucket.iter();
-        let mut new_elements = new_dir.bucket.iter();
+        let mut old_elements = old.base.elements(&old_dir);
+        let mut new_elements = new.base.elements(&new_dir);
         let mut old_next = old_elements.next().transpose().ok()?;
         let mut new_next = new_elements.next().transpose().ok()?;
         let mut old_entries = Vec::new();
@@ -543,12 +545,22 @@ impl Vfs {
         !is_special && !is_edited && !staged.is_removed(ino)
     }
 
+    /// Returns true if `ino` is a directory of a key tree that has neither edits nor damage.
+    fn is_unedited_key_dir(&self, ino: Ino) -> bool {
+        ino.is_in_key_tree()
+            && ino.undecoded().is_none()
+            && self.read_staged().is_empty()
+            && !self.base.are_trees_damaged()
+    }
+
     /// Returns the directory entry of the node `ino`, which is at `key` of the bucket `dir`.
     fn named_attr(&self, dir: Ino, key: &[u8], ino: Ino) -> Option<NamedAttr> {
         let staged = self.read_staged();
         let tree = self.merged(&staged);
         let found = tree.node(ino).ok().flatten()?;
-        Some((tree.naming(dir).name(key), self.attr(&staged, &found)))
+        let mut name = tree.naming(dir).name(key);
+        self.append_apply_suffix(dir, found.kind, &mut name);
+        Some((name, self.attr(&staged, &found)))
     }
 }
 
