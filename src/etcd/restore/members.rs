@@ -73,6 +73,18 @@ impl MemberOptions {
         })
     }
 
+    /// Describes the first peer URL of the options that etcd would refuse. etcd starts with any text
+    /// that is stored in its data directory, but no other member can join then.
+    pub fn invalid_peer_url(&self) -> Option<String> {
+        let of_cluster = self.initial_cluster.iter().filter_map(|member| member.split_once('='));
+        let mut urls =
+            of_cluster.map(|(_, url)| url).chain(self.peer_urls.iter().map(|url| &url[..]));
+        urls.find_map(|url| {
+            let defect = defect_of_peer_url(url.trim())?;
+            Some(format!("{} is not a peer URL: {defect}", always_quoted(&url)))
+        })
+    }
+
     /// Chooses the cluster token. Several members are restored one by one, so their token must
     /// follow from the restored state: members with different data then refuse each other.
     fn token(&self, restored: &Restored<'_>, member_count: usize) -> String {
@@ -114,7 +126,7 @@ impl MemberOptions {
         };
         let urls = match &self.peer_urls[..] {
             [] => chosen_member.map_or(Vec::new(), |member| member.peer_urls.clone()),
-            urls => urls.iter().map(|url| parse_peer_url(url)).collect::<Result<_>>()?,
+            urls => urls.iter().map(|url| url.trim().to_owned()).collect(),
         };
         if urls.is_empty() {
             return Err(Failure::new(
@@ -124,6 +136,29 @@ impl MemberOptions {
         }
         Ok((name, urls))
     }
+}
+
+/// Refuses a peer URL that etcd would refuse, unless `force` is true.
+///
+/// # Errors
+/// The `options` have such a URL.
+pub fn refuse_invalid_peer_url(options: &MemberOptions, force: bool) -> Result<()> {
+    const NEXT: &str =
+        "give it as etcd has it in --initial-advertise-peer-urls, such as https://10.0.0.1:2380";
+    // The hints with this placeholder have `--force` for another reason.
+    if options.peer_urls.iter().any(|url| url == "URL") {
+        return Err(Failure::new("URL is only a placeholder for the peer URL", NEXT));
+    }
+    if force {
+        return Ok(());
+    }
+    let Some(what) = options.invalid_peer_url() else {
+        return Ok(());
+    };
+    Err(Failure::of(what).with_all([
+        Note::hint(NEXT),
+        Note::hint("--force stores it anyway, but then no other member can join"),
+    ]))
 }
 
 /// Refuses a cluster with the ID of one of the `source_members`, or with one of the `replaced_ids`.
@@ -171,22 +206,9 @@ fn parse_members(pairs: &[String]) -> Result<Vec<(String, Vec<String>)>> {
             ));
         };
         let urls = members.entry(name.to_owned()).or_default();
-        urls.push(parse_peer_url(url)?);
+        urls.push(url.trim().to_owned());
     }
     Ok(members.into_iter().collect())
-}
-
-/// Returns `text` without surrounding spaces, if etcd accepts it as a peer URL. etcd starts with any
-/// text that is stored in its data directory, but no other member can join then.
-fn parse_peer_url(text: &str) -> Result<String> {
-    let url = text.trim();
-    let Some(defect) = defect_of_peer_url(url) else {
-        return Ok(url.to_owned());
-    };
-    Err(Failure::new(
-        format!("{} is not a peer URL: {defect}", always_quoted(&text)),
-        "give it as etcd has it in --initial-advertise-peer-urls, such as https://10.0.0.1:2380",
-    ))
 }
 
 /// Returns the reason why etcd's `types.NewURLs` refuses `url`, if it does.

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::members::{Restored, refuse_earlier_ids};
+use super::members::{Restored, refuse_earlier_ids, refuse_invalid_peer_url};
 use super::owner::{CreatedDirectory, advise_chown};
 use super::replaced::{self, LaterWrites, ReplacedDirectory};
 use super::request::{Bump, Restore};
@@ -156,6 +156,7 @@ impl Restore {
         }
         let restored = Restored { source: &old_cluster, revision, bump };
         let mut cluster = self.members.new_cluster(path, &restored, source.member_id)?;
+        refuse_invalid_peer_url(&self.members, self.force)?;
         if !self.force {
             open::refuse_untested(path, state)?;
             refuse_earlier_ids(&cluster, &old_cluster.members, &replaced.member_ids)?;
@@ -215,6 +216,12 @@ impl Restore {
                 "the old cluster had {} members; a restore makes a new cluster of one",
                 plan.split_members
             ))]);
+        }
+        if let Some(what) = self.members.invalid_peer_url() {
+            installed.warn([
+                Note::warning(what),
+                Note::warning("no member can join until `etcdctl member update` corrects the URL"),
+            ]);
         }
         installed.warn(plan.foreign.clone());
         installed.warn(notices::may_be_ahead(plan.members_ahead));

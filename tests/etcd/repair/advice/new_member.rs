@@ -50,10 +50,17 @@ fn a_peer_url_is_accepted_if_etcdctl_accepts_it() {
         for command in [
             format!("etcd restore db out --name a --peer-url '{url}'"),
             format!("etcd restore db out --initial-cluster 'a={url}'"),
-            format!("repair d --output out --force --name a --peer-url '{url}'"),
         ] {
             let output = dirs.case.sh(&format!("rm -rf out; boltfs {command}"));
             assert_eq!(dirs.case.join("out/member").exists(), is_valid, "{command}: {output}");
+        }
+        for command in ["etcd restore db out", "repair d --output out"] {
+            let forced =
+                format!("rm -rf out; boltfs {command} --force --name a --peer-url '{url}'");
+            let output = dirs.case.sh(&forced);
+            assert_eq!(dirs.case.join("out/member").exists(), url != "URL", "{forced}: {output}");
+            let has_warned = (output.text() + &output.stderr).contains("is not a peer URL");
+            assert_eq!(has_warned, !is_valid && url != "URL", "{forced}: {output}");
         }
         dirs.sh("rm -rf out");
     }
