@@ -4,8 +4,11 @@
 //!
 //! [`save`](crate::k8s::display::save) has already checked that each object can be decoded.
 
+mod allocations;
+mod siblings;
+mod uids;
+
 use std::collections::{BTreeMap, HashMap};
-use std::ops::Range;
 
 pub use super::concern::Concern;
 use super::layout::{KeyLayout, with_identity};
@@ -19,14 +22,15 @@ use crate::k8s::convert::{join_api_version, split_api_version};
 use crate::k8s::creation_time::is_from_manifest;
 use crate::k8s::encryption::ENCRYPTED;
 use crate::k8s::format::cbor;
-use crate::k8s::object::{self, MAGIC, UID_FIELD};
-use crate::k8s::object_key::ObjectKey;
+use crate::k8s::object::{self, MAGIC};
 use crate::k8s::schema::Schema;
 use crate::k8s::verify::verify;
-use crate::k8s::{custom_resources, display, requirements, service};
-use crate::value::codec::protobuf::Fields;
+use crate::k8s::{custom_resources, display, requirements};
 use crate::value::object::{Node, text_encoding};
 use crate::value::text::is_text;
+use allocations::Allocations;
+use siblings::{SiblingValues, Siblings, object_key};
+use uids::NewUids;
 
 /// A warning about one changed key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,7 +54,7 @@ pub fn review(
         _ => None,
     });
     let mut validator = Validator {
-        siblings: Siblings { snapshot, index, summaries: HashMap::new() },
+        siblings: Siblings::new(snapshot, index),
         changes,
         layout: KeyLayout::new(snapshot, index, written.collect()),
         allocations: HashMap::new(),
@@ -310,7 +314,11 @@ impl Validator<'_> {
         // A server may store a version that it does not serve, and does so with every CRD.
         let may_be_stored = is_first_of_resource || api_version == "apiextensions.k8s.io/v1beta1";
         let is_restored = || object::read(value).is_none_or(|node| !is_from_manifest(&node));
-        if is_stored || (may_be_stored && (!self.layout.is_cluster(root) || is_restored())) {
+        if is_stored {
+            return None;
+        }
+        // Only a manifest for a known cluster has to name a served version.
+        if may_be_stored && (!self.layout.is_cluster(root) || is_restored()) {
             return None;
         }
         let api = self.layout.api(root);
@@ -324,14 +332,6 @@ impl Validator<'_> {
             found: api_version.to_owned(),
             served: served.iter().map(|version| join_api_version(group, version)).collect(),
         })
-    }
-}
-
-/// Splits the key of an object. `root` is the prefix of its cluster, if that is known.
-fn object_key<'k>(key: &'k [u8], root: Option<&str>) -> Option<ObjectKey<'k>> {
-    match root {
-        Some(root) => ObjectKey::split_at(key, root.len()).filter(ObjectKey::names_object),
-        None => ObjectKey::of(key),
     }
 }
 
@@ -381,77 +381,6 @@ fn restored_values<'a>(
     restored
 }
 
-/// A summary of the values next to a key.
-enum SiblingValues {
-    /// All of them are encrypted.
-    Encrypted,
-    /// Objects of this kind, judging by the first and the last one.
-    Objects(String),
-    /// There are none, or they differ.
-    Mixed,
-}
-
-/// A cache of the summaries of the directories that contain changed keys.
-struct Siblings<'a> {
-    snapshot: &'a Snapshot,
-    index: &'a Index,
-    summaries: HashMap<Vec<u8>, SiblingValues>,
-}
-
-impl Siblings<'_> {
-    fn of(&mut self, key: &[u8], root: Option<&str>) -> &SiblingValues {
-        match self.nearest_directory(key, root) {
-            None => &SiblingValues::Mixed,
-            Some((prefix, range)) => {
-                let summary = || summarize(self.snapshot, self.index, range);
-                self.summaries.entry(prefix.to_vec()).or_insert_with(summary)
-            }
-        }
-    }
-
-    /// Returns the nearest directory above `key` (its namespace or its resource) that has other
-    /// keys, and their positions in the index.
-    fn nearest_directory<'k>(
-        &self,
-        key: &'k [u8],
-        root: Option<&str>,
-    ) -> Option<(&'k [u8], Range<usize>)> {
-        let mut directory = key;
-        // Directories above the resource hold other kinds.
-        let resource_len = object_key(key, root).map_or(0, |object_key| object_key.resource.len());
-        while let Some(slash) = directory.iter().rposition(|&byte| byte == b'/') {
-            let prefix = key.get(..=slash).unwrap_or_default();
-            directory = key.get(..slash).unwrap_or_default();
-            // The directory of a resource has at least three slashes: `/registry/pods/`.
-            let is_above = prefix.iter().filter(|&&byte| byte == b'/').count() < 3;
-            if is_above || prefix.len() < resource_len {
-                return None;
-            }
-            let range = self.index.range(self.snapshot, prefix);
-            let key_exists = self.index.find(self.snapshot, key).is_ok();
-            let len_without_siblings = if key_exists { 1 } else { 0 };
-            if range.len() != len_without_siblings {
-                return Some((prefix, range));
-            }
-        }
-        None
-    }
-}
-
-/// Summarizes the values at these positions.
-fn summarize(snapshot: &Snapshot, index: &Index, range: Range<usize>) -> SiblingValues {
-    let value_at = |at| index.read(snapshot, at).map(|kv| kv.value);
-    let mut values = range.clone().filter_map(value_at);
-    if values.all(|value| value.starts_with(ENCRYPTED)) {
-        return SiblingValues::Encrypted;
-    }
-    let kind_at = |at| object::kind_of(value_at(at)?).map(|(_, kind)| kind);
-    match (kind_at(range.start), kind_at(range.end.saturating_sub(1))) {
-        (Some(first), Some(last)) if first == last => SiblingValues::Objects(first),
-        _ => SiblingValues::Mixed,
-    }
-}
-
 /// Checks the metadata of a changed object. `before` is the previous object.
 fn object_concerns(node: &Node, before: Option<&Node>) -> Vec<Concern> {
     let text = |name| node.text_at(&["metadata", name]);
@@ -481,174 +410,4 @@ fn object_concerns(node: &Node, before: Option<&Node>) -> Vec<Concern> {
         }
     }
     concerns
-}
-
-// Finds the cluster IPs and node ports that a written Service shares with another Service, and
-// the cluster IPs that are outside of the service IP ranges.
-
-/// The cluster IPs and node ports of one cluster.
-pub struct Allocations {
-    /// The keys of the Services that use each cluster IP and node port.
-    users: HashMap<String, Vec<Vec<u8>>>,
-    /// The ranges of the ServiceCIDRs. Empty if there are none, or if one cannot be read.
-    pub ranges: Vec<String>,
-}
-
-impl Allocations {
-    /// Reads the Services and ServiceCIDRs below the prefix `root`, as they are after `changes`.
-    pub fn read(
-        snapshot: &Snapshot,
-        index: &Index,
-        changes: &BTreeMap<Vec<u8>, KeyChange<'_>>,
-        root: &str,
-    ) -> Allocations {
-        let objects = |directory: &str| {
-            let prefix = format!("{root}{directory}/").into_bytes();
-            let stored = index
-                .range(snapshot, &prefix)
-                .filter_map(|position| index.read(snapshot, position))
-                .filter(|kv| !changes.contains_key(kv.key));
-            let written = changes.iter().filter_map(move |(key, change)| match change {
-                KeyChange::Put(value) if key.starts_with(&prefix) => Some((&key[..], *value)),
-                _ => None,
-            });
-            stored
-                .map(|kv| (kv.key, kv.value))
-                .chain(written)
-                .map(|(key, value)| (key, object::read(value)))
-        };
-        let mut users: HashMap<_, Vec<_>> = HashMap::new();
-        for (key, object) in objects("services/specs") {
-            for allocation in object.iter().flat_map(service::allocations) {
-                users.entry(allocation).or_default().push(key.to_vec());
-            }
-        }
-        let service_cidrs: Option<Vec<_>> =
-            objects("servicecidrs").map(|(_, object)| object).collect();
-        let ranges = service_cidrs
-            .iter()
-            .flatten()
-            .flat_map(|object| object.items_at(&["spec", "cidrs"]))
-            .filter_map(Node::as_text)
-            .map(str::to_owned)
-            .collect();
-        Allocations { users, ranges }
-    }
-
-    /// Returns a new cluster IP of `written` that none of the ranges contains, if there are ranges.
-    /// `before` is the Service that is replaced.
-    pub fn find_out_of_range<'n>(
-        &self,
-        written: &'n Node,
-        before: Option<&Node>,
-    ) -> Option<&'n str> {
-        if self.ranges.is_empty() {
-            return None;
-        }
-        let old_addresses: Vec<_> = before.into_iter().flat_map(service::addresses).collect();
-        let is_inside = |ip| self.ranges.iter().any(|range| service::is_in_range(ip, range));
-        service::addresses(written)
-            .filter(|address| !old_addresses.contains(address))
-            .find(|address| address.parse().is_ok_and(|ip| !is_inside(ip)))
-    }
-
-    /// Returns a new allocation of the Service at `key` that another Service uses too, and the key
-    /// of that Service. `before` is the Service that is replaced.
-    pub fn find_conflict(
-        &self,
-        key: &[u8],
-        written: &Node,
-        before: Option<&Node>,
-    ) -> Option<(String, &[u8])> {
-        let old_allocations = before.map(service::allocations).unwrap_or_default();
-        service::allocations(written)
-            .into_iter()
-            .filter(|new| !old_allocations.contains(new))
-            .find_map(|new| {
-                let other = self.users.get(&new)?.iter().find(|user| *user != key)?;
-                Some((new, &other[..]))
-            })
-    }
-}
-
-// Finds the written objects that have the UID of another live object of their cluster.
-//
-// Owner references and the garbage collector identify an object by its UID alone, so the objects
-// of all kinds are compared.
-
-const UID: [&str; 2] = ["metadata", "uid"];
-
-/// The keys that get each UID.
-type KeysByUid = HashMap<Vec<u8>, Vec<Vec<u8>>>;
-
-/// The UIDs that an edit gives to keys which did not have them, by the key prefix of the cluster.
-#[derive(Default)]
-pub struct NewUids(HashMap<String, KeysByUid>);
-
-impl NewUids {
-    /// Records the UID of `written`, unless `before`, the object that it replaces, has the same.
-    pub fn add(&mut self, root: &str, key: &[u8], written: &Node, before: Option<&Node>) {
-        let uid = written.text_at(&UID);
-        if !uid.is_empty() && before.is_none_or(|before| before.text_at(&UID) != uid) {
-            let cluster = self.0.entry(root.to_owned()).or_default();
-            cluster.entry(uid.into()).or_default().push(key.to_vec());
-        }
-    }
-
-    /// Returns each recorded key whose UID another key has after `changes`, with that other key.
-    /// Reads the objects of a cluster once, and none if no UID was recorded.
-    pub fn find_shared(
-        &self,
-        snapshot: &Snapshot,
-        index: &Index,
-        changes: &BTreeMap<Vec<u8>, KeyChange<'_>>,
-    ) -> BTreeMap<Vec<u8>, Vec<u8>> {
-        let mut shared = BTreeMap::new();
-        for (root, keys_by_uid) in &self.0 {
-            let stored = index
-                .range(snapshot, root.as_bytes())
-                .filter_map(|position| index.read(snapshot, position))
-                .filter(|kv| !changes.contains_key(kv.key));
-            let written = changes.iter().filter_map(|(key, change)| match change {
-                KeyChange::Put(value) if key.starts_with(root.as_bytes()) => {
-                    Some((&key[..], *value))
-                }
-                _ => None,
-            });
-            let mut holders: HashMap<&[u8], Vec<&[u8]>> = HashMap::new();
-            for (key, value) in stored.map(|kv| (kv.key, kv.value)).chain(written) {
-                if let Some(uid) = wanted_uid(value, keys_by_uid) {
-                    holders.entry(uid).or_default().push(key);
-                }
-            }
-            for (uid, holders) in holders {
-                for key in keys_by_uid.get(uid).into_iter().flatten() {
-                    if let Some(other) = holders.iter().find(|&&holder| holder != &key[..]) {
-                        shared.insert(key.clone(), other.to_vec());
-                    }
-                }
-            }
-        }
-        shared
-    }
-}
-
-/// Returns the UID of the stored object `value`, if it is among `wanted`. Decodes few objects.
-fn wanted_uid<'w>(value: &[u8], wanted: &'w KeysByUid) -> Option<&'w [u8]> {
-    let find = |uid: &[u8]| wanted.get_key_value(uid).map(|(uid, _)| &uid[..]);
-    if let Some((_, metadata)) = object::metadata(value) {
-        let uid = Fields::new(metadata).flatten().find(|field| field.number == UID_FIELD)?;
-        return find(uid.bytes().ok()?);
-    }
-    if value.starts_with(b"{") && !uid_members(value).any(|uid| find(uid).is_some()) {
-        return None;
-    }
-    find(object::read(value)?.text_at(&UID).as_bytes())
-}
-
-/// Returns the next string after each string `uid` in JSON, at any depth.
-fn uid_members(json: &[u8]) -> impl Iterator<Item = &[u8]> {
-    let parts = || json.split(|&byte| byte == b'"');
-    // The part between a name and its value is the colon.
-    parts().zip(parts().skip(2)).filter_map(|(name, value)| (name == b"uid").then_some(value))
 }
