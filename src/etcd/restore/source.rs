@@ -1,12 +1,14 @@
 //! Reads the state to restore: opens and checks the source, and replays WALs on top of it.
 
+use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
+use std::thread;
 
 use super::replaced;
 use super::request::Restore;
 use super::write::{KeySummary, NewState, Purpose};
 use crate::bolt::Snapshot;
-use crate::bolt::check::Severity;
+use crate::bolt::check::{Kind, Severity};
 use crate::etcd::check::{self, Finding, Severity as Consequence};
 use crate::etcd::datadir::state;
 use crate::etcd::datadir::unproved_end::UnprovedEnd;
@@ -21,7 +23,7 @@ use crate::etcd::repair::plan::{Plan, Refusal};
 use crate::etcd::repair::planner::{PlannerOptions, replay_over_input};
 use crate::etcd::repair::rebuild::report::Unproved;
 use crate::etcd::salvage::SalvagedKeys;
-use crate::fs::copy::snapshot_hash::{self, SnapshotHash};
+use crate::fs::copy::snapshot_hash;
 use crate::fs::database::OpenDatabase;
 use crate::fs::database::doubt::Doubts;
 use crate::fs::program::wal::WalOptions;
@@ -268,7 +270,28 @@ impl Restore {
 
     /// Refuses a source whose hash is wrong, or that is corrupted.
     pub(crate) fn check(&self, path: &Path, base: &Snapshot, progress: &Progress) -> Result<()> {
-        if !self.skip_hash_check && snapshot_hash::of(base, progress) == SnapshotHash::Wrong {
+        let refuse_content = || {
+            if self.force {
+                return Ok(());
+            }
+            refuse_orphaned_keys(path, base)?;
+            refuse_unusable_records(path, base)
+        };
+        // The check includes the hash, which no second thread can speed up. So the records are
+        // decoded meanwhile.
+        let check = || snapshot_hash::check(base, progress);
+        let (report, content) = thread::scope(|scope| {
+            let checker = thread::Builder::new().spawn_scoped(scope, check);
+            let content = refuse_content();
+            let report = match checker {
+                Ok(checker) => checker.join().unwrap_or_else(|panic| resume_unwind(panic)),
+                Err(_) => check(),
+            };
+            (report, content)
+        });
+
+        let has_wrong_hash = report.findings.iter().any(|found| found.kind == Kind::SnapshotHash);
+        if has_wrong_hash && !self.skip_hash_check {
             return Err(Failure::new(
                 format!("{}: {}", path.maybe_quote(), snapshot_hash::WRONG_HASH),
                 Note::fact("it was changed or damaged after it was taken"),
@@ -277,12 +300,9 @@ impl Restore {
                 "take another snapshot, or take this one as it is: --skip-hash-check",
             )));
         }
-        let report = Doubts::about(path).check(base, progress);
+        Doubts::about(path).add_from_check(base, &report);
         match report.findings.count(Severity::Error) {
-            0 if self.force => Ok(()),
-            0 => {
-                refuse_orphaned_keys(path, base).and_then(|()| refuse_unusable_records(path, base))
-            }
+            0 => content,
             count => Err(damage_failure(path, &plural::count(count, "error"))),
         }
     }
