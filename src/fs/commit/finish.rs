@@ -225,16 +225,15 @@ fn try_commit(store: &Store, policy: CommitPolicy) -> Result<CommitReport> {
         }
         Ok(Some(outcome)) => {
             let message = describe_outcome(&outcome, store.target(), store.path());
-            let mut notes = outcome.notes;
-            undo = outcome.undo;
-            notes.retain(|note| Some(note) != undo.as_ref());
-            CommitReport::done(message.with_all(notes))
+            if outcome.offers_undo {
+                undo = store.how_to_undo();
+            }
+            CommitReport::done(message.with_all(outcome.notes))
         }
         Err(failure) => return Err(with_outcome(NOT_COMMITTED, &failure)),
     };
     let refused = store.vfs().take_refused_mappings();
     report.message.notes.extend(refused);
-    // A report of unsafe edits ends with the undo command.
     report.message.notes.extend(undo);
     Ok(report)
 }

@@ -10,6 +10,7 @@ use crate::fs::copy::snapshot_hash::SnapshotHash;
 use crate::fs::program::tree::KeyStats;
 use crate::fs::program::{Program, StartupError};
 use crate::fs::store::{CommitState, Store};
+use crate::fs::undo::save::UndoRecord;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;
 use crate::host::terminal::message::{Level, Message, Note};
@@ -160,6 +161,14 @@ pub fn unlisted_pages(count: u64) -> Option<Note> {
     })
 }
 
+/// The notes on the result of a commit.
+#[derive(Default)]
+pub(super) struct ResultNotes {
+    pub notes: Vec<Note>,
+    /// The report must end with the undo command.
+    pub offers_undo: bool,
+}
+
 impl Store {
     /// Returns the notes on a transaction that do not concern its edits.
     pub(super) fn notes_on_transaction(
@@ -192,23 +201,35 @@ impl Store {
         notes
     }
 
-    /// Returns a warning if the commit has left the database empty, or unusable for its application.
-    pub(super) fn notes_on_result(
-        &self,
-        written: &CommitState,
-        committed: &Committed,
-    ) -> Vec<Note> {
+    /// Returns the notes on the undo record of a commit, and on the state that the commit has left.
+    pub(super) fn notes_on_result(&self, written: &CommitState, record: UndoRecord) -> ResultNotes {
+        let mut result = ResultNotes::default();
+        match record {
+            UndoRecord::NotWanted => {}
+            UndoRecord::Saved(notes) => result.notes = notes,
+            UndoRecord::Dispensable { why } => {
+                result.notes.push(Note::fact(format!("no undo record was saved: {why}")));
+            }
+            UndoRecord::Missing { why } => {
+                result.notes.push(Note::warning(format!("no undo record was saved: {why}")));
+                result.notes.push(Note::detail("the way back ends when the application starts"));
+                result.offers_undo = true;
+            }
+        }
+
         let map = written.file_or(&self.base).map().ok();
         let Some(now) = map.and_then(|map| Snapshot::open(map, OpenOptions::default()).ok()) else {
-            return Vec::new();
+            return result;
         };
         let before = self.vfs.snapshot();
         let is_empty = |snapshot: &Snapshot| snapshot.root().iter().next().is_none();
         if self.destination.writes_database() && is_empty(&now) && !is_empty(before) {
-            let undo = self.undo_advice(written, committed.meta.txid);
-            return vec![Note::warning("the database is now empty"), undo];
+            result.notes.push(Note::warning("the database is now empty"));
+            result.offers_undo = true;
+        } else if let Some(program) = self.vfs.program() {
+            result.notes.extend(startup_error(program, before, &now));
         }
-        self.vfs.program().map_or_else(Vec::new, |program| startup_error(program, before, &now))
+        result
     }
 
     /// Returns the hint on how to undo the last commit; `None` after a dry run.
@@ -222,7 +243,7 @@ impl Store {
     }
 
     /// Returns the hint with the command that undoes transaction `txid`.
-    pub(in crate::fs) fn undo_advice(&self, written: &CommitState, txid: u64) -> Note {
+    fn undo_advice(&self, written: &CommitState, txid: u64) -> Note {
         // A mount holds the lock. Its later edits must not be committed over the previous state.
         let unmount = self.live_mount_point().map_or(String::new(), |point| {
             format!("{}; ", CommandLine::new("umount").flag("--discard").path(point))

@@ -61,8 +61,9 @@ pub struct CommitOutcome {
     pub keys: Option<KeyStats>,
     /// Warnings and notes for the user, such as leftovers of editors.
     pub notes: Vec<Note>,
-    /// The note with the command that undoes the commit, if the commit has an unsafe edit.
-    pub undo: Option<Note>,
+    /// The report ends with the undo command: the commit has an unsafe edit, has emptied the
+    /// database, or lacks its undo record.
+    pub offers_undo: bool,
     /// The transaction that this one undoes.
     pub undone: Option<u64>,
     /// True for a dry run: nothing was written.
@@ -143,9 +144,7 @@ impl Store {
 
             let mut outcome = outcome?;
             outcome.notes.splice(..0, notes);
-            if has_unsafe_edit {
-                outcome.undo = self.how_to_undo();
-            }
+            outcome.offers_undo |= has_unsafe_edit;
             if let Some(since_last_commit) = stats_since_last_commit {
                 // The writer counts all changes since the mount.
                 outcome.stats = Stats {
@@ -194,18 +193,14 @@ impl Store {
         notes.extend(self.note_on_rename());
         notes.extend(self.notes_on_transaction(&written, &committed));
         let dry = self.destination == Destination::DryRun;
+        let mut offers_undo = false;
         if !dry {
-            notes.extend(self.save_undo_record(
-                &mut written,
-                committing,
-                committed.meta,
-                undo_draft,
-                replaced,
-            ));
-            // Both may end in the undo command.
-            let on_result = self.notes_on_result(&written, &committed);
-            notes.retain(|note| !on_result.contains(note));
-            notes.extend(on_result);
+            let meta = committed.meta;
+            let record =
+                self.save_undo_record(&mut written, committing, meta, undo_draft, replaced);
+            let result = self.notes_on_result(&written, record);
+            notes.extend(result.notes);
+            offers_undo = result.offers_undo;
             if let Some(commit_target) = &self.commit_target {
                 notes.extend(commit_target.notes());
             }
@@ -229,7 +224,7 @@ impl Store {
             stats,
             keys,
             notes,
-            undo: None,
+            offers_undo,
             undone: self.undo.as_ref().map(UndoPlan::txid),
             dry,
         };

@@ -40,6 +40,18 @@ fn is_turned_off() -> bool {
 /// The number of staged entries from which a record is drafted during its commit.
 const MIN_ENTRIES_FOR_THREAD: usize = 1000;
 
+/// The result of saving the undo record of a commit.
+pub(in crate::fs) enum UndoRecord {
+    /// This commit gets no record.
+    NotWanted,
+    /// The record was saved. The first record of a database has a note.
+    Saved(Vec<Note>),
+    /// The record could not be saved, but the commit has a backup, or is itself a rollback.
+    Dispensable { why: String },
+    /// The record could not be saved, so only the older meta page leads back.
+    Missing { why: String },
+}
+
 impl Store {
     /// Returns true if commits to this database can get records. A data directory keeps its old
     /// `member` instead.
@@ -143,8 +155,8 @@ impl Store {
         })
     }
 
-    /// Saves the record of the committed transaction `meta`, and deletes old records. Returns the
-    /// notes for the report. `replaced` is from [`Self::identity_to_replace`].
+    /// Saves the record of the committed transaction `meta`, and deletes old records.
+    /// `replaced` is from [`Self::identity_to_replace`].
     pub(in crate::fs) fn save_undo_record(
         &self,
         written: &mut CommitState,
@@ -152,10 +164,10 @@ impl Store {
         meta: Meta,
         drafted: Option<DraftResult>,
         replaced: Option<Identity>,
-    ) -> Vec<Note> {
+    ) -> UndoRecord {
         written.has_undo_record = false;
         if !self.uses_undo_directory() {
-            return Vec::new();
+            return UndoRecord::NotWanted;
         }
         let save = || {
             let draft = match drafted {
@@ -174,18 +186,14 @@ impl Store {
             }
         };
         match catch_panic(save).and_then(|result| result.map_err(|e| e.to_string())) {
-            Ok(notes) => {
-                written.has_undo_record = notes.is_some();
-                notes.unwrap_or_default()
+            Ok(None) => UndoRecord::NotWanted,
+            Ok(Some(notes)) => {
+                written.has_undo_record = true;
+                UndoRecord::Saved(notes)
             }
-            Err(why) => {
-                let what = format!("no undo record was saved: {why}");
-                if self.destination.backup().is_some() || self.starts_from_older_state(written) {
-                    return vec![Note::fact(what)];
-                }
-                let end = Note::detail("the way back ends when the application starts");
-                vec![Note::warning(what), end, self.undo_advice(written, meta.txid)]
-            }
+            Err(why) if self.destination.backup().is_some() => UndoRecord::Dispensable { why },
+            Err(why) if self.starts_from_older_state(written) => UndoRecord::Dispensable { why },
+            Err(why) => UndoRecord::Missing { why },
         }
     }
 
