@@ -14,7 +14,8 @@ use crate::fs::store::Store;
 use crate::host::command_line::CommandLine;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
-use crate::ops::direct::path::{find_one, foreign_bucket};
+use crate::ops::direct::finder::Finder;
+use crate::ops::direct::path::foreign_bucket;
 use crate::value::dump::parse::verify_start;
 use crate::value::name::{self, Parent};
 
@@ -265,7 +266,7 @@ fn creates_foreign_bucket(guess: &Guess, arguments: &[OsString]) -> bool {
 
 /// Returns whether `path` in `database` is a key, not a bucket; `None` if it cannot be found.
 fn is_key(database: &Path, path: &OsStr) -> Option<bool> {
-    inspect(database, |store| Some(!find_one(store, path).ok()?.is_bucket()))
+    inspect(database, |store| Some(!Finder::new(store, path).one().ok()?.is_bucket()))
 }
 
 /// Returns the result of `read`; `None` if `database` cannot be opened.

@@ -15,7 +15,8 @@ use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::Progress;
 use crate::host::text::quote::Quotable;
-use crate::ops::direct::path::{find, stored_keys};
+use crate::ops::direct::finder::Finder;
+use crate::ops::direct::path::stored_keys;
 use crate::ops::job::LockedDatabase;
 use crate::value::dump::{path, write};
 use crate::value::name::Parent;
@@ -75,7 +76,7 @@ pub type Selected = BTreeSet<Vec<Vec<u8>>>;
 pub fn select(store: &Store, paths: &[OsString]) -> Result<Selected> {
     let mut selected = Selected::new();
     for path in paths {
-        for entry in find(store, path)? {
+        for entry in Finder::new(store, path).all()? {
             selected.insert(stored_keys(&store.vfs(), &entry).ok_or_else(|| {
                 let ls = CommandLine::new("ls").flag("-R").flag("--json").database(store.path());
                 let shown = entry.path.maybe_quote();

@@ -23,10 +23,8 @@ use crate::host::terminal::stdout::printed;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::visible;
 use crate::ops::direct::etcd_key::{self, Takes};
-use crate::ops::direct::path::{
-    PathEntry, find_exact, find_literal, find_one, for_each_child, not_found_failure, root,
-    whole_name,
-};
+use crate::ops::direct::finder::{Finder, not_found_failure};
+use crate::ops::direct::path::{PathEntry, find_exact, for_each_child, root, whole_name};
 use crate::ops::direct::value::read_value;
 use crate::ops::direct::vfs_failure;
 use crate::value::dump::path::push_name;
@@ -138,7 +136,9 @@ impl GetArgs {
 
     fn find_key(&self, store: &Store) -> Result<PathEntry> {
         match (&self.cat.paths[..], self.parse_format) {
-            ([path], None) => find_one(store, &etcd_key::operand(store, path, Takes::Keys).path),
+            ([path], None) => {
+                Finder::new(store, &etcd_key::operand(store, path, Takes::Keys).path).one()
+            }
             ([buckets @ .., typed], Some(notation)) => {
                 let key = notation.parse(typed.as_bytes()).ok_or_else(|| {
                     let what =
@@ -194,7 +194,8 @@ fn find(store: &Store, keys: &[OsString]) -> Result<PathEntry> {
         let path = entry.path_of(key.as_bytes());
         entry = match find_exact(store, literal)? {
             Some(found) => found,
-            None => find_literal(store, path.as_ref())?
+            None => Finder::new(store, path.as_ref())
+                .literal()?
                 .filter(|found| found.path != entry.path)
                 .ok_or_else(|| not_found_failure(store, path.as_ref()))?,
         };

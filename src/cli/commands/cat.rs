@@ -22,7 +22,8 @@ use crate::host::terminal::stdout::printed;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::ops::direct::etcd_key::{self, Takes};
-use crate::ops::direct::path::{PathEntry, decoded_root, find_each, root};
+use crate::ops::direct::finder::Finder;
+use crate::ops::direct::path::{PathEntry, decoded_root, root};
 use crate::ops::direct::value::{
     BATCH_BYTES, BATCH_KEYS, EncryptedValues, PIECE_LEN, ValuesHint, for_each_piece, read_value,
     undecryptable,
@@ -169,7 +170,7 @@ impl Cat<'_> {
     fn print_matches(&mut self, root: PathEntry, path: &OsStr) {
         let mut batch = Vec::new();
         let mut batch_bytes = 0;
-        let search_result = find_each(self.store, root, path, &mut |entry| {
+        let search_result = Finder::new(self.store, path).each(root, &mut |entry| {
             // A batch is printed only at the next match, so this flag is set before any output.
             self.has_several_keys |= !batch.is_empty();
             if batch_bytes >= BATCH_BYTES || batch.len() == BATCH_KEYS {

@@ -23,7 +23,8 @@ use crate::host::terminal::printer::{say, say_note};
 use crate::host::terminal::stdout::printed;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
-use crate::ops::direct::path::{PathEntry, find_each, is_one_key, tree_name};
+use crate::ops::direct::finder::Finder;
+use crate::ops::direct::path::{PathEntry, tree_name};
 use crate::ops::direct::value::{EncryptedValues, ValuesHint};
 use crate::ops::direct::vfs_failure;
 use crate::ops::direct::walk::for_each_value;
@@ -225,9 +226,9 @@ impl Search<'_> {
             return self.search_tree(store, root);
         }
         for path in paths {
-            self.printer.is_single_key = paths.len() == 1 && is_one_key(store, root, path);
-            let found =
-                find_each(store, root.clone(), path, &mut |entry| self.search_tree(store, &entry));
+            let finder = Finder::new(store, path);
+            self.printer.is_single_key = paths.len() == 1 && finder.is_one_key(root);
+            let found = finder.each(root.clone(), &mut |entry| self.search_tree(store, &entry));
             self.flow()?;
             if let Err(failure) = found {
                 self.report(&failure)?;

@@ -25,7 +25,8 @@ use crate::host::text::size::size;
 use crate::host::text::visible::line;
 use crate::ops::direct::bounds::{ListBound, Listing, ranges_to_copy};
 use crate::ops::direct::compare::sequence;
-use crate::ops::direct::path::{PathEntry, find, for_each_child, root};
+use crate::ops::direct::finder::Finder;
+use crate::ops::direct::path::{PathEntry, for_each_child, root};
 use crate::ops::direct::range::{for_each_in_range, sort_key};
 use crate::ops::direct::value::read_value;
 use crate::ops::direct::walk::for_each_name;
@@ -159,7 +160,10 @@ impl LsArgs {
         };
         let mut listing = Listing::new(&store, self.directory);
         for path in &self.list.paths {
-            listing.push(path, find(&store, path).map_err(&mut report).unwrap_or_default());
+            listing.push(
+                path,
+                Finder::new(&store, path).all().map_err(&mut report).unwrap_or_default(),
+            );
         }
         if self.list.paths.is_empty() {
             listing.push("".as_ref(), vec![root(&store)?]);

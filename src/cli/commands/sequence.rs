@@ -12,7 +12,7 @@ use crate::host::failure::Result;
 use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::print;
 use crate::host::text::quote::Quotable;
-use crate::ops::direct::path::find_one;
+use crate::ops::direct::finder::Finder;
 use crate::ops::direct::{sequence, target};
 
 /// The refusal that only this command has, for the help of `--force`.
@@ -60,12 +60,12 @@ impl SequenceArgs {
                 .with_force(self.edit.force)
                 .source_of(&self.source, paths, Below::Nothing)
                 .open_to_read()?;
-            let current = sequence::get(&store, &find_one(&store, &self.bucket)?)?;
+            let current = sequence::get(&store, &Finder::new(&store, &self.bucket).one()?)?;
             print(&format!("{current}\n"))?;
             return Ok(SUCCESS);
         };
         let status = self.edit.run(&self.source, |store| {
-            let bucket = find_one(store, &self.bucket)?;
+            let bucket = Finder::new(store, &self.bucket).one()?;
             target::report_spelling(store, &self.bucket, &bucket);
             sequence::set(store, &bucket, number, self.edit.force)
         })?;

@@ -27,7 +27,8 @@ use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
 use crate::host::text::table::right_aligned;
 use crate::host::text::visible::line;
-use crate::ops::direct::path::{find_matches, stored_keys};
+use crate::ops::direct::finder::Finder;
+use crate::ops::direct::path::stored_keys;
 use crate::value::name;
 
 /// Exit status: everything could be read.
@@ -122,7 +123,7 @@ impl StatsArgs {
 fn find_bucket(opened: &Opened, typed: &OsStr) -> Result<Vec<Vec<u8>>> {
     let store = opened.store_for_paths(program_of(&opened.snapshot))?;
     let shown = typed.maybe_quote();
-    let what = match &find_matches(&store, typed)?[..] {
+    let what = match &Finder::new(&store, typed).all_or_none()?[..] {
         [] => format!("has no bucket {shown}"),
         [entry] => match stored_keys(&store.vfs(), entry) {
             Some(keys) if entry.is_bucket() => return Ok(keys),

@@ -19,7 +19,8 @@ use crate::host::terminal::stdout::{printed, wants_colours};
 use crate::host::text::plural::count;
 use crate::host::text::size::size;
 use crate::host::text::visible::line;
-use crate::ops::direct::path::{PathEntry, find, root, tree_name};
+use crate::ops::direct::finder::Finder;
+use crate::ops::direct::path::{PathEntry, root, tree_name};
 use crate::ops::direct::vfs_failure;
 
 /// The longest list of buckets that is drawn in full directly below an operand, and further down.
@@ -63,7 +64,7 @@ impl TreeArgs {
         };
         let mut tops = Vec::new();
         for path in &self.list.paths {
-            match find(&store, path) {
+            match Finder::new(&store, path).all() {
                 Ok(entries) => tops.extend(entries),
                 Err(failure) => drawing.failures.push(failure),
             }

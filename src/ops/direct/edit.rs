@@ -6,12 +6,13 @@ use std::os::unix::ffi::OsStrExt;
 use std::sync::Arc;
 
 use super::etcd_key::{self, Takes};
+use super::finder::{Finder, find_spelled, not_found_failure};
+use super::missing::{creation_failure, encoded_name_advice, find_existing, list_advice};
 use super::path::{
-    PathEntry, creation_failure, encoded_name_advice, ends_in_dot, find_exact, find_existing,
-    find_literal, find_matches, find_spelled, find_to_edit, foreign_bucket, has_dot_dot,
-    list_advice, lookup_child, not_found_failure, path_components, requires_bucket,
-    resolve_etcd_key, root, shown_paths, tree_name,
+    PathEntry, ends_in_dot, find_exact, foreign_bucket, has_dot_dot, lookup_child, path_components,
+    requires_bucket, resolve_etcd_key, root, tree_name,
 };
+use super::spelled::shown_paths;
 use super::spelling::is_spelling;
 use super::steps::{copy_all, make_bucket, remove_all, store_value};
 use super::target;
@@ -215,7 +216,7 @@ fn select(
 
 /// Returns the entries that `typed` matches as a path, or else those that it spells.
 fn find_to_remove(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
-    let as_path = find_to_edit(store, typed);
+    let as_path = Finder::new(store, typed).to_edit();
     // Damage may hide a match. `..` is refused only in a path, not in a key's own text.
     if !has_dot_dot(typed) && !as_path.as_ref().is_ok_and(Vec::is_empty) {
         return as_path;
@@ -391,7 +392,9 @@ fn skipped_spelling(store: &Store, typed: &OsStr) -> Option<Note> {
     let path = find_existing(&store.vfs(), typed.as_bytes()).or_else(|| {
         let mut globs = find_spelled(store, typed).ok()?;
         globs.retain(|glob| {
-            find_matches(store, OsStr::from_bytes(&glob.path)).is_ok_and(|found| !found.is_empty())
+            Finder::new(store, OsStr::from_bytes(&glob.path))
+                .all_or_none()
+                .is_ok_and(|found| !found.is_empty())
         });
         (!globs.is_empty()).then(|| shown_paths(&globs, " and "))
     })?;
@@ -419,15 +422,20 @@ pub fn remove(
         entries.extend(matches);
     };
     for typed in paths {
-        // A script that runs twice must not reach another key.
-        let find = if options.ignore_missing { find_to_edit } else { find_to_remove };
-        let find = |path: &OsStr| find(store, path);
+        let find = |path: &OsStr| {
+            if options.ignore_missing {
+                // A script that runs twice must not reach another key.
+                Finder::new(store, path).to_edit()
+            } else {
+                find_to_remove(store, path)
+            }
+        };
         add(typed, select(store, typed, takes, options.ignore_missing, find)?);
         target::warn_of_twins(store, typed);
     }
     for typed in listed {
         let typed = without_byte_order_mark(store, typed).as_ref();
-        let find = |path: &OsStr| find_literal(store, path).map(Vec::from_iter);
+        let find = |path: &OsStr| Finder::new(store, path).literal().map(Vec::from_iter);
         add(typed, select(store, typed, takes, options.ignore_missing, find)?);
         // A search for every path would double the time of a long list.
         if path_components(typed).into_iter().any(is_spelling) {

@@ -20,11 +20,10 @@ use nix::sys::signal::Signal;
 use super::commit::finish_with_progress;
 use super::edit::{MissingBucket, put};
 use super::etcd_key::{self, Takes};
+use super::finder::{glob_match_of_new_name, not_found_failure};
+use super::missing::find_existing;
 use super::path::stored_keys;
-use super::path::{
-    PathEntry, find_exact, find_existing, glob_match_of_new_name, not_found_failure,
-    path_components, requires_bucket, resolve_etcd_key,
-};
+use super::path::{PathEntry, find_exact, path_components, requires_bucket, resolve_etcd_key};
 use super::steps::read_all;
 use super::target;
 use super::value::{EncryptedValues, ValuesHint, read_value};

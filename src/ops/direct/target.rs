@@ -5,11 +5,12 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use super::etcd_key::{self, Takes};
+use super::finder::{Finder, find_spelled, glob_match_of_new_name};
+use super::missing::nearest_bucket;
 use super::path::{
-    PathEntry, find_exact, find_spelled, find_to_edit, foreign_bucket, glob_match_of_new_name,
-    nearest_bucket, path_components, readings, requires_bucket, resolve_etcd_key, shown_paths,
-    sole_spelling,
+    PathEntry, find_exact, foreign_bucket, path_components, requires_bucket, resolve_etcd_key,
 };
+use super::spelled::{readings, shown_paths, sole_spelling};
 use super::spelling::{Reading, level_of};
 use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
@@ -116,11 +117,11 @@ fn with_decimal_names(typed: &OsStr, style: NameStyle) -> OsString {
 /// Returns the entries that `typed` spells, for `rm` and `mv`, after it has matched none as a path.
 ///
 /// # Errors
-/// As [`path_to_move_to`] and [`find_to_edit`].
+/// As [`path_to_move_to`] and [`Finder::to_edit`].
 pub fn find_spelled_to_remove(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
     let mut entries = Vec::new();
     for reading in find_spelled(store, typed)? {
-        let matches = find_to_edit(store, OsStr::from_bytes(&reading.path))?;
+        let matches = Finder::new(store, OsStr::from_bytes(&reading.path)).to_edit()?;
         if !matches.is_empty() {
             accept(store, typed, &reading, Write::Removes)?;
         }

@@ -34,7 +34,8 @@ use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::ops::direct::compare::sequence;
-use crate::ops::direct::path::{PathEntry, find, for_each_child, root, stored_keys};
+use crate::ops::direct::finder::Finder;
+use crate::ops::direct::path::{PathEntry, for_each_child, root, stored_keys};
 use crate::ops::direct::value::{EncryptedValues, for_each_piece};
 use crate::ops::direct::{DatabaseSource, OpenedStore, vfs_failure};
 
@@ -161,7 +162,7 @@ fn resolve_buckets(store: &Store, buckets: &[OsString]) -> Result<Vec<WantedBuck
     let vfs = store.vfs();
     let mut wanted = Vec::new();
     for glob in buckets {
-        for entry in find(store, glob)? {
+        for entry in Finder::new(store, glob).all()? {
             let is_bucket = entry.is_bucket() && !entry.path.is_empty();
             let Some(keys) = stored_keys(&vfs, &entry).filter(|_| is_bucket) else {
                 return Err(Failure::new(

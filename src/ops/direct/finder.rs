@@ -1,0 +1,485 @@
+//! Finds the entries that an operand selects: as a path, as a glob, or as a spelling of a key. Every
+//! command uses [`Finder`].
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::ops::ControlFlow;
+use std::os::unix::ffi::OsStrExt;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::missing::{encoded_name_advice, list_advice, nearest_bucket};
+use super::path::{
+    PathEntry, find_exact, has_dot_dot, lookup_child, path_components, requires_bucket,
+    resolve_etcd_key, root, tree_name,
+};
+use super::spelled::{readings, sole_spelling};
+use super::spelling::{self, Reading, from_first_name};
+use super::vfs_failure;
+use crate::fs::store::Store;
+use crate::fs::vfs::dir::DirEntry;
+use crate::fs::vfs::{self, Error};
+use crate::host::command_line::CommandLine;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
+use crate::host::text::plural::count;
+use crate::host::text::quote::Quotable;
+use crate::host::text::visible::line;
+use crate::value::glob::{KeyGlob, MatchedBy, WILDCARDS};
+
+/// Finds the entries of one operand. `*`, `?` and `[…]` are wildcards, unless an entry has exactly
+/// that name. They match names, and the bytes of keys. An operand that matches nothing as a path may
+/// spell a key.
+pub struct Finder<'a> {
+    store: &'a Store,
+    typed: &'a OsStr,
+    /// `typed`, below the key tree if it is an etcd key.
+    path: Cow<'a, OsStr>,
+}
+
+type OnEntry<'a> = &'a mut dyn FnMut(PathEntry) -> ControlFlow<()>;
+
+impl<'a> Finder<'a> {
+    /// Reads `typed` as an operand for `store`.
+    pub fn new(store: &'a Store, typed: &'a OsStr) -> Finder<'a> {
+        Finder { store, typed, path: resolve_etcd_key(store, typed) }
+    }
+
+    /// Returns the entry at this path, without wildcards and spellings.
+    ///
+    /// # Errors
+    /// The path has `..`, or a bucket on it is damaged.
+    pub fn literal(&self) -> Result<Option<PathEntry>> {
+        self.refuse_dot_dot()?;
+        find_exact(self.store, &self.path)
+    }
+
+    /// Returns the selected entries.
+    ///
+    /// # Errors
+    /// Nothing matches, the operand spells several keys, or a bucket on the path is damaged.
+    pub fn all(&self) -> Result<Vec<PathEntry>> {
+        let mut matches = Vec::new();
+        self.each(root(self.store)?, &mut push_to(&mut matches))?;
+        Ok(matches)
+    }
+
+    /// Like [`Self::all`], but the result may be empty, and nothing is printed.
+    ///
+    /// # Errors
+    /// The path is invalid, or a bucket on it is damaged.
+    pub fn all_or_none(&self) -> Result<Vec<PathEntry>> {
+        let mut matches = Vec::new();
+        self.visit(root(self.store)?, &mut |_| {}, &mut push_to(&mut matches))?;
+        Ok(matches)
+    }
+
+    /// Returns the only selected entry.
+    ///
+    /// # Errors
+    /// As [`Self::all`], and if several entries match.
+    pub fn one(&self) -> Result<PathEntry> {
+        match <[PathEntry; 1]>::try_from(self.all()?) {
+            Ok([entry]) => Ok(entry),
+            Err(matches) => {
+                let shown = self.typed.to_string_lossy();
+                let what = format!("{} matches {} entries", line(&shown), matches.len());
+                Err(Failure::new(what, "name one"))
+            }
+        }
+    }
+
+    /// Calls `each` with the selected entries below `root`, until it breaks. The matches of the last
+    /// component are not kept in memory.
+    ///
+    /// # Errors
+    /// As [`Self::all`].
+    pub fn each(&self, root: PathEntry, each: OnEntry<'_>) -> Result<()> {
+        let mut has_match = false;
+        self.visit(root, &mut warn_of_hidden_matches(self.store), &mut |entry| {
+            has_match = true;
+            each(entry)
+        })?;
+        if !has_match {
+            return Err(not_found_failure(self.store, self.typed));
+        }
+        Ok(())
+    }
+
+    /// Returns true if the operand selects one key below `root`, and nothing else.
+    pub fn is_one_key(&self, root: &PathEntry) -> bool {
+        let mut matches = Vec::new();
+        let found = self.visit(root.clone(), &mut |_| {}, &mut |entry| {
+            matches.push(entry);
+            if matches.len() < 2 { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        });
+        found.is_ok() && matches!(&matches[..], [entry] if !entry.is_bucket())
+    }
+
+    /// Returns the entries that the operand matches as a path, without spellings.
+    fn as_path(&self) -> Result<Vec<PathEntry>> {
+        self.collect_as_path(&mut |_| {})
+    }
+
+    /// Like [`Self::all_or_none`], without spellings, for entries that will be edited. The edit is
+    /// unsafe if a glob selects some keys by their bytes and others only by hex digits: the user has
+    /// meant one of the two.
+    ///
+    /// # Errors
+    /// As [`Self::all_or_none`].
+    pub fn to_edit(&self) -> Result<Vec<PathEntry>> {
+        #[derive(Default)]
+        struct Tally {
+            by_bytes: u64,
+            by_digits: u64,
+            example: Option<String>,
+        }
+        let Finder { store, typed, .. } = *self;
+        let vfs = store.vfs();
+        let shown = typed.to_string_lossy();
+        if shown.contains(WILDCARDS) {
+            // The check tells whether a seek finds all keys. The commit reuses its result.
+            store.check();
+        }
+        let mut tallies = BTreeMap::<usize, Tally>::new();
+        let mut warn = warn_of_hidden_matches(store);
+        let matches = self.collect_as_path(&mut |wildcard| {
+            let Wildcard::Matched { depth, glob, entry } = wildcard else {
+                return warn(wildcard);
+            };
+            let tally = tallies.entry(depth).or_default();
+            match vfs.key_of(entry.attr.ino).and_then(|key| glob.matched_by(&entry.name, &key)) {
+                Some(MatchedBy::Bytes) => tally.by_bytes += 1,
+                Some(MatchedBy::HexDigits) => {
+                    tally.by_digits += 1;
+                    tally.example.get_or_insert_with(|| entry.display_path());
+                }
+                None => {}
+            }
+        })?;
+        for Tally { by_bytes, by_digits, example } in tallies.into_values() {
+            if let Some(example) = example.filter(|_| by_bytes > 0 && !matches.is_empty()) {
+                store.add_unsafe(vec![format!(
+                "{}: matches the bytes of {}, but only hex digits of {by_digits} more, such as {}",
+                line(&shown),
+                count(by_bytes, "key"),
+                line(&example)
+            )]);
+            }
+        }
+        Ok(matches)
+    }
+
+    /// Refuses a path with `..`. It must not count as missing: `rm -f` would succeed and leave the key.
+    fn refuse_dot_dot(&self) -> Result<()> {
+        if has_dot_dot(self.typed) {
+            return Err(not_found_failure(self.store, self.typed));
+        }
+        Ok(())
+    }
+
+    fn collect_as_path(&self, on_wildcard: OnWildcard<'_>) -> Result<Vec<PathEntry>> {
+        let mut matches = Vec::new();
+        self.visit_as_path(root(self.store)?, on_wildcard, &mut push_to(&mut matches))?;
+        Ok(matches)
+    }
+
+    /// Calls `each` with the entries that the operand matches as a path, or else with those that it
+    /// spells.
+    fn visit(&self, root: PathEntry, on_wildcard: OnWildcard<'_>, each: OnEntry<'_>) -> Result<()> {
+        let mut has_match = false;
+        let as_path = self.visit_as_path(root.clone(), on_wildcard, &mut |entry| {
+            has_match = true;
+            each(entry)
+        });
+        if has_match {
+            return as_path;
+        }
+        // Damage may hide a match. `..` is refused only in a path, not in a key's own text.
+        if as_path.is_err() && !has_dot_dot(self.typed) {
+            return as_path;
+        }
+        let spelled = find_spelled(self.store, self.typed)?;
+        if spelled.is_empty() {
+            return as_path;
+        }
+        let mut flow = ControlFlow::Continue(());
+        for reading in spelled {
+            let finder = Finder::new(self.store, OsStr::from_bytes(&reading.path));
+            finder.visit_as_path(root.clone(), on_wildcard, &mut |entry| {
+                flow = each(entry);
+                flow
+            })?;
+            if flow.is_break() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn visit_as_path(
+        &self,
+        root: PathEntry,
+        on_wildcard: OnWildcard<'_>,
+        each: OnEntry<'_>,
+    ) -> Result<()> {
+        self.refuse_dot_dot()?;
+        let names = path_components(&self.path);
+        if names.is_empty() {
+            let _ = each(root);
+            return Ok(());
+        }
+        let mut buckets = vec![root];
+        // Damage in one bucket must not hide the matches in the next ones.
+        let mut result = Ok(());
+        let mut flow = ControlFlow::Continue(());
+        for (depth, name) in names.iter().enumerate() {
+            let is_last_component = depth + 1 == names.len();
+            let accepts_keys = is_last_component && !requires_bucket(&self.path);
+            for parent in std::mem::take(&mut buckets) {
+                result =
+                    result.and(match_component(self.store, &parent, name, &mut |entry, glob| {
+                        if !accepts_keys && !entry.is_bucket() {
+                            return flow;
+                        }
+                        match glob {
+                            Some(glob) => {
+                                on_wildcard(Wildcard::Matched { depth, glob, entry: &entry })
+                            }
+                            None if has_wildcard(name) => {
+                                on_wildcard(Wildcard::Named { parent: &parent, entry: &entry });
+                            }
+                            None => {}
+                        }
+                        if is_last_component {
+                            flow = each(entry);
+                        } else {
+                            buckets.push(entry);
+                        }
+                        flow
+                    }));
+                if flow.is_break() {
+                    return result;
+                }
+            }
+        }
+        result
+    }
+}
+
+fn push_to(entries: &mut Vec<PathEntry>) -> impl FnMut(PathEntry) -> ControlFlow<()> {
+    move |entry| {
+        entries.push(entry);
+        ControlFlow::Continue(())
+    }
+}
+
+/// The effect of a component that has a wildcard.
+#[derive(Clone, Copy)]
+enum Wildcard<'a> {
+    /// The component with the index `depth` has selected `entry` as a glob.
+    Matched { depth: usize, glob: &'a KeyGlob, entry: &'a PathEntry },
+    /// The component is the name of `entry` in `parent`, and so selects nothing else.
+    Named { parent: &'a PathEntry, entry: &'a PathEntry },
+}
+
+type OnWildcard<'a> = &'a mut dyn FnMut(Wildcard<'_>);
+
+/// The number of entries that a command may still compare with names that have a wildcard. Without
+/// a limit, naming each key of a bucket of such keys would take quadratic time.
+static COMPARISONS_LEFT: AtomicU64 = AtomicU64::new(1_000_000);
+
+/// Returns a callback that warns, once, of a name that hides other matches of its glob.
+fn warn_of_hidden_matches(store: &Store) -> impl FnMut(Wildcard<'_>) {
+    let mut has_warned = false;
+    move |wildcard| {
+        if let Wildcard::Named { parent, entry } = wildcard
+            && !has_warned
+            && let Some(other) = find_hidden_match(store, parent, entry)
+        {
+            has_warned = true;
+            let warning = Message::warning(format!(
+                "{} exists, so it is not taken as a glob, and does not select keys such as {}",
+                entry.path.maybe_quote(),
+                other.maybe_quote()
+            ));
+            let ls = CommandLine::on("ls", store.path()).arg(parent.display_path());
+            logging::warn(warning.with_all([
+                Note::hint("to select only this key, put the wildcard in brackets, as in [*]"),
+                Note::hint("to select the others, give their names from this list").run(ls),
+            ]));
+        }
+    }
+}
+
+/// Returns the path of another entry of `parent` that the name of `entry` matches as a glob.
+fn find_hidden_match(store: &Store, parent: &PathEntry, entry: &PathEntry) -> Option<String> {
+    let vfs = store.vfs();
+    let glob = KeyGlob::new(&entry.name, vfs.options().view.names).ok()??;
+    let mut hidden = None;
+    // The entry itself is readable, so damage next to it is no reason to fail.
+    let _ = list_candidates(store, parent, &glob, &mut |DirEntry { name, attr, .. }| {
+        if COMPARISONS_LEFT.load(Ordering::Relaxed) == 0 {
+            return ControlFlow::Break(());
+        }
+        COMPARISONS_LEFT.fetch_sub(1, Ordering::Relaxed);
+        let is_other = !matches!(name, b"." | b"..") && name != entry.name;
+        if is_other && glob.matches(name, || vfs.key_of(attr.ino)) {
+            hidden = Some(parent.path_of(name));
+            return ControlFlow::Break(());
+        }
+        ControlFlow::Continue(())
+    });
+    hidden
+}
+
+fn has_wildcard(name: &[u8]) -> bool {
+    name.iter().any(|&byte| WILDCARDS.contains(&byte.into()))
+}
+
+/// Returns an entry that the first new name in `typed` would match as a glob, except for `ignored`.
+pub fn glob_match_of_new_name(
+    store: &Store,
+    typed: &OsStr,
+    ignored: &[PathEntry],
+) -> Option<PathEntry> {
+    if !has_wildcard(typed.as_bytes()) {
+        return None;
+    }
+    let (bucket, missing) = nearest_bucket(store, typed).ok()?;
+    let name = spelling::texts_at_start(&missing).next()?;
+    let mut found = None;
+    // An invalid glob is a valid name.
+    let _ = match_component(store, &bucket, name, &mut |entry, glob| {
+        if glob.is_none() || ignored.iter().any(|other| other.path == entry.path) {
+            return ControlFlow::Continue(());
+        }
+        found = Some(entry);
+        ControlFlow::Break(())
+    });
+    found
+}
+
+/// Calls `each` with the entries of `parent` that `name` matches, until it breaks. `each` also gets
+/// the glob, unless the entry has exactly this name.
+fn match_component(
+    store: &Store,
+    parent: &PathEntry,
+    name: &[u8],
+    each: &mut dyn FnMut(PathEntry, Option<&KeyGlob>) -> ControlFlow<()>,
+) -> Result<()> {
+    let vfs = store.vfs();
+    let to_failure = |e| vfs_failure(store, &parent.display_path(), &e);
+    match lookup_child(&vfs, parent, name) {
+        Ok(child) => {
+            let _ = each(child, None);
+            return Ok(());
+        }
+        Err(Error::NotFound) => {}
+        Err(e) => return Err(to_failure(e)),
+    }
+    let Some(glob) = KeyGlob::new(name, vfs.options().view.names)? else {
+        return Ok(());
+    };
+    let mut select = |DirEntry { name, attr, .. }: DirEntry<'_>| {
+        if matches!(name, b"." | b"..") || !glob.matches(name, || vfs.key_of(attr.ino)) {
+            return ControlFlow::Continue(());
+        }
+        each(parent.child(name, attr), Some(&glob))
+    };
+    list_candidates(store, parent, &glob, &mut select).map_err(to_failure)
+}
+
+/// Calls `each` with the entries of `parent` that `glob` can match, and possibly with others.
+fn list_candidates(
+    store: &Store,
+    parent: &PathEntry,
+    glob: &KeyGlob,
+    each: &mut dyn FnMut(DirEntry<'_>) -> ControlFlow<()>,
+) -> vfs::Result<()> {
+    // Corruption can put a key where a seek misses it.
+    match glob.key_prefixes().filter(|_| !store.has_failed_check()) {
+        Some(prefixes) => store.vfs().readdir_prefixes(parent.attr.ino, &prefixes, each),
+        None => store.vfs().readdir(parent.attr.ino, 0, each),
+    }
+}
+
+/// Returns the paths that `typed` spells: at most one, or one for each bucket that a glob before
+/// the spelling matches. They may end in a glob, or in names that do not exist.
+///
+/// # Errors
+/// As [`sole_spelling`].
+pub fn find_spelled(store: &Store, typed: &OsStr) -> Result<Vec<Reading>> {
+    find_spelled_in_end(store, typed, typed.len())
+}
+
+/// Like [`find_spelled`], if all but the last `end_len` bytes of `typed` exist. The limit ends the
+/// recursion if a damaged bucket lists an entry that a lookup does not find.
+fn find_spelled_in_end(store: &Store, typed: &OsStr, end_len: usize) -> Result<Vec<Reading>> {
+    let sole = sole_spelling(store, typed)?;
+    let Some(reading) = sole.clone().or_else(|| readings(store, typed)?.exact) else {
+        return Ok(Vec::new());
+    };
+    let missing = &reading.path[reading.path.len() - reading.missing_len..];
+    let name = spelling::texts_at_start(missing).next().unwrap_or_default();
+    let after = missing.get(name.len() + 1..).unwrap_or_default();
+    if !has_wildcard(name) || missing.len() > end_len || from_first_name(after).is_empty() {
+        return Ok(Vec::from_iter(sole));
+    }
+    let glob = OsStr::from_bytes(&reading.path[..reading.path.len() - after.len()]);
+    let mut spelled = Vec::new();
+    for bucket in Finder::new(store, glob).as_path()? {
+        let path = [bucket.with_whole_path(&store.vfs()).path.as_bytes(), b"/", after].concat();
+        let mut below = find_spelled_in_end(store, OsStr::from_bytes(&path), after.len())?;
+        if below.is_empty() && sole.is_some() {
+            below.push(Reading { path, missing_len: after.len(), has_decimal: false });
+        }
+        for found in &mut below {
+            found.has_decimal |= reading.has_decimal;
+        }
+        spelled.extend(below);
+    }
+    Ok(spelled)
+}
+
+/// Returns the failure for a path that does not exist.
+pub fn not_found_failure(store: &Store, typed: &OsStr) -> Failure {
+    let path = typed.to_string_lossy();
+    let database = store.path().maybe_quote();
+    let shown = path.maybe_quote();
+    let what = format!("{database} has no {shown}");
+    let relative_path = path.trim_start_matches('/');
+    let exists = |path: &str| matches!(find_exact(store, path.as_ref()), Ok(Some(_)));
+    if exists(resolve_etcd_key(store, typed).to_string_lossy().trim_end_matches('/')) {
+        return Failure::new(what, "leave out the final slash, which means a bucket");
+    }
+    if exists(relative_path) {
+        let next = "a leading slash means etcd's key; for the raw bucket, leave the slash out";
+        return Failure::new(what, next);
+    }
+    if let Some(tree) = tree_name(store)
+        && !relative_path.starts_with(tree)
+        && let in_tree = format!("{tree}/{relative_path}")
+        && Finder::new(store, in_tree.as_ref())
+            .all_or_none()
+            .is_ok_and(|matches| !matches.is_empty())
+    {
+        return Failure::new(what, format!("it is one of etcd's keys: {}", in_tree.maybe_quote()));
+    }
+    let next = match encoded_name_advice(store, typed) {
+        Some(next) => next,
+        None if has_dot_dot(typed) => {
+            Note::hint("paths in a database cannot contain \"..\": give the path from the root")
+        }
+        None => {
+            let spelled = sole_spelling(store, typed).ok().flatten();
+            let path = spelled.as_ref().map_or(typed, |reading| OsStr::from_bytes(&reading.path));
+            match nearest_bucket(store, path) {
+                Ok((bucket, _)) => list_advice(store, &bucket),
+                Err(failure) => return failure,
+            }
+        }
+    };
+    Failure::new(what, next)
+}

@@ -1,0 +1,89 @@
+//! The advice on a path that does not exist, or cannot be created.
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+
+use super::path::{PathEntry, lookup_child, resolve_etcd_key, root};
+use super::spelled::shown_paths;
+use super::spelling::{self, Spellings, from_first_name};
+use super::vfs_failure;
+use crate::fs::store::Store;
+use crate::fs::vfs::{Error, Vfs};
+use crate::host::command_line::CommandLine;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
+use crate::host::text::quote::Quotable;
+use crate::value::name::{NameStyle, Parent};
+
+/// Returns the last bucket on the way to `typed` that exists, and the rest of `typed` after it.
+///
+/// # Errors
+/// The root bucket is damaged.
+pub fn nearest_bucket(store: &Store, typed: &OsStr) -> Result<(PathEntry, Vec<u8>)> {
+    let mut bucket = root(store)?;
+    let path = resolve_etcd_key(store, typed);
+    let mut rest = from_first_name(path.as_bytes());
+    while let Some(name) = spelling::texts_at_start(rest).next() {
+        match lookup_child(&store.vfs(), &bucket, name) {
+            Ok(child) if child.is_bucket() => bucket = child,
+            _ => break,
+        }
+        rest = from_first_name(&rest[name.len()..]);
+    }
+    Ok((bucket, rest.to_vec()))
+}
+
+/// Returns the failure for a `path` that cannot be created, with its encoded name if that helps.
+pub fn creation_failure(store: &Store, path: &str, e: &Error) -> Failure {
+    match (e, escape_invalid_names(path, store.vfs().options().view.names)) {
+        (Error::Invalid, Some(escaped)) => Failure::new(
+            format!("{} is not the encoded name of a key", path.maybe_quote()),
+            format!("for a key with that text, type {}", escaped.maybe_quote()),
+        )
+        .with(Note::hint("for other keys, see").run(CommandLine::new("name").flag("--help"))),
+        _ => vfs_failure(store, path, e),
+    }
+}
+
+/// Returns advice with the encoded name, if `typed` is another spelling of an existing key.
+pub fn encoded_name_advice(store: &Store, typed: &OsStr) -> Option<Note> {
+    let typed = typed.as_encoded_bytes();
+    let typed = typed.strip_prefix(b".boltfs/decoded/").unwrap_or(typed);
+    let path = find_existing(&store.vfs(), typed)?;
+    Some(Note::hint(format!("use its encoded name: {path}")))
+}
+
+/// Returns the advice for a name that `bucket` lacks.
+pub fn list_advice(store: &Store, bucket: &PathEntry) -> Note {
+    let ls = CommandLine::on("ls", store.path());
+    if bucket.path.is_empty() {
+        return Note::hint("list the database").run(ls);
+    }
+    let text = if bucket.attr.ino.is_in_key_tree() { "list the keys" } else { "list the bucket" };
+    Note::hint(text).run(ls.arg(&bucket.path))
+}
+
+/// Returns the quoted paths of the existing entries that the missing path `typed` may mean, for the
+/// hint of a command that does not accept this spelling.
+pub fn find_existing(vfs: &Vfs, typed: &[u8]) -> Option<String> {
+    [Spellings::Usual, Spellings::Guessed].into_iter().find_map(|spellings| {
+        let mut spelled = spelling::read(vfs, typed, spellings).spelled;
+        spelled.retain(|reading| reading.missing_len == 0);
+        (!spelled.is_empty()).then(|| shown_paths(&spelled, " or "))
+    })
+}
+
+/// Returns `typed` with each invalid name replaced by the encoded name of the key with that text.
+/// Returns `None` if all names are valid.
+pub fn escape_invalid_names(typed: &str, style: NameStyle) -> Option<String> {
+    let escape = |name: &str| {
+        let key = name.as_bytes();
+        if !key.is_empty() && key != b"." && style.decode(key, Parent::Other).is_err() {
+            String::from_utf8_lossy(&style.encode(key, Parent::Other)).into_owned()
+        } else {
+            name.to_owned()
+        }
+    };
+    let escaped = typed.split('/').map(escape).collect::<Vec<_>>().join("/");
+    (escaped != typed).then_some(escaped)
+}
