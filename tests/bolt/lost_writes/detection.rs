@@ -58,7 +58,7 @@ fn a_commit_keeps_the_pages_that_a_stale_page_cuts_off() {
     db.make_stale(db.root_of("v1/containers"), db.root_of("v1/leases"));
     let damaged = db.bytes();
     fs::write(db.directory.join("value"), "x".repeat(8 * PAGE)).unwrap();
-    assert_output(&db.boltfs("put db v1/leases/new value"), 0, "a page is stale");
+    assert_output(&db.boltfs("put --force db v1/leases/new value"), 0, "a page is stale");
     assert!(db.bytes()[2 * PAGE..damaged.len()] == damaged[2 * PAGE..]);
 }
 

@@ -31,7 +31,10 @@ fn edits_next_to_corruption_in_a_mount() {
         let bytes = fs::read(&file).unwrap();
         let base = read::open(&file).unwrap();
         let (report, _) = findings(&base);
-        let mount = Mount::new(&file, &["--raw"]);
+        // The previous state of these two is intact, so `check` advises a rollback (D340).
+        let has_rollback = ["shared-bucket-root.db", "bucket-root-past-hwm.db"].contains(&name);
+        let options: &[&str] = if has_rollback { &["--raw", "--force"] } else { &["--raw"] };
+        let mount = Mount::new(&file, options);
         let (mut expected, failed) = read_files(mount.path());
         mount.sh("echo new > good/zz
              echo changed > good/g-000
