@@ -27,7 +27,6 @@ const READERS: [(&str, &str); 25] = [
     ("get", "db cluster clusterVersion"),
     ("sequence", "db key"),
     ("export", "db out members"),
-    ("undo", "db"),
     ("check", "db"),
     ("salvage", "db out"),
     ("compact", "db out"),
@@ -38,6 +37,7 @@ const READERS: [(&str, &str); 25] = [
     ("etcd undelete", "db"),
     ("etcd shell", "db -- echo 'two words'"),
     ("etcd du", "db"),
+    ("undo", "db"),
 ];
 
 /// The commands that write a database or a data directory, or open none, and `snapshot` itself.
@@ -112,9 +112,11 @@ fn each_command_that_commits_accepts_strict_and_force() {
 #[test]
 fn the_hint_of_each_reader_gives_the_result_of_an_idle_database() {
     let case = Case::cluster();
-    // `undo` needs a transaction to show.
-    case.sh_ok("boltfs mkdir db notes");
     for (command, arguments) in READERS {
+        // The last row needs a transaction to show.
+        if command == "undo" {
+            case.sh_ok("boltfs mkdir db notes");
+        }
         let line = format!("rm -rf out; boltfs {command} {arguments}");
         let idle = case.sh(&line);
         while_in_use(&case.db(), || {

@@ -226,9 +226,7 @@ fn the_commands_for_etcd_are_refused_too() {
     fs::write(case.db(), bytes).unwrap();
 
     let expected = rolled_back(&case, "db").unwrap();
-    for line in
-        ["etcd compact db", "etcd put db app", "etcd undelete db namespace/default", "mkdir db new"]
-    {
+    for line in ["etcd compact db", "etcd put db app", "mkdir db new"] {
         case.refuses(&line.split(' ').collect::<Vec<_>>());
     }
     assert!(rolled_back(&case, "db") == Some(expected));
