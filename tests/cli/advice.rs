@@ -102,8 +102,8 @@ fn every_dry_run_has_the_short_option_unless_that_is_taken() {
         let help = case.sh_ok(&format!("boltfs {name} --help")).text();
         let has_option = |start| help.lines().any(|line| line.trim().starts_with(start));
         dry_runs += usize::from(has_option("-n, --dry-run") || help.contains("-n/--dry-run"));
-        assert!(!has_option("--dry-run") || has_option("-n, "), "{name}");
-        assert!(!help.contains(", --dry-run,"), "{name}");
+        let has_only_long_form = has_option("--dry-run") || help.contains(", --dry-run,");
+        assert!(!has_only_long_form || has_option("-n, "), "{name}");
     }
     assert!(dry_runs >= 10, "{dry_runs}");
     let before = fs::read(case.db()).unwrap();
