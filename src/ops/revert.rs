@@ -18,10 +18,11 @@ use crate::fs::store::Store;
 use crate::fs::undo::delta::Delta;
 use crate::fs::undo::format::database_of;
 use crate::fs::undo::history::{History, Staleness};
-use crate::fs::undo::merge::Reason;
+use crate::fs::undo::merge::{DeletedMoves, Reason};
 use crate::fs::undo::plan::{Skipped, SkippedChange, UndoPlan};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::file::resolve::is_same_file;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::text::plural::count;
@@ -147,7 +148,8 @@ impl Revert {
                 (&file.path, staleness, delta)
             }
         };
-        let plan = UndoPlan::new(delta, state);
+        let moves = if self.source.force { DeletedMoves::Restore } else { DeletedMoves::Conflict };
+        let plan = UndoPlan::new(delta, state, moves);
         // Nothing has changed since the last transaction, so its own record fits exactly.
         if plan.txid() == state.meta().txid && !plan.is_exact() {
             staleness.get_or_insert(Staleness::WentBack);
@@ -197,7 +199,11 @@ impl Revert {
             .conflicts()
             .filter(|conflict| !destinations.contains(&conflict.path))
             .filter_map(|conflict| self.advise_on_move(store, &conflict));
-        let advice = save.into_iter().chain(moves.take(self.list_limit()));
+        let has_deleted_move = plan.conflicts().any(|it| it.reason == Reason::MovedValueDeleted);
+        let force = has_deleted_move.then(|| {
+            Note::hint("if the commit has moved no key").run(CommandLine::again().flag("--force"))
+        });
+        let advice = save.into_iter().chain(moves.take(self.list_limit())).chain(force);
         if self.partial && plan.has_effect() {
             notes.push(Note::warning(format!("not undone: {amount}")));
             notes.extend(self.list(plan.conflicts()));
@@ -281,6 +287,9 @@ impl Revert {
         let owner = database_of(path).unwrap_or_default();
         let why = match staleness {
             Staleness::OtherFile => "it was saved for another file at this path",
+            Staleness::Foreign if is_same_file(&owner, &self.source.database) => {
+                "it is not among your undo records of this file"
+            }
             Staleness::Foreign => &format!("it was saved for {}", owner.maybe_quote()),
             Staleness::WentBack => "the history of the file went back since, as after a restore",
         };

@@ -89,9 +89,9 @@ pub struct UndoArgs {
     #[command(flatten)]
     strict: StrictArgs,
 
-    /// Undo even if the record may belong to another file, the previous state may have a stale
-    /// page, DB.old-DATE cannot be kept, DB has lost a write, or a process uses DB without a
-    /// visible lock
+    /// Undo even if the record may belong to another file, a moved key was deleted since, the
+    /// previous state may have a stale page, DB.old-DATE cannot be kept, DB has lost a write, or a
+    /// process uses DB without a visible lock
     #[arg(long, requires = "forced")]
     force: bool,
 }

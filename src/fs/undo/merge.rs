@@ -76,8 +76,18 @@ pub(super) struct Merged {
     pub record_size: u64,
 }
 
+/// The treatment of a key that may have been moved, and was deleted at its new place. Two unrelated
+/// keys with one value look like a move, too.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DeletedMoves {
+    /// The old key is a conflict.
+    Conflict,
+    /// The old key is restored, as with `--force`.
+    Restore,
+}
+
 /// Merges the inverse of `delta` into `state`.
-pub(super) fn merge(delta: &Delta, state: &Snapshot) -> Merged {
+pub(super) fn merge(delta: &Delta, state: &Snapshot, deleted_moves: DeletedMoves) -> Merged {
     let counterpart = Counterpart::New;
     let bucket = MergedBucket { counterpart, sequence: None, has_edits: false, is_blocked: false };
     let mut merge = Merge {
@@ -103,7 +113,7 @@ pub(super) fn merge(delta: &Delta, state: &Snapshot) -> Merged {
             merge.todo.push(at);
         }
     }
-    if !merge.deleted_values.is_empty() {
+    if deleted_moves == DeletedMoves::Conflict && !merge.deleted_values.is_empty() {
         merge.skip_sources_of_deleted_values();
     }
     if !merge.todo.is_empty() {

@@ -5,7 +5,7 @@
 use std::borrow::Cow;
 
 use super::delta::{BucketId, Delta, Entry, PlaceId, ROOT};
-use super::merge::{Counterpart, Decision, Merged, MergedBucket, Reason, merge};
+use super::merge::{Counterpart, Decision, DeletedMoves, Merged, MergedBucket, Reason, merge};
 use crate::bolt::{BucketEdit, Changes, Edit, Edits, Error, Result, Snapshot, Source};
 use crate::fs::overlay::diff::pending::SequenceChange;
 use crate::fs::overlay::{Change, ChangeKind, Pending, ViewOptions};
@@ -40,8 +40,8 @@ pub enum SkippedChange {
 
 impl UndoPlan {
     /// Plans the undo of `delta` in `state`.
-    pub fn new(delta: Delta, state: &Snapshot) -> UndoPlan {
-        UndoPlan { merged: merge(&delta, state), delta, state: state.clone() }
+    pub fn new(delta: Delta, state: &Snapshot, deleted_moves: DeletedMoves) -> UndoPlan {
+        UndoPlan { merged: merge(&delta, state, deleted_moves), delta, state: state.clone() }
     }
 
     /// Returns the transaction that is undone.

@@ -190,7 +190,8 @@ fn compare_with_database(
             .with(Note::hint("to merge your changes with these").run(merge))
             .with(Note::hint("or export it again").run(export)));
     }
-    let conflicts = if is_already_applied { Vec::new() } else { merge.conflicts()? };
+    let conflicts =
+        if is_already_applied { Vec::new() } else { merge.conflicts(request.policy)? };
     if !conflicts.is_empty() {
         return Err(conflict_failure(store, &exported.directory, &conflicts));
     }

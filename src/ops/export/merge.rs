@@ -9,6 +9,7 @@ use sha2::{Digest, Sha256};
 use super::advice::{export_command, with_view};
 use super::changes::Change;
 use super::exported::ExportedDir;
+use crate::fs::commit::request::CommitPolicy;
 use crate::fs::overlay::ChangeKind;
 use crate::fs::overlay::three_way::{self, MergeFact, MergeOutcome, UserEdit};
 use crate::fs::store::Store;
@@ -215,7 +216,7 @@ impl<'a> Merge<'a> {
     ///
     /// # Errors
     /// The database or the base copy is damaged.
-    pub fn conflicts(&self) -> Result<Vec<PathConflict>> {
+    pub fn conflicts(&self, policy: CommitPolicy) -> Result<Vec<PathConflict>> {
         let ours = self.exported.base.vfs();
         let changes = self.changes;
         let is_new = |change: &&Change| {
@@ -224,8 +225,12 @@ impl<'a> Merge<'a> {
         };
         let new_buckets: HashSet<&str> =
             changes.iter().filter(is_new).map(|change| change.path.trim_end_matches('/')).collect();
-        let deleted =
-            self.deleted_on_both_sides().map_err(|e| vfs_failure(self.store, "the changes", &e))?;
+        // Two unrelated keys with one value look like a move, so the user can overrule that.
+        let deleted = if policy.force {
+            KeysByValue::new()
+        } else {
+            self.deleted_on_both_sides().map_err(|e| vfs_failure(self.store, "the changes", &e))?
+        };
         let mut conflicts = Vec::new();
         let mut reported_paths = HashSet::new();
         for change in changes {
@@ -378,7 +383,15 @@ pub fn conflict_failure(store: &Store, directory: &Path, conflicts: &[PathConfli
         line(&plural::names(&paths))
     );
     let steps = conflicts.first().map(|conflict| steps_to_resolve(store, directory, conflict));
-    Failure::of(what).with(Note::fact("nothing was changed")).with_all(steps.into_iter().flatten())
+    let is_moved_key = |it: &PathConflict| it.moved_to.is_some() && !it.path.ends_with('/');
+    let force = conflicts
+        .iter()
+        .any(is_moved_key)
+        .then(|| Note::hint("if you have moved no file").run(CommandLine::again().flag("--force")));
+    Failure::of(what)
+        .with(Note::fact("nothing was changed"))
+        .with_all(steps.into_iter().flatten())
+        .with_all(force)
 }
 
 fn steps_to_resolve(store: &Store, directory: &Path, conflict: &PathConflict) -> [Note; 2] {

@@ -11,6 +11,7 @@ use boltfs::etcd::program::Etcd;
 use boltfs::fs::journal::{DirKey, Journal, Op, Origin, Reader};
 use boltfs::fs::overlay::Selection;
 use boltfs::fs::undo::delta::Delta;
+use boltfs::fs::undo::merge::DeletedMoves;
 use boltfs::fs::undo::plan::UndoPlan;
 use boltfs::fs::vfs::{Vfs, VfsOptions};
 
@@ -99,7 +100,7 @@ fn undo(vfs: &Vfs, journal: &[u8]) {
         return;
     };
     let base = vfs.snapshot();
-    let plan = UndoPlan::new(delta, base);
+    let plan = UndoPlan::new(delta, base, DeletedMoves::Conflict);
     plan.conflicts().chain(plan.kept_sequences()).for_each(drop);
     // A forged record may be refused.
     let _ = plan.for_each_change(&vfs.options().view, &mut |_| {});

@@ -67,6 +67,9 @@ fn a_moved_key_that_the_database_has_deleted_is_a_conflict() {
              boltfs export db out; {ours}; cp db before; boltfs rm db users/ann"
         ));
         assert_refused(&case, "apply --merge out", advice);
+        if ours.starts_with("mv") {
+            case.sh_ok("cp -a out kept; boltfs apply --merge --force out; rm -r out; mv kept out");
+        }
         // Any other later write leaves the move alone.
         case.sh_ok("cp before db; boltfs rm db b/k; boltfs apply --merge out");
     }

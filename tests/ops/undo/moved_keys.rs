@@ -42,6 +42,16 @@ fn an_undo_does_not_revive_a_moved_key_that_was_deleted_since() {
     }
 }
 
+// Proves U340.
+#[test]
+fn force_restores_a_key_that_only_seems_to_be_moved() {
+    let edits = "rm out/users/ann; printf \"ann's data\" > out/b/unrelated";
+    let (case, txid) = commit(&format!("boltfs export db out; {edits}; boltfs apply out"));
+    application_commits(&case, delete("b", "unrelated"));
+    case.sh_ok(case.refuses(&["undo", "db", &txid]).advice("has moved no key"));
+    assert_eq!(case.value("users", "ann").as_deref(), Some("ann's data"));
+}
+
 // Proves U81.
 #[test]
 fn the_deletion_of_another_value_or_of_a_copy_is_no_conflict() {
