@@ -47,7 +47,7 @@ use crate::host::terminal::printer::say;
 use crate::host::terminal::progress::Progress;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
-use crate::ops::job::{Job, TransactionRequest};
+use crate::ops::job::TransactionRequest;
 use crate::ops::repair;
 pub use crate::ops::repair::{RepairCommit, RepairedFile, Trust};
 use input::Input;
@@ -187,7 +187,7 @@ impl Repair {
             };
         let wal = self.options.wal.clone();
         let (path, opened, destination) = open::transaction(&request, wal, coverage)?;
-        let job = Job::start(&path, opened.locked(Etcd::of(&opened.snapshot)), destination)?;
+        let job = repair::start(&path, opened.locked(Etcd::of(&opened.snapshot)), destination)?;
         let salvage =
             || Forecast::of(opened.file.path(), &opened.snapshot, &self.options).command();
         Ok(Repaired::File {

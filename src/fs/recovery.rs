@@ -38,7 +38,7 @@ use journal_state::{JournalDamage, JournalRelation, relation_of};
 use refusals::{Decision, ask_about_edits, journal_advice, nothing_changed};
 use resume::{DAMAGED, LeftoverJournal, journal_file, keep_journal_copy, recover, recover_partial};
 use uncommitted::{Relation, Uncommitted, warn_of_hidden, warn_of_orphan, warn_of_orphan_recovery};
-pub use uncommitted::{refuse_if_journal_exists, warn_of_edits};
+pub use uncommitted::{partial_recovery, refuse_if_journal_exists, warn_of_edits};
 
 /// Adds `--int` to the view of the new `store` if it is to recover edits that were made with that
 /// option. The view is fixed once a store is shared, so this step precedes [`prepare`], and takes

@@ -121,7 +121,8 @@ impl Job {
         Job::start_despite_journal(path, source, destination)
     }
 
-    /// Like [`start`](Self::start), for an output that is not meant to take a database's place.
+    /// Like [`start`](Self::start), for a rollback, or for an output that is not meant to take a
+    /// database's place.
     ///
     /// # Errors
     /// The destination is claimed, or the database cannot be read.

@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::job::{Job, Start, TransactionRequest, has_all_keys};
+use super::job::{Job, LockedDatabase, Start, TransactionRequest, has_all_keys};
 use super::notes::{cost_of, nothing_written, quote_finding, split_overlong_page};
 use crate::bolt::check::{Finding, Kind, Severity};
 use crate::bolt::lost_writes::{Cure, Evidence, Examination, Rollback};
@@ -15,11 +15,13 @@ use crate::fs::copy::snapshot_hash;
 use crate::fs::database::doubt::Doubt;
 use crate::fs::database::lost_writes;
 use crate::fs::database::verdict::{Effort, Subject, Verdict};
+use crate::fs::recovery::partial_recovery;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::side_file::backup_name;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
+use crate::host::terminal::progress::Progress;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
@@ -60,6 +62,22 @@ pub struct RepairCommit {
     pub keys: u64,
     /// Notes for the user.
     pub notes: Vec<Note>,
+}
+
+/// Starts the job of a repair. A journal blocks every repair but a rollback: no commit of its edits
+/// is accepted before the rollback, so they have to follow it.
+///
+/// # Errors
+/// As [`Job::start`].
+pub fn start(path: &Path, source: LockedDatabase, destination: Destination) -> Result<Job> {
+    if destination.writes_database() && partial_recovery(path).is_some() {
+        let progress = Progress::default();
+        let report = snapshot_hash::check(&source.snapshot, &progress);
+        if Verdict::of(source.subject(), report, Effort::State, &progress).rollback().is_some() {
+            return Job::start_despite_journal(path, source, destination);
+        }
+    }
+    Job::start(path, source, destination)
 }
 
 /// Repairs the database file of `job`. For a refusal, `salvage_command` returns the command that
@@ -256,6 +274,12 @@ impl FileRepair {
         }
         if self.trust != Trust::Verified {
             notes.extend(lost_writes::describe_id_gaps(base, &[]));
+        }
+        if self.job.destination.writes_database()
+            && self.rollback.is_some()
+            && let Some(recover) = partial_recovery(&self.job.path)
+        {
+            notes.push(Note::hint("to get your uncommitted edits back").run(recover));
         }
         Ok(RepairCommit {
             plan: self.plan,

@@ -11,6 +11,7 @@ use crate::fs::database::lost_writes::{describe_cost, describe_state};
 use crate::fs::store::Store;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
+use crate::host::mount::mountpoint::unmount_command;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
@@ -77,10 +78,11 @@ impl Store {
                 .with(Note::hint("or commit anyway: add --backup FILE for a copy, or --force"));
         };
         // The mount holds the lock that `repair` needs.
-        let repair = CommandLine::new("repair").placeholder("COPY");
-        let unmount = CommandLine::new("umount").flag("--force").path(point);
+        let repair = CommandLine::on("repair", self.path()).option("--wait", 60);
+        let roll_back = format!("{}; {repair}", unmount_command(point.as_ref()));
+        let force = CommandLine::new("umount").flag("--force").path(point);
         failure
-            .with(Note::step("roll back a copy first").run(format!("cp {shown} COPY; {repair}")))
-            .with(Note::step(format!("to commit to {shown} anyway")).run(unmount))
+            .with(Note::hint("to roll back first, and keep the edits").run(roll_back))
+            .with(Note::hint("to commit anyway").run(force))
     }
 }

@@ -183,6 +183,15 @@ pub(super) fn warn_of_hidden(database: &Path, journal: &Path, snapshot: Option<&
     logging::warn(Message::warning(what).with_all(notes));
 }
 
+/// Returns the command that recovers the edits of `database` after another commit, if it has a
+/// journal that no mount uses.
+pub fn partial_recovery(database: &Path) -> Option<CommandLine> {
+    let Uncommitted { journal, relation: Relation::Own } = find(database)? else {
+        return None;
+    };
+    (!is_in_use(&journal)).then(|| recover_command(RECOVER_PARTIAL, database, &journal))
+}
+
 /// Refuses to change a database that has a journal: its edits would no longer fit.
 ///
 /// # Errors

@@ -168,17 +168,30 @@ fn on_existing_keys(script: &str, file: &[u8]) -> String {
 #[test]
 fn a_mount_warns_at_once_and_keeps_its_edits() {
     let case = with_lost_leaf(1);
-    let expected = rolled_back(&case, "db").unwrap();
     let read_only = case.sh_ok("boltfs -r db mnt; boltfs umount mnt");
     assert!(!read_only.stderr.contains("refused"), "{read_only}");
     let mounted = case.sh_ok("boltfs db mnt; printf new > mnt/notes/new");
     assert!(mounted.stderr.contains("a commit will be refused"), "{mounted}");
     case.refuses(&["commit", "mnt"]);
     let refused = case.refuses(&["umount", "mnt"]);
-    assert_failed(&case.sh(refused.advice("roll back a copy first")), 1, "rolled back");
-    expected.assert_same(&Oracle::shared().dump(&case.join("COPY")).unwrap(), "the copy");
     case.sh_ok(refused.advice("anyway"));
     assert_eq!(case.sh_ok("boltfs cat db notes/new").text(), "new");
+}
+
+// Proves D340, D341.
+#[test]
+fn the_printed_steps_roll_back_and_then_commit_the_edits() {
+    let case = with_lost_leaf(1);
+    rolled_back(&case, "db").unwrap();
+    case.sh_ok("printf new | boltfs put control notes/new");
+    case.sh_ok("boltfs db mnt; printf new > mnt/notes/new");
+    let refused = case.refuses(&["umount", "mnt"]);
+    let repaired = case.sh(refused.advice("to roll back first, and keep the edits"));
+    assert_failed(&repaired, 1, "rolled back");
+    case.sh_ok(&repaired.advice("edits back").replace("MOUNTPOINT", "mnt"));
+    case.sh_ok("boltfs umount mnt");
+    let expected = Oracle::shared().dump(&case.join("control")).unwrap();
+    expected.assert_same(&Oracle::shared().dump(&case.db()).unwrap(), "the database");
 }
 
 /// A database of more than 16 MiB is not checked before its edits.
