@@ -229,10 +229,6 @@ impl Fault {
 
     /// Describes a cluster in which too few voting members have ever started, if that is so.
     pub fn lost_quorum(members: &Membership) -> Option<Fault> {
-        if members.iter().next().is_some() && members.iter().all(|member| member.is_learner) {
-            let cause = "no voting member is left, as after etcd --force-new-cluster on a learner";
-            return Some(Fault::new(Symptom::Exits(&["removed all voters"]), cause.to_owned()));
-        }
         let voters = members.iter().filter(|member| !member.is_learner);
         let (started, unstarted): (Vec<_>, Vec<_>) =
             voters.partition(|member| !member.name.is_empty());

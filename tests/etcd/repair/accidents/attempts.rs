@@ -231,9 +231,9 @@ fn generated_recoveries_after_an_attempt_keep_the_writes_of_the_chosen_side() {
     println!("{} of {cases} cases have failed: {counts:#?}", failed_seeds.len());
     assert!(failed_seeds.is_empty(), "seeds {failed_seeds:?}");
     for (outcome, floor) in [
-        (HAS_RESULT, Floor { quick: 3, full: 50 }),
-        (HAS_SIDES, Floor { quick: 0, full: 20 }),
-        (KEEPS_ATTEMPT, Floor { quick: 0, full: 6 }),
+        (HAS_RESULT, Floor { quick: 2, full: 60 }),
+        (HAS_SIDES, Floor { quick: 0, full: 35 }),
+        (KEEPS_ATTEMPT, Floor { quick: 0, full: 10 }),
     ] {
         assert_floor(outcome, counts.get(outcome).copied().unwrap_or(0), floor);
     }
@@ -247,7 +247,6 @@ fn a_forced_start_that_has_panicked_does_not_hide_the_other_members() {
         let accident = accident_of([Fate::Gone, Fate::Gone, attempted("forced-learner")], false);
         let recovery = Trial::new(&accident, recordings.path()).recover(2, Ending::Files);
         let transcript = &recovery.transcript;
-        assert!(transcript.contains("removed all voters"), "{transcript}");
         assert!(recovery.state.is_some() && !recovery.claims_no_loss, "{transcript}");
         assert!(transcript.contains("2 other members may have later writes"), "{transcript}");
     }

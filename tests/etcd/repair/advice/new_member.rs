@@ -93,7 +93,7 @@ fn printed_etcdctl<'a>(report: &'a str, words: &str) -> Vec<&'a str> {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_etcdctl_commands_follow_the_start_and_work_with_authentication() {
-    let cluster = Cluster::new(&[QUOTA]);
+    let cluster = Cluster::new(&[QUOTA, "--bcrypt-cost=4"]);
     let members = cluster.grow(cluster.start(0));
     members[0].ask(&["user", "add", "root:secret"]);
     members[0].ask(&["user", "grant-role", "root", "root"]);
