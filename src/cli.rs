@@ -15,6 +15,7 @@ mod invocation;
 mod manual;
 #[cfg(mounts)]
 mod mount;
+mod mount_flags;
 #[cfg(mounts)]
 mod mount_helper;
 mod mount_options;

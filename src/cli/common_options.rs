@@ -3,8 +3,8 @@
 
 use clap::{Arg, Args, Command};
 
-use super::args::MountFlags;
 use super::commands::args::{EditArgs, SnapshotFlag, SourceArgs};
+use super::mount_flags::MountFlags;
 
 /// The width of the list of common options, in columns.
 const WIDTH: usize = 80;

@@ -5,10 +5,11 @@ use std::ffi::{OsStr, OsString};
 use std::io::{self, IsTerminal};
 
 use super::aliases::is_database;
-use super::args::{Cli, EditorArgs, MountFlags};
+use super::args::{Cli, EditorArgs};
 use super::command_fallback::{Process, commit_policy, earlier_edits, source};
 use super::commands::args::destination;
 use super::exit::{FAILURE_WITH_COMMAND, Failed, USAGE};
+use super::mount_flags::MountFlags;
 use super::mounted;
 use crate::fs::program::TREE;
 use crate::host::command_line::CommandLine;
