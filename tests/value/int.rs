@@ -92,7 +92,7 @@ fn editors_and_rsync_keep_numbers_and_text_apart() {
         "echo 8 >source; rsync -I source $f",
         r"printf '\xef\xbb\xbf8\r\n' >$f",
     ] {
-        let both = |n| bucket([(id(7), number(n)), (b"7".to_vec(), value(&n.to_string()))]);
+        let both = |n| bucket([(id(7), number(n)), (b"7".to_vec(), value(n.to_string()))]);
         let case = case_of(&tree([("b", both(7))]));
         case.sh_ok(&format!(
             "boltfs --int --strict db mnt

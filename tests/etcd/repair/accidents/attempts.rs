@@ -61,10 +61,12 @@ fn random_accident(rng: &mut Rng) -> Accident {
         *rng.pick(&[Fate::Sound, Fate::Sound, Fate::StoppedEarly, damaged, Fate::Gone, Fate::Gone])
     });
     if rng.one_in(6) {
-        second = attempted(*rng.pick(&ATTEMPTS[..4]));
+        let &copy = rng.pick(&ATTEMPTS[..4]);
+        second = attempted(copy);
     }
     let lost_pages = rng.one_in(4).then(|| rng.next() % 1000);
-    let third = Fate::Attempted { copy: *rng.pick(&ATTEMPTS), lost_pages };
+    let &copy = rng.pick(&ATTEMPTS);
+    let third = Fate::Attempted { copy, lost_pages };
     accident_of([first, second, third], rng.one_in(2))
 }
 
