@@ -3,8 +3,8 @@
 use std::fs;
 
 use super::{
-    RELEASED, assert_commits_the_edits_of_0_4_0, assert_commits_the_edits_of_0_5_0,
-    assert_commits_the_edits_of_0_6_0,
+    RELEASED, assert_commits_the_edits_of, assert_commits_the_edits_of_0_4_0,
+    assert_commits_the_edits_of_0_5_0,
 };
 use crate::common::case::Case;
 use crate::common::steps::at_each_step;
@@ -108,6 +108,8 @@ fn an_export_of_0_5_0_encodes_its_json_again() {
 }
 
 #[test]
-fn an_export_of_0_6_0_is_applied() {
-    assert_commits_the_edits_of_0_6_0(&export_of("0.6.0"), "boltfs apply out");
+fn an_export_of_0_6_0_or_later_is_applied() {
+    for version in ["0.6.0", "0.7.0"] {
+        assert_commits_the_edits_of(version, &export_of(version), "boltfs apply out");
+    }
 }

@@ -54,3 +54,9 @@ fn the_options_of_0_5_0_are_accepted() {
 fn the_options_of_0_6_0_are_accepted() {
     assert_eq!(rejected_flags(include_str!("0.6.0/flags.txt")), [""; 0]);
 }
+
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_options_of_0_7_0_are_accepted() {
+    assert_eq!(rejected_flags(include_str!("0.7.0/flags.txt")), [""; 0]);
+}

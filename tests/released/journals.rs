@@ -5,8 +5,8 @@
 use std::fs;
 
 use super::{
-    RELEASED, assert_commits_the_edits_of_0_4_0, assert_commits_the_edits_of_0_5_0,
-    assert_commits_the_edits_of_0_6_0,
+    RELEASED, assert_commits_the_edits_of, assert_commits_the_edits_of_0_4_0,
+    assert_commits_the_edits_of_0_5_0,
 };
 use crate::common::case::Case;
 
@@ -104,9 +104,11 @@ fn a_journal_of_0_5_0_encodes_its_json_again() {
 }
 
 #[test]
-fn a_journal_of_0_6_0_is_recovered() {
-    for recover in ["--recover", "--recover-partial"] {
-        let lines = format!("boltfs {recover} --values all db mnt; boltfs umount mnt");
-        assert_commits_the_edits_of_0_6_0(&killed_mount("0.6.0"), &lines);
+fn a_journal_of_0_6_0_or_later_is_recovered() {
+    for version in ["0.6.0", "0.7.0"] {
+        for recover in ["--recover", "--recover-partial"] {
+            let lines = format!("boltfs {recover} --values all db mnt; boltfs umount mnt");
+            assert_commits_the_edits_of(version, &killed_mount(version), &lines);
+        }
     }
 }

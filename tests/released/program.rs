@@ -11,6 +11,7 @@
 //! | 63d6d7b | 0.4.0 | `0.4.0`: its journal and export have `--values json` and an edited gob value |
 //! | 341d64d | 0.5.0 | `0.5.0`: also a dump; its journal and export (format 4) have `--values all` |
 //! | 6dbdc80 | 0.6.0 | `0.6.0`: the same, its rendering of every format, and undo records |
+//! | e4af2fd | 0.7.0 | `0.7.0`: the same without the rendering; its undo records are from `0.6.0/undo/commits.sh` |
 
 // Quick tier: needs bbolt.
 mod dumps;
@@ -70,10 +71,10 @@ fn assert_commits_the_edits_of_0_5_0(case: &Case, lines: &str) {
     assert!(settings.text().contains(r#""On":false,"Limit":5,"#), "{settings}");
 }
 
-/// Runs `lines`, which must commit the edits of `0.6.0/edits.sh`. bbolt must find the same bytes as
-/// after the commit by 0.6.0 itself.
-fn assert_commits_the_edits_of_0_6_0(case: &Case, lines: &str) {
-    let expected = Case::copy_of(format!("{RELEASED}/0.6.0/committed.db").as_ref()).content();
+/// Runs `lines`, which must commit the edits in the `edits.sh` of `version`. bbolt must find the
+/// same bytes as after the commit by that version itself.
+fn assert_commits_the_edits_of(version: &str, case: &Case, lines: &str) {
+    let expected = Case::copy_of(format!("{RELEASED}/{version}/committed.db").as_ref()).content();
     case.sh_ok(lines);
     expected.assert_same(&case.content(), "after the commit");
 }

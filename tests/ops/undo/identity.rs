@@ -1,4 +1,4 @@
-//! Undo records of copies, of replaced files, and of release 0.6.0.
+//! Undo records of copies, of replaced files, and of earlier releases.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -10,7 +10,7 @@ use super::{append_snapshot_hash, application_commits};
 use crate::common::case::Case;
 use crate::ops::assert_refused;
 
-const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/0.6.0/undo");
+const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released");
 
 fn fnv1a(bytes: &[u8]) -> u64 {
     let step = |hash: u64, &byte: &u8| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
@@ -32,12 +32,27 @@ fn identity(path: &Path) -> Vec<u8> {
 // Proves U82.
 #[test]
 fn the_records_of_0_6_0_are_used_under_their_old_names() {
-    let released = |name: &str| Case::copy_of(&Path::new(RELEASED).join(name));
+    assert_uses_the_records_of("0.6.0", |database| {
+        let file_system = rustix::fs::statvfs(database).unwrap().f_fsid.to_le_bytes();
+        [&file_system[..], &identity(database)].concat()
+    });
+}
+
+// Quick tier: needs bbolt.
+// Proves U82.
+#[test]
+fn the_records_of_0_7_0_are_used() {
+    assert_uses_the_records_of("0.7.0", identity);
+}
+
+/// Undoes the commits of `version`, whose records have the hash of `identity_of` in their names.
+fn assert_uses_the_records_of(version: &str, identity_of: fn(&Path) -> Vec<u8>) {
+    let directory = Path::new(RELEASED).join(version).join("undo");
+    let released = |name: &str| Case::copy_of(&directory.join(name));
     let case = released("db").with_undo_records();
-    let file_system = rustix::fs::statvfs(case.db()).unwrap().f_fsid.to_le_bytes();
-    let hash = format!("{:x}", fnv1a(&[&file_system[..], &identity(&case.db())].concat()));
+    let hash = format!("{:x}", fnv1a(&identity_of(&case.db())));
     fs::create_dir_all(case.join(RECORDS)).unwrap();
-    for record in Path::new(RELEASED).join("records").read_dir().unwrap().map(Result::unwrap) {
+    for record in directory.join("records").read_dir().unwrap().map(Result::unwrap) {
         let name = record.file_name().into_string().unwrap();
         let name = name.replace(name.split('-').nth(2).unwrap(), &hash);
         fs::write(case.join(RECORDS).join(name), fs::read(record.path()).unwrap()).unwrap();
