@@ -395,15 +395,15 @@ fn the_tables_have_every_command_that_commits_edits() {
     let commands = listed_commands();
     let can_commit = |command: &&str| {
         let help = help(command);
-        let has_force = help.contains("Commit even if");
+        let has_force = help.contains("Commit even if") || help.contains("Undo even if");
         let has_strict = help.contains("--strict");
         assert_eq!(has_force, has_strict, "{command}");
         has_strict
     };
     let committing: BTreeSet<_> = commands.iter().map(String::as_str).filter(can_commit).collect();
     assert!(committing.contains("etcd put") && committing.contains("commit"));
-    // `etcd undelete` only restores stored values, through the same commit as `apply`.
-    for command in committing.into_iter().filter(|name| *name != "etcd undelete") {
+    // `undo` and `etcd undelete` only restore stored values, through the same commit as `apply`.
+    for command in committing.into_iter().filter(|name| !["undo", "etcd undelete"].contains(name)) {
         let call = format!("boltfs {command} $OPTIONS");
         let mut forms = form_scripts().chain(FORCED.iter().copied());
         assert!(forms.any(|form| form.contains(&call)), "{command}");
