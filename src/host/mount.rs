@@ -1,5 +1,6 @@
 //! Mount points: mounting, unmounting and the kernel's mount table.
 
+pub mod advice;
 #[cfg(mounts)]
 pub mod busy;
 pub mod mountinfo;

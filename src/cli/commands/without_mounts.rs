@@ -38,7 +38,7 @@ pub fn run_status(path: Option<&Path>, _as_json: bool) -> Result<u8> {
 ///
 /// # Errors
 /// Always.
-pub fn run_diff(path: &Path, _values: Option<Values>, _stat: bool) -> Result<u8> {
+pub fn run_diff(path: &Path, _values: Option<Values>, _int: bool, _stat: bool) -> Result<u8> {
     Err(no_mount_at(path))
 }
 

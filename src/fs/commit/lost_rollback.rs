@@ -11,7 +11,7 @@ use crate::fs::database::lost_writes::{describe_cost, describe_state};
 use crate::fs::store::Store;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
-use crate::host::mount::mountpoint::unmount_command;
+use crate::host::mount::advice::unmount_command;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 

@@ -34,7 +34,7 @@ pub struct ViewOptions {
     /// The writes to include from a WAL next to the database.
     pub wal: WalOptions,
     /// The naming style for binary keys. Its `int` also applies to values, unless `raw` is set. A
-    /// [`Store`](crate::fs::store::Store) clears `int` for the database of a `program`.
+    /// `Store` clears `int` for the database of a `program`.
     pub names: NameStyle,
     /// Show the key tree alone, in the root.
     pub keys_only: bool,

@@ -9,6 +9,7 @@ use std::{io, thread};
 use rustix::fs::{CWD, FileType, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
 
+pub use super::advice::unmount_command;
 use super::{mountinfo, stuck};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -232,12 +233,6 @@ pub fn no_table(e: &io::Error) -> Failure {
         _ => Note::hint("boltfs needs /proc").run("mount -t proc proc /proc"),
     };
     Failure::new(format!("cannot read /proc/self/mountinfo: {e}"), next)
-}
-
-/// Returns the command with which this user unmounts `point` without its daemon.
-pub fn unmount_command(point: &Path) -> String {
-    let program = if rustix::process::geteuid().is_root() { "umount" } else { "fusermount3 -u" };
-    format!("{program} {}", point.maybe_quote())
 }
 
 /// Returns true if the daemon of the mount at `point` is gone. The kernel then fails requests with

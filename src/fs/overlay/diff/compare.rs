@@ -1,5 +1,5 @@
 //! Compares two states of the tree key by key, and reports each difference as added, changed,
-//! deleted or moved. The comparison warns of nothing: a [`Review`] does so afterwards.
+//! deleted or moved. The comparison warns of nothing: a `Review` does so afterwards.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
