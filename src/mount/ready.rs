@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use rustix::io::Errno;
 
 use super::fuse::{EVENT_LOOPS, ReadyBarrier};
+use crate::host::mount::advice::unmount_command;
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::mountpoint;
 use crate::host::mount::syscall::{self, Refused, UnmountMode};
@@ -188,7 +189,7 @@ pub fn undo_mount(mount: &Mount, in_background: bool) -> Vec<Note> {
         let point = mount.point.maybe_quote();
         notes.push(Note::warning(format!("{point} stays mounted without a mount daemon")));
         notes.extend(result.err().map(|why| Note::detail(why.to_string())));
-        notes.push(Note::hint("unmount it").run(mountpoint::unmount_command(&mount.point)));
+        notes.push(Note::hint("unmount it").run(unmount_command(&mount.point)));
     }
     notes
 }

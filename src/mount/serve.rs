@@ -24,7 +24,7 @@ use crate::fs::store::Store;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::invocation::Reader;
-use crate::host::mount::mountpoint;
+use crate::host::mount::advice::unmount_command;
 use crate::host::mount::own_mount::OwnMount;
 use crate::host::mount::syscall::MountPlan;
 use crate::host::process::background;
@@ -277,8 +277,7 @@ fn listen(
         Err(e) => {
             let point = plan.point.path();
             let what = format!("`boltfs umount` will not work for {}: {e}", point.maybe_quote());
-            let other_way =
-                Note::hint("this commits as well").run(mountpoint::unmount_command(point));
+            let other_way = Note::hint("this commits as well").run(unmount_command(point));
             logging::warn(Message::warning(what).with(other_way));
             Ok(None)
         }

@@ -85,7 +85,7 @@ pub struct Siblings {
     others: usize,
     /// The entries of 8 bytes that are not zero, and so show a byte order.
     ordered: usize,
-    /// Those of `ordered` that [seem otherwise encoded](seems_otherwise_encoded).
+    /// The `ordered` entries that [seem otherwise encoded](seems_otherwise_encoded).
     otherwise_encoded: usize,
 }
 

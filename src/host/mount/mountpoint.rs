@@ -9,7 +9,6 @@ use std::{io, thread};
 use rustix::fs::{CWD, FileType, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
 
-pub use super::advice::unmount_command;
 use super::{mountinfo, stuck};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};

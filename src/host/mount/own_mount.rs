@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use rustix::fs::{AtFlags, Mode, OFlags, StatxFlags};
 use rustix::io::Errno;
 
+use super::advice::unmount_command;
 use super::{busy, mountinfo, mountpoint, stuck, syscall};
 use crate::host::failure::Failure;
 use crate::host::mount::mountinfo::{Device, Mount};
@@ -213,7 +214,7 @@ impl OwnMount {
             Ok(()) | Err(Refused::NotMounted) => {}
             Err(e) => {
                 let what = format!("{} stays mounted: {e}", place.point.maybe_quote());
-                let next = Note::hint("unmount it").run(mountpoint::unmount_command(&place.point));
+                let next = Note::hint("unmount it").run(unmount_command(&place.point));
                 logging::warn(Message::warning(what).with(next));
             }
         }

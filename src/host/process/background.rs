@@ -13,6 +13,7 @@ use std::process::{Command, ExitStatus, Stdio};
 pub use super::procfs::SERVING;
 use super::root_fs;
 use crate::host::failure::{Failure, Result};
+use crate::host::mount::advice::unmount_command;
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::mountpoint;
 use crate::host::mount::syscall::{self, UnmountMode};
@@ -77,7 +78,7 @@ fn remove_stale_mount(point: Option<&Path>, old_table: &[Mount]) -> Result<(), M
     if !mountinfo::is_there(&mount) {
         return Ok(());
     }
-    let next = Note::hint("remove it").run(mountpoint::unmount_command(&mount.point));
+    let next = Note::hint("remove it").run(unmount_command(&mount.point));
     Err(Message::warning(format!("a stale mount was left on {}", mount.point.maybe_quote()))
         .with(next))
 }

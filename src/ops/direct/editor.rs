@@ -75,9 +75,9 @@ pub enum EditOutcome {
     NotCommitted,
     /// The value is binary, and an option shows it as text. The editor was not started.
     Binary {
-        /// That option.
+        /// The option that shows the value as text.
         option: TextOption,
-        /// The path of the key with that option.
+        /// The path of the key, as shown with `option`.
         path: String,
     },
     /// The path names a bucket, which needs a mount. The editor was not started.

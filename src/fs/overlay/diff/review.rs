@@ -98,7 +98,7 @@ impl KnownIds {
 
 impl<'a> Reviewer<'a> {
     /// Returns the library whose indexes a change at `key` of `dir` leaves stale.
-    fn library(&self, facts: &DirFacts<'a>, dir: Ino, key: &[u8]) -> Option<Library> {
+    fn stale_library(&self, facts: &DirFacts<'a>, dir: Ino, key: &[u8]) -> Option<Library> {
         facts.usage.get_or_init(|| LibraryUse::of(self.new.base, dir)).affected_by(key)
     }
 }
@@ -107,7 +107,7 @@ impl<'a> Review<'a> for Reviewer<'a> {
     type Facts = DirFacts<'a>;
 
     fn warns_of_deletion(&self, facts: &DirFacts<'a>, dir: Ino, path: &[Vec<u8>]) -> bool {
-        path.last().is_some_and(|key| self.library(facts, dir, key).is_some())
+        path.last().is_some_and(|key| self.stale_library(facts, dir, key).is_some())
             || self.program.as_ref().is_some_and(|checks| checks.warns_of_deletion(path))
     }
 
@@ -144,7 +144,8 @@ impl<'a> Review<'a> for Reviewer<'a> {
         // A new sequence leaves no index stale.
         let is_sequence = *bucket && *kind == ChangeKind::Changed;
         if !is_sequence && !warnings.iter().any(Warning::is_leftover) {
-            warnings.extend(self.library(facts, key.dirs.dir, key.key()).map(Warning::OfLibrary));
+            warnings
+                .extend(self.stale_library(facts, key.dirs.dir, key.key()).map(Warning::OfLibrary));
         }
         Ok(inner_facts)
     }
