@@ -232,7 +232,7 @@ pub fn examine(state: &Snapshot, report: Report) -> Examination {
     let has_own_root_keys = examination.has(Kind::RootKey)
         && !has_leak
         && !examination.report.findings.iter().any(is_root_damage)
-        && is_plausible_root(state, other.as_ref(), examination.is_accounted());
+        && is_plausible_root(state, other.as_ref(), &examination);
     examination.escalate(|finding| match finding.kind {
         Kind::BranchKey => true,
         Kind::RootKey => !has_own_root_keys,
@@ -268,8 +268,7 @@ fn other_state(state: &Snapshot) -> Option<Snapshot> {
 }
 
 /// Returns true if nothing in the file contradicts the root page of `state`, which has plain keys.
-/// `is_accounted` means that a freelist confirms the tree.
-fn is_plausible_root(state: &Snapshot, other: Option<&Snapshot>, is_accounted: bool) -> bool {
+fn is_plausible_root(state: &Snapshot, other: Option<&Snapshot>, tests: &Examination) -> bool {
     const MAX_COMPARED: usize = 1000;
     let has_names = |other: &&Snapshot| other.root().iter().any(|element| element.is_ok());
     let meta = state.meta();
@@ -278,7 +277,7 @@ fn is_plausible_root(state: &Snapshot, other: Option<&Snapshot>, is_accounted: b
         meta.txid.checked_sub(other.meta().txid) == Some(1) && meta.root >= other.meta().hwm
     };
     let Some(other) = other.filter(has_names) else {
-        return is_accounted || other.is_some_and(is_appended);
+        return tests.is_accounted() || other.is_some_and(is_appended);
     };
     let elements = state.root().iter().map_while(Result::ok).take(MAX_COMPARED);
     let common: Vec<_> =
@@ -286,6 +285,6 @@ fn is_plausible_root(state: &Snapshot, other: Option<&Snapshot>, is_accounted: b
     // Both root pages may be stale leaves of one bucket. A freelist would show the pages that they
     // cut off; without one, an earlier root page does.
     let is_only_root = || all_roots(state, &|| ()).is_empty();
-    !common.is_empty()
-        && (meta.freelist != NO_FREELIST || common.iter().any(Element::is_bucket) || is_only_root())
+    let has_freelist = meta.freelist != NO_FREELIST && !tests.is_freelist_lost();
+    !common.is_empty() && (has_freelist || common.iter().any(Element::is_bucket) || is_only_root())
 }

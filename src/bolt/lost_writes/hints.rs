@@ -13,6 +13,7 @@ use crate::bolt::salvage::pages::Pages;
 use crate::bolt::salvage::search::all_roots;
 use crate::bolt::salvage::tree::{mentions, top_page};
 use crate::bolt::snapshot::{Bucket, Snapshot};
+use crate::bolt::text::is_text;
 
 /// Maximum number of keys that are compared with the previous state. After a large transaction, a
 /// check would otherwise read everything twice.
@@ -256,6 +257,10 @@ fn find_gap(bucket: &Bucket<'_>, path: &Path) -> Option<IdGap> {
     let mut previous: Option<u64> = None;
     let mut ids = 0;
     for element in bucket.iter().flatten().filter(|element| !element.is_bucket()) {
+        // Eight decimal digits count on in another way than their bytes.
+        if is_text(element.key) {
+            return None;
+        }
         let id = u64::from_be_bytes(element.key.try_into().ok()?);
         let expected = previous.map_or(id, |previous| previous.saturating_add(1));
         if id > expected {

@@ -109,3 +109,15 @@ fn a_hole_in_consecutive_ids_is_reported() {
     let hole = format!("1 hole, the first from {} to {}", lost[0], lost[lost.len() - 1]);
     assert_output(&db.boltfs("salvage db out"), 1, &hole);
 }
+
+// Proves R12.
+#[test]
+fn decimal_keys_of_eight_digits_have_no_holes() {
+    let db = Database::new();
+    let entries = (1..=200).map(|id| put("logs", &format!("{id:08}"), "entry"));
+    db.commit(std::iter::once(bucket("logs")).chain(entries).collect());
+    db.change_page(db.state().meta().freelist, |page| page.fill(0));
+    let salvaged = db.boltfs("salvage db out");
+    assert_output(&salvaged, 1, "not verified");
+    assert!(!salvaged.text().contains("hole") && !salvaged.stderr.contains("hole"), "{salvaged}");
+}

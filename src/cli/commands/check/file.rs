@@ -341,14 +341,15 @@ impl Situation<'_> {
         } else if !self.examination.is_verified() {
             let command = read_only_mount_command(self.path, self.options.state.meta);
             notes.push(Note::hint("compare it with what the application should have").run(command));
-            let has_vanished =
-                self.examination.hints.iter().any(|it| it.kind == HintKind::Vanished);
-            if has_vanished && self.options.state.meta.is_none() {
+            // Behind a gap, the other meta page is not the previous state.
+            let has_suspect_content =
+                self.examination.hints.iter().any(|it| it.kind != HintKind::Gap);
+            if has_suspect_content && self.options.state.meta.is_none() {
                 let previous = CommandLine::on("check", self.path)
                     .without("--snapshot")
                     .option("--meta", 1 - self.state.slot());
-                notes
-                    .push(Note::hint("if keys are missing, test the previous state").run(previous));
+                let hint = "if keys are missing or wrong, test the previous state before any write";
+                notes.push(Note::hint(hint).run(previous));
             }
         }
     }
