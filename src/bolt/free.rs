@@ -34,7 +34,7 @@ impl FreePages {
     }
 
     /// Protects the content of all pages of this state, also from the commits that follow.
-    pub(super) fn append_only(self) -> FreePages {
+    pub(crate) fn append_only(self) -> FreePages {
         FreePages { first_reusable: self.state.hwm, ..self }
     }
 

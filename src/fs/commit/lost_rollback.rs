@@ -5,8 +5,8 @@
 
 use super::destination::Destination;
 use super::request::CommitPolicy;
-use crate::bolt::lost_writes::Rollback;
-use crate::fs::database::advice::{warn_of_dry_run_refusal, warn_of_refusal};
+use crate::bolt::lost_writes::{HintKind, Rollback};
+use crate::fs::database::advice::{salvage_command, warn_of_dry_run_refusal, warn_of_refusal};
 use crate::fs::database::lost_writes::{describe_cost, describe_state};
 use crate::fs::store::Store;
 use crate::host::command_line::CommandLine;
@@ -43,13 +43,14 @@ impl Store {
         }
     }
 
-    /// Reaches the verdict before a commit. Returns a warning if `--force` gives up a rollback.
+    /// Reaches the verdict before a commit. Returns a warning if `--force` gives up a rollback, or
+    /// if the file may have lost a write.
     ///
     /// # Errors
     /// The commit would destroy a rollback.
     pub(super) fn guard_rollback(&self, policy: CommitPolicy) -> Result<Option<Note>> {
         let Some(rollback) = self.verdict().rollback() else {
-            return Ok(None);
+            return Ok(self.suspicion_warning());
         };
         if self.destination == Destination::DryRun && self.commit_target.is_none() && !policy.force
         {
@@ -63,6 +64,22 @@ impl Store {
         }
         let state = describe_state(rollback);
         Ok(Some(Note::warning(format!("--force has given up the rollback to {state}"))))
+    }
+
+    /// Returns the warning for a sign of a lost write that no rollback is known to cure. Such a
+    /// file may have all its content, so the commit is not refused.
+    fn suspicion_warning(&self) -> Option<Note> {
+        if !self.overwrites_only_copy() {
+            return None;
+        }
+        let examination = &self.verdict().examination;
+        if examination.is_freelist_lost() {
+            let text = "unused pages may hold lost keys; save them before the next write";
+            return Some(Note::warning(text).run(salvage_command(self.path())));
+        }
+        let hint = examination.hints.iter().find(|hint| hint.kind == HintKind::ZeroedText)?;
+        let text = format!("{}: {}", hint.place, hint.text);
+        Some(Note::warning(text).run(CommandLine::on("check", self.path())))
     }
 
     fn rollback_refusal(&self, rollback: &Rollback) -> Failure {

@@ -61,6 +61,10 @@ impl Verdict {
         if effort == Effort::File || !examination.is_verified() {
             search_other_roots(&mut examination, state, program, progress);
         }
+        // Without the freelist, pages that a stale page has cut off look like free ones.
+        if examination.is_freelist_lost() {
+            examination.report.free = examination.report.free.take().map(|free| free.append_only());
+        }
         Verdict { cure: choose_cure(subject, &examination, progress), examination }
     }
 

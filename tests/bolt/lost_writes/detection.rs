@@ -62,6 +62,39 @@ fn a_commit_keeps_the_pages_that_a_stale_page_cuts_off() {
     assert!(db.bytes()[2 * PAGE..damaged.len()] == damaged[2 * PAGE..]);
 }
 
+// Proves D10.
+#[test]
+fn a_commit_after_a_lost_freelist_only_appends() {
+    let db = Database::new();
+    db.commit(users());
+    for value in ["first", "second", "third"] {
+        db.commit(vec![put("users", "100", value), put("users", "399", value)]);
+    }
+    db.change_page(db.state().meta().freelist, |page| page.fill(0));
+    let used = 2 * PAGE..db.state().meta().hwm as usize * PAGE;
+    let damaged = db.bytes();
+    assert_output(&db.boltfs("mkdir db new"), 0, "before the next write: boltfs salvage");
+    assert!(db.bytes()[used.clone()] == damaged[used]);
+    db.content("db");
+}
+
+// Proves D21.
+#[test]
+fn a_lost_freelist_does_not_vouch_for_plain_keys_in_both_root_pages() {
+    let db = Database::new();
+    db.fill_like_containerd();
+    let (state, leaf) = (db.state(), db.root_of("v1/leases"));
+    // A third root page survives, as in a copy of a file that was written meanwhile.
+    let root = db.bytes()[state.meta().root as usize * PAGE..][..PAGE].to_vec();
+    let spare = db.root_of("v1/containers");
+    db.change_page(spare, |page| page[8..].copy_from_slice(&root[8..]));
+    for meta in state.metas().slots.into_iter().flatten() {
+        db.make_stale(meta.root, leaf);
+        db.change_page(meta.freelist, |page| page.fill(0));
+    }
+    assert_output(&db.boltfs("check db"), 1, "error: root bucket: page ");
+}
+
 // Proves D21.
 #[test]
 fn a_top_level_key_that_bbolt_has_written_is_a_warning() {
@@ -168,6 +201,24 @@ fn zeros_in_text_are_a_warning() {
     db.change_page(first + 2, |page| page.fill(0));
     assert_output(&db.boltfs("check db"), 0, "warning: bucket b: a text value");
     assert_output(&db.boltfs("salvage db out"), 1, "not verified");
+    assert_output(&db.boltfs("mkdir db other"), 0, "warning: bucket b: a text value");
+}
+
+// Proves D21.
+#[test]
+fn the_advice_for_zeros_in_text_leads_to_the_previous_value() {
+    let (db, _) = with_large_value();
+    let intact = db.content("db");
+    db.commit(vec![put("b", "k", &"w".repeat(3 * PAGE + 100))]);
+    db.change_page(db.root_of("b") + 2, |page| page.fill(0));
+
+    let last_command = |output: &str| {
+        let (_, command) = output.lines().last().unwrap().rsplit_once(": boltfs ").unwrap();
+        command.to_owned()
+    };
+    let previous = db.boltfs(&last_command(&db.boltfs("check db").text()));
+    db.boltfs(&last_command(&previous.text()));
+    assert!(db.content("db") == intact, "{previous}");
 }
 
 // Proves D21.
