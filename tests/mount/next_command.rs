@@ -242,6 +242,22 @@ fn the_report_warns_of_an_archive_that_took_the_size_first() {
     assert!(has_edit(&case.db()));
 }
 
+// Proves T171.
+#[test]
+fn a_copy_that_has_waited_does_not_warn_of_the_journal() {
+    for command in ["snapshot", "salvage"] {
+        let case = Case::new();
+        let lines = format!(
+            "boltfs {command} db copy 2>said &
+             next=$!
+             until has_waiting_open; do sleep 0.01; done
+             finish_commit; wait $next; not grep uncommitted said"
+        );
+        during_commit(&case, "", &lines).expect_success();
+        assert!(has_edit(&case.join("copy")));
+    }
+}
+
 // Proves T172.
 #[test]
 fn a_kept_journal_blocks_nothing_and_is_removed() {

@@ -72,7 +72,11 @@ pub fn warn_of_edits(database: &Path) {
     if uncommitted.relation != Relation::Own {
         return warn_of_orphan(database, &uncommitted.journal);
     }
-    warn_of_hidden(database, &uncommitted.journal, current_state(database).as_ref());
+    // This waits for the commit after a plain `umount`, which removes the journal.
+    let state = current_state(database);
+    if uncommitted.journal.symlink_metadata().is_ok() {
+        warn_of_hidden(database, &uncommitted.journal, state.as_ref());
+    }
 }
 
 /// Returns the last commit of `database`, without taking its lock.
