@@ -160,6 +160,16 @@ fn a_match_that_an_escape_of_go_hides_gets_a_hint() {
 
 // Proves U322.
 #[test]
+fn a_match_in_a_binary_number_gets_a_hint() {
+    Case::new().sh_ok(
+        "boltfs value --int 7 | boltfs put -p db counters/a
+         not boltfs grep -Lx db 7 counters 2>msgs
+         boltfs grep -lx $(sed 's/.*, add //' msgs) db 7 counters | grep counters/a",
+    );
+}
+
+// Proves U322.
+#[test]
 fn a_match_in_a_value_that_was_not_decoded_gets_a_hint() {
     Case::copy_of(&std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/app.db")).sh_ok(
         r#"for pattern in 'Status: "failed"' '"Status": "failed"'; do

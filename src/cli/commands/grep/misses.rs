@@ -7,6 +7,7 @@ use memchr::memmem::Finder;
 use crate::host::terminal::message::Note;
 use crate::value::decoded::{decoded, is_passed_through};
 use crate::value::editable::{self, Values};
+use crate::value::int;
 use crate::value::regex::GrepRegex;
 
 /// The characters that Go's `encoding/json` escapes, and their escapes.
@@ -123,7 +124,9 @@ impl<'a> Misses<'a> {
         let Some(budget) = budget.checked_sub(value.len().max(MIN_TRIAL_BYTES)) else {
             return BinaryValues::Untried;
         };
-        if self.matches(&decoded(value)) {
+        if int::shown(value).is_some_and(|decimal| self.matches(&decimal)) {
+            BinaryValues::MatchWith("--int")
+        } else if self.matches(&decoded(value)) {
             BinaryValues::MatchWith("--decoded")
         } else if editable::shown(value, Values::All).is_some_and(|json| self.matches(&json)) {
             BinaryValues::MatchWith("--values all")
