@@ -491,7 +491,7 @@ impl Undelete<'_> {
             ],
             PlanError::Undecryptable(..) => vec![
                 Note::fact("kube-apiserver could not read it either"),
-                Note::hint("add the old key to kube-apiserver's key file, and give that file"),
+                Note::hint("add --encryption-config for the present and the old key file"),
             ],
             PlanError::RetiredKey(..) => vec![
                 Note::fact("if that key is retired, kube-apiserver would not become ready"),

@@ -217,6 +217,8 @@ fn strip_spec(kind: &str, spec: &mut Node) {
                 claim.remove(&["status"]);
             }
         }
+        // `kubectl debug` adds these containers, and a new Pod may have none.
+        "Pod" => spec.remove(&["ephemeralContainers"]),
         "PersistentVolume" => {
             if let Some(claim) = spec.get_mut("claimRef") {
                 claim.remove(&["uid", "resourceVersion"]);

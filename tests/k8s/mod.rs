@@ -260,6 +260,14 @@ fn an_object_to_apply_has_nothing_that_the_server_sets() {
     assert!(!yaml_write::write(&apply_form::strip(pod)).contains("nodeName"));
 }
 
+#[test]
+fn the_manifest_of_a_debugged_pod_has_no_ephemeral_containers() {
+    let pod = "{apiVersion: v1, kind: Pod, spec: {containers: [{name: app}], \
+               ephemeralContainers: [{name: debugger}]}}";
+    let manifest = yaml_write::write(&apply_form::strip(read(pod).unwrap()));
+    assert!(manifest.contains("name: app") && !manifest.contains("debugger"), "{manifest}");
+}
+
 /// Fragments of test strings, most of which are special in YAML.
 #[rustfmt::skip]
 const FRAGMENTS: &[&str] = &[
