@@ -23,12 +23,13 @@ use crate::etcd::meta::{Cluster, Member};
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::{Record, Revision};
-use crate::etcd::repair::audit::requests::Write;
+use crate::etcd::repair::audit::requests::{Write, request_of};
 use crate::etcd::repair::rebuild::report::Unproved;
 use crate::etcd::wal::apply::rules::minor_version_of;
 use crate::etcd::wal::entry::RaftEntry;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::replay::carries_request;
+use crate::etcd::wal::request::Request;
 
 /// The first raft index at which two WALs have different entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -578,12 +579,14 @@ impl<'a> MemberState<'a> {
         (self.wal.is_none() && has_term).then_some(position)
     }
 
-    /// Returns false if the WAL shows that no entry from `index` on has written a key.
+    /// Returns false if the WAL shows that no entry from `index` on has written a key, or changed
+    /// users, roles or the authentication setting.
     fn may_have_written_from(&self, index: u64) -> bool {
+        let changes_auth = |entry| matches!(request_of(entry), Some((_, Request::Auth(_))));
         let mut entries = self.entries_after(index.saturating_sub(1));
         self.entry(index).is_none()
             || self.health == Health::Lossy
-            || entries.any(|entry| Write::of(entry).is_some())
+            || entries.any(|entry| Write::of(entry).is_some() || changes_auth(entry))
     }
 
     /// Iterates over the IDs of the members that `etcd --force-new-cluster` has removed here.

@@ -264,9 +264,13 @@ impl<'a> Quorum<'a> {
     /// write: each quorum includes a whole WAL, no WAL is known to be an older copy, and the state
     /// has the requests of all.
     pub fn has_every_write(&self, source: &RaftLog, index: u64) -> bool {
-        let whole = self.voter_logs().filter(|log| log.has_end).count();
+        let whole: Vec<_> = self.voter_logs().filter(|log| log.has_end).collect();
+        // Each quorum includes one of these WALs, so one of them has the last committed entry.
+        // Otherwise they are older copies, or that entry was committed without their members.
+        let has_last_commit = whole.iter().any(|log| self.is_reached_in(log));
         self.logs.len() > 1
-            && !self.is_reached_by(self.voters.len() - whole)
+            && !self.is_reached_by(self.voters.len() - whole.len())
+            && has_last_commit
             && self.reach() != Reach::Minority
             && self.logs.iter().all(|log| log.is_covered_by(source, index))
     }

@@ -362,8 +362,8 @@ fn count_losses(states: &[&Recovered]) -> Vec<usize> {
     states.iter().map(count).collect()
 }
 
-/// Says what the side with the keys `own` lacks of the side of `path`, whose keys are `other`. The
-/// revisions of two sides cannot be compared, so only keys and values count.
+/// Says how the side with the keys `own` differs from the side of `path`, whose keys are `other`.
+/// The revisions of two sides cannot be compared, so only keys and values count.
 fn describe_lack(own: &LiveKeys<'_>, other: &LiveKeys<'_>, path: &Path) -> Note {
     let (mut missing, mut different) = (Vec::new(), Vec::new());
     for (&key, kv) in other.by_key() {
@@ -373,7 +373,9 @@ fn describe_lack(own: &LiveKeys<'_>, other: &LiveKeys<'_>, path: &Path) -> Note 
             Some(_) => {}
         }
     }
-    let [missing, different] = [missing, different].map(|keys| match keys.iter().min() {
+    let only_own = own.by_key().keys().copied().filter(|key| !other.by_key().contains_key(key));
+    let lists = [missing, different, only_own.collect()];
+    let [missing, different, only_own] = lists.map(|keys| match keys.iter().min() {
         Some(first) => {
             format!("{} (first {})", count(keys.len() as u64, "key"), visible::key(first))
         }
@@ -381,7 +383,8 @@ fn describe_lack(own: &LiveKeys<'_>, other: &LiveKeys<'_>, path: &Path) -> Note 
     });
     let path = path.maybe_quote();
     Note::warning(format!(
-        "of the side of {path}, it lacks {missing}, and has another value for {different}"
+        "of the side of {path}, it lacks {missing}, and has another value for {different}; it \
+         has {only_own} that the other side lacks or has deleted"
     ))
 }
 

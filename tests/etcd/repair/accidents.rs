@@ -501,7 +501,9 @@ fn a_majority_does_not_outvote_a_member_with_writes_of_its_own() {
         for words in ["  the repair gives ", "  of the side of "] {
             assert_eq!(recovery.transcript.matches(words).count(), 2, "{}", recovery.transcript);
         }
-        assert!(!recovery.transcript.contains("it lacks no key"), "{}", recovery.transcript);
+        for words in ["it lacks no key", "it has no key that"] {
+            assert!(!recovery.transcript.contains(words), "{}", recovery.transcript);
+        }
     }
     judge.finish();
 }

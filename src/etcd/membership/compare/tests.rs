@@ -1,9 +1,10 @@
 //! Raft histories that real clusters produce only by rare timing.
 
 use super::{Choice, Health, MemberComparison, MemberState, quorum_of};
-use crate::etcd::membership::quorum::Reach;
+use crate::etcd::membership::quorum::{Quorum, RaftLog, Reach};
 use crate::etcd::meta::Member;
 use crate::etcd::proto::raft_request;
+use crate::etcd::repair::rebuild::report::Unproved;
 use crate::etcd::wal::frame::{RecordType, WalWriter};
 use crate::etcd::wal::read::{Segment, Wal};
 use crate::value::codec::protobuf::{put_bytes, put_number};
@@ -109,6 +110,18 @@ fn a_committed_entry_that_no_quorum_has_shows_older_copies() {
         let quorum = quorum_of(&members[0], &members);
         assert_eq!(quorum.has_every_write(&members[0].log, 3), is_proved);
         assert!(!quorum.has_every_write(&members[0].log, 2));
+    }
+}
+
+/// `etcd --force-new-cluster` can leave a removed member in the database.
+#[test]
+fn a_wal_without_the_last_committed_entry_proves_no_end() {
+    for (terms, is_proved) in [(&[2, 2, 2][..], true), (&[2, 2], false)] {
+        let files = [wal(2, terms, 2, 2)];
+        let members = read_members(&files, 2);
+        let lost = RaftLog::of(&Wal::default(), 3, &[Unproved::LostWalEnd { last: 3 }]);
+        let quorum = Quorum::new([&lost, &members[0].log], &members[0].members());
+        assert_eq!(quorum.has_every_write(&lost, 3), is_proved);
     }
 }
 

@@ -372,7 +372,7 @@ impl<'a> Sources<'a> {
             return Ok(Err(NotReplayed::WalEndsEarly));
         }
 
-        let cuts = crossed_cuts(&wal, &source, base_index, replayed.applied);
+        let cuts = self.crossed_cuts(&wal, &source, base_index, replayed.applied);
         let mut report = RebuildReport::default();
         report.unproved.extend(self.doubts_about_cuts(&cuts));
         report.unproved.extend(self.doubts_about_replay(&replayed, confirmed.is_some()));
@@ -447,6 +447,25 @@ impl<'a> Sources<'a> {
     /// Returns the `consistent_index` of the newest state on any page of the database.
     fn pages_index(&self) -> u64 {
         self.rebuilder.applied()
+    }
+
+    /// Returns the forced cuts among the entries after `base_index` up to `end_index`, which a replay
+    /// over `source` has applied.
+    fn crossed_cuts(
+        &self,
+        wal: &Wal<'_>,
+        source: &StateSource,
+        base_index: u64,
+        end_index: u64,
+    ) -> Vec<ForcedCut> {
+        // etcd itself would replay across a forced cut from its own database. A database that ends
+        // before a raft snapshot is an older copy, and the last one may have applied the cut entries.
+        let is_older_copy = base_index < self.files.directory.last_own_snapshot();
+        if *source == StateSource::Database && !is_older_copy {
+            return Vec::new();
+        }
+        let cuts = wal.forced_cuts().iter().copied();
+        cuts.filter(|cut| base_index < cut.first && cut.first <= end_index).collect()
     }
 
     /// Returns a doubt for each of the `cuts` whose entries the audit would not miss.
@@ -549,22 +568,6 @@ impl<'a> Sources<'a> {
         };
         write().map_err(|e| copy::failed(place, &e))
     }
-}
-
-/// Returns the forced cuts among the entries after `base_index` up to `end_index`, which a replay
-/// over `source` has applied.
-fn crossed_cuts(
-    wal: &Wal<'_>,
-    source: &StateSource,
-    base_index: u64,
-    end_index: u64,
-) -> Vec<ForcedCut> {
-    // etcd itself would replay across a forced cut from its own database.
-    if *source == StateSource::Database {
-        return Vec::new();
-    }
-    let cuts = wal.forced_cuts().iter().copied();
-    cuts.filter(|cut| base_index < cut.first && cut.first <= end_index).collect()
 }
 
 /// Surveys the pages of the database.

@@ -190,6 +190,7 @@ fn check_accepts_lag_and_reports_divergence_and_damage() {
     assert_different_records_are_found(&cluster);
     assert_damage_hides_no_other_member(&cluster);
     assert_separate_histories_are_found(&cluster);
+    assert_new_users_are_not_outvoted(&cluster);
     assert_other_clusters_are_sides(&cluster);
     assert_other_paths_are_refused(&cluster);
 }
@@ -243,6 +244,17 @@ fn assert_separate_histories_are_found(cluster: &Cluster) {
     // The leader has never changed, so both entries have the same term.
     assert_contains(&message, "different entries at index");
     assert!(!message.contains("(terms"), "{message}");
+}
+
+fn assert_new_users_are_not_outvoted(cluster: &Cluster) {
+    cluster.sh("cp -a m0 secured");
+    let secured = cluster.case.join("secured");
+    let flags = ["--force-new-cluster"];
+    let etcd = Etcd::start_existing_with(&secured, "m0", &cluster.peers[0], &flags);
+    etcd.ask(&["user", "add", "root:secret"]);
+    etcd.stop();
+    let (message, report) = cluster.compare("secured m1 m2", 1);
+    assert_eq!(column(&report["sides"], "state_of"), json!(["secured", "m1"]), "{message}");
 }
 
 fn assert_other_clusters_are_sides(cluster: &Cluster) {

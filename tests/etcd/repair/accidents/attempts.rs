@@ -8,9 +8,12 @@ use std::path::Path;
 
 use serde::Deserialize;
 
-use super::history::{Accident, Backup, Fate, Ledger, State};
+use super::history::{Accident, Backup, Fate, Ledger, State, read_state};
 use super::operator::{Ending, Operator, Recovery};
 use super::{differences, unpack};
+use crate::common::environment::new_command;
+use crate::common::mount::BOLTFS;
+use crate::common::process::run;
 use crate::common::rng::{Floor, Rng, assert_floor, seeded};
 
 const RELEASES: [&str; 2] = ["attempts-3.4", "attempts-3.5"];
@@ -251,6 +254,25 @@ fn a_forced_start_that_has_panicked_does_not_hide_the_other_members() {
         let transcript = &recovery.transcript;
         assert!(recovery.state.is_some() && !recovery.claims_no_loss, "{transcript}");
         assert!(transcript.contains("2 other members may have later writes"), "{transcript}");
+    }
+}
+
+// Proves K402.
+#[test]
+fn a_backup_in_place_of_the_database_does_not_hide_a_forced_cut() {
+    for release in RELEASES {
+        let recordings = unpack(release);
+        let history = recordings.join("3-purged");
+        let directory = history.join("forced-written/m1");
+        fs::copy(history.join("fresh.db"), directory.join("member/snap/db")).unwrap();
+        let repaired = run(new_command(BOLTFS).arg("repair").arg(&directory));
+
+        // etcd had applied a write that the forced start has cut off, and the backup is older.
+        let holdings = fs::read(history.join("forced-written/m1.json")).unwrap();
+        let holdings: Holdings = serde_json::from_slice(&holdings).unwrap();
+        let is_exact = holdings.served == Some(read_state(&directory));
+        assert_eq!(repaired.is_success(), is_exact, "{repaired}");
+        assert!(is_exact || repaired.text().contains("has cut"), "{repaired}");
     }
 }
 
