@@ -7,7 +7,7 @@ use super::ownership::{Ownership, ownership};
 use super::plan::{Overrides, Plan, Refusal, StateSource};
 use super::planner::{PlannerOptions, recover};
 use super::state::Recovered;
-use crate::bolt::{Map, Snapshot};
+use crate::bolt::Map;
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
 use crate::etcd::datadir::notices::keep_v2_keys;
 use crate::etcd::membership::compare::{Choice, Health, MemberComparison, MemberState};
@@ -132,8 +132,8 @@ impl RepairPlanner<'_> {
         let sides = comparison.choices.iter().zip(&results).enumerate();
         let sides: Vec<_> = sides
             .filter_map(|(side, (choice, result))| {
-                let state = &result.as_ref()?.snapshot;
-                Some((side, choice.member, state, LiveKeys::read(state).ok()?))
+                let state = result.as_ref()?;
+                Some((side, choice.member, state, LiveKeys::read(&state.snapshot).ok()?))
             })
             .collect();
         for (side, _, own_state, own_keys) in &sides {
@@ -331,7 +331,12 @@ impl RepairPlanner<'_> {
 }
 
 /// Returns true if the records of two states contradict each other, and none ties them together.
-fn share_no_history(one: &Snapshot, other: &Snapshot) -> bool {
+fn share_no_history(one: &Recovered, other: &Recovered) -> bool {
+    // Without its database, a state has guessed revisions, which contradict nothing.
+    if one.plan.report.lacks_database || other.plan.report.lacks_database {
+        return false;
+    }
+    let (one, other) = (&one.snapshot, &other.snapshot);
     let verdicts = [ownership(one, &[other]), ownership(other, &[one])];
     let is_tied = |verdict: &Ownership| matches!(verdict, Ownership::Own | Ownership::Diverged);
     verdicts.contains(&Ownership::Foreign) && !verdicts.iter().any(is_tied)

@@ -76,6 +76,8 @@ pub struct Sources<'a> {
     database_index: u64,
     /// The WAL begins at entry 1, but the database is older: etcd has started a new WAL beside it.
     is_new_wal: bool,
+    /// The database has lost no record.
+    has_sound_database: bool,
     /// The highest raft index that is committed according to the WALs of other members.
     pub peer_commit_index: u64,
     /// The inputs over which the WAL was not replayed.
@@ -104,6 +106,7 @@ impl<'a> Sources<'a> {
             progress,
             database_index: applied_of_database(files),
             is_new_wal: false,
+            has_sound_database: false,
             peer_commit_index: 0,
             not_replayed: inputs.contradicted.clone(),
         }
@@ -115,6 +118,7 @@ impl<'a> Sources<'a> {
     /// The candidate cannot be written, or the WAL of [`Goal::Replay`] does not continue the input.
     pub fn candidate_for(&mut self, goal: Goal, diagnosis: &Diagnosis) -> Result<Candidate> {
         self.goal = goal;
+        self.has_sound_database = diagnosis.database.is_some();
         if goal == Goal::Best {
             return self.best_candidate(diagnosis);
         }
@@ -374,7 +378,7 @@ impl<'a> Sources<'a> {
 
         let cuts = self.crossed_cuts(&wal, &source, base_index, replayed.applied);
         let mut report = RebuildReport::default();
-        report.unproved.extend(self.doubts_about_cuts(&cuts));
+        report.unproved.extend(self.doubts_about_cuts(&cuts, &replayed));
         report.unproved.extend(self.doubts_about_replay(&replayed, confirmed.is_some()));
 
         let OpenDatabase { file, snapshot } = layered(file, base, &replayed)?;
@@ -469,11 +473,17 @@ impl<'a> Sources<'a> {
     }
 
     /// Returns a doubt for each of the `cuts` whose entries the audit would not miss.
-    fn doubts_about_cuts(&self, cuts: &[ForcedCut]) -> Vec<Unproved> {
+    fn doubts_about_cuts(&self, cuts: &[ForcedCut], replayed: &Replayed<'_>) -> Vec<Unproved> {
         // Up to this index, the audit finds a missing write, but only that of a key.
         let audited_index = self.database_index.max(self.pages_index());
+        // A cut write shifts all later revisions, so one surviving record from there on reveals it.
+        let has_evidence = |cut: &ForcedCut| {
+            let next = replayed.records_after(cut.first.saturating_sub(1)).first();
+            self.has_sound_database
+                || next.is_some_and(|(key, _)| key.revision.main <= self.rebuilder.last_revision())
+        };
         cuts.iter()
-            .filter(|cut| audited_index < cut.first || cut.changes_auth)
+            .filter(|cut| audited_index < cut.first || cut.changes_auth || !has_evidence(cut))
             .map(|cut| Unproved::ForcedCut { first: cut.first, entries: cut.count() })
             .collect()
     }

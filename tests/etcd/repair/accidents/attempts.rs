@@ -257,6 +257,21 @@ fn a_forced_start_that_has_panicked_does_not_hide_the_other_members() {
     }
 }
 
+// Proves K402, K406.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn lost_records_prove_neither_a_whole_history_nor_another_cluster() {
+    let recordings = unpack(RELEASES[1]);
+    let without_last_records = Fate::Attempted { copy: "forced-written", lost_pages: Some(671) };
+    for accident in [
+        accident_of([Fate::Gone, Fate::Gone, without_last_records], false),
+        accident_of([Fate::Gone, Fate::NoDatabase, attempted("restored-written")], true),
+        accident_of([Fate::NoDatabase, Fate::Gone, attempted("started-without-wal")], true),
+    ] {
+        assert!(Trial::new(&accident, recordings.path()).judge("", &mut BTreeMap::new()));
+    }
+}
+
 // Proves K402.
 #[test]
 fn a_backup_in_place_of_the_database_does_not_hide_a_forced_cut() {
