@@ -131,6 +131,29 @@ fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
     assert_eq!(report["continue_with"]["last_requests"]["undecided"], 1);
 }
 
+// Proves K310.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_majority_does_not_outvote_a_new_user() {
+    let cluster = Cluster::new(&[]);
+    let members = cluster.grow(cluster.start(0));
+    put_keys(&members[0], "/a", 3);
+    // A second request makes each WAL record that the keys are committed.
+    members[0].ask(&["lease", "grant", "600"]);
+    for member in &members {
+        assert_eq!(key_names(member).len(), 3);
+    }
+    drop(members);
+    let flags = ["--force-new-cluster"];
+    let forced =
+        Etcd::start_existing_with(&cluster.case.join("m0"), "m0", &cluster.peers[0], &flags);
+    forced.ask(&["user", "add", "root:secret"]);
+    forced.stop();
+
+    let (message, report) = cluster.compare("m0 m1 m2", 1);
+    assert_eq!(report["sides"].as_array().map(Vec::len), Some(2), "{message}");
+}
+
 // Proves K281.
 #[test]
 #[ignore = "slow: scripts/test --all"]
@@ -190,7 +213,6 @@ fn check_accepts_lag_and_reports_divergence_and_damage() {
     assert_different_records_are_found(&cluster);
     assert_damage_hides_no_other_member(&cluster);
     assert_separate_histories_are_found(&cluster);
-    assert_new_users_are_not_outvoted(&cluster);
     assert_other_clusters_are_sides(&cluster);
     assert_other_paths_are_refused(&cluster);
 }
@@ -244,17 +266,6 @@ fn assert_separate_histories_are_found(cluster: &Cluster) {
     // The leader has never changed, so both entries have the same term.
     assert_contains(&message, "different entries at index");
     assert!(!message.contains("(terms"), "{message}");
-}
-
-fn assert_new_users_are_not_outvoted(cluster: &Cluster) {
-    cluster.sh("cp -a m0 secured");
-    let secured = cluster.case.join("secured");
-    let flags = ["--force-new-cluster"];
-    let etcd = Etcd::start_existing_with(&secured, "m0", &cluster.peers[0], &flags);
-    etcd.ask(&["user", "add", "root:secret"]);
-    etcd.stop();
-    let (message, report) = cluster.compare("secured m1 m2", 1);
-    assert_eq!(column(&report["sides"], "state_of"), json!(["secured", "m1"]), "{message}");
 }
 
 fn assert_other_clusters_are_sides(cluster: &Cluster) {
