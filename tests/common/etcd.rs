@@ -128,7 +128,9 @@ impl Etcd {
     /// Runs etcdctl against this member.
     #[track_caller]
     pub fn ctl(&self, arguments: &[&str]) -> Output {
-        run(etcdctl().args(["--endpoints", &self.client, "--command-timeout=10s"]).args(arguments))
+        // The dial timeout also limits a login, with its bcrypt hash.
+        let timeouts = ["--command-timeout=10s", "--dial-timeout=10s"];
+        run(etcdctl().args(["--endpoints", &self.client]).args(timeouts).args(arguments))
     }
 
     /// Runs etcdctl, which must succeed, and returns its output.

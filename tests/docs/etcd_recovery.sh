@@ -6,6 +6,8 @@
 mask 'member ID [0-9a-f]+, cluster ID [0-9a-f]+' 'member ID …, cluster ID …'
 
 export ETCDCTL_API=3 ETCDCTL_ENDPOINTS=http://127.0.0.1:${ports[0]} ETCDCTL_COMMAND_TIMEOUT=60s
+# A login must end within the dial timeout. On a busy machine, bcrypt takes more than the default 2 s.
+export ETCDCTL_DIAL_TIMEOUT=60s ETCD_BCRYPT_COST=4
 
 # usage: unpack ARCHIVE MEMBER NAME
 unpack() {
