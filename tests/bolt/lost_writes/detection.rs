@@ -73,9 +73,10 @@ fn a_commit_after_a_lost_freelist_only_appends() {
     db.change_page(db.state().meta().freelist, |page| page.fill(0));
     let used = 2 * PAGE..db.state().meta().hwm as usize * PAGE;
     let damaged = db.bytes();
-    assert_output(&db.boltfs("mkdir db new"), 0, "before the next write: boltfs salvage");
+    assert_output(&db.boltfs("mkdir db new"), 0, "before the next write: boltfs salvage db OUT");
     assert!(db.bytes()[used.clone()] == damaged[used]);
-    db.content("db");
+    db.boltfs("salvage db OUT").expect_success();
+    db.content("db").assert_same(&db.content("OUT"), "the salvaged database");
 }
 
 // Proves D21.
