@@ -257,7 +257,7 @@ fn find_gap(bucket: &Bucket<'_>, path: &Path) -> Option<IdGap> {
     let mut previous: Option<u64> = None;
     let mut ids = 0;
     for element in bucket.iter().flatten().filter(|element| !element.is_bucket()) {
-        // Eight decimal digits count on in another way than their bytes.
+        // Text such as `00000009` and `00000010` has a gap only if it is read as binary IDs.
         if is_text(element.key) {
             return None;
         }

@@ -341,7 +341,7 @@ impl Situation<'_> {
         } else if !self.examination.is_verified() {
             let command = read_only_mount_command(self.path, self.options.state.meta);
             notes.push(Note::hint("compare it with what the application should have").run(command));
-            // Behind a gap, the other meta page is not the previous state.
+            // With a gap in the transaction IDs, the other meta page is not the previous state.
             let has_suspect_content =
                 self.examination.hints.iter().any(|it| it.kind != HintKind::Gap);
             if has_suspect_content && self.options.state.meta.is_none() {

@@ -463,7 +463,8 @@ impl<'a> Sources<'a> {
         end_index: u64,
     ) -> Vec<ForcedCut> {
         // etcd itself would replay across a forced cut from its own database. A database that ends
-        // before a raft snapshot is an older copy, and the last one may have applied the cut entries.
+        // before a raft snapshot is an older copy. The database that this copy has replaced may have
+        // applied the cut entries.
         let is_older_copy = base_index < self.files.directory.last_own_snapshot();
         if *source == StateSource::Database && !is_older_copy {
             return Vec::new();
