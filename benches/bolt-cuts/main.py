@@ -114,7 +114,8 @@ def print_tables(results):
     recovered = sum(r.after.is_good for r in recoverable)
     print(f"{len(results)} power failures damaged {len(damaged)} files.")
     print(f"Of those, {len(recoverable)} still contained a true state.")
-    print(f"`check` exits with 1 for {sum(r.check.status == 1 for r in intact)} of the others.\n")
+    print(f"`check` exits with 1 for {sum(r.check.status == 1 for r in intact)} of the others,")
+    print(f"and only warns of {sum(warns(r.check) for r in intact)}.\n")
     print("| result | damaged files |\n| --- | ---: |")
     for row in [
         ("`check` exits with 1", share(found, len(damaged))),
