@@ -12,6 +12,7 @@ use super::exit::{FAILURE_WITH_COMMAND, Failed, USAGE};
 use super::mount_flags::MountFlags;
 use super::mounted;
 use crate::fs::program::TREE;
+use crate::fs::recovery::Adopts;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
 use crate::host::process::signals;
@@ -83,12 +84,14 @@ fn edit_value(cli: &Cli, path: &OsStr, command_line: CommandLine) -> Result<Edit
     signals::survive_limits();
     let destination =
         destination(cli.flags.output.clone(), cli.flags.backup.clone(), cli.flags.dry_run);
-    let mut store =
-        source(cli).open_with_journal(&destination, cli.flags.meta, earlier_edits(cli))?;
-    store.set_policy(commit_policy(cli));
     let view = &cli.flags.view;
+    let chooses_form = !view.raw && view.values.is_none();
+    let adopts = if chooses_form { Adopts::IntAndValues } else { Adopts::Int };
+    let mut store =
+        source(cli).open_with_journal(&destination, cli.flags.meta, earlier_edits(cli), adopts)?;
+    store.set_policy(commit_policy(cli));
     let is_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
-    let prefers_text = is_terminal && !view.raw && view.values.is_none();
+    let prefers_text = is_terminal && chooses_form;
     editor::edit(&store, &EditRequest { path, force: cli.flags.force, prefers_text, command_line })
 }
 

@@ -195,7 +195,8 @@ fn mount_and_serve(request: &MountRequest, created: Option<&CreatedDatabase>) ->
     view.lost_and_found = losses.as_ref().map(|losses| losses.lost_and_found.clone());
     let mut store = opened.into_store(view, destination, plan.point.path())?;
     store.set_policy(request.policy);
-    let earlier_edits = recovery::adopt_int(&mut store, request.earlier_edits)?;
+    let earlier_edits =
+        recovery::adopt_view(&mut store, recovery::Adopts::Int, request.earlier_edits)?;
     let store = Arc::new(store);
     match &losses {
         Some(losses) => damage::report_losses(&store, losses),

@@ -40,21 +40,39 @@ use resume::{DAMAGED, LeftoverJournal, journal_file, keep_journal_copy, recover,
 use uncommitted::{Relation, Uncommitted, warn_of_hidden, warn_of_orphan, warn_of_orphan_recovery};
 pub use uncommitted::{partial_recovery, refuse_if_journal_exists, warn_of_edits};
 
-/// Adds `--int` to the view of the new `store` if it is to recover edits that were made with that
-/// option. The view is fixed once a store is shared, so this step precedes [`prepare`], and takes
-/// over its question to the user. Returns the decision for [`prepare`].
+/// The options that a recovery takes from the journal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Adopts {
+    /// `--int`.
+    Int,
+    /// `--int` and `--values`. `boltfs edit` chooses both by itself, so its user cannot repeat them.
+    IntAndValues,
+}
+
+/// Adds options to the view of the new `store` if it is to recover edits that were made with them.
+/// The view is fixed once a store is shared, so this step precedes [`prepare`], and takes over its
+/// question to the user. Returns the decision for [`prepare`].
 ///
 /// # Errors
 /// As [`prepare`].
-pub fn adopt_int(store: &mut Store, mut decision: Option<Decision>) -> Result<Option<Decision>> {
+pub fn adopt_view(
+    store: &mut Store,
+    adopts: Adopts,
+    mut decision: Option<Decision>,
+) -> Result<Option<Decision>> {
     let view = &store.vfs.options().view;
-    if view.names.int || view.read_only || *store.destination() == Destination::DryRun {
+    if view.read_only || *store.destination() == Destination::DryRun {
         return Ok(decision);
     }
     let Some(path) = journal_to_recover(store, decision) else {
         return Ok(decision);
     };
-    if !origin_of(&path).is_some_and(|origin| origin.int) {
+    let Some(origin) = origin_of(&path) else {
+        return Ok(decision);
+    };
+    let lacks_int = origin.int && !view.names.int;
+    let lacks_values = adopts == Adopts::IntAndValues && origin.values != view.values;
+    if !lacks_int && !lacks_values {
         return Ok(decision);
     }
     if decision.is_none()
@@ -65,12 +83,20 @@ pub fn adopt_int(store: &mut Store, mut decision: Option<Decision>) -> Result<Op
             decision = Some(ask_about_edits(store, &path, &bytes, damage.as_ref())?);
         }
     }
-    if asks_for_recovery(decision) {
-        let mut options = store.vfs.options().clone();
-        Arc::make_mut(&mut options.view).names.int = true;
-        store.vfs = Arc::new(Vfs::new(store.vfs.snapshot().clone(), options));
+    if !asks_for_recovery(decision) {
+        return Ok(decision);
+    }
+    let mut options = store.vfs.options().clone();
+    let view = Arc::make_mut(&mut options.view);
+    if lacks_int {
+        view.names.int = true;
         say_note(&Note::fact("numbers are shown in decimal: the earlier mount had --int"));
     }
+    if lacks_values {
+        view.values = origin.values;
+        say_note(&Note::fact("binary values are shown as JSON, as in the earlier edit"));
+    }
+    store.vfs = Arc::new(Vfs::new(store.vfs.snapshot().clone(), options));
     Ok(decision)
 }
 

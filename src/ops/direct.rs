@@ -138,7 +138,8 @@ impl DatabaseSource {
     }
 
     /// Opens the state of the meta page `meta`, or the current one, as a mount does: edits go to a
-    /// journal, and `earlier_edits` decides about those of a killed mount.
+    /// journal, and `earlier_edits` decides about those of a killed mount. Their recovery `adopts`
+    /// options of that mount.
     ///
     /// # Errors
     /// As [`Self::open_to_read`] and [`recovery::prepare`].
@@ -147,11 +148,12 @@ impl DatabaseSource {
         destination: &Destination,
         meta: Option<u8>,
         earlier_edits: Option<Decision>,
+        adopts: recovery::Adopts,
     ) -> Result<Store> {
         let purpose = if self.view.read_only { Purpose::Read } else { Purpose::Edit(destination) };
         let state = meta.map_or(State::Current, State::Meta);
         let mut store = (self.opener)(self, purpose, state)?.store;
-        let earlier_edits = recovery::adopt_int(&mut store, earlier_edits)?;
+        let earlier_edits = recovery::adopt_view(&mut store, adopts, earlier_edits)?;
         damage::check_before_mount(&store);
         recovery::prepare(&store, earlier_edits)?;
         Ok(store)

@@ -252,10 +252,14 @@ fn edit_opens_gob_as_json_at_a_terminal() {
            EDITOR='sed -i s/pending/new/' at_terminal --output copy db $k </dev/null
            go_reads $k pending
            boltfs cat --values all copy $k | grep '"new"'
-           echo k | EDITOR='sed -i s/pending./kept/' not 125 at_terminal db $k >msgs
-           grep -e '--values all' msgs
-           EDITOR='sed -i s/kept/kept\"/' at_terminal --recover --values all db $k </dev/null
-           go_reads $k kept"#,
+           for recover in '--recover --values all' --recover; do
+               echo k | EDITOR='sed -i s/pending./kept/' not 125 at_terminal db $k >msgs
+               grep -e '--values all' msgs
+               not 125 at_terminal --recover --values binary db $k </dev/null
+               EDITOR='sed -i s/kept/kept\"/' at_terminal $recover db $k </dev/null
+               go_reads $k kept
+               EDITOR='sed -i s/kept/pending/' at_terminal db $k </dev/null
+           done"#,
     );
 }
 
