@@ -68,7 +68,8 @@ pub enum SeparationCause {
     /// The first raft log begins with a restore, and the second with an empty database. A restore
     /// with the original `--initial-cluster` keeps all IDs.
     Restored,
-    /// The first member has removed the second, which does not know that.
+    /// The first member has removed the second, which does not know that. No WAL entry shows that a
+    /// quorum has agreed.
     Removed,
 }
 
@@ -369,6 +370,8 @@ fn removal(
 ) -> Option<Separation> {
     let [one, other] = pair.map(|n| &members[n]);
     let is_removed = match other.id() {
+        // The quorum that has committed a removal has every earlier write, so `other` only lags.
+        Some(id) if one.has_committed_removal_of(id) => false,
         Some(id) => one.has_removed(id) && !other.has_removed(id),
         // The member ID is lost, but a forced start removes every other member.
         None => one.removed_by_force().any(|id| other.members().iter().any(|it| it.id == id)),
@@ -592,6 +595,13 @@ impl<'a> MemberState<'a> {
     /// Iterates over the IDs of the members that `etcd --force-new-cluster` has removed here.
     fn removed_by_force(&self) -> impl Iterator<Item = u64> + '_ {
         self.entries_after(0).filter_map(|entry| members::removed_by_force(&entry))
+    }
+
+    /// Returns true if the WAL shows that a quorum has removed the member `id`, as with
+    /// `etcdctl member remove`.
+    fn has_committed_removal_of(&self, id: u64) -> bool {
+        let mut committed = self.entries_after(0).take_while(|it| it.index <= self.committed());
+        committed.any(|entry| members::removed_by_request(&entry) == Some(id))
     }
 
     /// Returns true if the member `id` is removed at the committed index.

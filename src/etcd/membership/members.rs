@@ -331,11 +331,19 @@ pub fn former_members(database: &Cluster, wal: &Wal<'_>, index: u64) -> Vec<Memb
 /// Returns the ID of the member that `entry` removes, if `etcd --force-new-cluster` has written it.
 /// Every proposed ConfChange has a request ID.
 pub(in crate::etcd) fn removed_by_force(entry: &RaftEntry<'_>) -> Option<u64> {
+    removal(entry).filter(|change| change.id == 0).map(|change| change.member)
+}
+
+/// Returns the ID of the member that `entry` removes, if a client has asked for the removal.
+pub(in crate::etcd) fn removed_by_request(entry: &RaftEntry<'_>) -> Option<u64> {
+    removal(entry).filter(|change| change.id != 0).map(|change| change.member)
+}
+
+fn removal<'a>(entry: &RaftEntry<'a>) -> Option<ConfChange<'a>> {
     let EntryData::ConfChange(data) = entry.content else {
         return None;
     };
-    let change = ConfChange::from_bytes_lossy(data);
-    (change.kind == REMOVE && change.id == 0).then_some(change.member)
+    Some(ConfChange::from_bytes_lossy(data)).filter(|change| change.kind == REMOVE)
 }
 
 /// Returns the members that `etcd --force-new-cluster` has removed, unless the new cluster has been

@@ -154,6 +154,33 @@ fn a_majority_does_not_outvote_a_new_user() {
     assert_eq!(report["sides"].as_array().map(Vec::len), Some(2), "{message}");
 }
 
+// Proves K405.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_stopped_member_that_a_quorum_has_removed_only_lags() {
+    let cluster = Cluster::new(&[]);
+    let [first, leader, third] = cluster.start_with_stable_leader();
+    put_keys(&leader, "/a", 3);
+    assert_eq!(key_names(&third).len(), 3);
+    let status = third.ask(&["endpoint", "status"]);
+    let id = status.split(", ").nth(1).expect("a member ID");
+    drop(third);
+    // etcd removes a member only if the others have been connected for five seconds.
+    wait_until("the member is removed", WAIT_LIMIT, || {
+        let remove = ["--endpoints", leader.client(), "member", "remove", id];
+        run(etcdctl().args(remove)).code() == Some(0)
+    });
+    put_keys(&leader, "/b", 3);
+    drop((first, leader));
+
+    for directories in ["m1 m2", "m2 m1", "m0 m1 m2"] {
+        let (message, report) = cluster.compare(directories, 0);
+        assert_eq!(report["differences"], json!([]), "{message}");
+        let command = report["continue_with"]["command"].as_str().expect(&message);
+        assert!(!command.starts_with("boltfs repair m2"), "{message}");
+    }
+}
+
 // Proves K281.
 #[test]
 #[ignore = "slow: scripts/test --all"]
