@@ -145,4 +145,9 @@ fn decode_fails_on_a_damaged_object_and_prints_other_values() {
     }
     let plain = case.sh_ok(r"printf '/app/a/b\n{text\n' | boltfs etcd decode");
     assert_eq!(plain.text(), "{text\n");
+    // The output of `etcdctl get --keys-only -w json`.
+    case.sh_ok(&format!(
+        r#"printf '{{"header":{{"revision":9}},"kvs":[{{"key":"%s"}}]}}' $(printf {APP} | base64) |
+           boltfs etcd decode"#
+    ));
 }

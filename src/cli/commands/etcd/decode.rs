@@ -225,6 +225,10 @@ fn render_value(keys: &EncryptionKeys, pair: &Pair, form: ObjectForm) -> Result<
 
 /// Returns true if `value` starts like a Kubernetes object, or `key` is that of a built-in one.
 fn must_be_object(key: &[u8], value: &[u8]) -> bool {
+    // `etcdctl get --keys-only` leaves out the values.
+    if value.is_empty() {
+        return false;
+    }
     let prefixes = [MAGIC, cbor::MAGIC, br#"{"apiVersion":"#];
     prefixes.iter().any(|prefix| value.starts_with(prefix))
         || ObjectKey::of(key).is_some_and(|key| key.is_kubernetes() && key.known.is_some())
