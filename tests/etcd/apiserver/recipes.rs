@@ -129,6 +129,37 @@ fn a_deleted_namespace_comes_back_while_the_cluster_runs() {
 }
 
 #[test]
+#[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
+fn an_object_with_duplicate_entries_keeps_its_scale_after_the_next_apply() {
+    const DEPLOYMENT: &str = "
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web, namespace: default}
+spec:
+  selector: {matchLabels: {app: web}}
+  template:
+    metadata: {labels: {app: web}}
+    spec:
+      containers:
+      - {name: web, image: web, env: [{name: A, value: a}, {name: A, value: b}]}
+";
+    let dir = TempDir::new("apiserver-duplicates");
+    let live = start_new(&dir, "living");
+    let bash = |line: &str| live.bash(dir.path(), line).expect_success();
+    let deploy = || live.kubectl_with_manifests(&["apply"], DEPLOYMENT).expect_success();
+    deploy();
+    bash("kubectl scale deployment web --replicas 4");
+    bash(&recipe("etcdctl snapshot save s.db"));
+    bash("kubectl delete deployment web");
+
+    let create = recipe("kubectl annotate --local");
+    bash(&format!("boltfs etcd get s.db deploy/web -n default --apply | {create}"));
+    deploy();
+    let web = live.object("/apis/apps/v1/namespaces/default/deployments/web");
+    assert_eq!(web["spec"]["replicas"], 4);
+}
+
+#[test]
 #[ignore = "needs kubectl: scripts/test-kubernetes"]
 fn the_first_kubectl_example_of_each_page_shows_an_object_of_the_sample() {
     let case = Case::cluster();
