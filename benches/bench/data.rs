@@ -163,7 +163,7 @@ impl Place {
     /// Returns a database of `sparse` bytes with a few used pages. The free pages are a hole.
     pub fn sparse(&self, freelist: Freelist) -> PathBuf {
         let small = self.database("random", 1000, 200);
-        let name = if freelist == Freelist::Stored { "sparse-listed.db" } else { "sparse.db" };
+        let name = if freelist == Freelist::Stored { "sparse-stored.db" } else { "sparse.db" };
         let path = self.dir.join(name);
         if path.exists() {
             return path;
@@ -184,7 +184,13 @@ impl Place {
         };
         if freelist == Freelist::Stored {
             let run = (HEADER as u64 + 8 * (pages + 1)).div_ceil(size);
-            let free: Vec<u64> = (old.hwm + run..pages).collect();
+            // boltfs refuses a commit if the last transaction has leaked pages, so the new freelist
+            // takes over the old one's entries and its pages.
+            let (old_list, _) = base.run(old.freelist).unwrap();
+            let mut free: Vec<u64> = base.freelist().unwrap().into_iter().flatten().collect();
+            free.extend(old.freelist..=old.freelist + u64::from(old_list.overflow));
+            free.extend(old.hwm + run..pages);
+            free.sort_unstable();
             let header = Header {
                 id: old.hwm,
                 flags: FREELIST,
