@@ -1,5 +1,7 @@
 //! Every released option of every command is still accepted.
 
+use std::collections::BTreeSet;
+
 use crate::common::environment::new_command;
 use crate::common::process::run;
 
@@ -11,7 +13,9 @@ fn rejected_flags(flags: &str) -> Vec<&str> {
         let output = run(command.args(line.split(' ')).arg("--help"));
         !(output.is_success() && output.text().contains("Usage:"))
     };
-    flags.lines().filter(is_rejected).collect()
+    // Each release repeats most lines of the previous one.
+    let distinct: BTreeSet<&str> = flags.lines().collect();
+    distinct.into_iter().filter(is_rejected).collect()
 }
 
 #[test]
@@ -21,42 +25,15 @@ fn an_unknown_option_is_rejected() {
 
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn the_options_of_0_1_0_are_accepted() {
-    assert_eq!(rejected_flags(include_str!("0.1.0/flags.txt")), [""; 0]);
-}
-
-#[test]
-#[ignore = "slow: scripts/test --all"]
-fn the_options_of_0_2_0_are_accepted() {
-    assert_eq!(rejected_flags(include_str!("0.2.0/flags.txt")), [""; 0]);
-}
-
-#[test]
-#[ignore = "slow: scripts/test --all"]
-fn the_options_of_0_3_0_are_accepted() {
-    assert_eq!(rejected_flags(include_str!("0.3.0/flags.txt")), [""; 0]);
-}
-
-#[test]
-#[ignore = "slow: scripts/test --all"]
-fn the_options_of_0_4_0_are_accepted() {
-    assert_eq!(rejected_flags(include_str!("0.4.0/flags.txt")), [""; 0]);
-}
-
-#[test]
-#[ignore = "slow: scripts/test --all"]
-fn the_options_of_0_5_0_are_accepted() {
-    assert_eq!(rejected_flags(include_str!("0.5.0/flags.txt")), [""; 0]);
-}
-
-#[test]
-#[ignore = "slow: scripts/test --all"]
-fn the_options_of_0_6_0_are_accepted() {
-    assert_eq!(rejected_flags(include_str!("0.6.0/flags.txt")), [""; 0]);
-}
-
-#[test]
-#[ignore = "slow: scripts/test --all"]
-fn the_options_of_0_7_0_are_accepted() {
-    assert_eq!(rejected_flags(include_str!("0.7.0/flags.txt")), [""; 0]);
+fn the_options_of_every_release_are_accepted() {
+    let releases = [
+        include_str!("0.1.0/flags.txt"),
+        include_str!("0.2.0/flags.txt"),
+        include_str!("0.3.0/flags.txt"),
+        include_str!("0.4.0/flags.txt"),
+        include_str!("0.5.0/flags.txt"),
+        include_str!("0.6.0/flags.txt"),
+        include_str!("0.7.0/flags.txt"),
+    ];
+    assert_eq!(rejected_flags(&releases.concat()), [""; 0]);
 }
