@@ -4,9 +4,11 @@ use std::ffi::OsStr;
 use std::fmt;
 use std::fs::{self, File};
 use std::io::{Read, Seek, Write};
-use std::ops::{Deref, DerefMut};
+use std::net::{TcpStream, UdpSocket};
+use std::ops::{Deref, DerefMut, Range};
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
@@ -299,25 +301,33 @@ pub fn kill_if_running(pid: i32) {
     let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
 }
 
-/// Returns a free port on 127.0.0.1. No port is returned twice, so a stopped server can be
-/// restarted on its port.
+/// Returns a free port on 127.0.0.1. No port is returned twice, neither here nor in a test binary
+/// that runs at the same time, so a stopped server can be restarted on its port.
 pub fn free_port() -> u16 {
-    static TAKEN: std::sync::Mutex<Vec<u16>> = std::sync::Mutex::new(Vec::new());
-    let mut taken = TAKEN.lock().unwrap_or_else(|e| e.into_inner());
+    static RESERVED: Mutex<Range<u16>> = Mutex::new(0..0);
+    let mut reserved = RESERVED.lock().unwrap_or_else(|e| e.into_inner());
+    loop {
+        // No probe binds the port: a child that another test is forking would inherit that socket.
+        match reserved.find(|&port| TcpStream::connect(("127.0.0.1", port)).is_err()) {
+            Some(port) => return port,
+            None => *reserved = reserve_ports(),
+        }
+    }
+}
+
+/// Reserves a block of TCP ports until this process exits. The lock is a UDP socket on the first
+/// port of the block, which other users and containers with the same network see too.
+fn reserve_ports() -> Range<u16> {
     // The kernel's ephemeral ports are above this range.
-    const PORTS: std::ops::Range<u32> = 10_000..20_000;
-    // Several test binaries may run at once, so each starts at a different offset.
-    let start = std::process::id().wrapping_mul(997) as usize % PORTS.len();
-    let ports = PORTS.cycle().skip(start).take(PORTS.len());
-    // No probe binds the port: a child that another test is forking would inherit that socket.
-    let port = ports
-        .map(|port| port as u16)
-        .find(|port| {
-            !taken.contains(port) && std::net::TcpStream::connect(("127.0.0.1", *port)).is_err()
-        })
-        .expect("a port is free");
-    taken.push(port);
-    port
+    const PORTS: Range<u16> = 10_000..20_000;
+    const BLOCK_LEN: u16 = 100;
+    for first in PORTS.step_by(BLOCK_LEN.into()) {
+        if let Ok(lock) = UdpSocket::bind(("127.0.0.1", first)) {
+            std::mem::forget(lock);
+            return first..first + BLOCK_LEN;
+        }
+    }
+    panic!("no ports in {PORTS:?} can be reserved on 127.0.0.1");
 }
 
 /// Returns an HTTP URL on 127.0.0.1 with a [`free_port`].
