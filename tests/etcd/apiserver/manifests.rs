@@ -51,6 +51,9 @@ impl ControllerManager {
             .args(["--kubeconfig=config", "--service-account-private-key-file=key"])
             .args(["--leader-elect=false", "--secure-port=0"])
             .args(["--kube-api-qps=500", "--kube-api-burst=500"])
+            // No kubelet reports for the Nodes. When this period ends, an old node controller can
+            // panic on a Node without a Ready condition: kubernetes/kubernetes#117555.
+            .arg("--node-startup-grace-period=24h")
             .args((server.minor < 20).then_some("--port=0"))
             .stdin(Stdio::null())
             .stderr(file.try_clone().unwrap())
