@@ -17,14 +17,27 @@ pub const BOLTFS: &str = env!("CARGO_BIN_EXE_boltfs");
 /// Defines `hold_commit`, which stops the mount daemon `$daemon` before the first write of its
 /// commit, `await_commit`, which waits until the daemon is there, and `finish_commit`.
 /// `has_waiting_open` succeeds if a process waits for the daemon's lease.
+///
+/// `await_tracer TRACER PID` waits until strace has attached to every thread of a process, and ends
+/// the script if strace exits first.
 pub const BARRIER: &str = r#"
+await_tracer() {
+    for task in /proc/$2/task/*; do
+        while grep -qs 'TracerPid:[^0-9]*0' $task/status; do
+            if ! grep -qs 'State:.[^Z]' /proc/$1/status; then
+                echo "strace cannot attach to process $2. Install strace, and run this test as" \
+                    "root or after: sudo sysctl kernel.yama.ptrace_scope=0" >&2
+                exit 98
+            fi
+            sleep 0.01
+        done
+    done
+}
 hold_commit() {
     strace -f -p $daemon -o trace -e trace=pwrite64 -e inject=pwrite64:delay_enter=600s 2>/dev/null &
     tracer=$!
     trap 'kill -KILL $(jobs -p) 2>/dev/null || true' EXIT
-    for task in /proc/$daemon/task/*; do
-        while grep -qs 'TracerPid:[^0-9]*0' $task/status; do sleep 0.01; done
-    done
+    await_tracer $tracer $daemon
 }
 await_commit() { until grep -q pwrite64 trace; do sleep 0.01; done; }
 finish_commit() { kill -KILL $tracer; wait $daemon; }
@@ -49,17 +62,31 @@ impl Mount {
         }
     }
 
+    /// Like [`new`](Self::new), but commits save undo records, as they do by default.
+    #[track_caller]
+    pub fn with_undo_records(database: &Path, options: &[&str]) -> Mount {
+        let mut command = boltfs().args(options).arg(database);
+        command.0.env_remove("BOLTFS_UNDO");
+        Mount::start(command).unwrap_or_else(|output| panic!("{output}"))
+    }
+
     /// Mounts `database` in the background.
     ///
     /// # Errors
     /// Returns the output of `boltfs` if it fails.
     #[track_caller]
     pub fn try_new(database: &Path, options: &[&str]) -> Result<Mount, Output> {
+        Mount::start(boltfs().args(options).arg(database))
+    }
+
+    /// Runs `command` with a new mount point as its last argument.
+    #[track_caller]
+    fn start(command: Boltfs) -> Result<Mount, Output> {
         let directory = TempDir::new("mount");
         let point = directory.join("mnt");
         fs::create_dir(&point).unwrap();
         let mut mount = Mount { point, stderr: String::new(), _directory: directory };
-        let output = boltfs().args(options).arg(database).arg(&mount.point).run();
+        let output = command.arg(&mount.point).run();
         if !output.is_success() {
             assert!(!is_mounted(&mount.point), "{output}\nfailed, but left a mount");
             return Err(output);

@@ -245,8 +245,8 @@ pub fn again_as_root(inside: &str) {
     // sudo clears the environment.
     let mut command = as_root("env");
     command.arg([OsStr::new("PATH"), &search_path()].join(OsStr::new("=")));
-    if super::tier::is_full() {
-        command.arg("BOLTFS_TIER=full");
+    if let Ok(tier) = std::env::var("BOLTFS_TIER") {
+        command.arg(format!("BOLTFS_TIER={tier}"));
     }
     command.arg(test_binary);
     command.args(["--exact", test, "--include-ignored", "--nocapture"]);

@@ -3,7 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 pub use super::splitmix::Rng;
-use super::tier;
+use super::tier::{self, Tier};
 
 /// Prints the seed when the test fails.
 pub struct SeedGuard(u64);
@@ -16,8 +16,8 @@ impl Drop for SeedGuard {
     }
 }
 
-/// Runs `case` with the seeds from `first_seed` on: `cases` of them in the full tier, and a tenth in
-/// the quick tier. For a new test, any `first_seed` will do. `BOLTFS_SEED=random` tries new seeds,
+/// Runs `case` with the seeds from `first_seed` on: `cases` of them in the full tier, and fewer in
+/// the other tiers. For a new test, any `first_seed` will do. `BOLTFS_SEED=random` tries new seeds,
 /// `BOLTFS_SEED=n` runs only seed `n`, and `BOLTFS_CASES=n` overrides the number of cases.
 pub fn seeded(first_seed: u64, cases: usize, mut case: impl FnMut(u64, &mut Rng)) {
     let mut run = |seed| {
@@ -43,18 +43,30 @@ pub fn seeded(first_seed: u64, cases: usize, mut case: impl FnMut(u64, &mut Rng)
     }
 }
 
-/// The lowest acceptable value of a count over all cases of [`seeded`], in each tier.
+/// The lowest acceptable value of a count over all cases of [`seeded`]. CI's floor follows from
+/// those of the other two tiers.
 #[derive(Clone, Copy, Debug)]
 pub struct Floor {
     pub quick: usize,
     pub full: usize,
 }
 
+impl Floor {
+    fn of(self, tier: Tier) -> usize {
+        match tier {
+            Tier::Quick => self.quick,
+            // A quarter of the cases lies a sixth of the way from a tenth to all.
+            Tier::Ci => (5 * self.quick + self.full) / 6,
+            Tier::Full => self.full,
+        }
+    }
+}
+
 /// Asserts that `count`, the number of `what`, reaches `floor`, so that a test cannot pass by
 /// skipping its comparison. No floor applies if `BOLTFS_SEED=n` or `BOLTFS_CASES` selects the cases.
 #[track_caller]
 pub fn assert_floor(what: &str, count: usize, floor: Floor) {
-    let floor = if tier::is_full() { floor.full } else { floor.quick };
+    let floor = floor.of(Tier::current());
     println!("{what}: {count} (floor: {floor})");
     let is_one_seed = std::env::var("BOLTFS_SEED").is_ok_and(|seed| seed != "random");
     if !is_one_seed && std::env::var_os("BOLTFS_CASES").is_none() {

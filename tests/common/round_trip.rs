@@ -58,7 +58,7 @@ pub struct RoundTrip<'r> {
 /// Creates a database, exports it, and runs `rounds` rounds of edits with an interrupted apply.
 /// Returns the numbers of killed and of refused applies.
 pub fn round_trip(rng: &mut Rng, rounds: usize) -> [usize; 2] {
-    let case = Case::new();
+    let case = Case::new().with_undo_records();
     let stored = case.content();
     let mut trip = RoundTrip {
         case,

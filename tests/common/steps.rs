@@ -2,6 +2,7 @@
 
 use super::case::{Case, Running};
 use super::environment::new_command;
+use super::mount::BARRIER;
 use super::process::{WAIT_LIMIT, run, wait_until};
 use super::temp::TempDir;
 
@@ -28,7 +29,7 @@ pub struct Step {
 
 /// Runs `command` repeatedly, killing it or injecting EIO at a different system call each time.
 /// After each run, `after` inspects the result and restores the initial state. The last run for
-/// each kind of fault completes undisturbed.
+/// each kind of fault completes undisturbed. Commits save undo records, as they do by default.
 ///
 /// Returns the number of injected faults.
 #[track_caller]
@@ -42,6 +43,7 @@ pub fn at_each_step(command: &[&str], mut after: impl FnMut(&Step)) -> usize {
                 assert!(number < 200, "too many calls of {call}");
                 let what = format!("{how} at {call} {number}");
                 let output = run(new_command("strace")
+                    .env_remove("BOLTFS_UNDO")
                     .args(["-f", "-o"])
                     .arg(&trace)
                     .args(["-e", &format!("trace={call}")])
@@ -80,4 +82,16 @@ pub fn stopped_at(case: &Case, call: &str, number: u32, args: &str) -> (Running,
         stopped.is_some() || has_ended
     });
     (running, stopped)
+}
+
+/// Attaches strace to the mount daemon, and injects the fault `how` into the system calls `call`.
+///
+/// A set-user-id program that a traced process starts does not become root. So `fusermount3` cannot
+/// unmount a traced mount of an ordinary user, and a test that unmounts one needs root.
+pub fn inject(case: &Case, call: &str, how: &str) -> Running {
+    let daemon = case.daemon();
+    let strace = case
+        .start(&format!("strace -f -p {daemon} -o trace -e trace={call} -e inject={call}:{how}"));
+    case.sh_ok(&format!("{BARRIER}await_tracer {} {daemon}", strace.id()));
+    strace
 }

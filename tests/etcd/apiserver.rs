@@ -14,6 +14,7 @@ mod undelete;
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::LazyLock;
 
 use boltfs::etcd::check::check;
 use boltfs::k8s::format::cbor;
@@ -152,13 +153,17 @@ fn api_group(api_version: &str) -> &str {
     api_version.rsplit_once('/').map_or("", |(group, _)| group)
 }
 
-/// Adds a field to every object in a mount. The server must serve each with that field, and no
-/// other change.
-// Proves K12.
-#[test]
-#[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
-fn every_kind_is_edited_as_yaml_and_served() {
-    let dir = TempDir::new("apiserver-kinds");
+/// An etcd snapshot, and the state of the kube-apiserver that has written it.
+struct SavedCluster {
+    minor: u32,
+    resources: Vec<Resource>,
+    objects: BTreeMap<String, Value>,
+    snapshot: Vec<u8>,
+}
+
+/// A cluster with an object of every kind. Tests share it, because a server is slow to start.
+static EVERY_KIND: LazyLock<SavedCluster> = LazyLock::new(|| {
+    let dir = TempDir::new("apiserver-saved");
     let server = start_new(&dir, "before");
     let resources = served_resources(&server);
     let objects = adapt_to_server(&resources, OBJECTS);
@@ -168,7 +173,22 @@ fn every_kind_is_edited_as_yaml_and_served() {
     let validate = format!("--validate={}", server.minor >= 34);
     let kinds = adapt_to_server(&resources, KINDS);
     server.kubectl_with_manifests(&["create", &validate], &kinds).expect_success();
-    let mut expected = all_objects(&server);
+    let objects = all_objects(&server);
+    let minor = server.minor;
+    let file = dir.join("snapshot.db");
+    server.save_and_stop(&file);
+    SavedCluster { minor, resources, objects, snapshot: std::fs::read(file).unwrap() }
+});
+
+/// Adds a field to every object in a mount. The server must serve each with that field, and no
+/// other change.
+// Proves K12.
+#[test]
+#[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
+fn every_kind_is_edited_as_yaml_and_served() {
+    let dir = TempDir::new("apiserver-kinds");
+    let SavedCluster { minor, resources, objects, snapshot } = &*EVERY_KIND;
+    let mut expected = objects.clone();
     let is_missing = |resource: &&Resource| {
         let start = format!("{}/", resource.kind);
         let is_there = expected.keys().any(|path| path.starts_with(&start));
@@ -176,16 +196,15 @@ fn every_kind_is_edited_as_yaml_and_served() {
     };
     let missing: Vec<_> = resources.iter().filter(is_missing).collect();
     println!("{} objects; none of {missing:?}", expected.len());
-    assert!(missing.is_empty() || server.minor < 34, "no object of {missing:?}");
+    assert!(missing.is_empty() || *minor < 34, "no object of {missing:?}");
     let file = dir.join("snapshot.db");
-    let minor = server.minor;
-    server.save_and_stop(&file);
+    std::fs::write(&file, snapshot).unwrap();
 
     let edited = edit_every_object(&file);
     // The new widget has the same encoding as the existing ones.
     let mut widgets =
         live_values(&file).into_iter().filter(|(key, _)| key.contains("/widgets/shop/"));
-    assert!(widgets.all(|(_, value)| value.starts_with(cbor::MAGIC) == (minor >= 32)));
+    assert!(widgets.all(|(_, value)| value.starts_with(cbor::MAGIC) == (*minor >= 32)));
     let server = start_from_snapshot(&dir, &file);
     let mut served = all_objects(&server);
     let new = served.remove("Widget/shop/new").expect("the new widget is served");

@@ -134,7 +134,7 @@ fn run_until_killed(seed: u64, rng: &mut Rng, fsync: Fsync, after: KillAfter) ->
     let tree = initial_tree(rng);
     let options = Options::default();
     Oracle::shared().create(&database, &tree, options).unwrap();
-    let mount = Mount::new(&database, &["--raw"]);
+    let mount = Mount::with_undo_records(&database, &["--raw"]);
     let root = mount.path().to_owned();
     let (done, script) = mpsc::channel();
     let path = journal.clone();
@@ -172,7 +172,7 @@ impl Killed {
     /// Recovers, commits, and reads the result with bbolt.
     fn recover(&self) -> Tree {
         // The killed daemon may still hold the lock. boltfs waits for it.
-        let mount = Mount::new(&self.database, &["--raw", "--recover"]);
+        let mount = Mount::with_undo_records(&self.database, &["--raw", "--recover"]);
         mount.umount();
         assert!(!self.journal.exists(), "the journal is still there after the commit");
         let oracle = Oracle::shared();
@@ -265,12 +265,12 @@ fn the_edits_of_a_killed_mount_wait_for_a_decision() {
     assert!(shown.text().lines().count() > 1, "{shown}");
 
     // A read-only mount is always possible, and warns about the uncommitted edits.
-    let mount = Mount::new(&killed.database, &["--raw", "-r"]);
+    let mount = Mount::with_undo_records(&killed.database, &["--raw", "-r"]);
     assert!(mount.stderr.contains("uncommitted edits"), "{}", mount.stderr);
     mount.umount();
     assert_eq!(fs::read(&killed.journal).unwrap(), journal);
 
-    let mount = Mount::new(&killed.database, &["--raw", "--discard"]);
+    let mount = Mount::with_undo_records(&killed.database, &["--raw", "--discard"]);
     assert!(mount.stderr.contains("dropped"), "{}", mount.stderr);
     mount.umount();
     assert!(!killed.journal.exists());
@@ -309,7 +309,7 @@ fn a_journal_of_committed_edits_is_removed() {
     let journal = dir.join("db.boltfs-journal");
     let tree = initial_tree(&mut Rng::new(9));
     Oracle::shared().create(&database, &tree, Options::default()).unwrap();
-    let mount = Mount::new(&database, &["--raw"]);
+    let mount = Mount::with_undo_records(&database, &["--raw"]);
     fs::write(mount.join("b0/new"), "x").unwrap();
     // A hard link preserves the journal with its commit record, as it is just before its removal.
     fs::hard_link(&journal, dir.join("kept")).unwrap();
@@ -318,7 +318,7 @@ fn a_journal_of_committed_edits_is_removed() {
     let committed = fs::read(&database).unwrap();
     fs::rename(dir.join("kept"), &journal).unwrap();
 
-    let mount = Mount::new(&database, &["--raw", "--recover"]);
+    let mount = Mount::with_undo_records(&database, &["--raw", "--recover"]);
     assert_eq!(fs::read_to_string(mount.join(".boltfs/pending")).unwrap(), "");
     mount.umount();
     assert!(!journal.exists(), "the journal is still there");

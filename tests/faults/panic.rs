@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::common::case::{Case, assert_failed};
-use crate::syscall_errors::inject;
+use crate::common::steps::inject;
 use crate::{assert_edits_are_in_journal, create_database};
 
 /// The first `HashSet` of each thread calls `getrandom`, and panics if that fails.

@@ -20,6 +20,7 @@ use crate::common::commits::{findings, pages};
 use crate::common::disk::{MemDisk, Op};
 use crate::common::rng::{Floor, Rng, assert_floor, seeded};
 use crate::common::staged::{Item, Staged};
+use crate::common::tier::all_cases_in_ci;
 use crate::common::{Options, Oracle, TempDir, Tree};
 use states::State;
 
@@ -284,6 +285,7 @@ impl Bbolt<'_> {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn every_power_cut_leaves_the_old_content_or_the_new() {
+    let _all = all_cases_in_ci();
     let directory = TempDir::new("power-cut");
     let mut bbolt = Bbolt { oracle: Oracle::shared(), directory: directory.path() };
     let mut counters = Counters::default();
@@ -341,6 +343,7 @@ fn every_power_cut_leaves_the_old_content_or_the_new() {
 // Quick tier.
 #[test]
 fn a_writer_without_syncs_is_detected() {
+    let _all = all_cases_in_ci();
     type Sabotage = fn(Vec<Op>) -> Vec<Op>;
     let writers: [(&str, Sabotage); 3] = [
         ("no sync before the meta", |mut ops| {
@@ -402,6 +405,7 @@ fn options_reusing(free: Option<&FreePages>) -> CommitOptions<'_> {
 // Quick tier.
 #[test]
 fn a_commit_on_the_older_state_survives_power_cuts() {
+    let _all = all_cases_in_ci();
     let mut states = 0;
     let mut commits = 0;
     seeded(0xf024_ad69_0a5d, 150, |_, rng| {

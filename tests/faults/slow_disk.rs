@@ -5,8 +5,8 @@ use std::fs;
 
 use crate::common::case::{Case, Running, signal};
 use crate::common::process::{WAIT_LIMIT, needs_root, processes_with, wait_until};
+use crate::common::steps::inject;
 use crate::create_database;
-use crate::syscall_errors::inject;
 
 /// Blocks the daemon's system calls `calls` until the returned strace is dropped.
 fn block_calls(case: &Case, calls: &str) -> Running {

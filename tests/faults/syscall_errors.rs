@@ -2,8 +2,10 @@
 
 use std::path::Path;
 
-use crate::common::case::{Case, Running, assert_failed};
+use crate::common::case::{Case, assert_failed};
+use crate::common::mount::BARRIER;
 use crate::common::process::needs_root;
+use crate::common::steps::inject;
 use crate::common::{Oracle, Tree};
 use crate::{assert_edits_are_in_journal, create_database};
 
@@ -26,23 +28,6 @@ const CHANGES: usize = 13;
 fn content(file: &Path) -> Tree {
     Oracle::shared().assert_sound(file);
     Oracle::shared().dump(file).unwrap()
-}
-
-/// Attaches strace to the mount daemon, and injects the fault `how` into the system calls `call`.
-///
-/// A set-user-id program that a traced process starts does not become root. So `fusermount3` cannot
-/// unmount a traced mount of an ordinary user, and a test that unmounts one needs root.
-pub fn inject(case: &Case, call: &str, how: &str) -> Running {
-    let daemon = case.daemon();
-    let strace = case
-        .start(&format!("strace -f -p {daemon} -o trace -e trace={call} -e inject={call}:{how}"));
-    // Wait until every thread is traced.
-    case.sh_ok(&format!(
-        "for task in /proc/{daemon}/task/*; do
-             while grep -q 'TracerPid:[^0-9]*0' $task/status; do sleep 0.01; done
-         done 2>&-"
-    ));
-    strace
 }
 
 /// The content of the database before and after [`EDIT`].
@@ -86,7 +71,7 @@ impl States {
 fn a_kill_at_any_step_leaves_one_of_two_states_as_root() {
     needs_root!();
     let States { old, new } = States::record();
-    let case = Case::with(create_database);
+    let case = Case::with(create_database).with_undo_records();
     let original = std::fs::read(case.db()).unwrap();
     let mut old_count = 0;
     let mut new_count = 0;
@@ -320,4 +305,12 @@ fn a_kernel_without_fuse_device_cloning_works_as_root() {
     );
     assert_eq!(output.expect_success().text(), "new\n1\n");
     assert_eq!(case.value("b", "k").as_deref(), Some("new"));
+}
+
+/// Tests the tests: on Ubuntu, an ordinary user's strace cannot attach to the mount daemon.
+#[test]
+fn a_tracer_that_cannot_attach_fails_the_test_as_root() {
+    needs_root!();
+    let lines = "setpriv --reuid=65534 strace -p $$ & await_tracer $! $$";
+    assert_failed(&Case::new().sh(&format!("{BARRIER}{lines}")), 98, "ptrace_scope");
 }

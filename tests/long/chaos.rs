@@ -15,9 +15,10 @@ use crate::common::case::{Case, signal};
 use crate::common::mount::BOLTFS;
 use crate::common::process::{is_root, run};
 use crate::common::rng::{Rng, seeded};
+use crate::common::tier::scaled;
 use crate::common::tree::Node;
 
-/// The total number of rounds.
+/// The total number of rounds in the full tier.
 const ROUNDS: usize = 300;
 
 /// The number of concurrent mounts.
@@ -89,7 +90,7 @@ fn acknowledged_edits_survive_every_end_of_a_mount() {
                 let rng = Rng::new(seed.wrapping_add(worker as u64 * 7919));
                 let work = move || {
                     let mut worker = Worker::new(rng);
-                    for _ in 0..ROUNDS / MOUNTS {
+                    for _ in 0..scaled(ROUNDS / MOUNTS) {
                         worker.run_round();
                     }
                 };
@@ -104,7 +105,7 @@ impl Worker {
     fn new(rng: Rng) -> Worker {
         let stored = Content::from([("k".to_owned(), b"value".to_vec())]);
         Worker {
-            case: Case::new(),
+            case: Case::new().with_undo_records(),
             rng,
             staged: stored.clone(),
             stored,

@@ -1,5 +1,6 @@
 //! Stress tests of a real mount: many operations, processes and keys, and one large value. The
-//! daemon's memory may grow with the staged edits, but not with what was only read.
+//! daemon's memory may grow with the staged edits, but not with what was only read. The names of
+//! the tests give the sizes of the full tier.
 
 use std::fs::{self, File, OpenOptions};
 use std::ops::Range;
@@ -9,6 +10,7 @@ use std::path::Path;
 use crate::common::environment::new_command;
 use crate::common::process::{WAIT_LIMIT, run, wait_until};
 use crate::common::rng::seeded;
+use crate::common::tier::scaled;
 use crate::common::{Bulk, Mount, Node, Options, Oracle, Rng, TempDir, Tree};
 
 /// Anonymous memory of the process that serves `mount`, in MiB.
@@ -90,8 +92,8 @@ fn run_random_operation(
 
 #[test]
 fn a_million_random_reads_writes_truncations_and_maps_of_one_value() {
-    const OPERATIONS: usize = 1_000_000;
     const MAX_SIZE: usize = 256 << 10;
+    let operations = scaled(1_000_000);
     seeded(0x4698_c0e7_a066, 1, |_, rng| {
         let dir = TempDir::new("fsx");
         let database = create_database(&dir, &one_bucket(&[("value", b"")]));
@@ -99,14 +101,14 @@ fn a_million_random_reads_writes_truncations_and_maps_of_one_value() {
         let path = mount.join("b/value");
         let file = OpenOptions::new().read(true).write(true).open(&path).unwrap();
         let mut model: Vec<u8> = Vec::new();
-        for number in 0..OPERATIONS {
+        for number in 0..operations {
             // Most operations are small: large ones would only measure memory bandwidth.
             let max_len = if rng.one_in(500) { MAX_SIZE } else { 4 << 10 };
             let at = rng.below(MAX_SIZE - 1);
             let len = rng.range(1, max_len.min(MAX_SIZE - at));
             run_random_operation(rng, &path, &file, &mut model, at..at + len, number);
         }
-        println!("fsx: {OPERATIONS} operations, {} MiB", daemon_memory(&mount));
+        println!("fsx: {operations} operations, {} MiB", daemon_memory(&mount));
         assert!(daemon_memory(&mount) < 64, "a value of 256 KiB was edited");
         drop(file);
         mount.umount();
@@ -160,10 +162,10 @@ fn sixteen_processes_in_the_same_buckets() {
 
 #[test]
 fn a_bucket_of_a_million_keys_listed_grepped_and_half_deleted() {
-    const KEYS: u64 = 1_000_000;
+    let keys = scaled(1_000_000) as u64;
     let dir = TempDir::new("million");
     let database = dir.join("db");
-    let bulk = Bulk { keys: KEYS as u32, value: 100, seed: 1, ..Bulk::default() };
+    let bulk = Bulk { keys: keys as u32, value: 100, seed: 1, ..Bulk::default() };
     Oracle::shared().create_bulk(&database, &bulk, Options::default()).unwrap();
     let mount = Mount::new(&database, &[]);
     let sh = |line: &str| {
@@ -172,35 +174,35 @@ fn a_bucket_of_a_million_keys_listed_grepped_and_half_deleted() {
         run(&mut bash).expect_success().text()
     };
     let bucket = sh("ls -d */").trim().trim_end_matches('/').to_owned();
-    assert_eq!(sh(&format!("ls -U {bucket} | wc -l")).trim(), KEYS.to_string());
+    assert_eq!(sh(&format!("ls -U {bucket} | wc -l")).trim(), keys.to_string());
     let listed = daemon_memory(&mount);
-    assert_eq!(sh(&format!("find {bucket} -type f -size +0 | wc -l")).trim(), KEYS.to_string());
+    assert_eq!(sh(&format!("find {bucket} -type f -size +0 | wc -l")).trim(), keys.to_string());
     // No value contains this text, so grep has to read all of them.
     assert_eq!(
         sh(&format!("grep -rc --include='*' no-such-text {bucket} | wc -l")).trim(),
-        KEYS.to_string()
+        keys.to_string()
     );
     let read = daemon_memory(&mount);
     sh(&format!("find {bucket} -type f -name '*[02468]' -delete"));
-    assert_eq!(sh(&format!("ls -U {bucket} | wc -l")).trim(), (KEYS / 2).to_string());
+    assert_eq!(sh(&format!("ls -U {bucket} | wc -l")).trim(), (keys / 2).to_string());
     let deleted = daemon_memory(&mount);
     println!(
-        "a million keys: {listed} MiB after listing, {read} MiB after reading, {deleted} \
+        "{keys} keys: {listed} MiB after listing, {read} MiB after reading, {deleted} \
          MiB with half of them deleted"
     );
     assert!(read < 24, "reads have used {read} MiB");
-    assert!(deleted < read + 128, "deletions have used {deleted} MiB");
+    assert!(deleted < read + scaled(128) as u64, "deletions have used {deleted} MiB");
     let report = mount.umount();
-    assert!(report.contains(&format!("{} keys deleted", KEYS / 2)), "{report}");
+    assert!(report.contains(&format!("{} keys deleted", keys / 2)), "{report}");
     Oracle::shared().assert_sound(&database);
     let stats = Oracle::shared().stats(&database).unwrap();
-    assert!(stats.to_string().contains(&(KEYS / 2).to_string()), "{stats}");
+    assert!(stats.to_string().contains(&(keys / 2).to_string()), "{stats}");
 }
 
 // Proves T23.
 #[test]
 fn one_value_of_a_gibibyte() {
-    const SIZE: u64 = 1 << 30;
+    let size = (scaled(1024) as u64) << 20;
     let dir = TempDir::new("gibibyte");
     let database = create_database(&dir, &one_bucket(&[("small", b"x")]));
     // Each piece encodes its position, so that a misplaced piece is detected.
@@ -209,16 +211,16 @@ fn one_value_of_a_gibibyte() {
     };
     let verify = |path: &Path| {
         let file = File::open(path).unwrap();
-        assert_eq!(file.metadata().unwrap().len(), SIZE);
+        assert_eq!(file.metadata().unwrap().len(), size);
         let mut buffer = vec![0; 1 << 20];
-        for number in 0..SIZE >> 20 {
+        for number in 0..size >> 20 {
             file.read_exact_at(&mut buffer, number << 20).unwrap();
             assert!(buffer == piece(number), "piece {number}");
         }
     };
     let mount = Mount::new(&database, &[]);
     let file = File::create(mount.join("b/big")).unwrap();
-    for number in 0..SIZE >> 20 {
+    for number in 0..size >> 20 {
         file.write_all_at(&piece(number), number << 20).unwrap();
     }
     drop(file);
@@ -230,7 +232,7 @@ fn one_value_of_a_gibibyte() {
     verify(&mount.join("b/big"));
     assert_eq!(fs::read(mount.join("b/small")).unwrap(), b"x");
     println!(
-        "a gibibyte: {staged} MiB while it is staged, {} MiB when it is read",
+        "{size} bytes: {staged} MiB while it is staged, {} MiB when it is read",
         daemon_memory(&mount)
     );
     assert!(staged < 64, "staged content has used {staged} MiB");

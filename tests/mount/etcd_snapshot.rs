@@ -11,7 +11,8 @@ use crate::common::case::{Case, assert_failed};
 use crate::common::environment::new_command;
 use crate::common::etcd::{Etcd, etcdctl};
 use crate::common::mount::BOLTFS;
-use crate::common::process::{WAIT_LIMIT, free_url, run, wait_until};
+use crate::common::process::{free_url, run};
+use crate::common::steps::inject;
 use crate::common::tree::from_hex;
 use crate::common::{Oracle, TempDir, Tree};
 
@@ -199,12 +200,11 @@ fn a_commit_removes_a_wrong_hash() {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_killed_commit_leaves_the_old_or_the_new_snapshot() {
-    let case = Case::with(save_snapshot);
+    let case = Case::with(save_snapshot).with_undo_records();
     let old = content(&case.db());
     let original = fs::read(case.db()).unwrap();
     let calls = "ioctl copy_file_range sendfile flock ftruncate pwrite64 write fdatasync fsync \
                  fchown fchmod fremovexattr linkat rename renameat2 unlink";
-    let log = case.join("strace.log");
     let mut old_count = 0;
     let mut new_count = 0;
     for call in calls.split_whitespace() {
@@ -212,16 +212,7 @@ fn a_killed_commit_leaves_the_old_or_the_new_snapshot() {
             assert!(number < 100, "too many calls of {call}");
             fs::write(case.db(), &original).unwrap();
             case.sh_ok("boltfs db mnt; echo hello > mnt/meta/note");
-            let daemon = case.daemon();
-            let strace = case.start(&format!(
-                "strace -f -p {daemon} -o /dev/null -e trace={call} \
-                 -e inject={call}:signal=KILL:when={number} 2> strace.log"
-            ));
-            // strace reports this once it has attached to all threads.
-            wait_until("strace is attached", WAIT_LIMIT, || {
-                fs::read_to_string(&log).is_ok_and(|text| text.contains("attached"))
-            });
-            fs::remove_file(&log).unwrap();
+            let strace = inject(&case, call, &format!("signal=KILL:when={number}"));
             if case.sh("echo commit > mnt/.boltfs/control").is_success() {
                 drop(strace);
                 case.boltfs(&["umount", "mnt"]).expect_success();
@@ -252,7 +243,7 @@ fn a_killed_commit_leaves_the_old_or_the_new_snapshot() {
             let edited = content(&case.db());
             let note = edited.value(&[b"meta".to_vec()], b"note");
             assert_eq!(note, Some(&b"hello\n"[..]), "{call} {number}");
-            let left = case.sh("ls -A").text();
+            let left = case.sh("ls -A -I .local -I trace").text();
             assert_eq!(left, "db\nmnt\n", "{call} {number}: stray files");
         }
     }

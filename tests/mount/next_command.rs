@@ -8,7 +8,7 @@ use crate::common::case::{Case, assert_failed};
 use crate::common::mount::BARRIER;
 use crate::common::oracle::{self, Oracle};
 use crate::common::process::{Output, needs_root};
-use crate::common::tier::sampled;
+use crate::common::tier::is_full;
 
 /// An edit whose commit grows the file.
 const EDIT: &str = "mkdir mnt/new; seq 40000 >mnt/new/key";
@@ -153,14 +153,22 @@ impl Row {
     }
 }
 
+/// Verifies the rows of `database`. Below the full tier, the three databases share 40 rows, in which
+/// every value of a column still meets every value of each other column.
 fn verify_table(database: Database) {
-    let mut rows = Vec::new();
-    for next in NEXT {
-        for user in ["", "setpriv --reuid=65534 --regid=65534 --clear-groups"] {
-            rows.extend(ENDS.map(|end| Row { user, database, end, next }));
+    let users = ["", "setpriv --reuid=65534 --regid=65534 --clear-groups"];
+    let databases = [Database::Plain, Database::OpenElsewhere, Database::EtcdSnapshot];
+    for (next_index, next) in NEXT.into_iter().enumerate() {
+        for (end_index, end) in ENDS.into_iter().enumerate() {
+            let turn = next_index + end_index;
+            let chosen = (users[turn % users.len()], databases[turn % databases.len()]);
+            for user in users {
+                if is_full() || (user, database) == chosen {
+                    Row { user, database, end, next }.verify();
+                }
+            }
         }
     }
-    sampled(rows).for_each(Row::verify);
 }
 
 // Proves T171, T173.
@@ -195,11 +203,9 @@ fn the_daemon_never_waits_for_its_own_lease() {
         let case = Case::new().with_undo_records();
         let mount = mount_and_edit();
         case.sh_ok(&format!(
-            r#"options='{options}'; {mount}; touch mnt/b/k~
+            r#"{BARRIER}options='{options}'; {mount}; touch mnt/b/k~
                strace -f -p $daemon -o trace -e trace=%file,fcntl -y 2>/dev/null &
-               for task in /proc/$daemon/task/*; do
-                   while grep -qs 'TracerPid:[^0-9]*0' $task/status; do sleep 0.01; done
-               done
+               await_tracer $! $daemon
                fusermount3 -u mnt; wait"#
         ));
         let trace = std::fs::read_to_string(case.join("trace")).unwrap();
@@ -243,6 +249,7 @@ fn the_report_warns_of_an_archive_that_took_the_size_first() {
 }
 
 // Proves T171.
+// Quick tier: needs bbolt, fuse, strace.
 #[test]
 fn a_copy_that_has_waited_does_not_warn_of_the_journal() {
     for command in ["snapshot", "salvage"] {

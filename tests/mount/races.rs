@@ -4,6 +4,7 @@ use std::fs;
 
 use crate::common::case::Case;
 use crate::common::fs::{bucket, tree, value};
+use crate::common::mount::BARRIER;
 use crate::common::process::needs_root;
 use crate::common::{Node, Options, Oracle, Tree};
 
@@ -239,13 +240,13 @@ fn a_mount_that_ends_during_a_refused_write_releases_the_writer_as_root() {
         printf first >&3
         $as_root strace -qq -f -o /dev/null -p $pid -e trace=writev,fsync,fdatasync \
             -e inject=fsync,fdatasync:delay_enter=400000 -e inject=writev:delay_enter=200000 3>&- &
-        until grep -q 'TracerPid:.[1-9]' /proc/$pid/status; do sleep 0.05; done
+        await_tracer $! $pid
         kill $pid
         while [ -e /proc/$pid/fd/0 ]; do
             printf ' late' >&3 2>/dev/null || true
         done
         wait";
-    case.sh_ok(lines);
+    case.sh_ok(&format!("{BARRIER}{lines}"));
     case.await_end();
     case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
     let stored = case.value("b", "new").expect("the key is recovered");

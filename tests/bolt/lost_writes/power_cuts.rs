@@ -125,7 +125,7 @@ fn no_advice_vouches_for_a_state_that_never_existed() {
         println!("{tally:?}");
         assert_floor("damaged files", tally.damaged, Floor { quick: 10, full: 101 });
         assert_floor("recoverable files", tally.recoverable, Floor { quick: 4, full: 41 });
-        // The quick tier has too few cases for percentages.
+        // Only the full tier has enough cases for percentages.
         if !is_full() {
             return;
         }

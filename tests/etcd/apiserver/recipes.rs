@@ -1,11 +1,7 @@
 //! The kubectl and etcdctl recipes of docs/kubernetes.md, run as they are written.
 
-use std::collections::BTreeMap;
-
-use serde_json::Value;
-
 use super::server::{await_widgets, start_new};
-use super::{KINDS, OBJECTS, adapt_to_server, all_objects, served_resources};
+use super::{EVERY_KIND, all_objects};
 use crate::common::TempDir;
 use crate::common::case::Case;
 
@@ -40,27 +36,13 @@ pub(super) fn revision_before_deletion(incidents: &str) -> String {
     revision.to_owned()
 }
 
-/// Saves the database of a cluster with many objects as `db`.
-fn save_cluster(dir: &TempDir) -> BTreeMap<String, Value> {
-    let server = start_new(dir, "lost");
-    let resources = served_resources(&server);
-    let objects = adapt_to_server(&resources, OBJECTS);
-    server.kubectl_with_manifests(&["create"], &objects).expect_success();
-    await_widgets(&server);
-    let validate = format!("--validate={}", server.minor >= 34);
-    let kinds = adapt_to_server(&resources, KINDS);
-    server.kubectl_with_manifests(&["create", &validate], &kinds).expect_success();
-    let lost = all_objects(&server);
-    server.save_and_stop(&dir.join("db"));
-    lost
-}
-
 // Proves K4, K3, K140.
 #[test]
 #[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
 fn the_recipes_apply_a_lost_cluster_to_a_running_one() {
     let dir = TempDir::new("apiserver-recipes");
-    let lost = save_cluster(&dir);
+    let lost = &EVERY_KIND.objects;
+    std::fs::write(dir.join("db"), &EVERY_KIND.snapshot).unwrap();
     let live = start_new(&dir, "living");
     let bash = |line: &str| live.bash(dir.path(), line).expect_success().text();
 

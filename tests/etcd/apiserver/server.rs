@@ -41,8 +41,9 @@ impl ApiServer {
         // The server exits if another process has taken its port, or if its startup times out on a
         // busy machine.
         for _ in 0..3 {
-            let child = launch(&program, minor, &etcd, directory);
-            if let Some(child) = wait_until_ready(child, directory) {
+            let port = free_port();
+            let child = launch(&program, minor, port, &etcd, directory);
+            if let Some(child) = wait_until_ready(child, port, directory) {
                 return ApiServer { child, minor, etcd, directory: directory.to_owned() };
             }
         }
@@ -54,7 +55,11 @@ impl ApiServer {
     /// Runs kubectl.
     #[track_caller]
     pub fn kubectl(&self, arguments: &[&str]) -> Output {
-        kubectl(&self.directory, arguments)
+        run(new_command("kubectl")
+            .env("HOME", &self.directory)
+            .env("KUBECONFIG", self.directory.join("config"))
+            .arg("--request-timeout=120s")
+            .args(arguments))
     }
 
     /// Runs a line of bash in `cwd`, with boltfs in the path, and with kubectl and etcdctl set up
@@ -100,9 +105,8 @@ impl ApiServer {
     }
 }
 
-/// Starts the server on a free port, and writes its kubeconfig.
-fn launch(program: &OsStr, minor: u32, etcd: &Etcd, directory: &Path) -> Child {
-    let port = free_port();
+/// Starts the server on `port`, and writes its kubeconfig.
+fn launch(program: &OsStr, minor: u32, port: u16, etcd: &Etcd, directory: &Path) -> Child {
     let config = format!(
         r"apiVersion: v1
 kind: Config
@@ -151,29 +155,22 @@ contexts: [{{name: it, context: {{cluster: it, user: it}}}}]
 
 /// Waits until the server is ready. Returns `None` if it exits first.
 #[track_caller]
-fn wait_until_ready(mut child: Child, directory: &Path) -> Option<Child> {
+fn wait_until_ready(mut child: Child, port: u16, directory: &Path) -> Option<Child> {
     let mut is_ready = false;
     let mut has_ended = false;
     let log = directory.join("log");
     let what = format!("kube-apiserver is ready; its log is {}", log.display());
+    let mut probe = new_command("curl");
+    probe.args(["--fail", "--insecure", "--max-time", "120", "--oauth2-bearer", TOKEN]);
+    probe.arg(format!("https://127.0.0.1:{port}/readyz"));
     wait_until(&what, WAIT_LIMIT, || {
-        // Each kubectl takes time from the server.
+        // Each probe takes CPU time from the server, and kubectl would take five times as much.
         std::thread::sleep(Duration::from_millis(300));
-        is_ready = kubectl(directory, &["get", "--raw", "/readyz"]).is_success();
+        is_ready = run(&mut probe).is_success();
         has_ended = child.try_wait().expect("a child").is_some();
         is_ready || has_ended
     });
     (!has_ended).then_some(child)
-}
-
-/// Runs kubectl against the server whose files are in `directory`.
-#[track_caller]
-fn kubectl(directory: &Path, arguments: &[&str]) -> Output {
-    run(new_command("kubectl")
-        .env("HOME", directory)
-        .env("KUBECONFIG", directory.join("config"))
-        .arg("--request-timeout=120s")
-        .args(arguments))
 }
 
 /// Returns the minor version from `--version`.

@@ -13,9 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::run;
-use crate::common::rng::{Floor, assert_floor, seeded};
+use crate::common::rng::{Floor, Rng, assert_floor, seeded};
 use crate::common::temp::TempDir;
-use crate::common::tier::is_full;
+use crate::common::tier::Tier;
 use history::{Accident, Backup, Fate, Ledger, State, read_state};
 use operator::{Ending, Operator, Recovery};
 
@@ -241,7 +241,7 @@ impl Judge {
 #[test]
 fn generated_recoveries_are_never_worse_than_their_inputs() {
     let mut judge = Judge::new();
-    seeded(1, if is_full() { 100 } else { 50 }, |seed, rng| {
+    seeded(1, if Tier::current() == Tier::Quick { 50 } else { 100 }, |seed, rng| {
         let accident = Accident::random(rng);
         judge.judge(&format!("BOLTFS_SEED={seed}"), &accident, &accident.with_less_input());
     });
@@ -255,6 +255,17 @@ fn generated_recoveries_are_never_worse_than_their_inputs() {
     ] {
         assert_floor(outcome, judge.counts.get(outcome).copied().unwrap_or(0), floor);
     }
+}
+
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn generated_recoveries_that_have_found_a_fault_stay_correct() {
+    let mut judge = Judge::new();
+    for seed in [11, 68, 92, 147, 154, 166, 218, 325, 392, 449, 228_931_315_407_325] {
+        let accident = Accident::random(&mut Rng::new(seed));
+        judge.judge(&format!("seed {seed}"), &accident, &accident.with_less_input());
+    }
+    judge.finish();
 }
 
 // Proves K322.

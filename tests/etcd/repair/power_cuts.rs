@@ -4,12 +4,13 @@
 use std::fs;
 
 use super::boltfs;
-use crate::common::tier::sampled;
+use crate::common::tier::{all_cases_in_ci, sampled};
 use crate::etcd::support::data_dirs::DataDirs;
 
 // Proves K78.
 #[test]
 fn each_recorded_directory_is_repaired_to_a_state_that_the_cluster_had() {
+    let _all = all_cases_in_ci();
     let dirs = DataDirs::new();
     let root = env!("CARGO_MANIFEST_DIR");
     let archive = format!("'{root}/tests/fixtures/etcd/power-cuts/cuts.tar.xz'");

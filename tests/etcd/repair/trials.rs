@@ -345,7 +345,7 @@ fn after_power_failures_no_loss_is_silent_and_most_repairs_keep_all_values() {
             counts.same_values,
             Floor { quick: 2, full: 14 },
         );
-        // The quick tier has too few cases for percentages.
+        // Only the full tier has enough cases for percentages.
         if !is_full() {
             return;
         }

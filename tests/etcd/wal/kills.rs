@@ -20,6 +20,7 @@ pub fn at_each_call(data: &Path, work: &Path, args: &[&str], mut check: impl FnM
             assert!(number < 200, "too many calls of {call}");
             copy_directory(data, work);
             let output = run(new_command("strace")
+                .env_remove("BOLTFS_UNDO")
                 .args(["-f", "-e", &format!("trace={call}")])
                 .args(["-e", &format!("inject={call}:signal=KILL:when={number}")])
                 .arg(env!("CARGO_BIN_EXE_boltfs"))

@@ -10,6 +10,7 @@ use boltfs::bolt::{Snapshot, empty_database};
 use crate::common::Fixture;
 use crate::common::build::{Build, Item, inline, paged, plain};
 use crate::common::case::{Case, assert_failed};
+use crate::common::tier::sampled;
 
 /// 150 MB of heap and stacks, 60 s of CPU time, files of 200 MB, and no core dump.
 const LIMITS: &str = "ulimit -d 150000 -t 60 -f 200000 -c 0";
@@ -78,7 +79,7 @@ fn assert_all_commands_end(name: &str, database: &[u8]) {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn every_command_ends_on_each_damaged_fixture() {
-    for fixture in Fixture::of_class("corrupt").chain(Fixture::of_class("recoverable")) {
+    for fixture in sampled(Fixture::of_class("corrupt").chain(Fixture::of_class("recoverable"))) {
         let (_directory, path) = fixture.copy();
         assert_all_commands_end(fixture.name(), &fs::read(path).unwrap());
     }

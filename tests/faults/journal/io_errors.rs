@@ -11,8 +11,8 @@ use crate::common::build::{Build, paged, plain};
 use crate::common::case::{Case, assert_failed};
 use crate::common::journal::MemJournal;
 use crate::common::process::{Output, needs_root};
+use crate::common::steps::inject;
 use crate::create_database;
-use crate::syscall_errors::inject;
 
 /// The system calls that create or write a file.
 const WRITE_CALLS: &str = "?open,openat,pwrite64,fdatasync,fsync";

@@ -7,11 +7,13 @@ use super::{Allowed, Bbolt, Case, Counters, PowerCuts, verify_content};
 use crate::common::commits::findings;
 use crate::common::disk::{Fail, MemDisk};
 use crate::common::rng::{Floor, assert_floor, seeded};
+use crate::common::tier::all_cases_in_ci;
 use crate::common::{Oracle, TempDir};
 
 // Proves R2.
 #[test]
 fn a_compaction_in_place_has_all_content_at_any_moment() {
+    let _all = all_cases_in_ci();
     let directory = TempDir::new("power-cut-compacted");
     let mut bbolt = Bbolt { oracle: Oracle::shared(), directory: directory.path() };
     let mut counters = Counters::default();

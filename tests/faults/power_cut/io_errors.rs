@@ -4,6 +4,7 @@ use rustix::io::Errno;
 
 use super::*;
 use crate::common::disk::Fail;
+use crate::common::tier::all_cases_in_ci;
 
 const EIO: i32 = Errno::IO.raw_os_error();
 const ENOSPC: i32 = Errno::NOSPC.raw_os_error();
@@ -28,6 +29,7 @@ fn allowed_after(error: &CommitError, errno: i32, is_meta: bool) -> Option<Allow
 /// known, a power failure afterwards must do no harm, and a retry must succeed.
 #[test]
 fn failing_writes_and_syncs_leave_the_old_content() {
+    let _all = all_cases_in_ci();
     let mut counters = Counters::default();
     let directory = TempDir::new("failing");
     let mut bbolt = Bbolt { oracle: Oracle::shared(), directory: directory.path() };

@@ -224,7 +224,8 @@ fn generated_recoveries_after_an_attempt_keep_the_writes_of_the_chosen_side() {
     let releases = RELEASES.map(unpack);
     let mut counts = BTreeMap::new();
     let (mut cases, mut failed_seeds) = (0, Vec::new());
-    seeded(1, 30, |seed, rng| {
+    // The first 11 seeds have found faults, so they are the quarter that CI runs.
+    seeded(1, 44, |seed, rng| {
         let release = rng.below(RELEASES.len());
         let accident = random_accident(rng);
         let name = format!("BOLTFS_SEED={seed}, {}", RELEASES[release]);
