@@ -9,6 +9,10 @@ on:
 permissions:
   contents: read
 
+env:
+  # A fixed version, so that a new lint cannot break the workflow.
+  RUSTUP_TOOLCHAIN: 1.95.0
+
 jobs:
   test:
     runs-on: ubuntu-24.04
@@ -17,8 +21,10 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
+      - run: scripts/test --ci --part rustfmt
+      - run: scripts/test --ci --part shellcheck
+      - run: scripts/test --ci --part clippy
       - run: scripts/test
-      - run: scripts/test --all --part unit
-      - run: scripts/test --all --part rustfmt
-      - run: scripts/test --all --part shellcheck
-      - run: scripts/test --all --part clippy
+      - run: cargo test --locked
+      - run: scripts/test --ci --part unit
