@@ -5,7 +5,7 @@ use std::fs;
 use super::boltfs;
 use super::workloads::{PAGE, Workload, record};
 use crate::common::rng::{Floor, assert_floor, seeded};
-use crate::common::tier::scaled;
+use crate::common::tier::{all_cases_in_ci, scaled};
 use crate::common::{Options, Oracle, Rng, TempDir};
 
 fn scramble(file: &mut [u8], rng: &mut Rng) {
@@ -27,6 +27,8 @@ fn scramble(file: &mut [u8], rng: &mut Rng) {
 // Proves R3.
 #[test]
 fn every_scrambled_file_gives_a_database_that_bbolt_can_check() {
+    // Each of the three seeds has another workload.
+    let _all = all_cases_in_ci();
     let mut repairs = 0;
     let mut salvages = 0;
     seeded(0x01ce_eead_0130, 3, |seed, rng| {
