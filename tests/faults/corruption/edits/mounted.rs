@@ -79,6 +79,8 @@ fn a_commit_refused_for_corruption_gives_the_next_step() {
     let output = case.boltfs(&["umount", "mnt"]);
     assert_failed(&output, 1, "NOT COMMITTED: bucket bad: page 10 is used in two places");
     assert_failed(&output, 1, "cp -r BUCKET/* NEW/");
+    // The `rm -r BUCKET` of uutils removes nothing if the listing ends in an error.
+    assert_failed(&output, 1, "rm -r BUCKET/*");
     assert_edits_are_in_journal(&output, &case.join("db.boltfs-journal"));
     assert_live_pages_kept(
         &before,
@@ -103,7 +105,8 @@ fn a_commit_refused_for_corruption_gives_the_next_step() {
          grep -q 'NOT COMMITTED: bucket bad: ' mnt/.boltfs/control
          mkdir mnt/new
          cp -r mnt/bad/* mnt/new/
-         rm -r mnt/bad 2> /dev/null || rmdir mnt/bad
+         rm -r mnt/bad/*
+         rmdir mnt/bad
          echo commit > mnt/.boltfs/control
          boltfs umount mnt
          boltfs check db",
