@@ -3,7 +3,7 @@
 //!
 //! A file that replaces a database inherits all its attributes. A process may already have opened
 //! the old file and be waiting for its lock; it would continue in an unlinked file. So the old file
-//! is left in a state that bbolt refuses to open.
+//! is left in a state that bbolt refuses to open, unless a lease shows that only readers wait.
 
 pub mod early;
 mod freeze;
@@ -31,7 +31,7 @@ use crate::bolt::{CommitError, DbFile, Disk, Error, Layered, Meta, Snapshot};
 use crate::host::failure::{self, Failure};
 use crate::host::file::new_file::{self, NewFile, PutError, Replace};
 use crate::host::file::space::{NoRoom, Room};
-use crate::host::file::xattr;
+use crate::host::file::{lease, xattr};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::{Phase, Progress};
@@ -281,9 +281,10 @@ impl NewDatabase {
     }
 }
 
-/// Erases the magic numbers of a replaced file, unless it has another hard link.
-fn invalidate_replaced(old: &File, page_size: u32) -> io::Result<()> {
-    if old.metadata()?.nlink() == 0 {
+/// Erases the magic numbers of a replaced file, unless it has another hard link, or only readers
+/// wait for its lease. A reader such as `mv` would copy the invalid file, and delete the new one.
+pub(super) fn invalidate_replaced(old: &File, page_size: u32) -> io::Result<()> {
+    if old.metadata()?.nlink() == 0 && !lease::has_only_readers(old) {
         for page in [0, u64::from(page_size)] {
             old.write_all_at(&[0; 4], page + HEADER as u64)?;
         }

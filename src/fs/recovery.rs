@@ -193,7 +193,11 @@ fn find_committed(
     if !store.destination().writes_database() {
         return None;
     }
-    let kept = committed::review(store)?;
+    let kept = committed::review(store);
+    if store.is_mount() {
+        committed::name_others(store.path(), kept.as_deref());
+    }
+    let kept = kept?;
     if !asks_for_recovery(decision) {
         committed::warn_of_lacking(store.path(), &kept);
         return None;

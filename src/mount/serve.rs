@@ -33,7 +33,7 @@ use crate::host::process::signals::{self, Arrivals};
 use crate::host::process::timeout::{self, SlowNotice};
 use crate::host::terminal::logging::{self};
 use crate::host::terminal::message::{Message, Note};
-use crate::host::terminal::printer::say;
+use crate::host::terminal::printer::{say, say_note};
 use crate::host::terminal::progress::Listener;
 use crate::host::terminal::prompt;
 use crate::host::text::quote::Quotable;
@@ -170,6 +170,10 @@ fn announce_and_start(
         .map_err(cleanup.on_error("cannot start a thread"))?;
 
     greeting.into_iter().for_each(say);
+    if store.commits_to_directory() && command_pid.is_none() {
+        let unmount = CommandLine::new("umount").path(plan.point.path());
+        say_note(&Note::hint("a plain umount returns before the commit, so end with").run(unmount));
+    }
     let command = match mode {
         ServeMode::Background => {
             // The user's next command can cause a message as soon as the parent has the report.

@@ -1,6 +1,8 @@
 //! The command after an unmount that does not wait: it gets the committed state, or fails. Where
 //! boltfs cannot ensure that, the edits still exist afterwards.
 
+mod snapshot;
+
 use std::path::Path;
 
 use super::ordinary_user::FUSE_FOR_EVERYONE;
@@ -124,14 +126,12 @@ impl Row {
         let has_succeeded = self.run(&case);
         let report = std::fs::read_to_string(case.join("report")).unwrap();
         let context = format!("{self:?}\n{report}");
-        let is_leased = self.database == Database::Plain;
+        let is_leased = self.database != Database::OpenElsewhere;
         if case.db().exists() {
             assert!(has_edit(&case.db()), "{context}");
         }
         if !has_succeeded {
-            // A process that waited for the lock of a replaced snapshot is made to fail.
-            let is_replaced = self.database == Database::EtcdSnapshot && self.next.takes_lock;
-            assert!(is_replaced || (is_leased && self.next.may_fail), "{context}");
+            assert!(is_leased && self.next.may_fail, "{context}");
             assert!(case.db().exists(), "{context}");
             return;
         }
@@ -187,10 +187,10 @@ fn without_a_lease_the_edits_outlive_the_next_command_as_root() {
     verify_table(Database::OpenElsewhere);
 }
 
-// Proves T172, T173.
+// Proves T173, T174.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn the_edits_of_a_snapshot_outlive_the_next_command_as_root() {
+fn the_next_command_gets_the_commit_of_a_snapshot_or_fails_as_root() {
     needs_root!();
     verify_table(Database::EtcdSnapshot);
 }
@@ -239,13 +239,22 @@ fn no_lease_is_held_unless_a_commit_is_unawaited_as_root() {
 
 // Proves T171.
 #[test]
-fn the_report_warns_of_an_archive_that_took_the_size_first() {
-    let case = Case::new();
-    let lines = "busybox tar cf db.tar db &
-        until has_waiting_open; do sleep 0.01; done
-        finish_commit; wait; grep truncated report";
-    during_commit(&case, "", lines).expect_success();
-    assert!(has_edit(&case.db()));
+fn the_report_warns_of_a_program_that_took_the_size_first() {
+    for earlier_commit in [":", "mv mnt/new mnt/earlier; boltfs commit mnt; sh -ec \"$edit\""] {
+        for case in [Case::new(), Case::of_fixture("etcd-snapshot.db")] {
+            let mount = mount_and_edit();
+            case.sh_ok(&format!(
+                "{BARRIER}git init -q; edit='{EDIT}'; {mount}; {earlier_commit}
+                 hold_commit; fusermount3 -u mnt; await_commit
+                 git add db &
+                 until has_waiting_open; do sleep 0.01; done
+                 finish_commit; wait; grep 'git add.*truncated' report
+                 git show :db >copy; not cmp db copy
+                 git add db; git show :db >copy"
+            ));
+            assert!(has_edit(&case.join("copy")));
+        }
+    }
 }
 
 // Proves T171.
@@ -282,6 +291,38 @@ fn a_kept_journal_blocks_nothing_and_is_removed() {
         assert!(!case.join(kept).exists(), "{lines}");
         assert!(has_edit(&case.db()));
     }
+}
+
+// Proves T172, U76.
+#[test]
+fn a_mount_names_old_kept_journals_and_only_discard_of_the_database_removes_them() {
+    let case = Case::new();
+    for round in 0..2 {
+        let application = format!("echo {round} | boltfs put db b/k; boltfs rm -r db new");
+        let lines = format!("finish_commit; exec 9<&-; rm trace; {application}");
+        during_commit(&case, "exec 9<db", &lines).expect_success();
+    }
+    let kept = ["db.boltfs-journal.committed", "db.boltfs-journal.committed-2"];
+    let assert_named = |output: Output| {
+        let words: Vec<_> = output.stderr.split([' ', ',', '\n']).collect();
+        assert!(kept.iter().all(|name| words.contains(name)), "{output}");
+    };
+    assert_named(case.sh_ok("boltfs db mnt"));
+    case.sh_ok("rm mnt/b/k; boltfs discard mnt; rm mnt/b/k; boltfs umount --discard mnt");
+    assert!(kept.iter().all(|name| case.join(name).exists()));
+
+    let before = std::fs::read(case.db()).unwrap();
+    assert_named(case.sh_ok("boltfs discard db; not compgen -G 'db.boltfs-*'"));
+    assert!(std::fs::read(case.db()).unwrap() == before);
+}
+
+// Proves U76.
+#[test]
+fn after_discard_no_recovery_repeats_a_commit_on_a_restored_backup() {
+    let case = Case::new();
+    during_commit(&case, "cp db backup; exec 9<db", "finish_commit").expect_success();
+    case.sh_ok("cp backup db; boltfs discard db; boltfs --recover db mnt; boltfs umount mnt");
+    assert!(!has_edit(&case.db()));
 }
 
 // Proves T172.

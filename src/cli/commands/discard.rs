@@ -19,7 +19,7 @@ use crate::host::terminal::printer::say;
 /// Discard the pending edits of a mount, or a database's journal
 ///
 /// A mount stays mounted. For a database, removes the journal that a crash or a refused commit has
-/// left; the database itself is not changed.
+/// left, and the journals that were kept after their commits; the database itself is not changed.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs discard mnt")]
 pub struct DiscardArgs {

@@ -362,7 +362,11 @@ impl Store {
         let prior = written.prior.as_ref();
         let committed = self.write_verified(&copy, prior, |disk, options| match edits {
             EditsInCopy::Commit(committing) => committing.commit(disk, |disk, base, changes| {
-                self.publish(target, || self.run_writer(disk, base, prior, changes, &options))
+                self.publish(target, || {
+                    let committed = self.run_writer(disk, base, prior, changes, &options)?;
+                    self.yield_to_writer(written)?;
+                    Ok(committed)
+                })
             }),
             EditsInCopy::Rescue(lost) => {
                 let options = CommitOptions { before_meta: None, ..options };

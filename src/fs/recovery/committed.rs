@@ -3,34 +3,44 @@
 //! A program that has read the database during the commit has the old state, and may then delete
 //! the database. Such a journal is the only copy of the edits. It never blocks a mount or a command.
 
-use std::fs::{self, File};
+use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::command::{RECOVER, recover_command};
-use super::journal_file::{self, copy_names, keep_copy};
+use super::journal_file::{self, copy_names};
 use super::journal_state::{JournalRelation, relation_of};
+use super::resume;
 use crate::bolt::Map;
 use crate::fs::journal::path_of;
 use crate::fs::store::Store;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
+use crate::host::terminal::printer::say_note;
+use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 
 const SUFFIX: &str = ".committed";
 
-/// Saves `journal`, whose edits `store` has committed. Returns the notes for the report.
-pub fn keep(store: &Store, journal: &File) -> Vec<Note> {
+/// Keeps `journal`, whose edits `store` has committed, by a rename: a full disk has no space for a
+/// copy. Returns the notes for the report.
+pub fn keep(store: &Store, journal: &Path) -> Vec<Note> {
     let database = store.target();
     let risk =
         format!("a copy of {} made during the commit lacks the edits", database.maybe_quote());
-    match keep_copy(&path_of(database), journal, SUFFIX) {
+    let file = resume::journal_file(store, journal.to_owned());
+    match file.rename(copy_names(&path_of(database), SUFFIX)) {
         Ok(kept) => vec![
             Note::fact(format!("{risk}; they are also kept in {}", kept.maybe_quote())),
             Note::hint("if such a copy has replaced the database")
                 .run(recover_command(RECOVER, database, &kept)),
         ],
-        Err(e) => vec![Note::warning(format!("{risk}, and their journal cannot be kept: {e}"))],
+        Err(e) => {
+            let journal = journal.maybe_quote();
+            vec![Note::warning(format!(
+                "{risk}, and their journal {journal} cannot be renamed: {e}"
+            ))]
+        }
     }
 }
 
@@ -73,6 +83,19 @@ pub(super) fn review(store: &Store) -> Option<PathBuf> {
         }
     }
     lacking
+}
+
+/// Names the kept journals of `database`, except for the `lacking` one that [`review`] has returned.
+pub(super) fn name_others(database: &Path, lacking: Option<&Path>) {
+    let others = list(database).into_iter().filter(|path| Some(path.as_path()) != lacking);
+    let names: Vec<_> = others.map(|path| path.maybe_quote().to_string()).collect();
+    if names.is_empty() {
+        return;
+    }
+    let names = plural::names(&names);
+    say_note(&Note::fact(format!("edits that earlier mounts have committed are kept in {names}")));
+    // While the database is mounted, `boltfs discard DB` would drop the pending edits instead.
+    say_note(&Note::hint("such a file may hold deleted values; delete it once no copy needs it"));
 }
 
 /// Warns that `database` lacks the edits in the `kept` journal.

@@ -1,4 +1,4 @@
-//! Removes a leftover journal without a mount.
+//! Removes leftover journals without a mount.
 //!
 //! The database is not locked, so its application may be running. The journal's own lock shows
 //! whether a process still writes to it.
@@ -7,6 +7,7 @@ use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use super::committed;
 use super::journal_file::{self, JournalFile, JournalOpenError};
 use super::journal_state::{self, JournalRelation, relation_of};
 use super::journal_xattr::{self, RecordedJournal};
@@ -19,18 +20,43 @@ use crate::fs::vfs::JournalStorage;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::lock;
 use crate::host::terminal::message::{Message, Note};
+use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 use crate::value::name::NameStyle;
 
 const IN_USE: &str = "is being written by another mount, or by boltfs edit";
 
-/// Removes the journal of `database`, whichever state its edits start from. Returns the report.
+/// Removes the journal of `database`, and those that were [kept](committed) after their commits.
+/// Returns the report, which names each.
 ///
 /// # Errors
-/// The journal is in use, or may belong to another user or database. It is then left unchanged.
+/// A journal is in use, or may belong to another user or database. It is then left unchanged.
 pub fn discard(database: &Path) -> Result<Message> {
+    let kept = committed::list(database);
+    let mut report = match discard_uncommitted(database)? {
+        Some(report) => report,
+        None if kept.is_empty() => return without_journal(database),
+        None => Message::outcome(format!(
+            "discarded {} of committed edits; {} is unchanged",
+            plural::count(kept.len() as u64, "journal"),
+            database.maybe_quote()
+        )),
+    };
+    for journal in kept {
+        let removed = lock_journal(database, &journal).and_then(|_lock| remove(database, &journal));
+        if let Err(failure) = removed {
+            return Err(failure.with_all(report.notes));
+        }
+        report.notes.push(Note::fact(format!("removed {}", journal.maybe_quote())));
+    }
+    Ok(report)
+}
+
+/// Removes the journal of `database`, whichever state its edits start from. Returns the report, or
+/// `None` if there is no journal.
+fn discard_uncommitted(database: &Path) -> Result<Option<Message>> {
     let Some(Uncommitted { journal, relation }) = uncommitted::find(database) else {
-        return without_journal(database);
+        return Ok(None);
     };
     let shown = journal.maybe_quote();
     if relation != Relation::Own {
@@ -40,7 +66,7 @@ pub fn discard(database: &Path) -> Result<Message> {
         ));
     }
     let Some(file) = lock_journal(database, &journal)? else {
-        return without_journal(database);
+        return Ok(None);
     };
     let bytes = Map::of(file.file()).map_err(|_| refusals::unreadable(&journal))?;
     if Reader::new(&bytes).is_none() && !journal::is_begun(&bytes) {
@@ -68,7 +94,7 @@ pub fn discard(database: &Path) -> Result<Message> {
         }
     };
     remove(database, &journal)?;
-    Ok(outcome.with(Note::fact(format!("removed {shown}; the database is unchanged"))))
+    Ok(Some(outcome.with(Note::fact(format!("removed {shown}; the database is unchanged")))))
 }
 
 /// Removes the journal that a dead mount of `database` has left. Returns true if there was one.

@@ -18,7 +18,7 @@ use crate::bolt::{DbFile, Disk};
 use crate::fs::journal::database_of;
 use crate::fs::vfs::{JournalStorage, ReplacedJournal};
 use crate::host::file::new_file::{NewFile, PutError, Replace};
-use crate::host::file::{lock, side_file};
+use crate::host::file::{lock, rename, side_file};
 use crate::host::process::procfs;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
@@ -51,6 +51,29 @@ impl JournalFile {
         let path = fs::read_link(link).ok()?.with_file_name(self.path.file_name()?);
         // This process has locked its own journal. An abandoned one has the edits of another mount.
         is_in_use(&path).then_some(path)
+    }
+
+    /// Renames the journal to the first of `names` that is free, and returns that name.
+    ///
+    /// # Errors
+    /// An I/O error. The journal then keeps its name.
+    pub fn rename(self, names: impl Iterator<Item = PathBuf>) -> io::Result<PathBuf> {
+        let path = self.in_moved_directory().unwrap_or_else(|| self.path.clone());
+        for name in names {
+            match rename::without_replacing(&path, &name) {
+                Ok(()) => {
+                    if let Some(database) = &self.database {
+                        journal_xattr::remove(database.file());
+                    }
+                    // If a power failure undoes the rename, the edits exist under the old name.
+                    let _ = sync_directory(&name);
+                    return Ok(name);
+                }
+                Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {}
+                Err(e) => return Err(e),
+            }
+        }
+        Err(io::ErrorKind::AlreadyExists.into())
     }
 
     fn record_in_xattr(&self) {

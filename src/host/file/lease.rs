@@ -42,6 +42,11 @@ impl<F: AsFd> Lease<F> {
         }
     }
 
+    /// Returns the leased file.
+    pub fn file(&self) -> &F {
+        &self.file
+    }
+
     /// Returns true if another process has tried to open the file since the lease was taken.
     pub fn is_contended(&self) -> bool {
         !is_uncontended(&self.file)
@@ -66,6 +71,12 @@ pub(super) fn is_uncontended(file: impl AsFd) -> bool {
     control(file.as_fd(), Request::IsUncontended).unwrap_or(false)
 }
 
+/// Returns true if `file` has a lease, and other processes have tried to open the file, all of them
+/// only for reading. The answer stays the same when the lease expires.
+pub fn has_only_readers(file: impl AsFd) -> bool {
+    control(file.as_fd(), Request::HasOnlyReaders).unwrap_or(false)
+}
+
 fn break_time() -> Duration {
     let setting = fs::read_to_string(BREAK_TIME_SETTING).unwrap_or_default();
     Duration::from_secs(setting.trim().parse().unwrap_or(DEFAULT_BREAK_SECONDS))
@@ -75,10 +86,11 @@ fn break_time() -> Duration {
 enum Request {
     Take,
     IsUncontended,
+    HasOnlyReaders,
     Release,
 }
 
-/// Carries out `request`. Returns true if `file` then has a write lease that no `open` waits for.
+/// Carries out `request`, and returns the answer if the request is a question.
 #[cfg(target_os = "linux")]
 #[allow(unsafe_code)]
 fn control(file: BorrowedFd<'_>, request: Request) -> io::Result<bool> {
@@ -103,6 +115,7 @@ fn control(file: BorrowedFd<'_>, request: Request) -> io::Result<bool> {
         }
         // Once an `open` waits, the kernel reports the type that the lease has to drop to.
         Request::IsUncontended => Ok(fcntl(libc::F_GETLEASE, 0)? == libc::F_WRLCK),
+        Request::HasOnlyReaders => Ok(fcntl(libc::F_GETLEASE, 0)? == libc::F_RDLCK),
         Request::Release => fcntl(libc::F_SETLEASE, libc::F_UNLCK).map(|_| false),
     }
 }

@@ -299,3 +299,20 @@ fn the_journal_of_a_partial_recovery_is_still_there_after_the_commit() {
     let keys = key_names(&dirs.start("d"));
     assert!(keys.contains(&"/old/2".to_owned()) && !keys.contains(&"/old/1".to_owned()));
 }
+
+/// A directory has no lease that would delay a copy after a plain `umount`.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn only_a_mount_that_a_plain_umount_would_commit_says_how_to_end_it() {
+    let dirs = killed_etcd(&[]);
+    for options in ["-r", "--dry-run", "--output out"] {
+        let said = dirs.sh(&format!("boltfs {options} d mnt; boltfs umount mnt"));
+        assert!(!said.contains("umount"), "{options}: {said}");
+    }
+    for line in ["boltfs d -- true", "boltfs d --shell </dev/null"] {
+        assert!(!dirs.sh(line).contains("umount"), "{line}");
+    }
+    let mounted = dirs.case.sh_ok("boltfs --etcd d mnt; rm mnt/old/2");
+    dirs.sh(mounted.advice("so end with"));
+    assert_eq!(key_names(&dirs.start("d")), ALL_KEYS[..4]);
+}

@@ -13,6 +13,7 @@ use crate::host::file::lease::Lease;
 /// The state of a store between the unmount and the release of its lock.
 #[derive(Default)]
 pub(in crate::fs) struct Handover {
+    /// The lock on the commit state is never taken while this one is held.
     pub(super) lease: Mutex<Option<Lease<Leased>>>,
     /// The database was still at its path when it was unmounted.
     pub(super) follows_renames: AtomicBool,

@@ -68,6 +68,8 @@ pub(in crate::fs::vfs) struct ActiveJournal {
     pub in_memory: bool,
     /// The warning about the in-memory journal was logged.
     pub warned_in_memory: bool,
+    /// A commit leaves the journal in place. Set only when edits have stopped.
+    pub outlives_commit: bool,
     /// End offset of the edits recovered from an earlier mount, while the journal has them.
     pub recovered_end: Option<u64>,
     /// The header of the next journal.

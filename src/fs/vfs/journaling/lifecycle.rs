@@ -213,6 +213,9 @@ impl Vfs {
             if let Some(meta) = meta {
                 active.origin = Some(self.origin(meta));
                 active.committed_txid = Some(meta.txid);
+                if active.outlives_commit {
+                    return;
+                }
             }
             active.mounted_root = mounted_root;
             active.dir_numbers.clear();
@@ -232,6 +235,12 @@ impl Vfs {
             logging::warn(format!("the journal cannot be removed ({e}); its edits are done with"));
         }
         journal.finish();
+    }
+
+    /// Makes the last commit of a mount leave the journal, for the caller to drop or to rename.
+    /// Edits must have stopped, because a later mount takes the whole journal for committed.
+    pub fn let_journal_outlive_commit(&self) {
+        self.journal.lock().outlives_commit = true;
     }
 
     /// Removes the journal, which drops its edits.
