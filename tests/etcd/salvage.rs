@@ -10,7 +10,7 @@ use boltfs::bolt::{Map, Snapshot};
 use boltfs::etcd;
 use boltfs::etcd::meta::CompactionState;
 use boltfs::etcd::mvcc::index::Index;
-use boltfs::etcd::mvcc::record::Record;
+use boltfs::etcd::mvcc::record::{Record, RecordKey};
 
 use crate::common::case::{Case, assert_failed};
 use crate::common::disk::MemDisk;
@@ -32,6 +32,18 @@ fn records(snapshot: &Snapshot) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let bucket = snapshot.root().bucket(b"key").unwrap().unwrap();
     let records = bucket.iter().flatten();
     records.map(|record| (record.key.to_vec(), record.value.to_vec())).collect()
+}
+
+/// Returns the records of the bucket `key`, without the tombstones at the compact revision. etcd 3.5
+/// keeps those for watches, but no key depends on them.
+fn needed_records(snapshot: &Snapshot) -> BTreeMap<Vec<u8>, Vec<u8>> {
+    let compacted = CompactionState::read(snapshot).revision();
+    let mut needed = records(snapshot);
+    needed.retain(|key, _| {
+        let key = RecordKey::from_bytes(key).unwrap();
+        !(key.is_tombstone && key.revision.main == compacted)
+    });
+    needed
 }
 
 /// Returns the ID of each page of the bucket `key`, and its length in pages.
@@ -119,8 +131,8 @@ fn last_traces(snapshot: &Snapshot) -> BTreeSet<Vec<u8>> {
     puts.map(|(key, _)| key.to_vec()).collect()
 }
 
-/// Zeroes each branch page of bucket `key` of `file` in turn. `--likely` must restore every record,
-/// and a compacted one only if it is the last trace of its key. Returns the number of those.
+/// Zeroes each branch page of bucket `key` of `file` in turn. `--likely` must restore every needed
+/// record, and a compacted one only if it is the last trace of its key. Returns the number of those.
 fn lose_each_branch(file: &Path) -> usize {
     let sound = open(file);
     let whole = records(&sound);
@@ -136,14 +148,14 @@ fn lose_each_branch(file: &Path) -> usize {
         let mut damaged = bytes.clone();
         damaged[pgid as usize * page_size..][..page_size].fill(0);
         let saved = records(&salvage_bytes(damaged, Confidence::Likely));
-        for (key, value) in &whole {
+        for (key, value) in &needed_records(&sound) {
             assert_eq!(saved.get(key), Some(value), "page {pgid}: {key:?}");
         }
         for key in saved.keys().filter(|key| !whole.contains_key(*key)) {
             assert!(last_traces.contains(key), "page {pgid}: {key:?} came back");
+            returned += 1;
         }
         branches += 1;
-        returned += saved.len() - whole.len();
     }
     assert!(branches > 0);
     returned
@@ -229,7 +241,7 @@ fn likely_restores_the_records_that_a_compaction_kept() {
     assert!(report.contains("--likely restores the ones "), "{report}");
     let (report, likely) = salvage(&["--likely"], "likely.db");
     assert!(report.contains(" that probably belong there"), "{report}");
-    assert!(certain < likely && likely >= records(&sound).len());
+    assert!(certain < likely && likely >= needed_records(&sound).len());
 }
 
 // Proves R10.
