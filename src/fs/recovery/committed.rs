@@ -94,7 +94,7 @@ pub(super) fn name_others(database: &Path, lacking: Option<&Path>) {
     }
     let names = plural::names(&names);
     say_note(&Note::fact(format!("edits that earlier mounts have committed are kept in {names}")));
-    // While the database is mounted, `boltfs discard DB` would drop the pending edits instead.
+    // `boltfs discard DB` refuses a mounted database, and its hint drops the pending edits.
     say_note(&Note::hint("such a file may hold deleted values; delete it once no copy needs it"));
 }
 
