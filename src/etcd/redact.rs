@@ -7,9 +7,7 @@ pub mod values;
 use std::borrow::Cow;
 use std::cell::{Cell, LazyCell, RefCell};
 use std::collections::BTreeMap;
-use std::ffi::OsStr;
 use std::fmt::Display;
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -34,8 +32,8 @@ use crate::host::terminal::progress::Phase;
 use crate::host::text::quote::Quotable;
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::k8s::object::MAGIC;
+use crate::ops::direct::operand::Operand;
 use crate::ops::direct::path::find_exact;
-use crate::ops::direct::spelled::sole_spelling;
 use crate::ops::job::{Job, Start};
 use crate::value::name::{self, Parent};
 use values::{Redacted, RedactionContext, Remaining};
@@ -115,9 +113,7 @@ impl RedactRequest {
             if typed.starts_with('/') && is_etcd(&opened.snapshot) {
                 return Ok(typed.clone());
             }
-            let spelled = sole_spelling(&store, typed.as_ref())?;
-            let path = spelled.as_ref().map_or(typed.as_bytes(), |reading| &reading.path);
-            let entry = find_exact(&store, OsStr::from_bytes(path))?;
+            let entry = find_exact(&store, Operand::new(&store, typed.as_ref()).encoded_path()?)?;
             Ok(entry.map_or_else(|| typed.clone(), |entry| entry.path))
         };
         self.paths.iter().map(resolve).collect()

@@ -8,11 +8,11 @@ use std::sync::Arc;
 use super::etcd_key::{self, Takes};
 use super::finder::{Finder, find_spelled, not_found_failure};
 use super::missing::{creation_failure, encoded_name_advice, find_existing, list_advice};
+use super::operand::{Operand, shown_paths};
 use super::path::{
-    PathEntry, ends_in_dot, find_exact, foreign_bucket, has_dot_dot, lookup_child, path_components,
+    PathEntry, ends_in_dot, find_exact, foreign_bucket, lookup_child, path_components,
     requires_bucket, resolve_etcd_key, root, tree_name,
 };
-use super::spelled::shown_paths;
 use super::spelling::is_spelling;
 use super::steps::{copy_all, make_bucket, remove_all, store_value};
 use super::target;
@@ -193,10 +193,10 @@ fn select(
     typed: &OsStr,
     takes: Takes,
     is_optional: bool,
-    find: impl FnOnce(&OsStr) -> Result<Vec<PathEntry>>,
+    find: impl FnOnce(&Finder<'_>) -> Result<Vec<PathEntry>>,
 ) -> Result<Vec<PathEntry>> {
     let operand = etcd_key::operand(store, typed, takes);
-    let matches = find(&operand.path)?;
+    let matches = find(&Finder::new(store, &operand.path))?;
     // A key that is also a prefix exists, even if its path leads nowhere.
     let is_live_key = || etcd_key::operand(store, typed, Takes::Keys).path != typed;
     match matches.first() {
@@ -214,17 +214,6 @@ fn select(
     }
 }
 
-/// Returns the entries that `typed` matches as a path, or else those that it spells.
-fn find_to_remove(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
-    let as_path = Finder::new(store, typed).to_edit();
-    // Damage may hide a match. `..` is refused only in a path, not in a key's own text.
-    if !has_dot_dot(typed) && !as_path.as_ref().is_ok_and(Vec::is_empty) {
-        return as_path;
-    }
-    let spelled = target::find_spelled_to_remove(store, typed)?;
-    if spelled.is_empty() { as_path } else { Ok(spelled) }
-}
-
 /// Stages the move of keys and buckets, with the rules of mv(1): an existing key is replaced, but
 /// not one that this command has moved there. With `force`, a doubtful destination is a new name.
 ///
@@ -233,9 +222,14 @@ fn find_to_remove(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
 pub fn rename(store: &Store, from: &[OsString], to: &OsStr, force: bool) -> Result<()> {
     let mut sources = Vec::new();
     for typed in from {
-        let find = |path: &OsStr| find_to_remove(store, path);
-        sources.extend(select(store, typed, Takes::KeysAndPrefixes, false, find)?);
-        target::warn_of_twins(store, typed);
+        sources.extend(select(
+            store,
+            typed,
+            Takes::KeysAndPrefixes,
+            false,
+            target::find_to_remove,
+        )?);
+        target::warn_of_twins(&Operand::new(store, typed));
     }
     let to = target::path_to_move_to(store, to, &sources, force)?;
     let to = destination_path(store, &to, &mut sources)?;
@@ -385,16 +379,15 @@ fn without_byte_order_mark<'p>(store: &Store, path: &'p str) -> &'p str {
 
 /// Returns a line with the real path, if the missing path `typed` spells an existing key.
 fn skipped_spelling(store: &Store, typed: &OsStr) -> Option<Note> {
+    let operand = Operand::new(store, typed);
     // The deleted etcd key `/auth` is no other spelling of the raw bucket `auth`.
-    if resolve_etcd_key(store, typed) != typed {
+    if operand.is_etcd_key() {
         return None;
     }
     let path = find_existing(&store.vfs(), typed.as_bytes()).or_else(|| {
-        let mut globs = find_spelled(store, typed).ok()?;
+        let mut globs = find_spelled(&operand).ok()?;
         globs.retain(|glob| {
-            Finder::new(store, OsStr::from_bytes(&glob.path))
-                .all_or_none()
-                .is_ok_and(|found| !found.is_empty())
+            Finder::new(store, &glob.path).all_or_none().is_ok_and(|found| !found.is_empty())
         });
         (!globs.is_empty()).then(|| shown_paths(&globs, " and "))
     })?;
@@ -422,24 +415,24 @@ pub fn remove(
         entries.extend(matches);
     };
     for typed in paths {
-        let find = |path: &OsStr| {
+        let find = |finder: &Finder<'_>| {
             if options.ignore_missing {
                 // A script that runs twice must not reach another key.
-                Finder::new(store, path).to_edit()
+                finder.to_edit()
             } else {
-                find_to_remove(store, path)
+                target::find_to_remove(finder)
             }
         };
         add(typed, select(store, typed, takes, options.ignore_missing, find)?);
-        target::warn_of_twins(store, typed);
+        target::warn_of_twins(&Operand::new(store, typed));
     }
     for typed in listed {
         let typed = without_byte_order_mark(store, typed).as_ref();
-        let find = |path: &OsStr| Finder::new(store, path).literal().map(Vec::from_iter);
+        let find = |finder: &Finder<'_>| finder.literal().map(Vec::from_iter);
         add(typed, select(store, typed, takes, options.ignore_missing, find)?);
         // A search for every path would double the time of a long list.
         if path_components(typed).into_iter().any(is_spelling) {
-            target::warn_of_twins(store, typed);
+            target::warn_of_twins(&Operand::new(store, typed));
         }
     }
     if !skipped.is_empty() {

@@ -36,9 +36,9 @@ pub enum Takes {
     KeysAndPrefixes,
 }
 
-/// An operand of a command.
+/// An operand that may be an etcd key.
 #[derive(Debug)]
-pub struct Operand {
+pub struct KeyOperand {
     /// The path of the live key that the operand spells, or else the operand itself.
     pub path: OsString,
     /// The other meaning of the operand, which makes an edit of `path` unsafe.
@@ -46,10 +46,10 @@ pub struct Operand {
 }
 
 /// Returns the meaning of `typed` for a command that `takes` these entries.
-pub fn operand(store: &Store, typed: &OsStr, takes: Takes) -> Operand {
+pub fn operand(store: &Store, typed: &OsStr, takes: Takes) -> KeyOperand {
     let vfs = store.vfs();
     let key = typed.as_encoded_bytes();
-    let as_path = |ambiguity| Operand { path: typed.to_owned(), ambiguity };
+    let as_path = |ambiguity| KeyOperand { path: typed.to_owned(), ambiguity };
     if !may_be_key(store, typed) {
         return as_path(None);
     }
@@ -70,10 +70,10 @@ pub fn operand(store: &Store, typed: &OsStr, takes: Takes) -> Operand {
     if takes == Takes::KeysAndPrefixes && is_prefix(&vfs, key, &entry) {
         return as_path(Some(differs_from("is a key and a prefix", entry.path.as_ref())));
     }
-    Operand { path: entry.path.into(), ambiguity: None }
+    KeyOperand { path: entry.path.into(), ambiguity: None }
 }
 
-impl Operand {
+impl KeyOperand {
     /// Reports that an edit of this operand may reach another key than the user has meant.
     pub fn warn_of_edit(&self, store: &Store) {
         store.add_unsafe(Vec::from_iter(self.ambiguity.clone()));

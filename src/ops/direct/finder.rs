@@ -1,7 +1,6 @@
 //! Finds the entries that an operand selects: as a path, as a glob, or as a spelling of a key. Every
 //! command uses [`Finder`].
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::ops::ControlFlow;
@@ -9,11 +8,11 @@ use std::os::unix::ffi::OsStrExt;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::missing::{encoded_name_advice, list_advice, nearest_bucket};
+use super::operand::Operand;
 use super::path::{
     PathEntry, find_exact, has_dot_dot, lookup_child, path_components, requires_bucket,
     resolve_etcd_key, root, tree_name,
 };
-use super::spelled::{readings, sole_spelling};
 use super::spelling::{self, Reading, from_first_name};
 use super::vfs_failure;
 use crate::fs::store::Store;
@@ -32,10 +31,8 @@ use crate::value::glob::{KeyGlob, MatchedBy, WILDCARDS};
 /// that name. They match names, and the bytes of keys. An operand that matches nothing as a path may
 /// spell a key.
 pub struct Finder<'a> {
-    store: &'a Store,
-    typed: &'a OsStr,
-    /// `typed`, below the key tree if it is an etcd key.
-    path: Cow<'a, OsStr>,
+    /// The operand.
+    pub operand: Operand<'a>,
 }
 
 type OnEntry<'a> = &'a mut dyn FnMut(PathEntry) -> ControlFlow<()>;
@@ -43,7 +40,7 @@ type OnEntry<'a> = &'a mut dyn FnMut(PathEntry) -> ControlFlow<()>;
 impl<'a> Finder<'a> {
     /// Reads `typed` as an operand for `store`.
     pub fn new(store: &'a Store, typed: &'a OsStr) -> Finder<'a> {
-        Finder { store, typed, path: resolve_etcd_key(store, typed) }
+        Finder { operand: Operand::new(store, typed) }
     }
 
     /// Returns the entry at this path, without wildcards and spellings.
@@ -52,7 +49,7 @@ impl<'a> Finder<'a> {
     /// The path has `..`, or a bucket on it is damaged.
     pub fn literal(&self) -> Result<Option<PathEntry>> {
         self.refuse_dot_dot()?;
-        find_exact(self.store, &self.path)
+        find_exact(self.operand.store, &self.operand.path)
     }
 
     /// Returns the selected entries.
@@ -61,7 +58,7 @@ impl<'a> Finder<'a> {
     /// Nothing matches, the operand spells several keys, or a bucket on the path is damaged.
     pub fn all(&self) -> Result<Vec<PathEntry>> {
         let mut matches = Vec::new();
-        self.each(root(self.store)?, &mut push_to(&mut matches))?;
+        self.each(root(self.operand.store)?, &mut push_to(&mut matches))?;
         Ok(matches)
     }
 
@@ -71,7 +68,7 @@ impl<'a> Finder<'a> {
     /// The path is invalid, or a bucket on it is damaged.
     pub fn all_or_none(&self) -> Result<Vec<PathEntry>> {
         let mut matches = Vec::new();
-        self.visit(root(self.store)?, &mut |_| {}, &mut push_to(&mut matches))?;
+        self.visit(root(self.operand.store)?, &mut |_| {}, &mut push_to(&mut matches))?;
         Ok(matches)
     }
 
@@ -83,7 +80,7 @@ impl<'a> Finder<'a> {
         match <[PathEntry; 1]>::try_from(self.all()?) {
             Ok([entry]) => Ok(entry),
             Err(matches) => {
-                let shown = self.typed.to_string_lossy();
+                let shown = self.operand.typed.to_string_lossy();
                 let what = format!("{} matches {} entries", line(&shown), matches.len());
                 Err(Failure::new(what, "name one"))
             }
@@ -97,12 +94,12 @@ impl<'a> Finder<'a> {
     /// As [`Self::all`].
     pub fn each(&self, root: PathEntry, each: OnEntry<'_>) -> Result<()> {
         let mut has_match = false;
-        self.visit(root, &mut warn_of_hidden_matches(self.store), &mut |entry| {
+        self.visit(root, &mut warn_of_hidden_matches(self.operand.store), &mut |entry| {
             has_match = true;
             each(entry)
         })?;
         if !has_match {
-            return Err(not_found_failure(self.store, self.typed));
+            return Err(not_found_failure(self.operand.store, self.operand.typed));
         }
         Ok(())
     }
@@ -135,7 +132,7 @@ impl<'a> Finder<'a> {
             by_digits: u64,
             example: Option<String>,
         }
-        let Finder { store, typed, .. } = *self;
+        let Operand { store, typed, .. } = self.operand;
         let vfs = store.vfs();
         let shown = typed.to_string_lossy();
         if shown.contains(WILDCARDS) {
@@ -173,47 +170,54 @@ impl<'a> Finder<'a> {
 
     /// Refuses a path with `..`. It must not count as missing: `rm -f` would succeed and leave the key.
     fn refuse_dot_dot(&self) -> Result<()> {
-        if has_dot_dot(self.typed) {
-            return Err(not_found_failure(self.store, self.typed));
+        if has_dot_dot(self.operand.typed) {
+            return Err(not_found_failure(self.operand.store, self.operand.typed));
         }
         Ok(())
     }
 
     fn collect_as_path(&self, on_wildcard: OnWildcard<'_>) -> Result<Vec<PathEntry>> {
         let mut matches = Vec::new();
-        self.visit_as_path(root(self.store)?, on_wildcard, &mut push_to(&mut matches))?;
+        self.visit_as_path(root(self.operand.store)?, on_wildcard, &mut push_to(&mut matches))?;
         Ok(matches)
     }
 
     /// Calls `each` with the entries that the operand matches as a path, or else with those that it
     /// spells.
     fn visit(&self, root: PathEntry, on_wildcard: OnWildcard<'_>, each: OnEntry<'_>) -> Result<()> {
-        let mut has_match = false;
-        let as_path = self.visit_as_path(root.clone(), on_wildcard, &mut |entry| {
-            has_match = true;
-            each(entry)
-        });
-        if has_match {
-            return as_path;
-        }
-        // Damage may hide a match. `..` is refused only in a path, not in a key's own text.
-        if as_path.is_err() && !has_dot_dot(self.typed) {
-            return as_path;
-        }
-        let spelled = find_spelled(self.store, self.typed)?;
-        if spelled.is_empty() {
-            return as_path;
-        }
         let mut flow = ControlFlow::Continue(());
-        for reading in spelled {
-            let finder = Finder::new(self.store, OsStr::from_bytes(&reading.path));
-            finder.visit_as_path(root.clone(), on_wildcard, &mut |entry| {
-                flow = each(entry);
-                flow
-            })?;
-            if flow.is_break() {
-                break;
+        self.path_or_else_spellings(|finder, _| {
+            let mut has_match = false;
+            if flow.is_continue() {
+                finder.visit_as_path(root.clone(), on_wildcard, &mut |entry| {
+                    has_match = true;
+                    flow = each(entry);
+                    flow
+                })?;
             }
+            Ok(has_match)
+        })
+    }
+
+    /// Calls `search` with this finder. If `search` returns false, for no match, calls it with each
+    /// path that the operand spells, and the reading of that path.
+    ///
+    /// # Errors
+    /// The error of `search`, or the operand spells several keys.
+    pub fn path_or_else_spellings(
+        &self,
+        mut search: impl FnMut(&Finder<'_>, Option<&Reading>) -> Result<bool>,
+    ) -> Result<()> {
+        // `..` is refused only in a path, not in a key's own text.
+        if !has_dot_dot(self.operand.typed) && search(self, None)? {
+            return Ok(());
+        }
+        let spelled = find_spelled(&self.operand)?;
+        if spelled.is_empty() {
+            return self.refuse_dot_dot();
+        }
+        for reading in &spelled {
+            search(&Finder::new(self.operand.store, &reading.path), Some(reading))?;
         }
         Ok(())
     }
@@ -225,7 +229,7 @@ impl<'a> Finder<'a> {
         each: OnEntry<'_>,
     ) -> Result<()> {
         self.refuse_dot_dot()?;
-        let names = path_components(&self.path);
+        let names = path_components(&self.operand.path);
         if names.is_empty() {
             let _ = each(root);
             return Ok(());
@@ -236,10 +240,13 @@ impl<'a> Finder<'a> {
         let mut flow = ControlFlow::Continue(());
         for (depth, name) in names.iter().enumerate() {
             let is_last_component = depth + 1 == names.len();
-            let accepts_keys = is_last_component && !requires_bucket(&self.path);
+            let accepts_keys = is_last_component && !requires_bucket(&self.operand.path);
             for parent in std::mem::take(&mut buckets) {
-                result =
-                    result.and(match_component(self.store, &parent, name, &mut |entry, glob| {
+                result = result.and(match_component(
+                    self.operand.store,
+                    &parent,
+                    name,
+                    &mut |entry, glob| {
                         if !accepts_keys && !entry.is_bucket() {
                             return flow;
                         }
@@ -258,7 +265,8 @@ impl<'a> Finder<'a> {
                             buckets.push(entry);
                         }
                         flow
-                    }));
+                    },
+                ));
                 if flow.is_break() {
                     return result;
                 }
@@ -405,38 +413,40 @@ fn list_candidates(
     }
 }
 
-/// Returns the paths that `typed` spells: at most one, or one for each bucket that a glob before
+/// Returns the paths that `operand` spells: at most one, or one for each bucket that a glob before
 /// the spelling matches. They may end in a glob, or in names that do not exist.
 ///
 /// # Errors
-/// As [`sole_spelling`].
-pub fn find_spelled(store: &Store, typed: &OsStr) -> Result<Vec<Reading>> {
-    find_spelled_in_end(store, typed, typed.len())
+/// As [`Operand::reading`].
+pub fn find_spelled(operand: &Operand<'_>) -> Result<Vec<Reading>> {
+    find_spelled_in_end(operand, operand.typed.len())
 }
 
-/// Like [`find_spelled`], if all but the last `end_len` bytes of `typed` exist. The limit ends the
+/// Like [`find_spelled`], if all but the last `end_len` bytes of `operand` exist. The limit ends the
 /// recursion if a damaged bucket lists an entry that a lookup does not find.
-fn find_spelled_in_end(store: &Store, typed: &OsStr, end_len: usize) -> Result<Vec<Reading>> {
-    let sole = sole_spelling(store, typed)?;
-    let Some(reading) = sole.clone().or_else(|| readings(store, typed)?.exact) else {
+fn find_spelled_in_end(operand: &Operand<'_>, end_len: usize) -> Result<Vec<Reading>> {
+    let Some(reading) = operand.reading()? else {
         return Ok(Vec::new());
     };
-    let missing = &reading.path[reading.path.len() - reading.missing_len..];
+    let (store, missing) = (operand.store, reading.missing());
     let name = spelling::texts_at_start(missing).next().unwrap_or_default();
     let after = missing.get(name.len() + 1..).unwrap_or_default();
     if !has_wildcard(name) || missing.len() > end_len || from_first_name(after).is_empty() {
-        return Ok(Vec::from_iter(sole));
+        return Ok(Vec::from_iter(operand.spelled()?.cloned()));
     }
-    let glob = OsStr::from_bytes(&reading.path[..reading.path.len() - after.len()]);
+    let glob = OsStr::from_bytes(&reading.path.as_bytes()[..reading.path.len() - after.len()]);
     let mut spelled = Vec::new();
     for bucket in Finder::new(store, glob).as_path()? {
         let path = [bucket.with_whole_path(&store.vfs()).path.as_bytes(), b"/", after].concat();
-        let mut below = find_spelled_in_end(store, OsStr::from_bytes(&path), after.len())?;
-        if below.is_empty() && sole.is_some() {
-            below.push(Reading { path, missing_len: after.len(), has_decimal: false });
+        let expanded = Operand::new(store, OsStr::from_bytes(&path));
+        let mut below = find_spelled_in_end(&expanded, after.len())?;
+        if below.is_empty() && reading.is_spelled() {
+            below.extend(expanded.reading()?.cloned());
         }
         for found in &mut below {
-            found.has_decimal |= reading.has_decimal;
+            for (segment, typed) in found.segments.iter_mut().zip(&reading.segments) {
+                segment.spelled_as = typed.spelled_as;
+            }
         }
         spelled.extend(below);
     }
@@ -473,9 +483,8 @@ pub fn not_found_failure(store: &Store, typed: &OsStr) -> Failure {
             Note::hint("paths in a database cannot contain \"..\": give the path from the root")
         }
         None => {
-            let spelled = sole_spelling(store, typed).ok().flatten();
-            let path = spelled.as_ref().map_or(typed, |reading| OsStr::from_bytes(&reading.path));
-            match nearest_bucket(store, path) {
+            let operand = Operand::new(store, typed);
+            match nearest_bucket(store, operand.encoded_path().unwrap_or(typed)) {
                 Ok((bucket, _)) => list_advice(store, &bucket),
                 Err(failure) => return failure,
             }

@@ -3,8 +3,8 @@
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 
+use super::operand::shown_paths;
 use super::path::{PathEntry, lookup_child, resolve_etcd_key, root};
-use super::spelled::shown_paths;
 use super::spelling::{self, Spellings, from_first_name};
 use super::vfs_failure;
 use crate::fs::store::Store;
@@ -68,7 +68,7 @@ pub fn list_advice(store: &Store, bucket: &PathEntry) -> Note {
 pub fn find_existing(vfs: &Vfs, typed: &[u8]) -> Option<String> {
     [Spellings::Usual, Spellings::Guessed].into_iter().find_map(|spellings| {
         let mut spelled = spelling::read(vfs, typed, spellings).spelled;
-        spelled.retain(|reading| reading.missing_len == 0);
+        spelled.retain(|reading| reading.missing().is_empty());
         (!spelled.is_empty()).then(|| shown_paths(&spelled, " or "))
     })
 }

@@ -5,6 +5,10 @@
 //! The readings that lead furthest through existing entries count. Among these, the operand as a
 //! path comes first.
 
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
+
 use crate::bolt::text::is_text;
 use crate::fs::overlay::{Ino, NodeKind};
 use crate::fs::vfs::{self, Attr, Error, Vfs};
@@ -26,19 +30,56 @@ pub enum Spellings {
     Guessed,
 }
 
+/// The way in which an operand spells one key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SpelledAs {
+    /// The name that `ls` prints.
+    Name,
+    /// A decimal number that is not the name.
+    Decimal,
+    /// A UUID, or the key's own text.
+    Text,
+}
+
+/// An existing key or bucket on the path of an operand.
+#[derive(Debug, Clone)]
+pub struct Segment {
+    /// The stored key.
+    pub key: Vec<u8>,
+    /// The spelling of the key.
+    pub spelled_as: SpelledAs,
+}
+
 /// One way to read an operand.
 #[derive(Debug, Clone)]
 pub struct Reading {
     /// The operand, with the names of the existing keys in place of their spellings.
-    pub path: Vec<u8>,
-    /// The length of the end of `path` that names no existing entry.
-    pub missing_len: usize,
-    /// A decimal number was taken for a binary key.
-    pub has_decimal: bool,
+    pub path: OsString,
+    /// The existing entries, from the top level down.
+    pub segments: Vec<Segment>,
+    /// The text after these entries and one slash.
+    pub rest: Vec<u8>,
+}
+
+impl Reading {
+    /// Returns the end of the path that names no existing entry.
+    pub fn missing(&self) -> &[u8] {
+        from_first_name(&self.rest)
+    }
+
+    /// Returns true if a key is not given by its name.
+    pub fn is_spelled(&self) -> bool {
+        self.segments.iter().any(|segment| segment.spelled_as != SpelledAs::Name)
+    }
+
+    /// Returns true if a decimal number was taken for a key with another name.
+    pub fn has_decimal(&self) -> bool {
+        self.segments.iter().any(|segment| segment.spelled_as == SpelledAs::Decimal)
+    }
 }
 
 /// The readings of an operand that lead furthest.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Readings {
     /// The operand as a path, unless a spelling leads further.
     pub exact: Option<Reading>,
@@ -56,7 +97,10 @@ struct Walk<'a> {
     ino: Ino,
     /// The end of `as_typed` that is still to be read.
     rest: &'a [u8],
-    has_decimal: bool,
+    /// The number of entries that the walk has entered.
+    depth: usize,
+    /// The spelled keys, by their depth.
+    spellings: BTreeMap<usize, SpelledAs>,
 }
 
 impl<'a> Walk<'a> {
@@ -69,7 +113,7 @@ impl<'a> Walk<'a> {
             Some(_) if attr.kind != NodeKind::Directory => return None,
             rest => rest.unwrap_or_default(),
         };
-        Some(Walk { ino: attr.ino, rest, ..self.clone() })
+        Some(Walk { ino: attr.ino, rest, depth: self.depth + 1, ..self.clone() })
     }
 
     /// Takes the next component as a name.
@@ -91,7 +135,9 @@ impl<'a> Walk<'a> {
         next.spelled_path.extend(&self.as_typed[..self.as_typed.len() - from.len()]);
         next.spelled_path.extend(name);
         next.as_typed = &from[len..];
-        next.has_decimal |= text.iter().all(u8::is_ascii_digit);
+        let is_decimal = text.iter().all(u8::is_ascii_digit);
+        let spelled_as = if is_decimal { SpelledAs::Decimal } else { SpelledAs::Text };
+        next.spellings.insert(self.depth, spelled_as);
         Some(next)
     }
 
@@ -110,16 +156,19 @@ impl<'a> Walk<'a> {
         whole.chain(after_slashes.map(move |text| (text, from_name)))
     }
 
-    fn missing_len(&self) -> usize {
-        from_first_name(self.rest).len()
-    }
-
-    fn reading(&self) -> Reading {
-        Reading {
-            path: [&self.spelled_path, self.as_typed].concat(),
-            missing_len: self.missing_len(),
-            has_decimal: self.has_decimal,
-        }
+    fn reading(&self, vfs: &Vfs) -> Reading {
+        let path = [&self.spelled_path, self.as_typed].concat();
+        let names = path.split(|&byte| byte == b'/').filter(|name| !matches!(*name, b"" | b"."));
+        let mut ino = Ino::ROOT;
+        let segments = names.take(self.depth).enumerate().map_while(|(depth, name)| {
+            ino = lookup_printed(vfs, ino, name).ok()?.0.ino;
+            Some(Segment {
+                key: vfs.key_of(ino).unwrap_or_else(|| name.to_vec()),
+                spelled_as: self.spellings.get(&depth).copied().unwrap_or(SpelledAs::Name),
+            })
+        });
+        let segments = segments.collect();
+        Reading { path: OsString::from_vec(path), segments, rest: self.rest.to_vec() }
     }
 }
 
@@ -130,11 +179,12 @@ pub fn read(vfs: &Vfs, typed: &[u8], spellings: Spellings) -> Readings {
         as_typed: typed,
         ino: Ino::ROOT,
         rest: typed,
-        has_decimal: false,
+        depth: 0,
+        spellings: BTreeMap::new(),
     };
     let follow_names = |walk| std::iter::successors(Some(walk), |walk: &Walk| walk.enter_name(vfs));
     let mut pending: Vec<_> = follow_names(start).collect();
-    let exact = pending.last().map(Walk::reading);
+    let exact = pending.last().map(|walk| walk.reading(vfs));
     let mut spelled = Vec::new();
     let mut lookups = 0;
     let style = vfs.options().view.names;
@@ -152,13 +202,13 @@ pub fn read(vfs: &Vfs, typed: &[u8], spellings: Spellings) -> Readings {
                 }
                 if let Some(next) = walk.enter_key(vfs, &key, from, text.len()) {
                     pending.extend(follow_names(next));
-                    spelled.extend(pending.last().map(Walk::reading));
+                    spelled.extend(pending.last().map(|walk| walk.reading(vfs)));
                 }
             }
         }
     }
-    let least_missing = spelled.iter().chain(&exact).map(|reading| reading.missing_len).min();
-    let leads_furthest = |reading: &Reading| Some(reading.missing_len) == least_missing;
+    let least_missing = spelled.iter().chain(&exact).map(|reading| reading.missing().len()).min();
+    let leads_furthest = |reading: &Reading| Some(reading.missing().len()) == least_missing;
     spelled.retain(leads_furthest);
     spelled.sort_by(|a, b| a.path.cmp(&b.path));
     spelled.dedup_by(|a, b| a.path == b.path);

@@ -7,10 +7,10 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use super::etcd_key::{self, Takes};
 use super::finder::{Finder, find_spelled, glob_match_of_new_name};
 use super::missing::nearest_bucket;
+use super::operand::{Operand, shown_paths};
 use super::path::{
     PathEntry, find_exact, foreign_bucket, path_components, requires_bucket, resolve_etcd_key,
 };
-use super::spelled::{readings, shown_paths, sole_spelling};
 use super::spelling::{Reading, level_of};
 use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
@@ -68,32 +68,32 @@ pub fn path_to_move_to(
 
 /// Returns the existing entry that `typed` spells, if it spells exactly one.
 fn spelled_entry(store: &Store, typed: &OsStr) -> Option<PathEntry> {
-    let reading = sole_spelling(store, typed).ok()??;
-    find_exact(store, OsStr::from_bytes(&reading.path)).ok()?
+    find_exact(store, &Operand::new(store, typed).spelled().ok()??.path).ok()?
 }
 
 /// Returns true if `typed` is a new name in an existing bucket, whereas `reading` takes the name of
 /// that bucket for a part of a key.
 fn is_new_in_deeper_bucket(store: &Store, typed: &OsStr, reading: &Reading) -> bool {
     let depth = |path: &[u8]| path_components(OsStr::from_bytes(path)).len();
-    depth(typed.as_bytes()) > depth(&reading.path)
+    depth(typed.as_bytes()) > depth(reading.path.as_bytes())
         && nearest_bucket(store, typed).is_ok_and(|(_, missing)| depth(&missing) == 1)
 }
 
 fn path_to_write(store: &Store, typed: &OsStr, write: Write, force: bool) -> Result<OsString> {
     let typed = &*with_decimal_names(typed, store.vfs().options().view.names);
-    let spelled = sole_spelling(store, typed).and_then(|reading| match reading {
+    let operand = Operand::new(store, typed);
+    let spelled = operand.spelled().and_then(|reading| match reading {
         // Of the two meanings, this one overwrites nothing.
-        Some(reading) if is_new_in_deeper_bucket(store, typed, &reading) => {
-            warn_of_other_keys(typed, &[reading]);
+        Some(reading) if is_new_in_deeper_bucket(store, typed, reading) => {
+            warn_of_other_keys(typed, std::slice::from_ref(reading));
             Ok(Some(typed.to_owned()))
         }
-        Some(reading) => accept(store, typed, &reading, write).map(Some),
+        Some(reading) => accept(store, typed, reading, write).map(Some),
         None => Ok(None),
     });
     match spelled {
         Ok(Some(path)) => return Ok(path),
-        Ok(None) => warn_of_twins(store, typed),
+        Ok(None) => warn_of_twins(&operand),
         Err(failure) if force => {
             logging::warn(format!("{}; --force takes it as a new name", failure.what()))
         }
@@ -114,27 +114,31 @@ fn with_decimal_names(typed: &OsStr, style: NameStyle) -> OsString {
     OsString::from_vec(names.collect::<Vec<_>>().join(&b'/'))
 }
 
-/// Returns the entries that `typed` spells, for `rm` and `mv`, after it has matched none as a path.
+/// Returns the entries that `rm` and `mv` take: those that the operand of `finder` matches as a
+/// path, or else those that it spells.
 ///
 /// # Errors
 /// As [`path_to_move_to`] and [`Finder::to_edit`].
-pub fn find_spelled_to_remove(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
+pub fn find_to_remove(finder: &Finder<'_>) -> Result<Vec<PathEntry>> {
+    let Operand { store, typed, .. } = finder.operand;
     let mut entries = Vec::new();
-    for reading in find_spelled(store, typed)? {
-        let matches = Finder::new(store, OsStr::from_bytes(&reading.path)).to_edit()?;
-        if !matches.is_empty() {
-            accept(store, typed, &reading, Write::Removes)?;
+    finder.path_or_else_spellings(|finder, reading| {
+        let matches = finder.to_edit()?;
+        if let Some(reading) = reading.filter(|_| !matches.is_empty()) {
+            accept(store, typed, reading, Write::Removes)?;
         }
         entries.extend(matches);
-    }
+        Ok(!entries.is_empty())
+    })?;
     Ok(entries)
 }
 
 /// Prints and returns the real path of `typed`, if the command may write to it.
 fn accept(store: &Store, typed: &OsStr, reading: &Reading, write: Write) -> Result<OsString> {
-    let path = OsStr::from_bytes(&reading.path);
+    let path = &reading.path;
     let view = store.vfs().options().view.clone();
-    if reading.has_decimal && write == Write::Removes && !view.names.int && !prompt::is_possible() {
+    if reading.has_decimal() && write == Write::Removes && !view.names.int && !prompt::is_possible()
+    {
         let (typed, shown) = (typed.maybe_quote(), path.maybe_quote());
         let add_int = if view.program.is_none() { "add --int, or " } else { "" };
         return Err(Failure::new(
@@ -149,10 +153,11 @@ fn accept(store: &Store, typed: &OsStr, reading: &Reading, write: Write) -> Resu
 /// Prints the real path of `entry`, which a command has found for `typed` and writes, if `typed` is
 /// a spelling.
 pub fn report_spelling(store: &Store, typed: &OsStr, entry: &PathEntry) {
-    if find_spelled(store, typed).is_ok_and(|spelled| !spelled.is_empty()) {
+    let operand = Operand::new(store, typed);
+    if find_spelled(&operand).is_ok_and(|spelled| !spelled.is_empty()) {
         say_real_path(typed, entry.path.as_ref());
     } else {
-        warn_of_twins(store, typed);
+        warn_of_twins(&operand);
     }
 }
 
@@ -160,13 +165,10 @@ fn say_real_path(typed: &OsStr, path: &OsStr) {
     say_note(&Note::fact(format!("{} is {}", typed.maybe_quote(), path.maybe_quote())));
 }
 
-/// Warns if `typed` is written as a path, although it also spells other keys.
-pub fn warn_of_twins(store: &Store, typed: &OsStr) {
-    let Some(readings) = readings(store, typed) else {
-        return;
-    };
-    if readings.exact.is_some() && !readings.spelled.is_empty() {
-        warn_of_other_keys(typed, &readings.spelled);
+/// Warns if `operand` is written as a path, although it also spells other keys.
+pub fn warn_of_twins(operand: &Operand<'_>) {
+    if !operand.twins().is_empty() {
+        warn_of_other_keys(operand.typed, operand.twins());
     }
 }
 
