@@ -35,6 +35,7 @@ pub mod int;
 pub mod json;
 pub mod leftover;
 pub mod likeness;
+pub mod model;
 pub mod name;
 pub mod number;
 pub mod object;

@@ -57,7 +57,7 @@ mod key_tree;
 pub mod options;
 pub mod rename;
 mod scan;
-mod seek;
+pub mod seek;
 mod state;
 pub mod xattr;
 

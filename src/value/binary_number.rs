@@ -1,6 +1,6 @@
 //! Fixed-width binary numbers, as Go's `encoding/binary` writes them into keys and values.
 
-use super::text::is_text;
+use super::encoding::is_text;
 use crate::host::command_line::CommandLine;
 
 /// The byte order of a binary number.
@@ -129,35 +129,21 @@ fn is_timestamp(number: u64) -> bool {
     timestamp_unit(number).is_some()
 }
 
-/// Returns `value` without surrounding white space if it is a number typed in decimal.
-pub fn typed_number(value: &[u8]) -> Option<&str> {
-    /// Longer than any 64-bit number.
-    const MAX_LEN: usize = 32;
-    if value.len() > MAX_LEN {
-        return None;
-    }
-    let text = str::from_utf8(value.trim_ascii()).ok()?;
-    text.parse::<f64>().is_ok_and(f64::is_finite).then_some(text)
-}
-
-/// Returns the layout of `old` if it is a binary number and `new` cannot be one in the same layout:
-/// `new` is typed in decimal, or has another length.
-pub fn broken_layout(old: &[u8], new: &[u8]) -> Option<NumberLayout> {
-    let layout = NumberLayout::guess(old)?;
-    // Short variable-length encodings, such as protobuf, have these lengths by chance.
-    let number = layout.order.read(old);
-    let is_likely_number = old.len() >= 4
-        && (layout.is_float || is_timestamp(number) || fits_lower_half(number, old.len()));
-    let is_resized = is_likely_number && new.len() != old.len();
-    (typed_number(new).is_some() || is_resized).then_some(layout)
+/// Returns true if `value` has a plausible reading as a number of 4 or 8 bytes. Short
+/// variable-length encodings, such as protobuf, have these lengths by chance.
+pub fn is_likely_number(value: &[u8]) -> bool {
+    NumberLayout::guess(value).is_some_and(|NumberLayout { width, order, is_float }| {
+        let number = order.read(value);
+        width >= 4 && (is_float || is_timestamp(number) || fits_lower_half(number, width))
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn advice(old: &[u8], new: &[u8]) -> Option<String> {
-        broken_layout(old, new).map(|layout| {
+    fn advice(old: &[u8]) -> Option<String> {
+        NumberLayout::guess(old).map(|layout| {
             layout.command("9").to_string().replace("boltfs value ", "").replace('9', "N")
         })
     }
@@ -177,18 +163,7 @@ mod tests {
             (&1.5f64.to_be_bytes(), "--float N"),
             (&0.1f64.to_le_bytes(), "--float N --little-endian"),
         ] {
-            assert_eq!(advice(old, b"8").as_deref(), Some(wanted), "{old:?}");
+            assert_eq!(advice(old).as_deref(), Some(wanted), "{old:?}");
         }
-    }
-
-    #[test]
-    fn only_a_broken_number_is_reported() {
-        let seven = 7u64.to_be_bytes();
-        for new in [&b"12345678"[..], b"8\n", b"-1.5", b"\x08", b"", b"eight"] {
-            assert!(advice(&seven, new).is_some(), "{new:?}");
-        }
-        assert_eq!(advice(&seven, &10u64.to_be_bytes()), None);
-        assert_eq!(advice(b"1234", b"8"), None);
-        assert_eq!(advice(b"\x08\x01\x10\x02", b"\x08\x01"), None);
     }
 }

@@ -156,6 +156,18 @@ pub fn check_new_key(
     check_key_form(key, sample, style, locate).or_else(|| check_sequence(key, sample, sequence))
 }
 
+/// Returns a warning if `key` and the key of its `original` are one decimal, once as text and once
+/// as a number. A copy between mounts of which one has `--int` does that. If the keys in `sample`
+/// already have the new form, the copy is a migration.
+pub fn check_copy(key: &[u8], original: &[u8], sample: &[Vec<u8>]) -> Option<Warning> {
+    let was_number = int::read(original).is_some();
+    let number = int::read(original).or_else(|| int::parse(original))?;
+    let in_other_form = if was_number { int::parse } else { int::read };
+    let is_migration = sample.iter().any(|key| in_other_form(key).is_some());
+    (in_other_form(key) == Some(number) && !is_migration)
+        .then_some(Warning::RespelledCopy { was_number })
+}
+
 /// Returns true if the name of `key` was typed as an ID, which can be meant in another form. Only
 /// such a key is compared with the keys of other buckets.
 pub fn is_typed_id(key: &[u8], style: NameStyle) -> bool {

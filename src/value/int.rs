@@ -15,7 +15,7 @@ use super::encoding::to_plain_utf8;
 pub const MAX: u64 = (1 << 56) - 1;
 
 /// The longest content that can be a decimal, in bytes. Longer rows of digits are ordinary text.
-const MAX_CONTENT: usize = 128;
+pub const MAX_CONTENT: usize = 128;
 
 /// Returns the number that a key or value is.
 #[inline]
@@ -87,6 +87,17 @@ pub struct Siblings {
     ordered: usize,
     /// The `ordered` entries that [seem otherwise encoded](seems_otherwise_encoded).
     otherwise_encoded: usize,
+    /// The `ordered` entries that seem little-endian.
+    little_endian: usize,
+}
+
+/// The part of a bucket that [`Siblings`] are taken from, in addition to the neighbors of a key.
+#[derive(Debug, Clone, Copy)]
+pub enum Reach {
+    /// Enough entries to find a number among other values.
+    Far,
+    /// Enough entries to show the byte order. Each edit of a number reads them.
+    Near,
 }
 
 impl Siblings {
@@ -101,7 +112,11 @@ impl Siblings {
             } else {
                 tally.others += 1;
             }
-            if entry.len() == 8 && NumberLayout::guess(entry).is_some() && read(entry) != Some(0) {
+            if entry.len() == 8
+                && read(entry) != Some(0)
+                && let Some(layout) = NumberLayout::guess(entry)
+            {
+                tally.little_endian += usize::from(layout.order == ByteOrder::LittleEndian);
                 tally.ordered += 1;
                 tally.otherwise_encoded += usize::from(seems_otherwise_encoded(entry));
             }
@@ -117,6 +132,27 @@ impl Siblings {
     /// Returns true if most entries of 8 bytes seem to be little-endian, or floats.
     pub fn seem_otherwise_encoded(self) -> bool {
         self.otherwise_encoded * 2 > self.ordered
+    }
+
+    /// Returns true if `number`, a value among these others, may be no big-endian integer.
+    pub fn doubt_order_of(self, number: u64) -> bool {
+        /// Fewer values can be unrelated settings.
+        const MIN_WITNESSES: usize = 3;
+        // Zero is the same in every layout, so any other value is the best evidence.
+        if number == 0 {
+            return self.seem_otherwise_encoded();
+        }
+        if self.ordered >= MIN_WITNESSES {
+            // Big-endian floats and nanoseconds do not count: none of them starts with a zero byte.
+            if self.little_endian * 2 > self.ordered {
+                return true;
+            }
+            // A round number such as 2^32 reads smaller in reverse.
+            if self.otherwise_encoded == 0 && self.numbers >= self.ordered {
+                return false;
+            }
+        }
+        seems_otherwise_encoded(&number.to_be_bytes())
     }
 }
 
@@ -171,7 +207,7 @@ pub enum Saved {
 pub fn save<'a>(
     content: &[u8],
     mut earlier: impl Iterator<Item = &'a [u8]>,
-    siblings: impl FnOnce() -> Siblings,
+    siblings: impl FnOnce(Reach) -> Siblings,
 ) -> Saved {
     if content.len() > MAX_CONTENT {
         return Saved::Other;
@@ -181,12 +217,13 @@ pub fn save<'a>(
     if !is_decimal(text) {
         return Saved::Other;
     }
-    let doubt = match earlier.find(|value| !value.is_empty()).map(|old| (old, read(old))) {
-        Some((_, None)) => return Saved::Other,
-        // Zero is the same in both byte orders.
-        Some((_, Some(0))) => siblings().seem_otherwise_encoded().then_some(Doubt::ByteOrder),
-        Some((old, Some(_))) => seems_otherwise_encoded(old).then_some(Doubt::ByteOrder),
-        None => match siblings() {
+    let doubt = match earlier.find(|value| !value.is_empty()).map(read) {
+        Some(None) => return Saved::Other,
+        Some(Some(old)) => {
+            let reach = if old == 0 { Reach::Far } else { Reach::Near };
+            siblings(reach).doubt_order_of(old).then_some(Doubt::ByteOrder)
+        }
+        None => match siblings(Reach::Far) {
             siblings if siblings.lack_numbers() => return Saved::Other,
             siblings if siblings.seem_otherwise_encoded() => Some(Doubt::ByteOrder),
             siblings => (siblings.decimals > 0).then_some(Doubt::MixedBucket),

@@ -74,8 +74,15 @@ pub enum Binary {
     },
     /// The value has the encoding of similar values.
     EncodedAlike,
-    /// The value is the number of a decimal, which may be meant otherwise.
-    NumberInDoubt(int::Doubt),
+    /// The value is the number of a decimal.
+    Number {
+        /// The old number, if a tool has rounded it.
+        rounded: Option<String>,
+        /// The reason why the decimal may be meant otherwise.
+        doubt: Option<int::Doubt>,
+        /// The decimal had a final newline, as the file of a number has.
+        has_newline: bool,
+    },
     /// The value is text like its neighbors, although similar values are binary.
     LeftAsText,
     /// The encoding is a guess. The reason also says what a forced commit stores.

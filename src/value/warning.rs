@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::mem::discriminant;
 
 use super::binary_number::{self, NumberLayout};
+use super::model::{Evidence, Model, Place, UnlikeModel, numeric_input};
 use super::retyped::{self, Retyped};
 use super::text::{Note, is_text};
 use super::{broken, encoding, escapes, int, json, number};
@@ -114,25 +115,18 @@ pub enum Warning {
     UuidAsText(String),
     /// With `--int`, a decimal may be meant otherwise than it is stored.
     NumberInDoubt(int::Doubt),
-    /// The value of a new key is text or empty, among binary numbers.
-    TextAmongNumbers {
-        /// The layout of those numbers.
-        layout: NumberLayout,
-        /// The new value, if it is a number in decimal.
-        typed: Option<String>,
-        /// `--int` would have stored the number.
-        needs_int: bool,
+    /// The value is text where its model is binary, or the reverse.
+    UnlikeModel(UnlikeModel),
+    /// With `--int`, no stored value shows whether a decimal is meant as a number or as text.
+    NoModel {
+        /// The decimal is stored as a number.
+        is_number: bool,
     },
-    /// A binary number was replaced by text, or by a value of another length.
-    NoLongerNumber {
-        /// The layout in which the number was stored.
-        layout: NumberLayout,
-        /// The new value, if it is a number in decimal.
-        typed: Option<String>,
-        /// The old value is also valid gob.
-        may_be_gob: bool,
-        /// `--int` would have stored the number.
-        needs_int: bool,
+    /// A copy has the name of its original, but the key has turned from a number into text, or the
+    /// reverse.
+    RespelledCopy {
+        /// The key of the original is a number.
+        was_number: bool,
     },
     /// The JSON of a binary value cannot be encoded, for this reason.
     Unencodable(String),
@@ -231,7 +225,11 @@ pub enum Class {
 impl Warning {
     /// Returns true if the edit is refused without `--force`.
     pub fn is_refusal(&self) -> bool {
-        matches!(self, Warning::Refused(_) | Warning::Unencodable(_))
+        match self {
+            Warning::Refused(_) | Warning::Unencodable(_) => true,
+            Warning::UnlikeModel(unlike) => unlike.evidence == Evidence::Certain,
+            _ => false,
+        }
     }
 
     /// Returns true if the application would misread the edit.
@@ -247,6 +245,7 @@ impl Warning {
     /// Returns the class. This is the only definition of an unsafe edit.
     pub fn class(&self) -> Class {
         match self {
+            Warning::UnlikeModel(UnlikeModel { evidence: Evidence::Disputed, .. }) => Class::Risky,
             Warning::Leftover
             | Warning::ToolFile
             | Warning::NoLongerJson
@@ -266,13 +265,14 @@ impl Warning {
             | Warning::KeyOutOfRange
             | Warning::UuidAsText(_)
             | Warning::NumberInDoubt(_)
-            | Warning::TextAmongNumbers { .. }
-            | Warning::NoLongerNumber { .. }
+            | Warning::UnlikeModel(_)
+            | Warning::RespelledCopy { .. }
             | Warning::Refused(_)
             | Warning::Unencodable(_)
             | Warning::Misread(_) => Class::Unsafe,
             Warning::OtherFormat { found: Misfit::Other, .. }
             | Warning::LeftAsText
+            | Warning::NoModel { .. }
             | Warning::Retyped(_)
             | Warning::ResizedText(_)
             | Warning::SequenceLowered(_)
@@ -334,10 +334,10 @@ impl Warning {
             Warning::NumberInDoubt(int::Doubt::ByteOrder) => "may need another encoding".into(),
             Warning::NumberInDoubt(int::Doubt::CopyOfNumber) => "text, but may be a number".into(),
             Warning::NumberInDoubt(_) => "a number, but may be text".into(),
-            Warning::TextAmongNumbers { .. } => "other values are binary numbers".into(),
-            Warning::NoLongerNumber { layout, .. } => {
-                format!("no longer a binary number of {}", byte_count(layout.width)).into()
-            }
+            Warning::UnlikeModel(unlike) => unlike.short().into(),
+            Warning::NoModel { is_number: true } => "stored as a number".into(),
+            Warning::NoModel { is_number: false } => "stored as text".into(),
+            Warning::RespelledCopy { .. } => "another key than its original".into(),
             Warning::Refused(why) | Warning::Unencodable(why) => {
                 format!("cannot be read: {why}").into()
             }
@@ -355,7 +355,10 @@ impl Warning {
             | Warning::Doubtful(_)
             | Warning::OtherFormat { .. }
             | Warning::NumberInDoubt(_)
+            | Warning::NoModel { .. }
             | Warning::OfLibrary(_) => self == other,
+            Warning::UnlikeModel(this) => matches!(other, Warning::UnlikeModel(that)
+                if (this.place, this.model) == (that.place, that.model)),
             _ => discriminant(self) == discriminant(other),
         }
     }
@@ -450,13 +453,15 @@ impl Warning {
             }
             Warning::UuidAsText(_) => "is text, but the other keys are binary UUIDs".into(),
             Warning::NumberInDoubt(doubt) => doubt.problem().into(),
-            Warning::TextAmongNumbers { layout, .. } => {
-                let size = byte_count(layout.width);
-                format!("the other values in this bucket are binary numbers of {size}").into()
+            Warning::UnlikeModel(unlike) => unlike.problem().into(),
+            Warning::NoModel { .. } => {
+                format!("is {}; no other value shows whether that is right", self.short()).into()
             }
-            Warning::NoLongerNumber { layout, .. } => {
-                let size = byte_count(layout.width);
-                format!("was a binary number of {size} and is not any more").into()
+            Warning::RespelledCopy { was_number: true } => {
+                "is a text key, but was copied from a binary number".into()
+            }
+            Warning::RespelledCopy { was_number: false } => {
+                "is a binary number, but was copied from a text key".into()
             }
             Warning::Refused(why) | Warning::Misread(why) | Warning::Doubtful(why) => {
                 why.clone().into()
@@ -487,7 +492,11 @@ impl Warning {
             Warning::AboveSequence { .. } => {
                 "the application may assign this ID again and overwrite the record".to_owned()
             }
-            Warning::UnlikeIds { .. } | Warning::TextAmongNumbers { .. } => {
+            Warning::UnlikeModel(UnlikeModel { evidence: Evidence::Disputed, .. }) => {
+                "its bucket and a sibling bucket disagree, so it may be right".to_owned()
+            }
+            Warning::UnlikeIds { .. }
+            | Warning::UnlikeModel(UnlikeModel { place: Place::Bucket, .. }) => {
                 "the application may crash on this one".to_owned()
             }
             _ => return None,
@@ -548,16 +557,17 @@ impl Warning {
             Warning::NumberInDoubt(int::Doubt::CopyOfNumber) => {
                 "for text, write it with printf; for a number, write the output of `boltfs value --int`"
             }
-            Warning::NumberInDoubt(_) => "to store text, write the value without --int",
-            Warning::NoLongerNumber { layout, typed, may_be_gob, needs_int } => {
-                let gob = "if the value is gob, edit it with --values all; if not, ";
-                let first = if *may_be_gob { gob } else { "" };
-                let first = if *needs_int { stage.advice_on_int() } else { first };
-                return Some(number_fix(first, *layout, typed.as_deref()));
+            Warning::NumberInDoubt(_)
+            | Warning::NoModel { is_number: true }
+            | Warning::UnlikeModel(UnlikeModel { model: Model::Text, .. }) => {
+                "to store text, write the value with --raw, or without --int"
             }
-            Warning::TextAmongNumbers { layout, typed, needs_int } => {
-                let first = if *needs_int { stage.advice_on_int() } else { "" };
-                return Some(number_fix(first, *layout, typed.as_deref()));
+            Warning::NoModel { is_number: false } => {
+                "to store a number, write the output of `boltfs value --int`"
+            }
+            Warning::UnlikeModel(unlike) => return Some(number_fix(unlike, stage)),
+            Warning::RespelledCopy { .. } => {
+                "delete the copy; `boltfs dump BACKUP PATH | boltfs load DB` keeps every byte"
             }
             _ => return None,
         };
@@ -565,10 +575,21 @@ impl Warning {
     }
 }
 
-/// Returns the hint on how to store the number `typed` in `layout`, after the text `first`.
-fn number_fix(first: &str, layout: NumberLayout, typed: Option<&str>) -> message::Note {
+/// Returns the hint on how to store a number like its binary model.
+fn number_fix(unlike: &UnlikeModel, stage: Stage) -> message::Note {
+    let Some(layout) = unlike.model.layout() else {
+        let text = "write the bytes in the application's encoding; for fixed-width numbers, see";
+        return message::Note::hint(text).run(CommandLine::new("value").flag("--help"));
+    };
+    let first = if unlike.needs_int {
+        stage.advice_on_int()
+    } else if unlike.may_be_gob {
+        "if the value is gob, edit it with --values all; if not, "
+    } else {
+        ""
+    };
     message::Note::hint(format!("{first}write the output of"))
-        .run(layout.command(typed.unwrap_or("NUMBER")))
+        .run(layout.command(unlike.typed.as_deref().unwrap_or("NUMBER")))
 }
 
 impl IntendedKey {
@@ -600,14 +621,11 @@ pub fn on_emptied(old: Option<&[u8]>, new: &[u8]) -> Option<Warning> {
 /// Returns the warnings about a key whose value changes from `old` (`None` for a new key) to `new`.
 /// `note` is how `new` was derived from the saved content.
 pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
-    if let Some(layout) = old.and_then(|old| binary_number::broken_layout(old, new)) {
-        let typed = binary_number::typed_number(new).map(str::to_owned);
-        return vec![Warning::NoLongerNumber {
-            layout,
-            typed,
-            may_be_gob: false,
-            needs_int: false,
-        }];
+    let is_resized = |old: &[u8]| old.len() != new.len() && binary_number::is_likely_number(old);
+    if let Some(old) = old.filter(|old| is_resized(old) || numeric_input(new).is_some())
+        && let Some(model @ Model::Binary { .. }) = Model::of_value(old)
+    {
+        return vec![Warning::UnlikeModel(UnlikeModel::new(model, Place::OldValue, new))];
     }
     // One number replaces another: its bytes may look like a byte order mark or a newline.
     if old.is_some_and(|old| old.len() == new.len() && NumberLayout::guess(old).is_some()) {

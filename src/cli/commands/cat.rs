@@ -25,8 +25,8 @@ use crate::ops::direct::etcd_key::{self, Takes};
 use crate::ops::direct::finder::Finder;
 use crate::ops::direct::path::{PathEntry, decoded_root, root};
 use crate::ops::direct::value::{
-    BATCH_BYTES, BATCH_KEYS, EncryptedValues, PIECE_LEN, ValuesHint, for_each_piece, read_value,
-    undecryptable,
+    BATCH_BYTES, BATCH_KEYS, DoubtfulNumber, EncryptedValues, PIECE_LEN, ValuesHint,
+    for_each_piece, read_value, undecryptable,
 };
 use crate::ops::direct::{DatabaseSource, vfs_failure};
 use crate::value::decoded::key_line;
@@ -114,6 +114,7 @@ impl CatArgs {
             decoded: self.read.decoded,
             hint: ValuesHint::new(&store.vfs(), !self.read.decoded),
             encrypted: EncryptedValues::default(),
+            doubtful: DoubtfulNumber::default(),
             is_terminal: io::stdout().is_terminal(),
             out: queued_stdout(Backlog::Values),
             write_result: Ok(()),
@@ -135,6 +136,9 @@ impl CatArgs {
         if let Some(message) = cat.encrypted.warning_by_name(treated) {
             logging::warn(Message { level, ..message });
         }
+        if let Some(warning) = cat.doubtful.warning() {
+            logging::warn(warning);
+        }
         if cat.has_decoded {
             let more = cat.hint.text().unwrap_or("a pipe gets the stored bytes");
             say_note(&Note::fact(format!("shown as with --decoded; {more}")));
@@ -150,6 +154,7 @@ struct Cat<'a> {
     decoded: bool,
     hint: ValuesHint,
     encrypted: EncryptedValues,
+    doubtful: DoubtfulNumber,
     is_terminal: bool,
     out: BufWriter<QueuedStdout>,
     /// The first write error. Nothing more is printed after it.
@@ -177,6 +182,9 @@ impl Cat<'_> {
                 self.print_values(&batch, batch_bytes);
                 batch.clear();
                 batch_bytes = 0;
+            }
+            if !self.decoded {
+                self.doubtful.meet(self.vfs, &entry);
             }
             batch_bytes += entry.attr.size;
             batch.push(entry);

@@ -4,4 +4,4 @@ pub mod changes;
 mod encoded;
 pub mod last_commit;
 pub mod stored_value;
-mod templates;
+pub(in crate::fs) mod templates;

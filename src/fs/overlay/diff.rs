@@ -3,6 +3,7 @@
 pub mod compare;
 pub mod count;
 mod library;
+mod numbers;
 pub mod pending;
 mod program_checks;
 pub mod review;

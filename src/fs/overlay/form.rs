@@ -38,7 +38,9 @@ pub(super) fn warnings(old: Option<&[u8]>, new: &Stored<'_>) -> Vec<Warning> {
         (Some(Binary::LeftAsText), None) => {
             [warnings_on_bytes(old, &new.bytes, new.note), vec![Warning::LeftAsText]].concat()
         }
-        (Some(Binary::NumberInDoubt(doubt)), None) => vec![Warning::NumberInDoubt(*doubt)],
+        (Some(Binary::Number { rounded, doubt, .. }), None) => Vec::from_iter(
+            doubt.map(Warning::NumberInDoubt).or(rounded.clone().map(Warning::Rounded)),
+        ),
         (Some(Binary::EncodedAlike), None) => vec![Warning::EncodedAlike],
         (Some(Binary::Encoded { rounded, retyped }), None) => {
             let rounded = rounded.clone().map(Warning::Rounded);
@@ -58,8 +60,8 @@ fn warnings_on_bytes(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning>
         lengths: broken.lengths,
     });
     // A short structure has the length of a number, but the hint for a number would destroy it.
-    if let [Warning::NoLongerNumber { may_be_gob, .. }] = &mut warnings[..] {
-        *may_be_gob = may_be_gob_or_number(old);
+    if let [Warning::UnlikeModel(unlike)] = &mut warnings[..] {
+        unlike.may_be_gob = may_be_gob_or_number(old);
         if let Some(format) = format_name(old) {
             warnings.clear();
             // Digits can parse as protobuf by chance.
@@ -223,7 +225,8 @@ fn stored_of_decimal(
     earlier: &Earlier<'_>,
     search: &dyn Search,
 ) -> Option<Stored<'static>> {
-    let (number, doubt) = match int::save(content, earlier.values(), || search.siblings()) {
+    let (number, doubt) = match int::save(content, earlier.values(), |reach| search.siblings(reach))
+    {
         int::Saved::Other => return None,
         int::Saved::Number { number, doubt } => (number, doubt),
         int::Saved::OutOfRange => {
@@ -243,7 +246,7 @@ fn stored_of_decimal(
     }
     let old_text = old.and_then(int::shown).unwrap_or_default();
     let rounded = number::rounded(&old_text, content).map(str::to_owned);
-    let binary = doubt.map_or(Binary::Encoded { rounded, retyped: None }, Binary::NumberInDoubt);
+    let binary = Binary::Number { rounded, doubt, has_newline: content.ends_with(b"\n") };
     Some(Stored { bytes, note: Note::AsWritten, binary: Some(binary) })
 }
 

@@ -61,6 +61,8 @@ pub struct StagedNode {
     pub place: Option<(Ino, Key)>,
     /// The sequence or the lease; `None` means the base's.
     pub number: Option<StagedNumber>,
+    /// The key of the node from which `cp -a` has copied this one, if the two keys differ.
+    pub original_key: Option<Key>,
 }
 
 /// The number that a node can be given. A journal records both kinds as a sequence.
@@ -75,7 +77,14 @@ pub enum StagedNumber {
 impl StagedNode {
     /// Creates a node without staged state.
     pub fn new(kind: NodeKind) -> StagedNode {
-        StagedNode { kind, content: None, attrs: None, place: None, number: None }
+        StagedNode {
+            kind,
+            content: None,
+            attrs: None,
+            place: None,
+            number: None,
+            original_key: None,
+        }
     }
 
     /// Returns the staged sequence number of a bucket.

@@ -100,6 +100,7 @@ impl Vfs {
             attrs: Some(Box::new(attrs)),
             place: Some((dir, key.clone())),
             number: inherited_lease.filter(|&id| id != 0).map(StagedNumber::Lease),
+            original_key: None,
         };
         let ino = edit.add(dir, node);
         edit.set(dir, key, ino, in_base);

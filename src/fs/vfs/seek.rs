@@ -1,10 +1,14 @@
 //! Lists the keys of a bucket that have a given prefix or are in a range, without reading the others.
 
+use std::borrow::Cow;
 use std::ops::{Bound, ControlFlow};
 
 use super::dir::DirEntry;
 use super::{Result, Vfs};
 use crate::fs::overlay::Ino;
+use crate::fs::overlay::commit::last_commit::find_bucket;
+use crate::fs::overlay::commit::templates::siblings;
+use crate::value::int::{self, Reach};
 use crate::value::name::Parent;
 
 /// Consecutive entries of a bucket. The cookie of a stored entry is the offset of its element.
@@ -25,7 +29,56 @@ pub struct RangeEntry {
     pub name: Vec<u8>,
 }
 
+/// The keys of a bucket that have some prefix.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Share {
+    /// The bucket is empty or new.
+    OfNoKeys,
+    /// No key has the prefix.
+    None,
+    /// Some keys have the prefix.
+    Some,
+    /// All keys have the prefix.
+    All,
+}
+
 impl Vfs {
+    /// Tells which stored keys of the bucket at `path` start with `prefix`. Staged edits, and keys
+    /// that damage hides, do not count.
+    pub fn share_of_prefix(&self, path: &[Cow<'_, [u8]>], prefix: &[u8]) -> Share {
+        let Ok(Some(bucket)) = find_bucket(self.snapshot(), path) else {
+            return Share::OfNoKeys;
+        };
+        let bucket = self.snapshot().bucket(bucket);
+        let last = bucket.range(..).next_back();
+        let found = [bucket.iter().next(), bucket.iter_from(prefix).next(), last];
+        match found.map(|element| Some(element?.ok()?.key.starts_with(prefix))) {
+            [Some(true), _, Some(true)] => Share::All,
+            [_, Some(true), _] => Share::Some,
+            [None, None, None] => Share::OfNoKeys,
+            _ => Share::None,
+        }
+    }
+
+    /// Returns the number that the stored value of the file `ino` is for `--int`.
+    pub fn stored_number(&self, ino: Ino) -> Option<u64> {
+        int::read(self.base.element(ino).ok()??.value)
+    }
+
+    /// Returns true if the stored value of `ino` is a number for `--int`, but the value or its
+    /// neighbors suggest another layout.
+    pub fn has_doubtful_order(&self, ino: Ino) -> bool {
+        let doubt = || {
+            let number = self.stored_number(ino)?;
+            let staged = self.read_staged();
+            let path = self.merged(&staged).path(ino)?;
+            let (key, parents) = path.split_last()?;
+            let bucket = find_bucket(self.snapshot(), parents).ok()??;
+            Some(siblings(self.snapshot(), bucket, key, Reach::Near).doubt_order_of(number))
+        };
+        doubt() == Some(true)
+    }
+
     /// Returns the first `limit` entries of `dir` whose keys are in `range`, from its end if
     /// `is_reversed`. Returns `None` if `dir` has to be listed in full: it does not show a stored
     /// bucket as it is, or the search meets damage.

@@ -7,8 +7,8 @@ use crate::fs::overlay::{Ino, NodeKind, StagedNumber};
 use crate::value::codec::hex;
 
 /// The key's bytes in lower-case hex, on every node but the root. It cannot be changed. Setting it
-/// is refused, except on nodes that this mount created: there it succeeds and does nothing, for the
-/// sake of tools that copy attributes.
+/// is refused, except on nodes that this mount created: there it only records the key of the
+/// original, for tools that copy attributes.
 const KEY: &[u8] = b"user.bbolt.key";
 /// A bucket's sequence number in decimal; on every bucket but the root, whose number bbolt never
 /// stores.
@@ -142,6 +142,11 @@ impl Vfs {
             if names.is_some_and(|names| name == names.lease.as_bytes()) {
                 return self.set_lease(ino, value);
             }
+            if !ino.is_in_key_tree()
+                && let Some(key) = hex::decode(value)
+            {
+                return self.set_original_key(ino, &key);
+            }
             return Ok(());
         }
 
@@ -159,6 +164,17 @@ impl Vfs {
         }
         let sequence = text.parse().map_err(|_| Error::Invalid)?;
         self.set_sequence(ino, sequence)
+    }
+
+    /// Records that the new node `ino` is a copy of a node with this `key`, for the review of edits.
+    fn set_original_key(&self, ino: Ino, key: &[u8]) -> Result<()> {
+        let plan = self.plan()?;
+        let ino = self.node_of(&plan.tree(), ino)?;
+        let Some(kind) = plan.tree().node(ino).map(|node| node.kind) else {
+            return Ok(());
+        };
+        plan.record_nothing()?.node_mut(ino, kind).original_key = Some(key.into());
+        Ok(())
     }
 
     /// Returns the value that a `setxattr` would replace. On a node that this mount created, a

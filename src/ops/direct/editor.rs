@@ -155,7 +155,7 @@ pub fn edit(store: &Store, request: &EditRequest<'_>) -> Result<EditOutcome> {
 fn as_text(store: &Store, entry: &PathEntry, value: &[u8]) -> Option<EditOutcome> {
     let vfs = store.vfs();
     let view = &vfs.options().view;
-    if view.lacks_int() && int::read(value).is_some() && !int::seems_otherwise_encoded(value) {
+    if view.lacks_int() && int::read(value).is_some() && !vfs.has_doubtful_order(entry.attr.ino) {
         let style = NameStyle { int: true, ..view.names };
         let path = naming::full_path(&stored_keys(&vfs, entry)?, style);
         let path = String::from_utf8_lossy(&path).into_owned();

@@ -4,6 +4,7 @@ use std::cell::OnceCell;
 use std::io::{self, IsTerminal};
 
 use super::path::PathEntry;
+use crate::fs::overlay::Ino;
 use crate::fs::program::Undecryptable;
 use crate::fs::vfs::{self, Vfs};
 use crate::host::terminal::message::{Message, Note};
@@ -11,6 +12,7 @@ use crate::host::terminal::printer::say_note;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::value::editable::{self, Values};
+use crate::value::int;
 use crate::value::text::is_text;
 
 /// Size of one read, in bytes.
@@ -104,6 +106,41 @@ impl EncryptedValues {
         }
         let warning = Message::warning(format!("{} is {why}", path.maybe_quote()));
         Some(warning.with_all(why.advice.clone()))
+    }
+}
+
+/// Finds the first value that `--int` may show as a wrong number.
+#[derive(Default)]
+pub struct DoubtfulNumber {
+    path: Option<String>,
+    /// The last bucket whose values have raised no doubt.
+    trusted_dir: Option<Ino>,
+}
+
+impl DoubtfulNumber {
+    /// Examines the key `entry`.
+    pub fn meet(&mut self, vfs: &Vfs, entry: &PathEntry) {
+        if self.path.is_some() || !vfs.options().view.shows_int() {
+            return;
+        }
+        // Zero is shown correctly in any layout.
+        let Some(number @ 1..) = vfs.stored_number(entry.attr.ino) else {
+            return;
+        };
+        let is_trusted = self.trusted_dir == Some(entry.dir)
+            && !int::seems_otherwise_encoded(&number.to_be_bytes());
+        if !is_trusted && vfs.has_doubtful_order(entry.attr.ino) {
+            self.path = Some(entry.path.clone());
+        }
+        self.trusted_dir = Some(entry.dir);
+    }
+
+    /// Returns the warning, if a value has called for one.
+    pub fn warning(&self) -> Option<Message> {
+        let path = self.path.as_ref()?.maybe_quote();
+        let text =
+            format!("{path} is shown as big-endian, but the numbers here seem little-endian");
+        Some(Message::warning(text).with(Note::hint("for the stored bytes, add --raw")))
     }
 }
 

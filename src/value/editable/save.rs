@@ -27,7 +27,7 @@ use super::read;
 use super::template::{Template, Values};
 use crate::value::codec::go_json;
 use crate::value::decoded::is_gob;
-use crate::value::int::Siblings;
+use crate::value::int::{Reach, Siblings};
 use crate::value::object::{
     FieldPath, MapMember, Node, Reason, ValidationError, Value, json, text_encoding,
 };
@@ -102,7 +102,7 @@ pub trait Search {
     fn lookup(&self, query: TemplateQuery<'_>) -> Lookup<Vec<u8>>;
 
     /// Counts the numbers among the first values of the key's bucket, and those next to the key.
-    fn siblings(&self) -> Siblings {
+    fn siblings(&self, _reach: Reach) -> Siblings {
         Siblings::default()
     }
 }

@@ -80,3 +80,17 @@ fn rewritten_escapes_and_rounded_numbers_are_reported() {
         ["number 9223940723929199765 was rounded"]
     );
 }
+
+#[test]
+fn only_a_broken_number_is_reported() {
+    let is_reported = |old: &[u8], new: &[u8]| {
+        matches!(on_value(Some(old), new, Note::AsWritten)[..], [Warning::UnlikeModel(_)])
+    };
+    let seven = 7u64.to_be_bytes();
+    for new in [&b"12345678"[..], b"100,000\n", b"8\n", b"-1.5", b"\x08", b"", b"eight"] {
+        assert!(is_reported(&seven, new), "{new:?}");
+    }
+    assert!(!is_reported(&seven, &10u64.to_be_bytes()));
+    assert!(!is_reported(b"1234", b"8"));
+    assert!(!is_reported(b"\x08\x01\x10\x02", b"\x08\x01"));
+}

@@ -49,14 +49,11 @@ impl KeySample {
         sample
     }
 
-    /// Samples the first buckets of `parent` that have keys, other than `dir`. They show the
-    /// convention of a nested bucket that is still empty, as in a bucket for each user.
-    pub fn of_siblings(tree: Merged<'_>, parent: Ino, dir: Ino) -> KeySample {
+    /// Samples the first of `siblings` that have keys. They show the convention of a nested bucket
+    /// that is still empty, as in a bucket for each user.
+    pub fn of_siblings(tree: Merged<'_>, siblings: &[Ino]) -> KeySample {
         const BUCKETS: usize = 4;
-        let listing = tree.list(parent, Position::Start).into_iter().flatten();
-        let found = listing.take(ENTRIES).flatten().map(|entry| entry.found);
-        let siblings = found.filter(|it| it.kind == NodeKind::Directory && it.ino != dir);
-        let samples = siblings.map(|sibling| KeySample::read(tree, sibling.ino));
+        let samples = siblings.iter().map(|&sibling| KeySample::read(tree, sibling));
         let mut all = KeySample::default();
         for sample in samples.filter(|sample| !sample.is_empty()).take(BUCKETS) {
             all.values.extend(sample.values);
@@ -77,4 +74,19 @@ impl KeySample {
             NodeKind::File => &self.values,
         }
     }
+}
+
+/// Returns the first buckets that `old` has beside the bucket `dir` of `new`. A top-level bucket
+/// gets none, because such buckets have nothing in common.
+pub(in crate::fs::overlay) fn sibling_buckets(
+    old: Merged<'_>,
+    new: Merged<'_>,
+    dir: Ino,
+) -> Vec<Ino> {
+    let Some((parent, _)) = new.place(dir).filter(|(parent, _)| !parent.is_root()) else {
+        return Vec::new();
+    };
+    let listing = old.list(parent, Position::Start).into_iter().flatten();
+    let found = listing.take(ENTRIES).flatten().map(|entry| entry.found);
+    found.filter(|it| it.kind == NodeKind::Directory && it.ino != dir).map(|it| it.ino).collect()
 }

@@ -26,7 +26,7 @@ use crate::fs::overlay::staged::{Entry, NodeKind, Staged};
 use crate::fs::program::TREE;
 use crate::fs::program::tree::{Appended, Tree};
 use crate::value::editable::{Lookup, Neighbors, Search, TemplateQuery};
-use crate::value::int::Siblings;
+use crate::value::int::{Reach, Siblings};
 use crate::value::text::{Stored, is_text};
 
 /// The last commit of a mount. Before the first one it is empty.
@@ -344,10 +344,12 @@ impl Search for SearchAt<'_> {
         nearest_value(self.last_commit.snapshot(self.tree.base), bucket, self.key)
     }
 
-    fn siblings(&self) -> Siblings {
+    fn siblings(&self, reach: Reach) -> Siblings {
         let base = self.tree.base;
         let bucket = self.path().and_then(|path| self.last_commit.bucket_at(base, &path));
-        bucket.map(|at| siblings(self.last_commit.snapshot(base), at, self.key)).unwrap_or_default()
+        bucket
+            .map(|at| siblings(self.last_commit.snapshot(base), at, self.key, reach))
+            .unwrap_or_default()
     }
 
     /// An unedited file still shows its mounted value after a commit. So the search covers both the
@@ -377,7 +379,7 @@ fn open_key_tree(state: &Base) -> Option<&dyn Tree> {
 }
 
 /// Finds the bucket at `path`.
-pub(in crate::fs::overlay) fn find_bucket(
+pub(in crate::fs) fn find_bucket(
     snapshot: &Snapshot,
     path: &[Cow<'_, [u8]>],
 ) -> Result<Option<BucketRef>> {

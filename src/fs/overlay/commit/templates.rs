@@ -16,7 +16,7 @@ use crate::bolt::{BucketRef, Element, Snapshot};
 use crate::fs::program::tree::Tree;
 use crate::value::decoded::out::MAX_INPUT;
 use crate::value::editable::{Address, Catalog, Lookup, Neighbors, TemplateQuery, Values};
-use crate::value::int::Siblings;
+use crate::value::int::{Reach, Siblings};
 
 /// The number of entries of a directory among which its first values are sought.
 const MAX_ENTRIES: usize = 1024;
@@ -169,17 +169,28 @@ pub(super) fn nearest_value(snapshot: &Snapshot, bucket: BucketRef, key: &[u8]) 
     })
 }
 
-/// Counts the numbers among the first values of `bucket`, and those on both sides of `key`.
-pub(super) fn siblings(snapshot: &Snapshot, bucket: BucketRef, key: &[u8]) -> Siblings {
-    const FIRST_ENTRIES: usize = 256;
+/// Counts the numbers among the first values of `bucket`, and those on both sides of `key`. The
+/// value of `key` does not count.
+pub(in crate::fs) fn siblings(
+    snapshot: &Snapshot,
+    bucket: BucketRef,
+    key: &[u8],
+    reach: Reach,
+) -> Siblings {
     const ENTRIES_PER_SIDE: usize = 8;
+    let first_entries = match reach {
+        Reach::Far => 256,
+        Reach::Near => 16,
+    };
     snapshot.map().steady(|| {
         let bucket = snapshot.bucket(bucket);
-        let first = bucket.iter().take(FIRST_ENTRIES);
+        let first: Vec<_> = bucket.iter().take(first_entries).flatten().collect();
+        let last_of_first = first.last().map(|e| e.key);
         let before = bucket.range((Bound::Unbounded, Bound::Excluded(key))).rev();
         let near =
             before.take(ENTRIES_PER_SIDE).chain(bucket.iter_from(key).take(ENTRIES_PER_SIDE));
-        Siblings::of(first.chain(near).flatten().filter(|e| !e.is_bucket()).map(|e| e.value))
+        let all = first.into_iter().chain(near.flatten().filter(|e| Some(e.key) > last_of_first));
+        Siblings::of(all.filter(|e| !e.is_bucket() && e.key != key).map(|e| e.value))
     })
 }
 

@@ -8,18 +8,18 @@ use std::cell::OnceCell;
 
 use super::compare::{KeyPair, Review, compare_with};
 use super::library::LibraryUse;
+use super::numbers::{self, Models, NewValue};
 use super::pending::{Change, ChangeKind, ChangeVisitor, Pending, Selection, SequenceChange};
 use super::program_checks::ProgramChecks;
 use super::sequence::{self, sequence};
 use super::source::{NewKey, OriginalBucket, OriginalDir, Pool, SourceSearch, SourceValue};
 use crate::bolt::Result;
-use crate::fs::overlay::base::key_sample::KeySample;
+use crate::fs::overlay::base::key_sample::{KeySample, sibling_buckets};
 use crate::fs::overlay::commit::stored_value::{StoreRules, StoredEntry};
 use crate::fs::overlay::form::warnings;
 use crate::fs::overlay::ino::Ino;
 use crate::fs::overlay::merged::Merged;
 use crate::fs::overlay::staged::{Entry, NodeKind};
-use crate::value::binary_number::{NumberLayout, typed_number};
 use crate::value::format::Format;
 use crate::value::text::{Note, Stored, is_text};
 use crate::value::warning::{IntendedKey, Library, Misfit, Warning, on_new_object};
@@ -63,15 +63,14 @@ struct DirFacts<'a> {
     format: OnceCell<Option<Format>>,
     /// True if all values have that format.
     is_uniform: OnceCell<bool>,
-    /// The layout of all values, if they are binary numbers.
-    layout: OnceCell<Option<NumberLayout>>,
+    models: Models,
 }
 
 /// The facts about a directory against which its new keys are checked.
 struct KnownIds {
     /// Keys of the old directory.
     sample: KeySample,
-    /// Keys of the buckets beside the directory, if it is nested and had no keys.
+    /// Keys of the buckets beside the directory, if it had no keys.
     sibling_sample: Option<KeySample>,
     /// The sequence of the new directory.
     sequence: u64,
@@ -82,11 +81,8 @@ struct KnownIds {
 impl KnownIds {
     fn read(old: Merged<'_>, new: Merged<'_>, dir: Ino) -> KnownIds {
         let sample = KeySample::read(old, dir);
-        // Top-level buckets have nothing in common.
-        let parent = new.place(dir).map(|(parent, _)| parent).filter(|parent| !parent.is_root());
-        let sibling_sample = parent
-            .filter(|_| sample.is_empty())
-            .map(|parent| KeySample::of_siblings(old, parent, dir));
+        let sibling_sample =
+            sample.is_empty().then(|| KeySample::of_siblings(old, &sibling_buckets(old, new, dir)));
         KnownIds {
             sample,
             sibling_sample,
@@ -189,6 +185,13 @@ impl<'a> KeyReview<'a, '_> {
         }
         let known =
             self.facts.ids.get_or_init(|| KnownIds::read(self.old_tree(), self.new_tree(), dir));
+        if let Some(Entry::Node { ino, .. }) = self.key.staged
+            && let Some(original) =
+                self.new_tree().staged.node(ino).and_then(|it| it.original_key.as_ref())
+            && let Some(warning) = ids::check_copy(key, original, known.sample.keys(node))
+        {
+            return Some(warning);
+        }
         let locate = |id| self.intended_key(id);
         if let Some(siblings) = &known.sibling_sample
             && ids::is_typed_id(key, names)
@@ -226,7 +229,9 @@ impl<'a> KeyReview<'a, '_> {
             return Vec::new();
         }
         if let Some(old) = old {
-            return self.warnings_on_changed(old, new);
+            let mut warnings = warnings(Some(old), new);
+            numbers::review_changed(self.new_tree().base.view(), old, new, &mut warnings);
+            return warnings;
         }
         let (key, tree) = (self.key.key(), self.new_tree());
         let has_key = |key: &[u8]| matches!(tree.find(self.key.dirs.dir, key), Ok(Some(_)));
@@ -247,7 +252,7 @@ impl<'a> KeyReview<'a, '_> {
             warnings.retain(|warning| *warning != Warning::EndsInNewline);
         }
         if tree.base.view().shows_int()
-            && is_int_text(&new.bytes)
+            && int::parse(new.bytes.trim_ascii()).is_some()
             && let [newline @ Warning::EndsInNewline] = &mut warnings[..]
         {
             *newline = Warning::NumberInDoubt(int::Doubt::CopyOfNumber);
@@ -296,48 +301,18 @@ impl<'a> KeyReview<'a, '_> {
         of_copy.retain(|warning| !warnings.contains(warning));
         warnings.extend(of_copy);
         if !warnings.iter().any(Warning::is_unsafe) {
-            warnings.extend(self.check_format(new).or_else(|| self.check_number(new)));
+            warnings.extend(self.check_format(new));
         }
-        warnings
-    }
-
-    /// Returns a warning if the value of a new key is text among binary numbers, or a number that
-    /// seems to be copied from text.
-    fn check_number(&self, new: &Stored<'_>) -> Option<Warning> {
-        let (dir, layout) = (self.key.dirs.dir, &self.facts.layout);
-        let view = self.new_tree().base.view();
-        if let Some(number) = int::read(&new.bytes).filter(|_| new.binary.is_some()) {
-            let is_copy = self.sources.is_from_text(dir, self.key.key(), number);
-            return is_copy.then_some(Warning::NumberInDoubt(int::Doubt::CopyOfText));
-        }
-        if !is_text(&new.bytes) || view.program.is_some() {
-            return None;
-        }
-        let layout = (*layout.get_or_init(|| {
-            let layout = self.sources.common_layout(dir);
-            layout.filter(|layout| self.sources.has_only_width(dir, layout.width))
-        }))?;
-        let typed = typed_number(&new.bytes);
-        // The bytes of a number can be text by chance.
-        if typed.is_none() && new.bytes.len() == layout.width {
-            return None;
-        }
-        // Two settings, such as a schema and a version, are numbers by chance.
-        if typed.is_none() && !self.sources.has_values(dir, 3) {
-            return None;
-        }
-        let needs_int = view.lacks_int() && layout.is_of_int() && is_int_text(&new.bytes);
-        Some(Warning::TextAmongNumbers { layout, typed: typed.map(str::to_owned), needs_int })
-    }
-
-    /// Returns the warnings on the value of a key that had the value `old`.
-    fn warnings_on_changed(&self, old: &[u8], new: &Stored<'_>) -> Vec<Warning> {
-        let mut warnings = warnings(Some(old), new);
-        if let [Warning::NoLongerNumber { layout, needs_int, .. }] = &mut warnings[..] {
-            let is_shown = int::read(old).is_some() && layout.is_of_int();
-            let view = self.new_tree().base.view();
-            *needs_int = view.lacks_int() && is_shown && is_int_text(&new.bytes);
-        }
+        let value = NewValue {
+            old_tree: self.old_tree(),
+            new_tree: self.new_tree(),
+            sources: self.sources,
+            models: &self.facts.models,
+            dir: self.key.dirs.dir,
+            key: self.key.key(),
+            value: new,
+        };
+        value.review(&mut warnings);
         warnings
     }
 
@@ -414,9 +389,4 @@ impl<'a> KeyReview<'a, '_> {
             _ => None,
         }
     }
-}
-
-/// Returns true if `--int` would take `content` for a number.
-fn is_int_text(content: &[u8]) -> bool {
-    int::parse(content.trim_ascii()).is_some()
 }

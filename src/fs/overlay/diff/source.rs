@@ -18,7 +18,6 @@ use crate::fs::overlay::form::warnings;
 use crate::fs::overlay::ino::Ino;
 use crate::fs::overlay::merged::{Merged, Position};
 use crate::fs::overlay::staged::{Entry, NodeKind};
-use crate::value::binary_number::{ByteOrder, NumberLayout};
 use crate::value::decoded::is_structure;
 use crate::value::format::Format;
 use crate::value::int;
@@ -27,7 +26,7 @@ use crate::value::text::{Stored, is_text};
 use crate::value::warning::{self, Class, Warning};
 
 /// The maximum number of values that are read from one bucket.
-const MAX_VALUES_PER_BUCKET: usize = 256;
+pub(super) const MAX_VALUES_PER_BUCKET: usize = 256;
 /// The number of deleted values after which no more are read.
 const MAX_DELETED_VALUES: usize = 16_384;
 /// The number of values of one set that are compared with a new value.
@@ -256,35 +255,6 @@ impl<'a> SourceSearch<'a> {
         self.old_values(dir, usize::MAX).all(|value| format.fits(&value))
     }
 
-    /// Returns the layout of the first values that the bucket `dir` has in the old tree, if there
-    /// are several and all are binary numbers of 4 or of 8 bytes.
-    pub fn common_layout(&self, dir: Ino) -> Option<NumberLayout> {
-        let layouts =
-            self.old_values(dir, MAX_VALUES_PER_BUCKET).map(|it| NumberLayout::guess(&it));
-        let layouts: Vec<_> = layouts.collect::<Option<_>>()?;
-        let [first, _, ..] = layouts[..] else {
-            return None;
-        };
-        if first.width < 4 || layouts.iter().any(|layout| layout.width != first.width) {
-            return None;
-        }
-        // Zero, and any value by chance, reads as a big-endian integer.
-        let is_plain = |it: &&NumberLayout| !it.is_float && it.order == ByteOrder::BigEndian;
-        let others: Vec<_> = layouts.iter().filter(|it| !is_plain(it)).collect();
-        let usual = if others.len() * 2 >= layouts.len() { others.first().copied() } else { None };
-        usual.or_else(|| layouts.iter().find(is_plain)).copied()
-    }
-
-    /// Returns true if the bucket `dir` has at least `count` values in the old tree.
-    pub fn has_values(&self, dir: Ino, count: usize) -> bool {
-        self.old_values(dir, MAX_VALUES_PER_BUCKET).take(count).count() == count
-    }
-
-    /// Returns true if every value that the bucket `dir` has in the old tree has `width` bytes.
-    pub fn has_only_width(&self, dir: Ino, width: usize) -> bool {
-        self.old_values(dir, usize::MAX).all(|value| value.len() == width)
-    }
-
     /// Returns true if the new `number` at `key` of `dir` seems to be moved or copied from text.
     pub fn is_from_text(&self, dir: Ino, key: &[u8], number: u64) -> bool {
         let as_text = |value: &[u8]| int::parse(value.trim_ascii());
@@ -296,7 +266,7 @@ impl<'a> SourceSearch<'a> {
         if deleted.contains(&number) {
             return true;
         }
-        let is_new_bucket = || !self.has_values(dir, 1);
+        let is_new_bucket = || self.old_values(dir, MAX_VALUES_PER_BUCKET).next().is_none();
         self.buckets.values_at(self.old, key).into_iter().filter_map(as_text).any(|text| {
             // An editor that replaces a moved file hides the move too. A copy leaves its original.
             deleted.contains(&text) || (text == number && is_new_bucket())
@@ -304,7 +274,7 @@ impl<'a> SourceSearch<'a> {
     }
 
     /// Returns the values among the first `limit` entries of the bucket `dir` in the old tree.
-    fn old_values(&self, dir: Ino, limit: usize) -> impl Iterator<Item = Cow<'a, [u8]>> {
+    pub fn old_values(&self, dir: Ino, limit: usize) -> impl Iterator<Item = Cow<'a, [u8]>> {
         let listing = self.old.list(dir, Position::Start).into_iter().flatten();
         let files = listing.take(limit).flatten().filter(|it| it.found.kind == NodeKind::File);
         files.filter_map(move |file| {
@@ -353,7 +323,7 @@ impl<'a> SourceSearch<'a> {
         }
     }
 
-    fn old_entry(&self, dir: Ino, key: &[u8]) -> Option<StoredEntry<'a>> {
+    pub fn old_entry(&self, dir: Ino, key: &[u8]) -> Option<StoredEntry<'a>> {
         if dir.is_in_key_tree() {
             return None;
         }
