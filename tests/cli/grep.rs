@@ -138,6 +138,24 @@ fn rm_deletes_the_listed_records_of_a_real_database() {
     assert_eq!(rest.code(), Some(1), "{rest}");
 }
 
+// Proves U344.
+#[test]
+fn no_key_is_listed_that_only_its_indentation_keeps_from_matching() {
+    Case::new().sh_ok(
+        r#"printf '{"role":"admin","on":true}' | boltfs put -p db users/ann
+           printf '{"role":"user","boss":"admin"}' | boltfs put db users/bob
+           for pattern in '"on":true' 'on.:t' '"admin","on"'; do
+               not 2 boltfs grep -L db "$pattern" users >listed
+               test "$(cat listed)" = users/bob
+               boltfs grep -L --raw db "$pattern" users | cmp - listed
+               not 1 boltfs grep -L --force db "$pattern" users >all
+               grep ann all
+           done
+           boltfs grep -L db 'role":.*admin' users >again
+           cmp listed again"#,
+    );
+}
+
 // Proves U322.
 #[test]
 fn a_match_that_an_escape_of_go_hides_gets_a_hint() {

@@ -31,14 +31,15 @@ use crate::ops::direct::walk::for_each_value;
 use crate::value::path_list::BYTE_ORDER_MARK;
 use crate::value::regex::GrepRegex;
 use flags::{MatchArgs, OutputArgs, Report};
-use misses::Misses;
+use misses::{Misses, is_compact_json};
 use printer::Printer;
 
 /// Search values for a pattern
 ///
 /// Needs no mount, and prints what grep -r prints in one, with paths that the other commands
 /// accept. To search etcd's keys, give the path .etcd. Exit status: 0 a line was selected; 1 none
-/// was; 2 a path does not exist or cannot be read.
+/// was; 2 a path does not exist or cannot be read, or -L has met JSON that matches only without its
+/// indentation.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs grep db example.org")]
 #[command(disable_help_flag = true, args_override_self = true)]
@@ -109,6 +110,7 @@ impl GrepArgs {
             printer: Printer::new(&regex, &self.matching, &self.output),
             write_result: Ok(()),
             has_failed: false,
+            hidden_match: None,
             encrypted: EncryptedValues::default(),
         };
         let _ = search.search_paths(&store, &root);
@@ -128,6 +130,15 @@ impl GrepArgs {
             say_note(&Note::hint(format!("to search etcd's keys, add the path {tree}")));
         }
         misses.hint_on_escapes().iter().for_each(say_note);
+        if let Some(path) = &search.hidden_match {
+            let what = format!(
+                "{} matches only without its indentation; no such key is listed",
+                path.maybe_quote()
+            );
+            let next = "match the lines that `boltfs cat` prints; for the stored text, use --raw";
+            say(&Failure::new(what, next).with(Note::hint("to list such keys too, add --force")));
+            return Ok(TROUBLE);
+        }
         match self.hint_on_form(&typed, &search.printer, &misses) {
             Some(note) => say_note(&note),
             None => hint.print(),
@@ -165,6 +176,15 @@ impl GrepArgs {
     /// output shows the miss then.
     fn prints_misses(&self) -> bool {
         self.matching.invert_match || self.output.report() == Report::PathUnlessSelected
+    }
+
+    /// Returns true if `-L` must not list a value that only its indentation keeps from matching.
+    /// Such a list often feeds `rm`, which a warning does not stop.
+    fn guards_against_indentation(&self) -> bool {
+        self.output.report() == Report::PathUnlessSelected
+            && !self.matching.invert_match
+            && !self.matching.force
+            && !self.read.is_raw()
     }
 
     /// Returns the regexes, one on each line. With `-e` or `-f`, the first operand becomes a path.
@@ -215,6 +235,8 @@ struct Search<'a> {
     write_result: io::Result<()>,
     /// A path does not exist, or a bucket or value cannot be read.
     has_failed: bool,
+    /// The first key that `-L` has left out, because it matches without its indentation.
+    hidden_match: Option<String>,
     encrypted: EncryptedValues,
 }
 
@@ -261,6 +283,10 @@ impl Search<'_> {
                 if !self.encrypted.meet(&vfs, path, value) {
                     misses.meet(value);
                 }
+                if args.guards_against_indentation() && misses.is_hidden_by_spaces(value) {
+                    self.hidden_match.get_or_insert_with(|| path.to_owned());
+                    return self.flow();
+                }
                 self.write_result = self.printer.search(path, value);
                 if self.printer.has_selected && !args.prints_misses() {
                     misses.ignore_binary_values();
@@ -290,28 +316,6 @@ impl Search<'_> {
             ControlFlow::Break(())
         } else {
             ControlFlow::Continue(())
-        }
-    }
-}
-
-/// Returns true if `regex` has two tokens of JSON that indentation would separate.
-fn is_compact_json(regex: &str) -> bool {
-    let starts_value = |c: char| c.is_ascii_digit() || "\"{-tfn".contains(c);
-    ["{\"", ",\"", "\"}", "\":[\"", "\":[]", "\":\\["].iter().any(|tokens| regex.contains(tokens))
-        || regex.split("\":").skip(1).any(|rest| rest.starts_with(starts_value))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_tokens_without_space_are_compact_json() {
-        for regex in [r#""status":"paid""#, r#"age":30"#, r#"{"id"#, r#"1,"b""#] {
-            assert!(is_compact_json(regex), "{regex}");
-        }
-        for regex in [r#""status": "paid""#, r#""status":.*paid"#, r#""status":"#, "a:1"] {
-            assert!(!is_compact_json(regex), "{regex}");
         }
     }
 }

@@ -4,7 +4,6 @@ use std::path::PathBuf;
 
 use clap::{Args, ColorChoice};
 
-use crate::cli::commands::args::RESERVE_HELP;
 use crate::value::regex::{Extent, Options, Syntax};
 
 const MATCH: &str = "Match options";
@@ -35,7 +34,9 @@ pub struct MatchArgs {
     #[arg(short, long, help_heading = MATCH)]
     ignore_case: bool,
 
-    #[arg(long, help = RESERVE_HELP, hide_short_help = true)]
+    /// With -L, also list JSON that matches only without its indentation. With --snapshot, let the
+    /// copy use the disk space that is reserved for the application
+    #[arg(long, hide_short_help = true)]
     pub force: bool,
 
     /// Match only whole words

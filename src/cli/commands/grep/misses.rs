@@ -8,6 +8,7 @@ use crate::host::terminal::message::Note;
 use crate::value::decoded::{decoded, is_passed_through};
 use crate::value::editable::{self, Values};
 use crate::value::int;
+use crate::value::json::{self, JsonStyle, Separators};
 use crate::value::regex::GrepRegex;
 
 /// The characters that Go's `encoding/json` escapes, and their escapes.
@@ -39,6 +40,8 @@ pub struct Misses<'a> {
     /// The character and the escape that have hidden a match.
     escape: Cell<Option<(&'static str, &'static str)>>,
     typed: &'a str,
+    /// The pattern can have two tokens of JSON that white space separates.
+    may_span_tokens: bool,
     binary_values: Cell<BinaryValues>,
 }
 
@@ -51,6 +54,7 @@ impl<'a> Misses<'a> {
             escape_finder: may_be_escaped.then(|| Finder::new(br"\u00")),
             escape: Cell::new(None),
             typed,
+            may_span_tokens: typed.contains(':') || is_compact_json(typed),
             binary_values: Cell::new(if is_quiet {
                 BinaryValues::Ignored
             } else {
@@ -73,6 +77,20 @@ impl<'a> Misses<'a> {
         {
             self.binary_values.set(self.decode_on_trial(value, budget));
         }
+    }
+
+    /// Returns true if `value` is JSON that the pattern misses only because of its white space.
+    pub fn is_hidden_by_spaces(&self, value: &[u8]) -> bool {
+        const COMPACT: JsonStyle = JsonStyle { separators: Separators::Compact, newline: false };
+        if !self.may_span_tokens || self.matches(value) || !json::is_json(value) {
+            return false;
+        }
+        let tight_lines = String::from_utf8_lossy(value).replace("\": ", "\":");
+        // Only a pattern for compact JSON is tried on one line: `role.*admin` must not reach into
+        // the next member.
+        self.matches(tight_lines.as_bytes())
+            || (is_compact_json(self.typed)
+                && json::collapse(value, COMPACT).is_some_and(|it| self.matches(&it)))
     }
 
     /// Stops decoding values on trial.
@@ -143,4 +161,26 @@ fn starts_as_binary(value: &[u8]) -> bool {
     let is_binary = |byte: u8| (byte >= 0x7f) | ((byte < b' ') & (byte != b'\n'));
     // Without a branch, the loop is vectorized.
     value[..value.len().min(STRETCH)].iter().fold(false, |found, &byte| found | is_binary(byte))
+}
+
+/// Returns true if `regex` has two tokens of JSON that indentation would separate.
+pub fn is_compact_json(regex: &str) -> bool {
+    let starts_value = |c: char| c.is_ascii_digit() || "\"{-tfn".contains(c);
+    ["{\"", ",\"", "\"}", "\":[\"", "\":[]", "\":\\["].iter().any(|tokens| regex.contains(tokens))
+        || regex.split("\":").skip(1).any(|rest| rest.starts_with(starts_value))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_tokens_without_space_are_compact_json() {
+        for regex in [r#""status":"paid""#, r#"age":30"#, r#"{"id"#, r#"1,"b""#] {
+            assert!(is_compact_json(regex), "{regex}");
+        }
+        for regex in [r#""status": "paid""#, r#""status":.*paid"#, r#""status":"#, "a:1"] {
+            assert!(!is_compact_json(regex), "{regex}");
+        }
+    }
 }
