@@ -89,6 +89,7 @@ const READ: &str = "read show print";
 const WRITE: &str = "set write";
 const REMOVE: &str = "del delete remove";
 const UNDO: &str = "revert rollback";
+const RESTORE: &str = "boltfs dump {DB} {FROM} | boltfs load {TARGET}";
 const COPY: &str =
     r#"boltfs --raw {DB} -- sh -c 'cd "$BOLTFS_MOUNT" && cp -a "./$0" "./$1"' {FROM} {TO}"#;
 
@@ -119,6 +120,8 @@ pub const GUESSES: &[Guess] = &[
     guess(REMOVE, "DB BUCKET", "remove the bucket and its keys", "boltfs rm -r {DB} {BUCKET}",
         "rm"),
     guess("rename move", "DB FROM TO", "rename it", "boltfs mv {DB} {FROM} {TO}", "mv"),
+    guess("copy cp", "DB TARGET FROM", "copy it into the other database", RESTORE, "load"),
+    guess("copy cp", "DB FROM TARGET", "copy it into the other database", RESTORE, "load"),
     guess("copy cp backup", "DB NEW", "copy the database", "boltfs snapshot {DB} {NEW}",
         "snapshot"),
     guess("copy cp", "DB FROM TO", "copy it", COPY, "snapshot"),
@@ -223,6 +226,7 @@ fn is_valid_operand(name: &str, argument: &OsStr) -> bool {
     let is_export = || path.join(".boltfs/origin").exists();
     match name {
         "DB" => is_database(path),
+        "TARGET" => is_certainly_database(path),
         "FILE" => path.is_file(),
         "LINES" => path.is_file() && starts_with_object(path),
         "NEW" => path.symlink_metadata().is_err() && has_directory(),

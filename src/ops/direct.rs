@@ -5,6 +5,7 @@
 //! a mount. Only `boltfs edit` has a journal: any other command that fails or is killed has changed
 //! nothing.
 
+pub mod ambiguity;
 pub mod bounds;
 pub mod commit;
 pub mod compare;

@@ -40,6 +40,8 @@ const FORMS: &[(&str, &str, &str)] = &[
     ("", "db b/text c/deep/k", "not boltfs cat db b/text; not boltfs cat db c/deep/k"),
     ("", "db c", "not boltfs ls db c; boltfs ls db b"),
     ("", "db b/text b/moved", "not boltfs cat db b/text; boltfs cat db b/moved"),
+    ("cp db backup; boltfs rm -r db b", "backup db b", "boltfs diff backup db"),
+    ("cp db backup; boltfs rm db b/text", "backup b/text db", "boltfs diff backup db"),
     ("", "db other", "boltfs diff db other"),
     ("boltfs sequence db c 7", "db c e", "boltfs cat db e/deep/k; boltfs sequence db e | grep 7"),
     ("", "other", "boltfs check other"),

@@ -1,6 +1,7 @@
 //! `--int`: keys and values of 8 bytes as decimal numbers. bbolt judges each result.
 
 mod generated;
+mod table;
 
 use crate::common::case::{Case, assert_failed};
 use crate::common::fs::{tree, value};
@@ -179,7 +180,7 @@ fn a_decimal_out_of_range_never_becomes_text_silently() {
     assert_eq!(stored(&case, "counts", "a"), Some(id((1 << 56) - 1)));
 }
 
-// Proves V331.
+// Proves V331, V334, V335.
 #[test]
 fn a_number_in_doubt_is_an_unsafe_edit() {
     let case = application();

@@ -77,9 +77,9 @@ pub struct LsArgs {
     reverse: bool,
 }
 
-const FORCE_HELP: &str = "Compare the bytes of a bound that has another form than the keys, and \
-    take an ambiguous path as a position. With --snapshot, also let the copy use the disk space \
-    that is reserved for the application";
+const FORCE_HELP: &str = "Compare the bytes of a bound, even among decimal text or keys of another \
+    form, and take an ambiguous path as a position. With --snapshot, also let the copy use the disk \
+    space that is reserved for the application";
 
 // The arguments that `ls` shares with `tree`.
 #[derive(Debug, Args)]
@@ -231,6 +231,9 @@ impl LsArgs {
             Ok(Some(bound))
         };
         let bounds = [bound(&self.from, RangeEnd::Lower)?, bound(&self.to, RangeEnd::Upper)?];
+        if self.list.limit.is_none() && !self.list.force {
+            listing.verify_decimal_range(&bounds)?;
+        }
         if matches!(&bounds, [Some(from), Some(to)] if from.is_above(to)) {
             logging::warn("no key is in the range: --from is the lower bound, also with --reverse");
         }

@@ -60,7 +60,11 @@ impl RmArgs {
     /// # Errors
     /// The database cannot be opened, or a deletion is refused. Nothing was changed.
     pub fn run(self) -> Result<u8> {
-        let options = RemoveOptions { recursive: self.recursive, ignore_missing: self.missing };
+        let options = RemoveOptions {
+            recursive: self.recursive,
+            ignore_missing: self.missing,
+            force: self.edit.force,
+        };
         let SourceArgs { database, lock, .. } = &self.source;
         let list = match &self.files_from {
             Some(file) => lock.read_input(database, self.edit.force, || read_list(file))?,

@@ -7,17 +7,26 @@
 //!   whole listing, so the last line of a page leads to the next page.
 //! - Any other text is the name of a key, which limits each part on its own.
 //!
-//! A path is compared with the parts, and not looked up: its key may have been deleted meanwhile.
+//! The spellings in a path resolve as in an [`Operand`]. The result is compared with the parts, and
+//! need not exist: its key may have been deleted meanwhile.
+
+mod decimals;
 
 use std::ffi::{OsStr, OsString};
 use std::ops::Range;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
-use super::path::{PathEntry, path_components, requires_bucket, resolve_etcd_key, tree_name};
+use super::operand::Operand;
+use super::path::{
+    PathEntry, find_exact, path_components, requires_bucket, resolve_etcd_key, tree_name,
+};
 use super::range::{sample_keys, sample_ranges, sort_key};
+use super::spelling::{Reading, SpelledAs, is_spelling};
 use crate::bolt::live::KeyRange;
 use crate::bolt::text::is_text;
 use crate::fs::program::is_tree;
 use crate::fs::store::Store;
+use crate::fs::vfs::seek::Share;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 use crate::host::text::plural::count;
@@ -26,6 +35,7 @@ use crate::value::bound::{Mismatch, RangeEnd, Spelling, mismatch};
 use crate::value::codec::hex;
 use crate::value::dump::path::{PathError, decode_name};
 use crate::value::glob::KeyGlob;
+use crate::value::ids;
 use crate::value::int::{self, Siblings};
 use crate::value::name::{NameStyle, Parent};
 
@@ -38,7 +48,7 @@ pub struct Listing<'a> {
     /// Buckets are listed themselves, not their contents.
     is_flat: bool,
     /// Each operand, and the indexes of its parts.
-    operands: Vec<(&'a OsStr, Range<usize>)>,
+    operands: Vec<(Operand<'a>, Range<usize>)>,
     /// The entries, with the paths that are printed.
     pub parts: Vec<PathEntry>,
 }
@@ -48,8 +58,10 @@ pub struct ListBound {
     end: RangeEnd,
     /// The parts that the bound falls into; empty between two parts, and all parts for a name.
     parts: Range<usize>,
-    /// The key that limits these parts; `None` if they are listed in full.
-    key: Option<Vec<u8>>,
+    /// The key of the last name.
+    key: Vec<u8>,
+    /// `key` limits these parts. Otherwise they are listed in full.
+    is_inside: bool,
     /// The bound has the mark of only one of etcd's key `a%` and the directory `a/` after it, and
     /// the other one is outside of the range.
     has_namesake_outside: bool,
@@ -74,7 +86,7 @@ impl<'a> Listing<'a> {
     pub fn push(&mut self, operand: &'a OsStr, entries: Vec<PathEntry>) {
         let (vfs, start) = (self.store.vfs(), self.parts.len());
         self.parts.extend(entries.into_iter().map(|entry| entry.with_whole_path(&vfs)));
-        self.operands.push((operand, start..self.parts.len()));
+        self.operands.push((Operand::new(self.store, operand), start..self.parts.len()));
     }
 
     fn path_keys(&self, path: &OsStr) -> Vec<Vec<u8>> {
@@ -85,14 +97,24 @@ impl<'a> Listing<'a> {
         part.is_bucket() && !self.is_flat
     }
 
+    /// Returns true if two parts are listed themselves, and are in one bucket.
+    fn are_siblings(&self, a: &PathEntry, b: &PathEntry) -> bool {
+        a.dir == b.dir && !self.shows_contents(a) && !self.shows_contents(b)
+    }
+
     /// Returns the meaning of the bound `typed`.
     ///
     /// # Errors
     /// The bound names no key. Without `force`, also if it has another form than the listed keys.
     pub fn bound(&self, typed: &OsStr, end: RangeEnd, force: bool) -> Result<ListBound> {
+        let typed = &*self.with_encoded_names(typed, force)?;
         let all = 0..self.parts.len();
         let as_name = || (typed.as_encoded_bytes(), Position::Inside(all.clone()));
-        let (name, position) = self.locate(typed).unwrap_or_else(as_name);
+        let located = self.locate(typed);
+        if located.is_some() && !force {
+            self.verify_missing_bucket(typed, end)?;
+        }
+        let (name, position) = located.unwrap_or_else(as_name);
         let compared = match &position {
             Position::Inside(parts) => &self.parts[parts.clone()],
             // The key does not exist, so its neighbors show the form of the keys.
@@ -103,10 +125,14 @@ impl<'a> Listing<'a> {
         };
         let is_segment =
             !compared.is_empty() && compared.iter().all(|part| part.attr.ino.is_in_key_tree());
-        let key = key_of_name(name, is_segment, self.style).map_err(|next| {
+        let mut key = key_of_name(name, is_segment, self.style).map_err(|next| {
             Failure::new(format!("{} is not the name of a key", typed.maybe_quote()), next)
         })?;
-        if !force {
+        if let Some(uuid) = ids::uuid(name).filter(|_| !force && !is_segment)
+            && self.samples(compared, &key).all(|sample| takes_binary_uuid(&sample))
+        {
+            key = uuid;
+        } else if !force {
             if is_segment && is_etcd_path(name) {
                 return Err(Failure::new(
                     format!("{} {} is not a path of this listing", flag(end), typed.maybe_quote()),
@@ -125,11 +151,66 @@ impl<'a> Listing<'a> {
                     !requires_bucket(typed) && name.len() > 1 && name.ends_with(b"%")
                 }
             };
-        let (parts, key) = match position {
-            Position::Inside(parts) => (parts, Some(key)),
-            Position::At(parts) => (parts, None),
+        let is_inside = matches!(position, Position::Inside(_));
+        let (Position::Inside(parts) | Position::At(parts)) = position;
+        Ok(ListBound { end, parts, key, is_inside, has_namesake_outside })
+    }
+
+    /// Returns the bound `typed` with names in place of spellings, if that is a path of this listing.
+    fn with_encoded_names(&self, typed: &OsStr, force: bool) -> Result<OsString> {
+        let operand = Operand::new(self.store, typed);
+        let reading = match operand.reading() {
+            _ if !typed.as_bytes().contains(&b'/') => None,
+            Err(_) if force => None,
+            reading => reading?,
         };
-        Ok(ListBound { end, parts, key, has_namesake_outside })
+        let Some(reading) = reading.filter(|reading| !reading.segments.is_empty()) else {
+            return Ok(typed.to_owned());
+        };
+        let mut path = reading.path.clone();
+        // A final decimal needs --int, or its meaning would change once its key is deleted.
+        if let Some(last) = reading.segments.last().filter(|_| reading.missing().is_empty())
+            && last.spelled_as == SpelledAs::Decimal
+        {
+            let mut names = path_components(&reading.path);
+            names.pop();
+            names.extend(path_components(typed).pop());
+            names.extend(requires_bucket(typed).then_some(&b""[..]));
+            path = OsString::from_vec(names.join(&b'/'));
+        }
+        let own_text = self.as_own_text(reading).filter(|_| !force);
+        let paths = if reading.rest.starts_with(b"/") {
+            [own_text, Some(path)]
+        } else {
+            [Some(path), own_text]
+        };
+        let listed = paths.into_iter().flatten().find(|path| self.locate(path).is_some());
+        Ok(listed.unwrap_or_else(|| typed.to_owned()))
+    }
+
+    /// Returns the path in which the missing end of `reading` is one key with slashes, if stored
+    /// keys start in the same way up to their first slash.
+    fn as_own_text(&self, reading: &Reading) -> Option<OsString> {
+        let slash = reading.rest.iter().position(|&byte| byte == b'/')?;
+        let share =
+            self.store.vfs().share_of_prefix(&reading.keys(usize::MAX), &reading.rest[..=slash]);
+        matches!(share, Share::Some | Share::All)
+            .then(|| reading.path_with(&reading.rest, self.style))
+    }
+
+    /// Verifies that a missing bucket on the path `typed` has the form of the existing ones.
+    fn verify_missing_bucket(&self, typed: &OsStr, end: RangeEnd) -> Result<()> {
+        let operand = Operand::new(self.store, typed);
+        if let Some(reading) = operand.reading()?
+            && let [name, _, ..] = path_components(OsStr::from_bytes(&reading.rest))[..]
+            && is_spelling(name)
+            && let Ok(key) = key_of_name(name, false, self.style)
+            && let Some(parent) = find_exact(self.store, OsStr::from_bytes(reading.existing()))?
+        {
+            let sample = sample_keys(&self.store.vfs(), &parent, &key);
+            return self.verify_form(typed, name, &key, end, &sample);
+        }
+        Ok(())
     }
 
     /// Verifies that `key`, for which the bound `typed` has the last name `name`, has the form of
@@ -201,7 +282,8 @@ impl<'a> Listing<'a> {
     /// # Errors
     /// The path lies in one listed bucket, and its last name is a key of another one.
     pub fn verify_one_meaning(&self, typed: &OsStr, bound: &ListBound) -> Result<()> {
-        let (Some(key), Some(name)) = (&bound.key, path_components(typed).pop()) else {
+        let key = &bound.key;
+        let Some(name) = path_components(typed).pop().filter(|_| bound.is_inside) else {
             return Ok(());
         };
         let vfs = self.store.vfs();
@@ -230,10 +312,7 @@ impl<'a> Listing<'a> {
     /// Returns a sample of the keys that `key` is compared with, for each bucket of `parts`.
     fn samples(&self, parts: &[PathEntry], key: &[u8]) -> impl Iterator<Item = Vec<Vec<u8>>> {
         let vfs = self.store.vfs();
-        let are_siblings = |a: &PathEntry, b: &PathEntry| {
-            a.dir == b.dir && !self.shows_contents(a) && !self.shows_contents(b)
-        };
-        parts.chunk_by(are_siblings).map(move |siblings| match siblings {
+        parts.chunk_by(|a, b| self.are_siblings(a, b)).map(move |siblings| match siblings {
             [bucket] if self.shows_contents(bucket) => sample_keys(&vfs, bucket, key),
             _ => siblings.iter().map(|entry| sort_key(&vfs, entry)).collect(),
         })
@@ -274,7 +353,8 @@ impl<'a> Listing<'a> {
             }
         }
         let in_operand = self.operands.iter().find_map(|(operand, parts)| {
-            self.position_in_operand(&resolve_etcd_key(self.store, operand), parts, &names, &keys)
+            let spelled = operand.spelled().ok()?.map(|reading| &*reading.path);
+            self.position_in_operand(spelled.unwrap_or(&operand.path), parts, &names, &keys)
         });
         in_operand.or_else(|| has_sibling.then_some(Position::Inside(0..self.parts.len())))
     }
@@ -329,7 +409,7 @@ impl ListBound {
 
     /// Returns the key that limits the part `index`.
     pub fn key_in(&self, index: usize) -> Option<&[u8]> {
-        self.key.as_deref().filter(|_| self.parts.contains(&index))
+        (self.is_inside && self.parts.contains(&index)).then_some(&self.key)
     }
 
     /// Returns true if `entry` of the part `index` is outside of the range although it has the
@@ -342,9 +422,10 @@ impl ListBound {
 
     /// Returns true if this lower bound is above `upper`.
     pub fn is_above(&self, upper: &ListBound) -> bool {
-        match (&self.key, &upper.key) {
-            (Some(from), Some(to)) if self.parts == upper.parts => from > to,
-            _ => self.parts != upper.parts && self.parts.start >= upper.parts.end,
+        if self.parts == upper.parts {
+            self.is_inside && upper.is_inside && self.key > upper.key
+        } else {
+            self.parts.start >= upper.parts.end
         }
     }
 }
@@ -366,12 +447,15 @@ pub fn ranges_to_copy(
         let is_inside = !parent.is_empty()
             && operands.iter().any(|operand| path_keys(operand, style) == parent);
         let whole = key_of_name(typed.as_encoded_bytes(), false, style).ok();
-        if operands.len() > 1 && !parent.is_empty() {
+        let mut keys = if operands.len() > 1 && !parent.is_empty() {
             // A position in one bucket leaves the others without a bound.
             vec![last, whole, None]
         } else {
             vec![if is_inside { last } else { whole }]
-        }
+        };
+        keys.extend(spelled_keys(typed, operands, style).into_iter().map(Some));
+        keys.dedup();
+        keys
     });
     let mut ranges: Vec<_> =
         lower.iter().chain(&upper).flatten().flat_map(|key| sample_ranges(key)).collect();
@@ -383,6 +467,32 @@ pub fn ranges_to_copy(
         }));
     }
     ranges
+}
+
+/// Returns the keys that the bound `typed` can stand for once its spellings are resolved.
+fn spelled_keys(typed: &OsStr, operands: &[OsString], style: NameStyle) -> Vec<Vec<u8>> {
+    let (text, names) = (typed.as_bytes(), path_components(typed));
+    let mut keys = Vec::from_iter(names.last().and_then(|name| ids::uuid(name)));
+    for operand in operands {
+        let bucket = path_components(operand);
+        let prefix = [&bucket.join(&b'/')[..], b"/"].concat();
+        let is_spelled = |names: &[&[u8]]| names.first().is_some_and(|name| is_spelling(name));
+        if let Some(rest) = text.strip_prefix(&*prefix) {
+            keys.extend(rest.contains(&b'/').then(|| rest.to_vec()));
+        } else if bucket.first() == names.first() || is_spelled(&bucket) || is_spelled(&names) {
+            // The bucket may be the same in another spelling, so the key can start at any slash.
+            keys.extend(memchr::memchr_iter(b'/', text).map(|at| text[at + 1..].to_vec()));
+            keys.extend(path_keys(typed, style).pop());
+        }
+    }
+    keys.sort_unstable();
+    keys
+}
+
+/// Returns true if a UUID stands for its 16 bytes among the keys in `sample`.
+fn takes_binary_uuid(sample: &[Vec<u8>]) -> bool {
+    let has_binary = sample.iter().any(|key| key.len() == 16 && !is_text(key));
+    sample.is_empty() || (has_binary && !sample.iter().any(|key| ids::uuid(key).is_some()))
 }
 
 /// Returns the key that `name` stands for, or the advice if there is none. Text that is no name
@@ -474,13 +584,14 @@ fn mismatch_failure(
 ) -> Failure {
     let next = match &found.intended {
         Some(key) => {
+            let encoded = format!("0x{}", hex::encode(key));
             let typed = typed.to_string_lossy();
-            let (parent, _) =
-                typed.rsplit_once(&*String::from_utf8_lossy(name)).unwrap_or_default();
-            format!(
-                "{other_way}use its encoded name: {}",
-                format!("{parent}0x{}", hex::encode(key)).maybe_quote()
-            )
+            let mut names: Vec<_> = typed.split('/').collect();
+            match names.iter().rposition(|it| it.as_bytes() == name) {
+                Some(index) => names[index] = &encoded,
+                None => names = vec![&encoded],
+            }
+            format!("{other_way}use its encoded name: {}", names.join("/").maybe_quote())
         }
         None => format!(
             "give the bound in the form of the keys, such as 0x{}",

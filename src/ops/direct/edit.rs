@@ -5,8 +5,9 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 use std::sync::Arc;
 
+use super::ambiguity;
 use super::etcd_key::{self, Takes};
-use super::finder::{Finder, find_spelled, not_found_failure};
+use super::finder::{Finder, find_spelled, meaning_of_missed_glob, not_found_failure};
 use super::missing::{creation_failure, encoded_name_advice, find_existing, list_advice};
 use super::operand::{Operand, shown_paths};
 use super::path::{
@@ -45,6 +46,8 @@ pub struct RemoveOptions {
     pub recursive: bool,
     /// Accept a path that matches nothing.
     pub ignore_missing: bool,
+    /// Take an ambiguous operand as a path.
+    pub force: bool,
 }
 
 /// Stages `value` under exactly `path`. [`target::path_to_create`] returns the path for an operand.
@@ -214,6 +217,16 @@ fn select(
     }
 }
 
+/// Reports the other meanings of `typed`, which has selected entries to move or delete.
+fn check_source(store: &Store, typed: &OsStr, force: bool) -> Result<()> {
+    let operand = Operand::new(store, typed);
+    if !force {
+        ambiguity::refuse_parent_of_twin(&operand)?;
+    }
+    ambiguity::report(&operand);
+    Ok(())
+}
+
 /// Stages the move of keys and buckets, with the rules of mv(1): an existing key is replaced, but
 /// not one that this command has moved there. With `force`, a doubtful destination is a new name.
 ///
@@ -229,7 +242,10 @@ pub fn rename(store: &Store, from: &[OsString], to: &OsStr, force: bool) -> Resu
             false,
             target::find_to_remove,
         )?);
-        target::warn_of_twins(&Operand::new(store, typed));
+        check_source(store, typed, force)?;
+    }
+    if let ([from], [source]) = (from, &sources[..]) {
+        ambiguity::report_respelled_move(from, source, &Operand::new(store, to));
     }
     let to = target::path_to_move_to(store, to, &sources, force)?;
     let to = destination_path(store, &to, &mut sources)?;
@@ -390,7 +406,8 @@ fn skipped_spelling(store: &Store, typed: &OsStr) -> Option<Note> {
             Finder::new(store, &glob.path).all_or_none().is_ok_and(|found| !found.is_empty())
         });
         (!globs.is_empty()).then(|| shown_paths(&globs, " and "))
-    })?;
+    });
+    let path = path.or_else(|| meaning_of_missed_glob(&operand))?;
     Some(Note::detail(format!("{} may mean {path}", typed.maybe_quote())))
 }
 
@@ -423,17 +440,23 @@ pub fn remove(
                 target::find_to_remove(finder)
             }
         };
-        add(typed, select(store, typed, takes, options.ignore_missing, find)?);
-        target::warn_of_twins(&Operand::new(store, typed));
+        let matches = select(store, typed, takes, options.ignore_missing, find)?;
+        if !matches.is_empty() {
+            check_source(store, typed, options.force)?;
+        }
+        add(typed, matches);
     }
     for typed in listed {
         let typed = without_byte_order_mark(store, typed).as_ref();
         let find = |finder: &Finder<'_>| finder.literal().map(Vec::from_iter);
-        add(typed, select(store, typed, takes, options.ignore_missing, find)?);
+        let matches = select(store, typed, takes, options.ignore_missing, find)?;
         // A search for every path would double the time of a long list.
-        if path_components(typed).into_iter().any(is_spelling) {
-            target::warn_of_twins(&Operand::new(store, typed));
+        let may_be_spelled = typed.as_bytes().windows(2).any(|two| two == b"//")
+            || path_components(typed).into_iter().any(is_spelling);
+        if may_be_spelled && !matches.is_empty() {
+            check_source(store, typed, options.force)?;
         }
+        add(typed, matches);
     }
     if !skipped.is_empty() {
         let what = "-f takes only encoded names, so these keys are not deleted:";

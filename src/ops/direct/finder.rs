@@ -2,12 +2,12 @@
 //! command uses [`Finder`].
 
 use std::collections::BTreeMap;
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::ops::ControlFlow;
 use std::os::unix::ffi::OsStrExt;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::missing::{encoded_name_advice, list_advice, nearest_bucket};
+use super::missing::{encoded_name_advice, list_advice, nearest_bucket, with_encoded_slashes};
 use super::operand::Operand;
 use super::path::{
     PathEntry, find_exact, has_dot_dot, lookup_child, path_components, requires_bucket,
@@ -325,21 +325,33 @@ fn warn_of_hidden_matches(store: &Store) -> impl FnMut(Wildcard<'_>) {
 fn find_hidden_match(store: &Store, parent: &PathEntry, entry: &PathEntry) -> Option<String> {
     let vfs = store.vfs();
     let glob = KeyGlob::new(&entry.name, vfs.options().view.names).ok()??;
-    let mut hidden = None;
-    // The entry itself is readable, so damage next to it is no reason to fail.
-    let _ = list_candidates(store, parent, &glob, &mut |DirEntry { name, attr, .. }| {
+    first_match(store, parent, Some(&glob), |DirEntry { name, attr, .. }| {
+        name != entry.name && glob.matches(name, || vfs.key_of(attr.ino))
+    })
+}
+
+/// Returns the path of the first entry of `parent` that passes `test`, among the candidates of
+/// `glob`. The search serves a message, so it ignores damage, and has a limit.
+fn first_match(
+    store: &Store,
+    parent: &PathEntry,
+    glob: Option<&KeyGlob>,
+    test: impl Fn(DirEntry<'_>) -> bool,
+) -> Option<String> {
+    let mut found = None;
+    let _ = list_candidates(store, parent, glob, &mut |entry| {
         if COMPARISONS_LEFT.load(Ordering::Relaxed) == 0 {
             return ControlFlow::Break(());
         }
         COMPARISONS_LEFT.fetch_sub(1, Ordering::Relaxed);
-        let is_other = !matches!(name, b"." | b"..") && name != entry.name;
-        if is_other && glob.matches(name, || vfs.key_of(attr.ino)) {
-            hidden = Some(parent.path_of(name));
+        let name = entry.name;
+        if !matches!(name, b"." | b"..") && test(entry) {
+            found = Some(parent.path_of(name));
             return ControlFlow::Break(());
         }
         ControlFlow::Continue(())
     });
-    hidden
+    found
 }
 
 fn has_wildcard(name: &[u8]) -> bool {
@@ -396,18 +408,18 @@ fn match_component(
         }
         each(parent.child(name, attr), Some(&glob))
     };
-    list_candidates(store, parent, &glob, &mut select).map_err(to_failure)
+    list_candidates(store, parent, Some(&glob), &mut select).map_err(to_failure)
 }
 
 /// Calls `each` with the entries of `parent` that `glob` can match, and possibly with others.
 fn list_candidates(
     store: &Store,
     parent: &PathEntry,
-    glob: &KeyGlob,
+    glob: Option<&KeyGlob>,
     each: &mut dyn FnMut(DirEntry<'_>) -> ControlFlow<()>,
 ) -> vfs::Result<()> {
     // Corruption can put a key where a seek misses it.
-    match glob.key_prefixes().filter(|_| !store.has_failed_check()) {
+    match glob.and_then(KeyGlob::key_prefixes).filter(|_| !store.has_failed_check()) {
         Some(prefixes) => store.vfs().readdir_prefixes(parent.attr.ino, &prefixes, each),
         None => store.vfs().readdir(parent.attr.ino, 0, each),
     }
@@ -453,6 +465,43 @@ fn find_spelled_in_end(operand: &Operand<'_>, end_len: usize) -> Result<Vec<Read
     Ok(spelled)
 }
 
+/// Returns the probable meaning of a glob that matches nothing because it spells its keys, quoted
+/// for a message: the glob with its slashes encoded, or a key whose number or UUID it matches.
+pub fn meaning_of_missed_glob(operand: &Operand<'_>) -> Option<String> {
+    let reading = operand.reading().ok()?.filter(|reading| has_wildcard(&reading.rest))?;
+    let store = operand.store;
+    let has_match = |glob: &OsString| {
+        let mut has_match = false;
+        let mut on_match = |_| {
+            has_match = true;
+            ControlFlow::Break(())
+        };
+        let finder = Finder::new(store, glob);
+        let _ = root(store).and_then(|root| finder.visit_as_path(root, &mut |_| {}, &mut on_match));
+        has_match
+    };
+    match with_encoded_slashes(reading).into_iter().find(has_match) {
+        Some(glob) => Some(glob.maybe_quote().to_string()),
+        None => first_spelled_match(store, reading)
+            .map(|it| format!("keys such as {}", it.maybe_quote())),
+    }
+}
+
+/// Returns the path of a binary key whose number or UUID matches the first missing name of `reading`.
+fn first_spelled_match(store: &Store, reading: &Reading) -> Option<String> {
+    let vfs = store.vfs();
+    let name = spelling::texts_at_start(reading.missing()).next()?;
+    let may_spell = name.iter().all(|byte| byte.is_ascii_hexdigit() || b"-*?[]".contains(byte));
+    let glob = KeyGlob::new(name, vfs.options().view.names).ok()?.filter(|_| may_spell)?;
+    let (bucket, _) = nearest_bucket(store, &reading.path).ok()?;
+    first_match(store, &bucket, None, |DirEntry { name, attr, .. }| {
+        let key = vfs.key_of(attr.ino);
+        let spelled = key.as_deref().and_then(spelling::of_binary_key);
+        spelled.is_some_and(|it| glob.matches(it.as_bytes(), || None))
+            && !glob.matches(name, || key)
+    })
+}
+
 /// Returns the failure for a path that does not exist.
 pub fn not_found_failure(store: &Store, typed: &OsStr) -> Failure {
     let path = typed.to_string_lossy();
@@ -477,18 +526,20 @@ pub fn not_found_failure(store: &Store, typed: &OsStr) -> Failure {
     {
         return Failure::new(what, format!("it is one of etcd's keys: {}", in_tree.maybe_quote()));
     }
-    let next = match encoded_name_advice(store, typed) {
+    let operand = Operand::new(store, typed);
+    let glob_advice = || {
+        let meaning = meaning_of_missed_glob(&operand)?;
+        Some(Note::hint(format!("a glob matches encoded names; you may mean {meaning}")))
+    };
+    let next = match encoded_name_advice(store, typed).or_else(glob_advice) {
         Some(next) => next,
         None if has_dot_dot(typed) => {
             Note::hint("paths in a database cannot contain \"..\": give the path from the root")
         }
-        None => {
-            let operand = Operand::new(store, typed);
-            match nearest_bucket(store, operand.encoded_path().unwrap_or(typed)) {
-                Ok((bucket, _)) => list_advice(store, &bucket),
-                Err(failure) => return failure,
-            }
-        }
+        None => match nearest_bucket(store, operand.encoded_path().unwrap_or(typed)) {
+            Ok((bucket, _)) => list_advice(store, &bucket),
+            Err(failure) => return failure,
+        },
     };
     Failure::new(what, next)
 }

@@ -1,11 +1,11 @@
 //! The advice on a path that does not exist, or cannot be created.
 
-use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt;
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use super::operand::shown_paths;
 use super::path::{PathEntry, lookup_child, resolve_etcd_key, root};
-use super::spelling::{self, Spellings, from_first_name};
+use super::spelling::{self, Reading, Spellings, from_first_name};
 use super::vfs_failure;
 use crate::fs::store::Store;
 use crate::fs::vfs::{Error, Vfs};
@@ -71,6 +71,33 @@ pub fn find_existing(vfs: &Vfs, typed: &[u8]) -> Option<String> {
         spelled.retain(|reading| reading.missing().is_empty());
         (!spelled.is_empty()).then(|| shown_paths(&spelled, " or "))
     })
+}
+
+/// Returns the globs in which the first or the last slashes after the existing entries of `reading`
+/// belong to a key, as in a URL.
+pub fn with_encoded_slashes(reading: &Reading) -> Vec<OsString> {
+    /// Each glob costs a search.
+    const MAX_SLASHES: usize = 32;
+    let rest = String::from_utf8_lossy(&reading.rest);
+    let slashes = rest.matches('/').count();
+    if slashes > MAX_SLASHES {
+        return Vec::new();
+    }
+    let from_start = (1..=slashes).rev().map(|end| 0..end);
+    let mut globs = Vec::new();
+    for encoded in from_start.chain((1..slashes).map(|start| start..slashes)) {
+        // A URL can have escapes of its own.
+        for text in [&*rest, &rest.replace('%', "%25")] {
+            let mut glob = reading.existing().to_vec();
+            for (index, part) in text.split_inclusive('/').enumerate() {
+                let slash = if encoded.contains(&index) { "%2F" } else { "/" };
+                glob.extend(part.replace('/', slash).into_bytes());
+            }
+            globs.push(OsString::from_vec(glob));
+        }
+    }
+    globs.dedup();
+    globs
 }
 
 /// Returns `typed` with each invalid name replaced by the encoded name of the key with that text.

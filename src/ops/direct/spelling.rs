@@ -5,13 +5,15 @@
 //! The readings that lead furthest through existing entries count. Among these, the operand as a
 //! path comes first.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::os::unix::ffi::OsStringExt;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use crate::bolt::text::is_text;
 use crate::fs::overlay::{Ino, NodeKind};
 use crate::fs::vfs::{self, Attr, Error, Vfs};
+use crate::value::binary_number::ByteOrder;
 use crate::value::codec::hex;
 use crate::value::dump::path::printed_key;
 use crate::value::ids;
@@ -61,10 +63,51 @@ pub struct Reading {
     pub rest: Vec<u8>,
 }
 
+/// A slash that separates nothing in a path, and may be meant as the start of a key.
+#[derive(Debug, Clone, Copy)]
+pub struct DroppedSlash {
+    /// The number of segments before the slash.
+    pub depth: usize,
+    /// The offset in [`Reading::path`].
+    pub offset: usize,
+}
+
 impl Reading {
     /// Returns the end of the path that names no existing entry.
     pub fn missing(&self) -> &[u8] {
         from_first_name(&self.rest)
+    }
+
+    /// Returns the keys of the first `depth` segments.
+    pub fn keys(&self, depth: usize) -> Vec<Cow<'_, [u8]>> {
+        self.segments.iter().take(depth).map(|segment| Cow::from(&segment.key)).collect()
+    }
+
+    /// Returns the slashes that the path ignores at the start of a name in an existing bucket, as
+    /// the second one in `pages//about`.
+    pub fn dropped_slashes(&self) -> Vec<DroppedSlash> {
+        let path = self.path.as_bytes();
+        let mut dropped = Vec::new();
+        let mut rest = path;
+        for depth in 0..=self.segments.len() {
+            if rest.starts_with(b"/") {
+                dropped.push(DroppedSlash { depth, offset: path.len() - rest.len() });
+            }
+            rest = from_first_name(rest).splitn(2, |&byte| byte == b'/').nth(1).unwrap_or_default();
+        }
+        dropped
+    }
+
+    /// Returns the path up to `rest`.
+    pub fn existing(&self) -> &[u8] {
+        &self.path.as_bytes()[..self.path.len() - self.rest.len()]
+    }
+
+    /// Returns the path in which `key` takes the place of `rest`.
+    pub fn path_with(&self, key: &[u8], style: NameStyle) -> OsString {
+        let mut path = self.existing().to_vec();
+        style.encode_whole_into(&mut path, key, Parent::at_depth(self.segments.len()));
+        OsString::from_vec(path)
     }
 
     /// Returns true if a key is not given by its name.
@@ -220,6 +263,10 @@ pub fn keys(text: &[u8], spellings: Spellings, style: NameStyle) -> Vec<Vec<u8>>
     if spellings == Spellings::Guessed {
         let mut keys = vec![text.to_vec(), [b"/", text].concat()];
         keys.extend(ids::binary_keys(text));
+        // With `--int`, a listing has `%31` for the text key `1`.
+        keys.extend(
+            text.strip_prefix(b"%3").filter(|it| decimal(it).is_some()).map(<[u8]>::to_vec),
+        );
         let lower = text.to_ascii_lowercase();
         keys.extend(from_hex_with_dashes(lower.strip_prefix(b"0x").unwrap_or(&lower)));
         keys.retain(|key| !key.is_empty());
@@ -240,6 +287,16 @@ pub fn keys(text: &[u8], spellings: Spellings, style: NameStyle) -> Vec<Vec<u8>>
     let is_own_text = text.contains(&b'/')
         || (text.contains(&b'%') && printed_key(text, Parent::Other, style).is_none());
     if is_own_text { vec![text.to_vec()] } else { Vec::new() }
+}
+
+/// Returns the decimal or the UUID that spells the binary `key`.
+pub fn of_binary_key(key: &[u8]) -> Option<String> {
+    match key.len() {
+        _ if is_text(key) => None,
+        4 | 8 => Some(ByteOrder::BigEndian.read(key).to_string()),
+        16 => Some([0..4, 4..6, 6..8, 8..10, 10..16].map(|part| hex::encode(&key[part])).join("-")),
+        _ => None,
+    }
 }
 
 /// Returns true if `text` is the usual spelling of some key.

@@ -4,17 +4,18 @@
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
+use super::ambiguity;
 use super::etcd_key::{self, Takes};
 use super::finder::{Finder, find_spelled, glob_match_of_new_name};
 use super::missing::nearest_bucket;
-use super::operand::{Operand, shown_paths};
+use super::operand::Operand;
 use super::path::{
     PathEntry, find_exact, foreign_bucket, path_components, requires_bucket, resolve_etcd_key,
 };
-use super::spelling::{Reading, level_of};
+use super::spelling::Reading;
 use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::message::{Message, Note};
+use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::say_note;
 use crate::host::terminal::{logging, prompt};
 use crate::host::text::quote::Quotable;
@@ -82,18 +83,22 @@ fn is_new_in_deeper_bucket(store: &Store, typed: &OsStr, reading: &Reading) -> b
 fn path_to_write(store: &Store, typed: &OsStr, write: Write, force: bool) -> Result<OsString> {
     let typed = &*with_decimal_names(typed, store.vfs().options().view.names);
     let operand = Operand::new(store, typed);
+    ambiguity::report(&operand);
     let spelled = operand.spelled().and_then(|reading| match reading {
         // Of the two meanings, this one overwrites nothing.
         Some(reading) if is_new_in_deeper_bucket(store, typed, reading) => {
-            warn_of_other_keys(typed, std::slice::from_ref(reading));
+            ambiguity::warn_of_other_keys(typed, std::slice::from_ref(reading));
             Ok(Some(typed.to_owned()))
         }
-        Some(reading) => accept(store, typed, reading, write).map(Some),
+        Some(reading) => {
+            ambiguity::report_text_among_numbers(&operand, reading);
+            accept(store, typed, reading, write).map(Some)
+        }
         None => Ok(None),
     });
     match spelled {
         Ok(Some(path)) => return Ok(path),
-        Ok(None) => warn_of_twins(&operand),
+        Ok(None) => {}
         Err(failure) if force => {
             logging::warn(format!("{}; --force takes it as a new name", failure.what()))
         }
@@ -156,28 +161,12 @@ pub fn report_spelling(store: &Store, typed: &OsStr, entry: &PathEntry) {
     let operand = Operand::new(store, typed);
     if find_spelled(&operand).is_ok_and(|spelled| !spelled.is_empty()) {
         say_real_path(typed, entry.path.as_ref());
-    } else {
-        warn_of_twins(&operand);
     }
+    ambiguity::report(&operand);
 }
 
 fn say_real_path(typed: &OsStr, path: &OsStr) {
     say_note(&Note::fact(format!("{} is {}", typed.maybe_quote(), path.maybe_quote())));
-}
-
-/// Warns if `operand` is written as a path, although it also spells other keys.
-pub fn warn_of_twins(operand: &Operand<'_>) {
-    if !operand.twins().is_empty() {
-        warn_of_other_keys(operand.typed, operand.twins());
-    }
-}
-
-fn warn_of_other_keys(typed: &OsStr, spelled: &[Reading]) {
-    logging::warn(Message::warning(format!(
-        "{} is taken as a path, but it also spells {}",
-        typed.maybe_quote(),
-        shown_paths(spelled, " and ")
-    )));
 }
 
 /// Returns true if `typed` ends in a slash, and spells a key whose text ends in one. For `mkdir`, such
@@ -219,13 +208,11 @@ pub fn path_to_create(
         return Ok(path);
     }
     let (bucket, missing) = nearest_bucket(store, &path)?;
-    let mut name = Vec::new();
-    store.vfs().options().view.names.encode_whole_into(
-        &mut name,
-        &missing,
-        level_of(bucket.attr.ino),
-    );
-    let one_name = bucket.path_of(&name);
+    let operand = Operand::new(store, &path);
+    let Ok(Some(reading)) = operand.reading() else {
+        return Ok(path.clone());
+    };
+    let one_name = reading.path_with(&reading.rest, store.vfs().options().view.names);
     let advice = format!("for one name with these slashes, give {}", one_name.maybe_quote());
     match path_components(OsStr::from_bytes(&missing))[..] {
         [_, _, ..] if parents && !force => store.add_unsafe(vec![format!(
