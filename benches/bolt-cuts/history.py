@@ -15,7 +15,7 @@ LOST_AND_FOUND = "/" + b"lost+found".hex()
 
 @dataclass
 class Cut:
-    """A database file after a power failure."""
+    """A database file after an accident."""
 
     data: bytes
     # The IDs of the last transaction that is safe, and of the later ones.
@@ -81,18 +81,26 @@ class History:
             has_complete_tree=any(map(is_complete, reversed(committed[1:]))),
         )
 
-    def judge(self, path, cut):
-        """Lets the real bbolt read, write and check a copy of the file at `path`."""
+    def read(self, path):
+        """Lets the real bbolt read, write and check a copy of the file at `path`.
+
+        Returns the entries outside lost+found, and all lines of the output.
+        """
         if not path.exists():
-            return Verdict()
+            return [], []
         copy = shutil.copy(path, path.with_name("judged"))
         judged = subprocess.run([self.workload, "judge", copy], capture_output=True, timeout=120)
         lines = judged.stdout.decode().splitlines()
-        if "@ read" not in lines:
-            return Verdict()
         entries = [
             line for line in lines if line.startswith("/") and not line.startswith(LOST_AND_FOUND)
         ]
+        return entries, lines
+
+    def judge(self, path, cut):
+        """Compares the file at `path` with the true states."""
+        entries, lines = self.read(path)
+        if "@ read" not in lines:
+            return Verdict()
         if hashlib.sha256("\n".join(entries).encode()).hexdigest() in self.digests:
             return Verdict(reads_true_state=True, is_good="@ checked" in lines, error_share=0.0)
         return Verdict(error_share=self.error_share(set(entries), cut.txids))

@@ -1,4 +1,4 @@
-"""Measures `boltfs check` and its advice on bbolt files after simulated power failures.
+"""Measures `boltfs check` and its advice on bbolt files after simulated accidents.
 
 Exits with 1 if an advised command produces a wrong state and exits with 0.
 """
@@ -17,6 +17,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Optional
 
+import copies
 from history import History, Verdict
 
 # The workloads of workload.go.
@@ -25,6 +26,7 @@ SHAPES = ["nested", "nested-nofl", "raft", "queue-nofl", "wallet"]
 WINDOWS = [1, 2, 3, 10, 50]
 KEPT = [50, 90, 99]
 TRANSACTIONS = 400
+ACCIDENTS = ["power", *copies.SIZES]
 
 
 @dataclass
@@ -49,17 +51,28 @@ class Result:
     after: Verdict
 
 
+@dataclass
+class CopyResult:
+    """The outcome for one truncated file or torn copy."""
+
+    name: str
+    check: Run
+    advised: Optional[Run]
+    score: copies.Score
+
+
 def run_boltfs(program, directory, words):
     done = subprocess.run(
         [program, *words],
         cwd=directory,
         stdin=subprocess.DEVNULL,
-        capture_output=True,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
         text=True,
         errors="replace",
         timeout=120,
     )
-    return Run(words, done.returncode, done.stderr + done.stdout)
+    return Run(words, done.returncode, done.stdout)
 
 
 def advice(check):
@@ -68,21 +81,41 @@ def advice(check):
     return found[1].split() if found else None
 
 
+def follow_advice(args, db):
+    """Returns the run of `check`, that of the command which it advises, and the resulting file."""
+    check = run_boltfs(args.boltfs, db.parent, ["check", db.name])
+    words = advice(check)
+    if not words:
+        return check, None, db
+    result = db.with_name("OUT") if "OUT" in words else db
+    return check, run_boltfs(args.boltfs, db.parent, words), result
+
+
 def measure(args, history, shape, name, cut):
     with tempfile.TemporaryDirectory(dir=args.work) as directory:
         db = Path(directory, "db")
         db.write_bytes(cut.data)
-        before = after = history.judge(db, cut)
-        check, advised = run_boltfs(args.boltfs, directory, ["check", "db"]), None
-        if words := advice(check):
-            advised = run_boltfs(args.boltfs, directory, words)
-            after = history.judge(db.with_name("OUT") if "OUT" in words else db, cut)
+        before = history.judge(db, cut)
+        check, advised, result = follow_advice(args, db)
+        after = history.judge(result, cut) if advised else before
     return Result(name, shape, cut.has_complete_tree, check, advised, before, after)
 
 
-def measure_workload(args, shape, seed):
-    with tempfile.TemporaryDirectory(dir=args.work) as directory:
-        history = History(args.workload, shape, TRANSACTIONS, seed, directory)
+def measure_copies(args, history, shape, seed, kind):
+    for size, number in itertools.product(copies.SIZES[kind], range(args.repeat)):
+        name = f"{shape}_s{seed}_{kind}{size}_{number}"
+        cut = copies.make(history, random.Random(name), kind, size)
+        if args.keep:
+            (args.work / f"{name}.db").write_bytes(cut.data)
+        with tempfile.TemporaryDirectory(dir=args.work) as directory:
+            db = Path(directory, "db")
+            db.write_bytes(cut.data)
+            check, advised, result = follow_advice(args, db)
+            entries, _ = history.read(result)
+        yield CopyResult(name, check, advised, copies.score(history, cut, entries))
+
+
+def measure_power_failures(args, history, shape, seed):
     for window, kept, number in itertools.product(WINDOWS, KEPT, range(args.repeat)):
         name = f"{shape}_s{seed}_k{window}_p{kept}_{number}"
         cut = history.cut(random.Random(name), window, kept)
@@ -148,11 +181,14 @@ def parse_arguments():
         "--shapes", nargs="+", choices=SHAPES, default=SHAPES, help="the workloads; default: all"
     )
     parser.add_argument(
+        "--accidents", nargs="+", choices=ACCIDENTS, default=ACCIDENTS, help="default: all"
+    )
+    parser.add_argument(
         "--repeat",
         type=int,
         default=6,
         metavar="N",
-        help="failures for each seed, workload and each of the 15 disk models; default: 6",
+        help="files for each seed, workload and model of an accident; default: 6",
     )
     parser.add_argument("--keep", action="store_true", help="keep the damaged files")
     # scripts/bench-recovery passes these.
@@ -165,16 +201,27 @@ def main():
     args = parse_arguments()
     shutil.rmtree(args.work, ignore_errors=True)
     args.work.mkdir()
-    results = []
+    results = {kind: [] for kind in args.accidents}
     with open(args.work / "results.jsonl", "w") as log:
         for seed, shape in itertools.product(args.seeds, args.shapes):
             print(f"== {shape}, seed {seed}", file=sys.stderr)
-            for result in measure_workload(args, shape, seed):
-                results.append(result)
-                print(json.dumps(asdict(result)), file=log, flush=True)
-    print_tables(results)
-    print(f"\nThe result of each failure is in {log.name}", file=sys.stderr)
-    return 1 if any(map(is_misleading, results)) else 0
+            with tempfile.TemporaryDirectory(dir=args.work) as directory:
+                history = History(args.workload, shape, TRANSACTIONS, seed, directory)
+            for kind, files in results.items():
+                if kind == "power":
+                    measured = measure_power_failures(args, history, shape, seed)
+                else:
+                    measured = measure_copies(args, history, shape, seed, kind)
+                for result in measured:
+                    files.append(result)
+                    print(json.dumps(asdict(result)), file=log, flush=True)
+    power_failures = results.pop("power", [])
+    if power_failures:
+        print_tables(power_failures)
+    if results:
+        copies.print_table(results)
+    print(f"\nThe result for each file is in {log.name}", file=sys.stderr)
+    return 1 if any(map(is_misleading, power_failures)) else 0
 
 
 if __name__ == "__main__":
