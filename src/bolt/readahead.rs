@@ -122,6 +122,12 @@ pub(super) struct Pager<'a> {
 }
 
 impl<'a> Pager<'a> {
+    /// Returns true if the file fits into memory.
+    #[cfg(feature = "cli")]
+    pub fn fits(self) -> bool {
+        self.random.is_none()
+    }
+
     /// Creates a pager for the map `whole`, which has pages of `page_size` bytes.
     #[inline]
     pub fn new(whole: &'a [u8], paging: Option<&'a Paging>, page_size: usize) -> Pager<'a> {

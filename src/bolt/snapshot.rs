@@ -87,6 +87,12 @@ impl Snapshot {
         Ok(Snapshot { metas: self.metas, ..state })
     }
 
+    /// Returns true if the file fits into memory, so that a second pass reads no page again.
+    #[cfg(feature = "cli")]
+    pub(crate) fn fits_in_memory(&self) -> bool {
+        self.pager().fits()
+    }
+
     fn from_metas(map: Map, metas: Metas, options: OpenOptions) -> Result<Snapshot> {
         let slot = match options.meta {
             Some(slot) => slot,

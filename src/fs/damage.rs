@@ -49,7 +49,14 @@ impl Store {
     /// Returns the verdict on the mounted state. The first call reads all of it, and warns of
     /// damage.
     pub fn verdict(&self) -> &Verdict {
-        self.verdict_with(Effort::Minimal)
+        self.verdict_with(self.effort())
+    }
+
+    fn effort(&self) -> Effort {
+        if self.vfs.options().view.read_only {
+            return Effort::Minimal;
+        }
+        Effort::before_commit(self.vfs.snapshot(), self.destination())
     }
 
     /// Like [`verdict`](Self::verdict). `effort` applies only if there is no verdict yet.
@@ -134,7 +141,8 @@ pub fn check_before_mount(store: &Store) {
 /// Reports the losses of a mount with `-o salvage`.
 pub fn report_losses(store: &Store, lost: &SalvageLosses) {
     let missing = lost.missing.iter().map(ToString::to_string);
-    let strays = lost.strays.iter().map(|stray| format!(".boltfs/lost+found/{stray}"));
+    let strays =
+        lost.strays.iter().map(|stray| format!(".boltfs/lost+found/{}", lost.describe(stray)));
     let older = lost.older.iter().cloned();
     let lines = missing.chain(older).chain(strays).map(|line| (None, line));
     store.vfs().note_check(lines, 0);
@@ -259,7 +267,7 @@ pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
         let options = check::Options { threads: 1, ..snapshot_hash::check_options() };
         let report = check(&snapshot, options, &mut |_| throttle.pause());
         let verdict =
-            Verdict::of(store.subject(&snapshot), report, Effort::Minimal, &Progress::default());
+            Verdict::of(store.subject(&snapshot), report, store.effort(), &Progress::default());
         // If the file was truncated meanwhile, the findings are worthless.
         if cancelled.load(Ordering::Relaxed) || snapshot.map().cut().is_some() {
             return;

@@ -258,10 +258,24 @@ impl FileRepair {
         if self.is_requested_rollback(request) {
             notes.push(interrupted_commit_warning());
         }
-        if let Some(note) = self.keep_original(request)? {
-            notes.push(note);
-        }
+        let backup = backup_name(self.job.target());
+        notes.extend(self.keep_original(request, &backup)?);
         let keys = report.counts.keys;
+        if self.trust != Trust::Verified && self.job.source.program.is_none() {
+            let original = if backup.exists() {
+                &backup
+            } else {
+                request.backup.as_ref().unwrap_or(&self.job.path)
+            };
+            let (root, progress) = (base.meta().root, &self.job.progress);
+            notes.extend(lost_writes::offer_larger_root(
+                original,
+                base.map(),
+                root,
+                keys,
+                progress,
+            ));
+        }
         let result = self.job.write(Start::Database, &has_all_keys(report), |disk| {
             let committed = self.plan.commit(disk, base, report)?;
             Ok((committed.meta, committed))
@@ -296,16 +310,15 @@ impl FileRepair {
         request.meta.is_some() && self.job.base().newer().is_some()
     }
 
-    /// Copies the database to `DB.old-DATE` before damage is repaired or a transaction is rolled
+    /// Copies the database to `backup` before damage is repaired or a transaction is rolled
     /// back in place, unless the user has named a backup. Returns a note on the copy. Only
     /// `--force` continues without one.
-    fn keep_original(&self, request: &TransactionRequest) -> Result<Option<Note>> {
+    fn keep_original(&self, request: &TransactionRequest, backup: &Path) -> Result<Option<Note>> {
         let needs_copy = self.is_damaged || self.is_requested_rollback(request);
         if !needs_copy || self.job.destination != (Destination::Database { backup: None }) {
             return Ok(None);
         }
-        let backup_path = backup_name(self.job.target());
-        match self.job.back_up(&backup_path) {
+        match self.job.back_up(backup) {
             Ok(note) => Ok(Some(note)),
             Err(why) if request.force => {
                 Ok(Some(Note::warning(format!("the original is not kept: {}", why.what()))))

@@ -11,8 +11,10 @@ use crate::fs::commit::output_lock;
 use crate::fs::commit::write::{Target, write};
 use crate::fs::copy::salvaged::{SalvageLosses, Salvaged};
 use crate::fs::copy::{self, Model};
+use crate::fs::database::lost_writes::offer_larger_root;
 use crate::fs::recovery::warn_of_edits;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Progress;
 use crate::host::text::quote::Quotable;
 
@@ -45,6 +47,8 @@ pub struct SalvagedFile {
     pub start: Start,
     /// The differences from the original content.
     pub lost: SalvageLosses,
+    /// The offer of a root that gives far more keys.
+    pub larger_root: Option<Note>,
 }
 
 /// The resolved paths of the files that a salvage creates.
@@ -97,7 +101,13 @@ impl SalvageRequest {
             let content = report::of_file(source.path(), &target, meta.txid, start.root, &lost);
             report::write(report_path, &content, &source, &target)?;
         }
+        // The list of candidates has the other roots already.
+        let may_lack_root = !lost.is_complete() && lost.candidates.is_empty();
+        let keys = lost.keys_in_place + lost.guessed_keys;
+        let map = source.map().ok().filter(|_| may_lack_root);
         Ok(SalvagedFile {
+            larger_root: map
+                .and_then(|map| offer_larger_root(path, &map, start.root, keys, &progress)),
             database: source.path().to_owned(),
             output: target,
             report,

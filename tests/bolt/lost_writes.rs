@@ -9,6 +9,7 @@ mod multiple_files;
 mod power_cuts;
 mod random_corruption;
 mod rollbacks;
+mod roots;
 mod suspicions;
 mod workloads;
 

@@ -179,6 +179,9 @@ impl<'a> Comparison<'a> {
 pub struct Difference {
     /// Keys that only the first state has.
     pub removed: u64,
+    /// The `removed` keys in and below buckets whose two versions have keys, but none in common. In
+    /// a damaged state, the top page of such a bucket is stale, and belongs to another bucket.
+    pub unrelated: u64,
     /// Keys that only the second state has.
     pub added: u64,
     /// Keys with another value.
@@ -194,13 +197,28 @@ impl Difference {
     pub fn between(first: &Snapshot, second: &Snapshot) -> Difference {
         let mut difference = Difference::default();
         let mut comparison = Comparison::new(first.meta().root, second);
+        // Whether each bucket so far is unrelated. A parent comes before its children.
+        let mut are_unrelated = Vec::new();
         while let Some(bucket) = comparison.next_bucket() {
             let mut differs = false;
+            let mut has_common_key = false;
+            let removed_before = difference.removed;
             while let Some(pair) = comparison.next_pair() {
+                has_common_key |=
+                    matches!(pair, Pair::Shared | Pair::Elements { old: Some(_), new: Some(_) });
                 if let Pair::Elements { old, new } = pair {
                     differs |= difference.count(old, new);
                     comparison.follow(old, new);
                 }
+            }
+            // An inline bucket has no page that could be stale.
+            let is_replaced = !has_common_key
+                && bucket.old.is_some_and(|top| !comparison.pages.is_inline(&top))
+                && bucket.new.is_some_and(|top| top.count() > 0);
+            let is_unrelated = is_replaced || are_unrelated.get(bucket.parent) == Some(&true);
+            are_unrelated.push(is_unrelated);
+            if is_unrelated {
+                difference.unrelated += difference.removed - removed_before;
             }
             let is_in_both = bucket.old.is_some() && bucket.new.is_some();
             if differs && (is_in_both || bucket.parent == ROOT_BUCKET) {

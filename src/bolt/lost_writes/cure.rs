@@ -6,8 +6,8 @@
 //!   accounts for its tree. The ranking of the roots only decides which states are tried.
 //! - The state has gone through the same check and examination as the current one, without an
 //!   error. Hints are tolerated only if a freelist accounts for the tree.
-//! - If the current tree is readable, the state has no hint, and has keys that the current one
-//!   lacks. Otherwise a rollback would only discard committed transactions.
+//! - If the current tree is readable, the state has keys that the current one lacks.
+//!   Otherwise a rollback would only discard committed transactions.
 
 use super::compare::Difference;
 use super::examine::Examination;
@@ -60,7 +60,7 @@ pub struct Rollback {
     /// True if values can become older without showing in `cost`, because their newest version is
     /// lost.
     pub has_uncounted_changes: bool,
-    /// Number of readable keys in the current state.
+    /// Number of readable keys in the current state, without those on stale pages.
     pub keys_now: u64,
     /// True if the current state is damaged, and the rollback loses far more than the damage did.
     pub is_excessive: bool,
@@ -74,7 +74,7 @@ impl Rollback {
         state: Snapshot,
         examination: Examination,
     ) -> Rollback {
-        let cost = Difference::between(current, &state);
+        let mut cost = Difference::between(current, &state);
         let meta = state.meta();
         let mut metas = current.metas().slots.into_iter().flatten();
         let stored_meta = metas.find(|stored| (stored.root, stored.txid) == (meta.root, meta.txid));
@@ -88,12 +88,21 @@ impl Rollback {
         // fifth of the database.
         let tolerated_keys = counts.keys / 5;
         let lost_keys = counts.keys.saturating_sub(examination.report.counts.keys);
+        let is_excessive = errors > 0 && lost_keys > unreadable_keys && lost_keys > tolerated_keys;
+        let mut keys_now = counts.keys;
+        // The keys that a stale page seems to hold are not the state's. The check has counted them,
+        // also below branch links that do not fit. If a rollback is excessive, the stale page may
+        // be in its own state instead.
+        if errors > 0 && !is_excessive {
+            cost.removed -= cost.unrelated;
+            keys_now = (examination.report.counts.keys + cost.removed).saturating_sub(cost.added);
+        }
         Rollback {
             txid: stored_meta.map(|stored| stored.txid),
             evidence: if is_accounted { Evidence::Freelist } else { Evidence::Structure },
             has_uncounted_changes: !now.is_verified() && meta.root != current.meta().root,
-            keys_now: counts.keys,
-            is_excessive: errors > 0 && lost_keys > unreadable_keys && lost_keys > tolerated_keys,
+            keys_now,
+            is_excessive,
             cost,
             state,
             examination,
@@ -144,11 +153,9 @@ pub fn cure(current: &Snapshot, now: &Examination, tick: &dyn Fn(), examine: &Ex
             hinted.get_or_insert(rollback);
         }
     }
-    if is_readable {
-        return Cure::Keep;
-    }
     match hinted {
         Some(rollback) => Cure::RollBack(rollback),
+        None if is_readable => Cure::Keep,
         None => Cure::Salvage(excessive),
     }
 }

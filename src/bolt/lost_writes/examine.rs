@@ -124,7 +124,7 @@ impl Examination {
     /// Adds a hint. One oddity may be the application's doing. With a second, independent one, or
     /// with a lost freelist, the hint counts as a stale page.
     fn add_hint(&mut self, hint: Hint) {
-        let is_confirmed = self.hints.iter().any(|other| other.kind != hint.kind)
+        let is_confirmed = self.hints.iter().any(|other| other.kind.confirms(hint.kind))
             || self.has_unexplained_leak
             || self.is_freelist_lost();
         if is_confirmed && hint.kind != HintKind::Gap {
@@ -165,7 +165,7 @@ impl Examination {
                     "a page is stale: nothing leads to {pages} of the last transaction's pages"
                 ),
             ),
-            Leak::Unexplained if !self.hints.is_empty() => (
+            Leak::Unexplained if self.hints.iter().any(|it| it.kind != HintKind::ZeroedText) => (
                 Place::File,
                 "a page is stale: pages are leaked, and there are other signs of a lost write"
                     .to_owned(),

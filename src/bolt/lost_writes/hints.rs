@@ -32,6 +32,18 @@ pub enum HintKind {
     ZeroedText,
 }
 
+impl HintKind {
+    /// Returns true if a hint of this kind makes one of the kind `other` a proof. Applications pad
+    /// values with zeros, so only a write that is known to be lost gives that hint any weight.
+    pub(super) fn confirms(self, other: HintKind) -> bool {
+        match (self, other) {
+            (HintKind::ZeroedText, _) => false,
+            (_, HintKind::ZeroedText) => self == HintKind::Gap,
+            _ => self != other,
+        }
+    }
+}
+
 /// Something that a lost write causes, and a healthy file rarely has.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hint {

@@ -2,6 +2,9 @@
 //!
 //! Most free pages are older versions of pages in use. So each key/value pair is looked up in all
 //! salvaged buckets, and only pairs that are not found are kept, without duplicates.
+//!
+//! If the state has holes, such pages can hold live buckets, and sibling buckets often have equal
+//! pairs. A pair then counts as found only below the same bucket names.
 
 use super::content::Content;
 use super::element_set::ElementSet;
@@ -14,6 +17,9 @@ use std::hash::{BuildHasher, BuildHasherDefault, Hasher};
 
 /// Bits of a key's hash that are remembered: that takes 16 MiB at most.
 const KEY_BITS: u32 = 27;
+
+/// The number of enclosing bucket names that tell equal pairs apart.
+const MAX_NAMES: usize = 4;
 
 /// A pass-through hasher for keys that are already hashes.
 #[derive(Default)]
@@ -37,7 +43,6 @@ type Hashes = HashSet<u64, BuildHasherDefault<IdentityHasher>>;
 
 impl Salvage<'_> {
     /// Counts the keys that the new database has outside of `lost+found`.
-    #[cfg(feature = "cli")]
     pub(crate) fn keys_in_place(&self) -> u64 {
         let mut keys = 0;
         visit(self, self.root(), &mut |_, _| keys += 1);
@@ -62,22 +67,33 @@ impl Salvage<'_> {
         let hasher = RandomState::new();
         // The key's hash rules out most elements of the state without reading their values.
         let hash_key = |element: &Element<'_>| hasher.hash_one(element.key) >> (64 - KEY_BITS);
-        let hash_pair = |element: &Element<'_>| hasher.hash_one((element.key, element.value));
+        let max_names = if self.missing.is_empty() { 0 } else { MAX_NAMES };
+        // Returns the hashes of a pair alone, with its bucket's name, with that bucket's, and so on.
+        let hashes = |element: &Element<'_>, above: &[Element<'_>]| {
+            let mut hashes = [hasher.hash_one((element.key, element.value)); MAX_NAMES + 1];
+            for (index, bucket) in above.iter().rev().take(max_names).enumerate() {
+                let hash = hasher.hash_one((hashes[index], bucket.key));
+                hashes[index + 1..].fill(hash);
+            }
+            hashes
+        };
 
         let mut keys = PageSet::new();
         let mut pairs = Hashes::default();
         for &root in roots {
-            visit(self, self.tree(root), &mut |element, _| {
+            visit(self, self.tree(root), &mut |element, above| {
                 keys.insert(hash_key(element));
-                pairs.insert(hash_pair(element));
+                pairs.insert(hashes(element, above)[MAX_NAMES]);
             });
         }
         if pairs.is_empty() {
             return ElementSet::default();
         }
-        let mut remove = |element: &Element<'_>, _: &[u64]| {
+        let mut remove = |element: &Element<'_>, above: &[Element<'_>]| {
             if keys.contains(hash_key(element)) {
-                pairs.remove(&hash_pair(element));
+                for hash in &hashes(element, above)[..=max_names] {
+                    pairs.remove(hash);
+                }
             }
         };
         visit(self, self.root(), &mut remove);
@@ -87,14 +103,14 @@ impl Salvage<'_> {
         let mut unique = ElementSet::default();
         for &root in roots {
             visit(self, self.tree(root), &mut |element, above| {
-                if pairs.remove(&hash_pair(element)) {
+                if pairs.remove(&hashes(element, above)[MAX_NAMES]) {
                     unique.insert(element.offset);
                     // The ancestors of a bucket in the set are in it too.
-                    for &bucket in above.iter().rev() {
-                        if unique.has_offset(bucket) {
+                    for bucket in above.iter().rev() {
+                        if unique.has_offset(bucket.offset) {
                             break;
                         }
-                        unique.insert(bucket);
+                        unique.insert(bucket.offset);
                     }
                 }
             });
@@ -103,22 +119,22 @@ impl Salvage<'_> {
     }
 }
 
-/// Calls `each` for every key below `elements`, with the offsets of its enclosing buckets.
+/// Calls `each` for every key below `elements`, with its enclosing buckets.
 fn visit<'p, 'a>(
     salvage: &'p Salvage<'a>,
     elements: impl Iterator<Item = Element<'a>> + 'p,
-    each: &mut dyn FnMut(&Element<'a>, &[u64]),
+    each: &mut dyn FnMut(&Element<'a>, &[Element<'a>]),
 ) {
     let elements: Content<'p, 'a> = Box::new(elements);
     let mut stack = vec![elements];
-    // Invariant: `above` has the bucket's offset for each entry of `stack` but the first.
+    // Invariant: `above` has the bucket for each entry of `stack` but the first.
     let mut above = Vec::new();
     while let Some(elements) = stack.last_mut() {
         match elements.next() {
             Some(element) if element.is_bucket() => {
                 if let Some(below) = salvage.bucket_content(&element) {
                     stack.push(below);
-                    above.push(element.offset);
+                    above.push(element);
                 }
             }
             Some(element) => each(&element, &above),

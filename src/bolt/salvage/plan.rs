@@ -59,6 +59,8 @@ pub struct Salvage<'a> {
     pub(super) adopted: HashMap<u64, Vec<Element<'a>>>,
     /// The same elements as a set.
     pub(super) adopted_set: ElementSet,
+    /// Number of keys that fill holes without a proof.
+    pub(crate) guessed_keys: u64,
     /// The elements that exist only on free pages.
     pub(super) unique: ElementSet,
     /// The unreadable parts, each with its replacement if one was found.
@@ -118,6 +120,7 @@ impl<'a> Salvage<'a> {
             log_offset: None,
             adopted: HashMap::new(),
             adopted_set: ElementSet::default(),
+            guessed_keys: 0,
             unique: ElementSet::default(),
             missing: Vec::new(),
             strays: Vec::new(),
@@ -127,7 +130,7 @@ impl<'a> Salvage<'a> {
         salvage.find_lost(&mut survey, start, log);
         let doubtful = salvage.rejected_leaves(&survey, Kind::Doubtful);
         salvage.add_strays(&mut survey, &doubtful, Kind::Doubtful);
-        salvage.find_old(&mut survey);
+        salvage.find_old(&mut survey, start);
         salvage.elements = survey.elements;
         salvage.lost_and_found = salvage.unused_name();
         salvage.strays.sort_by(|a, b| a.name.cmp(&b.name));
@@ -177,7 +180,9 @@ impl<'a> Salvage<'a> {
             .collect();
         orphans.retain(|orphan| !stale.contains(orphan.page.pgid()));
 
+        let linked_keys = survey.keys;
         let guesses = self.mix(survey, &|hole| reattached.contains_key(&hole));
+        self.guessed_keys = survey.keys - linked_keys;
         self.record_holes(survey, reattached, &guesses, start);
         if let Some(log) = log {
             let pages = self.find_records(survey, start, log, &is_in_use);
@@ -192,11 +197,17 @@ impl<'a> Salvage<'a> {
     }
 
     /// Collects the data on free pages and misplaced pages.
-    fn find_old(&mut self, survey: &mut Survey<'a>) {
+    fn find_old(&mut self, survey: &mut Survey<'a>, start: &Start) {
         let mut misplaced = self.rejected_leaves(survey, Kind::Misplaced);
         misplaced.retain(|orphan| claim(survey, orphan));
         survey.explains_holes = false;
-        let free = self.claim_all(survey);
+        // Without a top level, the best candidate for it comes first. An older version of its pages
+        // would take some of its subtrees, and split it.
+        let best = start.candidates.first().filter(|_| !self.has_top_level());
+        let best =
+            best.and_then(|best| tree(&self.pages, best.page)).filter(|it| claim(survey, it));
+        let mut free = Vec::from_iter(best.map(|orphan| orphan.page.pgid()));
+        free.extend(self.claim_all(survey));
         // A link from an orphaned page to a reachable page is not a loss. An adopted bucket is met
         // a second time on the page that it came from, and keeps its link.
         for hole in &survey.holes {
@@ -347,6 +358,11 @@ impl<'a> Salvage<'a> {
                 records: 0,
             });
         }
+    }
+
+    /// Returns false if the root bucket is lost, and nothing has replaced it.
+    pub(crate) fn has_top_level(&self) -> bool {
+        self.missing.is_empty() || self.root().next().is_some()
     }
 
     /// Returns true if nothing is missing or orphaned: every hole is filled, and the holes' own

@@ -140,16 +140,16 @@ impl fmt::Display for Found {
     }
 }
 
+impl Stray {
+    /// Returns the name, the range of keys, and `reason`.
+    pub(crate) fn describe(&self, reason: &str) -> String {
+        let (name, (first, last)) = (String::from_utf8_lossy(&self.name), &self.keys);
+        format!("{name}: keys from {} to {}: {reason}", show_key(first), show_key(last))
+    }
+}
+
 impl fmt::Display for Stray {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (first, last) = &self.keys;
-        write!(
-            f,
-            "{}: keys from {} to {}: {}",
-            String::from_utf8_lossy(&self.name),
-            show_key(first),
-            show_key(last),
-            self.kind.why()
-        )
+        f.write_str(&self.describe(self.kind.why()))
     }
 }

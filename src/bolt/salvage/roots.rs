@@ -108,11 +108,23 @@ pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta]) -> Vec<Root> {
 
     // An old root page whose link now leads to a later root page looks like a larger tree. The
     // stable sort moves such pages to the end, and keeps the order of the others.
-    roots.sort_by_cached_key(|root| {
-        root.txid.is_none() && names_below(catalog, root.page).contains(&names(catalog, root.page))
-    });
+    roots.sort_by_cached_key(|root| root.txid.is_none() && contains_itself(catalog, root.page));
     roots.truncate(MAX_ROOTS);
     roots
+}
+
+/// Returns the largest trees that can be a top level, whatever the vote says, the largest first.
+pub(super) fn largest(catalog: &Catalog<'_>, min_elements: u64) -> Vec<u64> {
+    let is_large = |tree: &Subtree<'_>| tree.has_only_buckets && tree.elements > min_elements;
+    let mut trees: Vec<_> = catalog.iter().filter(|(_, tree)| is_large(tree)).collect();
+    trees.sort_by_key(|(_, tree)| Reverse(tree.elements));
+    let pages = trees.into_iter().take(MAX_VOTERS).map(|(page, _)| page);
+    pages.filter(|&page| !contains_itself(catalog, page)).collect()
+}
+
+/// Returns true if the names of page `top` occur again below it, so that one of its links is stale.
+fn contains_itself(catalog: &Catalog<'_>, top: u64) -> bool {
+    names_below(catalog, top).contains(&names(catalog, top))
 }
 
 /// Returns true if the pages `a` and `b` hold mostly the same names.

@@ -5,13 +5,17 @@
 //! some other bucket. So the root of the meta page is compared with the roots that the pages
 //! themselves suggest ([`roots`]), and is replaced only if it is not among them and lacks the
 //! names of the best one. A replacement always sets [`Doubt::NoRoot`].
+//!
+//! A truncated file is different. Its newest pages are gone, and the top-level names with them, so
+//! the best remaining root is usually a nested bucket. There a root needs evidence.
 
 use super::catalog::Catalog;
 use super::pages::Pages;
 use super::plan::Salvage;
 use super::roots;
 pub(in crate::bolt) use super::roots::Root;
-use super::start::{Doubt, Start};
+use super::start::{Doubt, Options, Start, find_candidates};
+use super::survey::{ROOT_BUCKET, Survey};
 use super::versions::Versions;
 use crate::bolt::map::Map;
 use crate::bolt::meta::{Meta, Metas};
@@ -31,10 +35,54 @@ pub(in crate::bolt) fn all_roots(state: &Snapshot, tick: &dyn Fn()) -> Vec<Root>
     roots::find(&Catalog::of(pages, tick), &metas)
 }
 
+/// The content that a page gives as the root of a salvage.
+#[derive(Debug, Clone)]
+pub struct RootSummary {
+    /// The page ID.
+    pub page: u64,
+    /// Number of keys that the page leads to.
+    pub keys: u64,
+    /// Number of broken links below the page.
+    pub holes: usize,
+    /// The names of its buckets.
+    pub buckets: Vec<Vec<u8>>,
+}
+
+impl RootSummary {
+    /// Walks the tree below `page`.
+    pub fn of(map: &Map, start: &Start, page: u64) -> RootSummary {
+        let survey = Survey::of(start.pages(map), page, None, &|| ());
+        let top_level = survey.buckets.iter().skip(1).filter(|it| it.parent == ROOT_BUCKET);
+        let buckets = top_level.map(|bucket| bucket.name.to_vec()).collect();
+        RootSummary { page, keys: survey.keys, holes: survey.holes.len(), buckets }
+    }
+}
+
+/// Returns the root page other than `taken` from which a salvage gets the most keys, if `keys` is at
+/// least a fifth less. That is no proof of a loss: the root may be that of a queue before it was
+/// drained.
+pub fn far_larger_root(map: &Map, taken: u64, keys: u64, tick: &dyn Fn()) -> Option<RootSummary> {
+    /// Small databases grow and shrink by this many keys all the time.
+    const SLACK: u64 = 8;
+    /// Each root takes a plan of the whole salvage.
+    const MAX_TRIED: usize = 3;
+    let limit = keys + keys / 4 + SLACK;
+    let start_at = |root| Start::find(map, Options { root: Some(root), ..Options::default() }).ok();
+    let search = Search::new(map, &start_at(taken)?, tick);
+    let others = roots::largest(&search.catalog, limit).into_iter().filter(|&page| page != taken);
+    let summaries = others.take(MAX_TRIED).filter_map(|page| {
+        let start = start_at(page)?;
+        let keys = search.mix(&start, search.accounts_for(page), tick, |it| it.keys_in_place());
+        Some(RootSummary { keys, ..RootSummary::of(map, &start, page) })
+    });
+    summaries.filter(|root| root.keys > limit).min_by_key(|root| std::cmp::Reverse(root.keys))
+}
+
 /// All pages of a file, ready to be mixed.
 pub struct Search<'a> {
     catalog: Catalog<'a>,
     roots: Vec<Root>,
+    metas: Vec<Meta>,
 }
 
 impl<'a> Search<'a> {
@@ -46,7 +94,7 @@ impl<'a> Search<'a> {
         };
         let catalog = Catalog::of(start.pages(map), tick);
         let roots = roots::find(&catalog, &metas);
-        Search { catalog, roots }
+        Search { catalog, roots, metas }
     }
 
     /// Returns true if a freelist page accounts for the faultless tree below `root`.
@@ -54,9 +102,37 @@ impl<'a> Search<'a> {
         self.roots.iter().any(|found| found.page == root && found.freelist.is_some())
     }
 
+    /// Returns true if a meta page names `root`, or a freelist accounts for its tree.
+    pub fn is_confirmed(&self, root: u64) -> bool {
+        self.metas.iter().any(|meta| meta.root == root) || self.accounts_for(root)
+    }
+
+    /// Moves `start` to the root that a salvage takes by default. If the last root page is cut off,
+    /// that root is a confirmed one or none, unless the caller `may_guess`.
+    pub fn choose_root(&mut self, start: &mut Start, may_guess: bool) {
+        let (pages, own_root) = (self.catalog.pages, start.root);
+        let last_root = self.metas.iter().max_by_key(|meta| meta.txid).map(|meta| meta.root);
+        let Some(cut_root) = last_root.filter(|&root| root >= pages.end && !may_guess) else {
+            return self.replace_stale_root(start);
+        };
+        let has_only_buckets = self.catalog.get(own_root).is_some_and(|it| it.has_only_buckets);
+        let ranked = self.roots.iter().map(|root| root.page);
+        let mut choices = has_only_buckets.then_some(own_root).into_iter().chain(ranked);
+        let root = choices.find(|&root| self.is_confirmed(root)).unwrap_or(cut_root);
+        if root != own_root {
+            start.switch_root(root);
+            start.doubt = Some(Doubt::NoRoot);
+            if start.candidates.is_empty() {
+                start.candidates = find_candidates(&pages);
+            }
+        }
+        // The other roots fill holes, and must not bring the guess back.
+        self.roots.retain(|other| roots::have_similar_names(&self.catalog, other.page, root));
+    }
+
     /// Moves `start` to the best root page if its own does not hold the top-level buckets. If the
     /// file has no root page at all, everything is orphaned.
-    pub fn replace_stale_root(&self, start: &mut Start) {
+    fn replace_stale_root(&self, start: &mut Start) {
         let tree = self.catalog.get(start.root);
         let is_root = match self.roots.first() {
             Some(best) => {

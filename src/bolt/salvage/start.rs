@@ -374,7 +374,7 @@ fn count_pages_with_own_id(map: &Map, page_size: u32) -> usize {
 
 /// Returns candidate root pages, best first: trees with at least half the elements of the largest,
 /// among these the ones that a freelist accounts for, and then the ones with the fewest holes.
-fn find_candidates(pages: &Pages<'_>) -> Vec<Candidate> {
+pub(super) fn find_candidates(pages: &Pages<'_>) -> Vec<Candidate> {
     let no_progress = || ();
     let no_metas = [];
     let roots = roots::find(&Catalog::of(*pages, &no_progress), &no_metas);

@@ -93,6 +93,8 @@ pub(super) struct Survey<'a> {
     pub explains_holes: bool,
     /// Keys and buckets.
     pub elements: u64,
+    /// Keys alone.
+    pub keys: u64,
     /// Called for each page.
     pub tick: &'a dyn Fn(),
     /// Pages that this walk has reached through a second link.
@@ -115,6 +117,7 @@ impl<'a> Survey<'a> {
             gaps: Vec::new(),
             explains_holes: true,
             elements: 0,
+            keys: 0,
             tick,
             reached_twice: PageSet::new(),
             bucket: ROOT_BUCKET,
@@ -214,6 +217,7 @@ impl<'a> Survey<'a> {
         let bucket = self.bucket;
         self.buckets[bucket].is_read = true;
         if !element.is_bucket() {
+            self.keys += 1;
             return;
         }
         self.buckets[bucket].has_buckets = true;

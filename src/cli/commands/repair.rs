@@ -7,14 +7,16 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::args::{LockArgs, WalArgs};
+use crate::bolt::lost_writes::{Evidence, Rollback};
 use crate::cli::exit::SUCCESS;
 use crate::etcd::repair::{
     Repair, RepairCommit, RepairReport, RepairVerdict, Repaired, RepairedFile, Trust,
 };
 use crate::fs::database::lost_writes;
 use crate::host::command_line::CommandLine;
-use crate::host::failure::{Failure, Result};
+use crate::host::failure::Result;
 use crate::host::process::signals;
+use crate::host::terminal::logging::{HeldWarnings, release_warnings};
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::{print, print_report};
@@ -115,18 +117,25 @@ impl RepairArgs {
             dry_run: self.dry_run,
             options,
         };
+        let warnings = HeldWarnings::start();
         let result = repair.run();
         match &result {
-            Ok(Repaired::File { file, .. }) => say(describe_file_repair(file)),
+            Ok(Repaired::File { file, .. }) => {
+                say(describe_file_repair(file).with_all(warnings.take()))
+            }
             // Standard output is for the JSON alone.
             Ok(Repaired::Done { report, .. }) if self.json => say(&report.summary),
-            Ok(Repaired::Done { report, .. }) => print_report(&report.summary)?,
+            Ok(Repaired::Done { report, .. }) => {
+                release_warnings();
+                print_report(&report.summary)?;
+            }
             Ok(Repaired::Stopped { .. }) | Err(_) => {}
         }
         if self.json {
             print(&format!("{:#}\n", to_json(&repair, &result)))?;
         }
-        Ok(match result?.verdict().map_err(Failure::clone)? {
+        let verdict = result.as_ref().and_then(Repaired::verdict);
+        Ok(match verdict.map_err(|failure| failure.clone().with_all(warnings.take()))? {
             RepairVerdict::WithLosses => NOT_EXACT,
             RepairVerdict::NothingToDo | RepairVerdict::Exact | RepairVerdict::RolledBack => {
                 SUCCESS
@@ -178,14 +187,7 @@ pub fn describe_file_repair(repaired: &RepairedFile) -> Message {
         format!("repaired {path}")
     };
     let (result, mut notes) = match &commit.rollback {
-        Some(rollback) => {
-            let loss = match rollback.cost.removed {
-                0 => String::new(),
-                keys => format!("; {} lost", subject(keys, "key")),
-            };
-            let state = lost_writes::describe_state(rollback);
-            (format!("rolled back to {state}{loss}"), cost_of(rollback))
-        }
+        Some(rollback) => (describe_rollback(rollback), cost_of(rollback)),
         None => (describe_content(commit, repaired.trust), describe_steps(commit)),
     };
     notes.extend_from_slice(&commit.notes);
@@ -236,6 +238,23 @@ fn describe_unchanged(repaired: &RepairedFile) -> Message {
     message
 }
 
+/// Says which keys a rollback leaves, and what is missing.
+fn describe_rollback(rollback: &Rollback) -> String {
+    let state = lost_writes::describe_state(rollback);
+    let kept = count(rollback.keys_after(), "key");
+    let mut line = format!("rolled back to {state} with {kept}");
+    match rollback.cost.removed {
+        0 if rollback.has_uncounted_changes => line.push_str("; later writes are lost"),
+        0 => {}
+        keys => line.push_str(&format!("; {} lost", subject(keys, "key"))),
+    }
+    let is_count_uncertain = rollback.cost.removed > 0 || rollback.evidence == Evidence::Structure;
+    if rollback.has_uncounted_changes && is_count_uncertain {
+        line.push_str(", and more may be missing");
+    }
+    line
+}
+
 /// Describes the result of a repair that changes no content.
 fn describe_content(commit: &RepairCommit, trust: Trust) -> String {
     let content = if trust == Trust::Verified {
@@ -243,7 +262,11 @@ fn describe_content(commit: &RepairCommit, trust: Trust) -> String {
     } else {
         format!("the {}", count(commit.keys, "readable key"))
     };
-    format!("transaction {} has {content} of transaction {}", commit.new_txid, commit.old_txid)
+    let doubt = if trust == Trust::Verified { "" } else { "; more may be missing" };
+    format!(
+        "transaction {} has {content} of transaction {}{doubt}",
+        commit.new_txid, commit.old_txid
+    )
 }
 
 /// Lists the changes to the structure of the file.

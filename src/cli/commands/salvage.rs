@@ -8,16 +8,19 @@ use clap::builder::Resettable;
 
 use super::args::{LockArgs, SnapshotArgs, WalArgs};
 use crate::bolt::check::show_path;
-use crate::bolt::salvage::{Doubt, Options, Start};
+use crate::bolt::salvage::{Doubt, Options};
 use crate::etcd::datadir::layer::state_of;
 use crate::etcd::datadir::path::find_file;
 use crate::etcd::is_etcd;
 use crate::etcd::open;
 use crate::etcd::repair::plan::Exactness;
 use crate::etcd::salvage::directory::{SalvagedDirectory, salvage_directory};
+use crate::fs::database::advice::salvage_command;
 use crate::fs::database::lost_writes;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
 use crate::host::process::signals;
+use crate::host::terminal::logging::HeldWarnings;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::stdout::print_report;
 use crate::host::text::plural::count;
@@ -64,7 +67,7 @@ pub struct SalvageArgs {
     #[arg(long, value_name = "PAGE", conflicts_with = "meta")]
     root: Option<u64>,
 
-    /// Also restore etcd records that are probably, not certainly, live
+    /// Also restore etcd records that are probably, not certainly, live; guess the root of a truncated file
     #[arg(long)]
     likely: bool,
 
@@ -84,6 +87,11 @@ impl SalvageArgs {
     /// # Errors
     /// The database cannot be read at all, or the new file or the report cannot be written.
     pub fn run(self) -> Result<u8> {
+        let warnings = HeldWarnings::start();
+        self.salvage().map_err(|failure| failure.with_all(warnings.take()))
+    }
+
+    fn salvage(self) -> Result<u8> {
         signals::survive_limits();
         let request = SalvageRequest {
             database: self.database,
@@ -105,9 +113,12 @@ impl SalvageArgs {
                 Ok(salvaged)
             })?;
             let is_complete = file.lost.is_complete();
-            let precaution =
-                (!is_complete && !is_of_etcd).then(lost_writes::back_up_data_directory);
-            (describe_file(&file).with_all(precaution), is_complete)
+            let mut report = describe_file(&file);
+            if !is_complete && !is_of_etcd {
+                report =
+                    report.with_all(file.larger_root).with(lost_writes::back_up_data_directory());
+            }
+            (report, is_complete)
         };
         print_report(&report)?;
         Ok(if is_complete { COMPLETE } else { INCOMPLETE })
@@ -137,12 +148,29 @@ fn describe_file(salvaged: &SalvagedFile) -> Message {
         salvaged.database.maybe_quote(),
         salvaged.txid,
     ))];
+    if !losses.is_complete() && !losses.has_lost_top_level {
+        notes.push(Note::detail(losses.describe_parts()));
+    }
     add_capped(&mut notes, &losses.missing, |missing| Note::warning(missing.to_string()));
     add_capped(&mut notes, &losses.older, |older| Note::warning(older));
     let folder = show_path(std::slice::from_ref(&losses.lost_and_found));
-    add_capped(&mut notes, &losses.strays, |stray| Note::fact(format!("{folder}/{stray}")));
-    notes.extend(describe_candidates(&salvaged.start).into_iter().map(Note::fact));
-    if !losses.damaged_buckets.is_empty() {
+    if losses.has_lost_top_level {
+        let groups = count(losses.strays.len() as u64, "group");
+        notes.extend([
+            Note::warning(
+                "the application cannot use this file: the names of its buckets are lost",
+            ),
+            Note::fact(format!("{folder} has {groups} of keys; some keys may be outdated")),
+            Note::hint("restore a backup if you have one; to sort the keys by hand")
+                .run(CommandLine::on("tree", &salvaged.output)),
+        ]);
+    } else {
+        add_capped(&mut notes, &losses.strays, |it| {
+            Note::fact(format!("{folder}/{}", losses.describe(it)))
+        });
+    }
+    notes.extend(describe_candidates(salvaged));
+    if !losses.damaged_buckets.is_empty() && !losses.has_lost_top_level {
         let buckets = &losses.damaged_buckets;
         let buckets = lost_writes::list_buckets(buckets, buckets.len() as u64);
         notes.push(Note::warning(format!("buckets that may be stale or incomplete: {buckets}")));
@@ -155,26 +183,26 @@ fn describe_file(salvaged: &SalvagedFile) -> Message {
 }
 
 /// Lists the candidate root pages, for a file without a usable meta page.
-fn describe_candidates(start: &Start) -> Vec<String> {
+fn describe_candidates(salvaged: &SalvagedFile) -> Vec<Note> {
+    let SalvagedFile { start, lost, .. } = salvaged;
     let cause = match start.doubt {
         Some(Doubt::NoMeta) => "both meta pages are lost",
         _ => "the last root page is lost",
     };
-    start
-        .candidates
-        .iter()
-        .map(|candidate| {
-            let holes = match candidate.holes {
-                0 => "nothing missing".to_owned(),
-                n => format!("{} missing", count(n as u64, "place")),
-            };
-            let taken = if candidate.page == start.root { "; this was taken" } else { "" };
-            format!(
-                "{cause}: --root {} gives {} keys and buckets, {holes}{taken}",
-                candidate.page, candidate.elements
-            )
-        })
-        .collect()
+    let lines = lost.candidates.iter().map(|root| {
+        let holes = match root.holes {
+            0 => String::new(),
+            n => format!("; {} missing", count(n as u64, "part")),
+        };
+        let taken = if root.page == start.root { "; this was taken" } else { "" };
+        let content = lost_writes::describe_root(root);
+        Note::fact(format!("{cause}: --root {} gives {content}{holes}{taken}", root.page))
+    });
+    let retry = lost.candidates.first().filter(|_| lost.has_lost_top_level).map(|best| {
+        Note::hint("if these are the application's top-level buckets")
+            .run(salvage_command(&salvaged.database).option("--root", best.page))
+    });
+    lines.chain(retry).collect()
 }
 
 /// Adds a note for each of the first [`MAX_SHOWN_ITEMS`] items, and a line that counts the rest.

@@ -106,9 +106,7 @@ fn rebuild_records(
         let meta = write_whole(&disk, shape, records.content.edits(), &mut || tick());
         let meta = disk.explain_refusal(meta.map_err(CommitError::from))?;
         let written = state_of(&new.file)?;
-        let mut start = start.or_else(|_| Start::find(written.map(), SalvageOptions::default()))?;
-        // The rebuild has chosen its own root.
-        start.candidates.clear();
+        let start = start.or_else(|_| Start::find(written.map(), SalvageOptions::default()))?;
         Ok((new, meta, start, collect_losses(&records, &written, likely)))
     };
     let (new, meta, start, lost) = write().map_err(|e| copy::failed(place, &e))?;
@@ -157,7 +155,12 @@ fn collect_losses(
     }
 
     let older = describe_effect_on_keys(records, written, likely).into_iter();
+    let guessed = if likely { records.probable } else { 0 };
     SalvageLosses {
+        keys_in_place: records.content.records.len().saturating_sub(guessed) as u64,
+        guessed_keys: guessed as u64,
+        has_lost_top_level: false,
+        candidates: Vec::new(),
         is_whole: false,
         is_verified: false,
         damaged_buckets: vec![vec![KEY_BUCKET.to_vec()]],

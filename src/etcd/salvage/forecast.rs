@@ -71,9 +71,9 @@ impl<'a> Forecast<'a> {
         };
         let progress = Progress::shown(self.path);
         let tick = progress.each(Phase::Searching, self.state.meta().hwm.saturating_mul(4));
-        let search = map.steady(|| Search::new(map, &start, &tick));
+        let mut search = map.steady(|| Search::new(map, &start, &tick));
         if !examination.has(Kind::RootKey) {
-            search.replace_stale_root(&mut start);
+            search.choose_root(&mut start, false);
         }
         let is_accounted = start.slot.is_some() && examination.is_accounted();
         search.mix(&start, is_accounted, &tick, |plan| plan.keys_in_place())

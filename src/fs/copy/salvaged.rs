@@ -7,7 +7,7 @@ use std::path::Path;
 use super::{NewDatabase, StandIn};
 use crate::bolt::check::{self, Place};
 use crate::bolt::lost_writes::Examination;
-use crate::bolt::salvage::search::Search;
+use crate::bolt::salvage::search::{RootSummary, Search};
 use crate::bolt::salvage::{self, Doubt, Kind, Missing, Options, Salvage, Start, Stray};
 use crate::bolt::{CommitError, DbFile, Disk, Error, Map, Meta, OpenError, OpenOptions, Snapshot};
 use crate::fs::commit::disks::LimitedDisk;
@@ -56,6 +56,14 @@ pub struct SalvageLosses {
     pub stray_keys: u64,
     /// The name of that bucket, in the root bucket.
     pub lost_and_found: Vec<u8>,
+    /// The number of keys outside of that bucket, without the guessed ones.
+    pub keys_in_place: u64,
+    /// The number of keys that only a guess has given their place.
+    pub guessed_keys: u64,
+    /// The root bucket is lost, so that all keys are in `lost+found`.
+    pub has_lost_top_level: bool,
+    /// The possible root pages, best first, if no meta page leads to one.
+    pub candidates: Vec<RootSummary>,
 }
 
 impl SalvageLosses {
@@ -64,18 +72,47 @@ impl SalvageLosses {
         self.is_whole && self.is_verified
     }
 
-    /// Summarizes the losses in a few words.
+    /// Says which keys the new database has, and whether more are missing.
     pub fn verdict(&self) -> String {
-        let parts = self.describe_parts();
         // Beside a complete state, `lost+found` has only deleted keys and old values.
-        if self.is_complete() || self.stray_keys == 0 {
-            return parts;
+        if self.is_complete() {
+            let scope = if self.older.is_empty() { "" } else { " of this state" };
+            return format!(
+                "all content{scope} is there: {}",
+                plural::count(self.keys_in_place, "key")
+            );
         }
-        let keys = plural::count(self.stray_keys, "key");
-        format!("{parts}; {keys} ended in lost+found, orphaned or deleted")
+        let lead = if self.has_lost_top_level { "the top level is lost: " } else { "" };
+        let in_place = plural::subject(self.keys_in_place, "key");
+        let guessed = match self.guessed_keys {
+            0 => String::new(),
+            keys => format!(", {keys} more by a guess"),
+        };
+        let has_empty_hole = self.missing.iter().any(|it| it.found.is_none() && it.records == 0);
+        // The keys of a hole may all be in `lost+found`.
+        let more = if has_empty_hole && self.stray_keys == 0 { "are" } else { "may be" };
+        let strays = self.stray_keys;
+        format!(
+            "{lead}{in_place} in place{guessed}, and {strays} in lost+found; more {more} missing"
+        )
     }
 
-    fn describe_parts(&self) -> String {
+    /// Returns the reason why `stray` is in `lost+found`. If a link is lost, pages that the state
+    /// does not reach can hold live keys.
+    pub fn reason_for(&self, stray: &Stray) -> &'static str {
+        if stray.kind == Kind::Free && !self.is_complete() {
+            return "no link leads to them, so they may be current or outdated";
+        }
+        stray.kind.why()
+    }
+
+    /// Describes `stray`, starting with its name.
+    pub fn describe(&self, stray: &Stray) -> String {
+        stray.describe(self.reason_for(stray))
+    }
+
+    /// Counts the damaged parts of an incomplete result.
+    pub fn describe_parts(&self) -> String {
         let count = |n: usize, one: &str, many: &str| match n {
             0 => None,
             1 => Some(format!("1 {one}")),
@@ -104,12 +141,8 @@ impl SalvageLosses {
             format!("a mixture of states: {}", parts.join(", "))
         } else if !parts.is_empty() {
             parts.join(", ")
-        } else if !self.is_verified {
-            "no part is known to be missing, but the content is not verified".to_owned()
-        } else if self.older.is_empty() {
-            "all content is there".to_owned()
         } else {
-            "all content of this state is there".to_owned()
+            "the content is not verified".to_owned()
         }
     }
 }
@@ -149,6 +182,8 @@ pub fn salvage(
             && doubts.of_exact_copy().is_none()
             && examination.as_ref().is_some_and(Examination::is_verified),
         examination: examination.as_ref(),
+        map: &map,
+        has_guessed_root: false,
         progress,
     };
 
@@ -159,13 +194,16 @@ pub fn salvage(
         // Read errors here are not lost: the next pass meets them again.
         job.write(map.steady(|| Salvage::plan(&map, &start, None, &tick)), &start)
     } else {
-        let search = map.steady(|| Search::new(&map, &start, &tick));
+        let mut search = map.steady(|| Search::new(&map, &start, &tick));
         // Plain keys in the root bucket remain a warning only if they are the application's own.
         let has_root_keys =
             examination.as_ref().is_some_and(|examination| examination.has(check::Kind::RootKey));
         if state.meta.is_none() && state.root.is_none() && !has_root_keys {
-            search.replace_stale_root(&mut start);
+            // The names of a known application's buckets are evidence too.
+            let is_known = state_at(&map, start.root).is_some_and(|state| program.owns(&state));
+            search.choose_root(&mut start, state.likely || is_known);
         }
+        job.has_guessed_root = !search.is_confirmed(start.root);
         let is_accounted = match &examination {
             Some(examination) => start.slot.is_some() && examination.is_accounted(),
             None => search.accounts_for(start.root),
@@ -184,6 +222,10 @@ struct Job<'a> {
     /// The result of the tests of the state, if a meta page names it.
     examination: Option<&'a Examination>,
     is_verified: bool,
+    /// The damaged file.
+    map: &'a Map,
+    /// Neither a meta page nor a freelist confirms the root.
+    has_guessed_root: bool,
     progress: &'a Progress,
 }
 
@@ -207,7 +249,7 @@ impl Job<'_> {
         let result = Snapshot::open(map, OpenOptions::default())?;
 
         let mut older = Vec::new();
-        if let Some(doubt) = start.doubt {
+        if let Some(doubt) = start.doubt.filter(|_| salvage.has_top_level()) {
             older.push(doubt.to_string());
         }
         if self.examination.is_some_and(|it| it.has(check::Kind::SnapshotHash)) {
@@ -222,7 +264,16 @@ impl Job<'_> {
             let gaps = lost_writes::describe_id_gaps(&result, &salvage.lost_and_found);
             older.extend(gaps.into_iter().map(|note| note.text));
         }
+        let keys = salvage.keys_in_place();
+        let guessed_keys =
+            if self.has_guessed_root { keys } else { salvage.guessed_keys.min(keys) };
+        let candidates =
+            start.candidates.iter().map(|it| RootSummary::of(self.map, start, it.page));
         let lost = SalvageLosses {
+            keys_in_place: keys - guessed_keys,
+            guessed_keys,
+            has_lost_top_level: !salvage.has_top_level(),
+            candidates: candidates.collect(),
             is_whole: salvage.is_whole() && start.doubt.is_none_or(|doubt| doubt == Doubt::NoMeta),
             is_verified: self.is_verified,
             damaged_buckets,
@@ -251,6 +302,13 @@ impl Job<'_> {
         }
         buckets.into_iter().cloned().collect()
     }
+}
+
+/// Returns the current state, with `root` in place of its root page.
+fn state_at(map: &Map, root: u64) -> Option<Snapshot> {
+    let current =
+        Snapshot::open(map.clone(), OpenOptions { meta: None, allow_truncated: true }).ok()?;
+    current.with_state(Meta { root, ..*current.meta() }, current.slot()).ok()
 }
 
 fn open_slot(map: &Map, slot: u8) -> Option<Snapshot> {

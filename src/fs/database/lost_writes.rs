@@ -1,9 +1,13 @@
 //! Runs the tests for lost writes, and words the messages about them that several commands share.
 //! [`Verdict`](super::verdict::Verdict) decides what the results mean.
 
+use std::path::Path;
+
+use super::advice::salvage_command;
 use crate::bolt::check::{Report, show_path};
 use crate::bolt::lost_writes::{self, Evidence, Examination, Rollback};
-use crate::bolt::{Snapshot, salvage};
+use crate::bolt::salvage::search::{RootSummary, far_larger_root};
+use crate::bolt::{Map, Metas, Snapshot, salvage};
 use crate::fs::program::Program;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::{Phase, Progress};
@@ -114,6 +118,35 @@ pub fn differing_buckets(rollback: &Rollback) -> Option<Note> {
     let cost = &rollback.cost;
     let buckets = list_buckets(&cost.buckets, cost.bucket_count);
     (cost.bucket_count > 0).then(|| Note::fact(format!("buckets that differ: {buckets}")))
+}
+
+/// Says what a salvage from `root` gives: "120 keys in users, posts".
+pub fn describe_root(root: &RootSummary) -> String {
+    let first: Vec<_> =
+        root.buckets.iter().take(MAX_NAMED).map(|name| vec![name.clone()]).collect();
+    format!("{} in {}", count(root.keys, "key"), list_buckets(&first, root.buckets.len() as u64))
+}
+
+/// Returns the offer of a root that gives far more than the `keys` below the root page `taken`, if
+/// the damaged file `map` at `path` has one.
+pub fn offer_larger_root(
+    path: &Path,
+    map: &Map,
+    taken: u64,
+    keys: u64,
+    progress: &Progress,
+) -> Option<Note> {
+    let tick = progress.each(
+        Phase::Searching,
+        map.len() as u64 / Metas::find(map).map_or(1, |metas| u64::from(metas.page_size)),
+    );
+    let root = map.steady(|| far_larger_root(map, taken, keys, &tick))?;
+    let text = format!(
+        "instead of {}, an unconfirmed root gives {}",
+        count(keys, "key"),
+        describe_root(&root)
+    );
+    Some(Note::warning(text).run(salvage_command(path).option("--root", root.page)))
 }
 
 /// Names the first of `total` buckets, and counts the others.

@@ -7,6 +7,7 @@ use crate::bolt::Snapshot;
 use crate::bolt::check::{Report, Severity};
 use crate::bolt::lost_writes::{self, Cure, Examination, Rollback};
 use crate::bolt::meta::other_slot;
+use crate::fs::commit::destination::Destination;
 use crate::fs::program::Program;
 use crate::host::terminal::progress::{Phase, Progress};
 
@@ -21,6 +22,15 @@ pub enum Effort {
     State,
     /// The unused pages too. They can add a hint, which alone changes no cure.
     File,
+}
+
+impl Effort {
+    /// Returns the effort before `state` is committed to `destination`. A write in place ends the
+    /// chance of a rollback, whereas the original of a copy keeps its pages.
+    pub fn before_commit(state: &Snapshot, destination: &Destination) -> Effort {
+        let is_in_place = destination.output().is_none();
+        if is_in_place && state.fits_in_memory() { Effort::State } else { Effort::Minimal }
+    }
 }
 
 /// A state whose check has run.

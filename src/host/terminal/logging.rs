@@ -7,8 +7,9 @@ use std::os::unix::net::UnixDatagram;
 use std::sync::OnceLock;
 
 use log::{Level, LevelFilter, Log, Metadata, Record};
+use parking_lot::Mutex;
 
-use super::message::{self, Message};
+use super::message::{self, Message, Note};
 use super::printer::{self, Style, say};
 use crate::host::text::os_error::plain;
 use crate::host::text::visible::line;
@@ -97,7 +98,45 @@ pub fn warn(message: impl Into<Message>) {
         Severity::Warning
     };
     send_lines(severity, &message);
+    if let Some(held) = &mut *HELD.lock() {
+        return held.push(message);
+    }
     say(message);
+}
+
+/// The warnings that [`HeldWarnings`] keeps back. No other lock is taken while this one is held.
+static HELD: Mutex<Option<Vec<Message>>> = Mutex::new(None);
+
+/// Keeps the messages of [`warn`] back, so that the first line of a command is its outcome. Those
+/// that nobody takes are printed on drop.
+pub struct HeldWarnings(());
+
+impl HeldWarnings {
+    /// Starts to keep warnings back.
+    pub fn start() -> HeldWarnings {
+        *HELD.lock() = Some(Vec::new());
+        HeldWarnings(())
+    }
+
+    /// Returns the warnings as notes for the outcome.
+    pub fn take(&self) -> Vec<Note> {
+        let held = HELD.lock().take().unwrap_or_default();
+        held.into_iter()
+            .flat_map(|it| [Note::warning(it.text)].into_iter().chain(it.notes))
+            .collect()
+    }
+}
+
+impl Drop for HeldWarnings {
+    fn drop(&mut self) {
+        release_warnings();
+    }
+}
+
+/// Prints the warnings that were kept back, and keeps no more.
+pub fn release_warnings() {
+    let held = HELD.lock().take();
+    held.into_iter().flatten().for_each(say);
 }
 
 /// Logs the outcome of a mount to syslog.

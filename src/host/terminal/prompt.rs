@@ -10,6 +10,7 @@ use std::time::Duration;
 use nix::sys::signal::{SigSet, Signal};
 use nix::unistd;
 
+use super::logging::release_warnings;
 use super::message::Message;
 use super::printer::Style;
 use super::progress;
@@ -45,6 +46,7 @@ pub fn confirm(situation: Option<&Message>, question: &str) -> bool {
     let Ok(mut terminal) = OpenOptions::new().read(true).write(true).open(TERMINAL) else {
         return false;
     };
+    release_warnings();
     let _no_progress = progress::erase();
     let situation = situation.map(|message| Style::of(&terminal).render(Some("boltfs: "), message));
     let question = format!("{}{question} [y/N]? ", situation.unwrap_or_default());

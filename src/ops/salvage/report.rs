@@ -60,7 +60,7 @@ pub fn of_file(
         "damaged_buckets": lost.damaged_buckets.iter().map(path_json).collect::<Vec<_>>(),
         "missing": lost.missing.iter().map(missing_json).collect::<Vec<_>>(),
         "older": lost.older,
-        "lost+found": lost.strays.iter().map(stray_json).collect::<Vec<_>>(),
+        "lost+found": lost.strays.iter().map(|it| stray_json(it, lost)).collect::<Vec<_>>(),
     })
 }
 
@@ -89,12 +89,12 @@ fn missing_json(missing: &Missing) -> Value {
     })
 }
 
-fn stray_json(stray: &Stray) -> Value {
+fn stray_json(stray: &Stray, lost: &SalvageLosses) -> Value {
     json!({
         "name": key_json(&stray.name),
         "page": stray.page,
         "first": key_json(&stray.keys.0),
         "last": key_json(&stray.keys.1),
-        "why": stray.kind.why(),
+        "why": lost.reason_for(stray),
     })
 }

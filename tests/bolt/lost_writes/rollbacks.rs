@@ -26,7 +26,7 @@ fn the_advised_repair_restores_the_previous_state_and_keeps_the_original() {
         assert_output(
             output,
             1,
-            "21 keys instead of 2: 20 restored, 1 lost, and any value may be older",
+            "21 keys instead of 1: 20 restored, 0 lost, and any value may be older",
         );
         assert_output(output, 1, "buckets that differ: v1/containers");
     };

@@ -75,7 +75,7 @@ fn a_stale_branch_page_loses_no_key() {
             Oracle::shared().assert_sound(&out);
             let salvaged = Salvaged::split(Oracle::shared().dump(&out).unwrap());
             original.assert_same(&salvaged.in_place, name);
-            assert_output(&output, 1, ": 1 gap was refilled\n");
+            assert_output(&output, 1, "  1 gap was refilled\n");
         }
     });
 }
@@ -98,5 +98,5 @@ fn the_summary_counts_the_keys_in_lost_and_found() {
     let output = salvage(&[&damaged, &out]);
     let orphans = elements(&Salvaged::split(Oracle::shared().dump(&out).unwrap()).orphans);
     let keys = orphans.values().filter(|content| matches!(content, Content::Value(_))).count();
-    assert_output(&output, 1, &format!(" {keys} keys ended in lost+found"));
+    assert_output(&output, 1, &format!(" and {keys} in lost+found"));
 }

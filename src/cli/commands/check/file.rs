@@ -174,7 +174,10 @@ impl FileCheck {
         }
         let counts = &self.examination.report.counts;
         let buckets = count(counts.buckets + counts.inline_buckets, "bucket");
-        let keys = count(counts.keys, "key");
+        let keys = match &self.cure {
+            Cure::RollBack(rollback) => count(rollback.keys_now, "key"),
+            Cure::Keep | Cure::Salvage(_) => count(counts.keys, "key"),
+        };
         let content = format!("{buckets}, {keys}, transaction {}", self.state.meta().txid);
         if self.error_count() == 0 {
             return format!("{shown}: {verdict} ({content})");
@@ -285,6 +288,7 @@ impl Situation<'_> {
         if self.examination.has(Kind::Truncated) {
             notes.push(copy_again());
         }
+        notes.extend(self.larger_root(cure));
         match cure {
             Cure::Keep => self.advise_keeping(&mut notes),
             Cure::RollBack(rollback) => self.advise_rollback(rollback, &mut notes),
@@ -293,6 +297,24 @@ impl Situation<'_> {
             }
         }
         notes
+    }
+
+    /// Returns the offer of a root that has far more keys than the advised repair keeps.
+    fn larger_root(&self, cure: &Cure) -> Option<Note> {
+        let (state, keys) = match cure {
+            // etcd deletes most records at each compaction.
+            _ if is_etcd(self.state) => return None,
+            Cure::RollBack(rollback) if !is_etcd(&rollback.state) => {
+                (&rollback.state, rollback.keys_after())
+            }
+            Cure::Keep if self.examination.is_freelist_lost() => {
+                (self.state, self.examination.report.counts.keys)
+            }
+            // A salvage compares the roots with its own result.
+            _ => return None,
+        };
+        let progress = Progress::shown(self.path);
+        lost_writes::offer_larger_root(self.path, state.map(), state.meta().root, keys, &progress)
     }
 
     fn advise_keeping(&self, notes: &mut Vec<Note>) {
