@@ -104,7 +104,7 @@ pub fn numeric_input(content: &[u8]) -> Option<String> {
 /// The strength of the evidence against a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Evidence {
-    /// A sibling bucket and the value's own bucket disagree.
+    /// A sibling bucket disagrees with the value's own bucket, or with raw input.
     Disputed,
     /// The model contradicts the value.
     Contradicts,

@@ -493,7 +493,7 @@ impl Warning {
                 "the application may assign this ID again and overwrite the record".to_owned()
             }
             Warning::UnlikeModel(UnlikeModel { evidence: Evidence::Disputed, .. }) => {
-                "its bucket and a sibling bucket disagree, so it may be right".to_owned()
+                "sibling buckets can differ, so it may be right".to_owned()
             }
             Warning::UnlikeIds { .. }
             | Warning::UnlikeModel(UnlikeModel { place: Place::Bucket, .. }) => {

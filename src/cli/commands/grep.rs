@@ -135,7 +135,7 @@ impl GrepArgs {
                 "{} matches only without its indentation; no such key is listed",
                 path.maybe_quote()
             );
-            let next = "match the lines that `boltfs cat` prints; for the stored text, use --raw";
+            let next = "match one line as `boltfs cat` prints it, with a space after the colon";
             say(&Failure::new(what, next).with(Note::hint("to list such keys too, add --force")));
             return Ok(TROUBLE);
         }

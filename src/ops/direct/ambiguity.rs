@@ -48,6 +48,10 @@ fn reading_in_buckets<'a>(operand: &'a Operand<'_>) -> Option<&'a Reading> {
 
 fn report_dropped_slash(operand: &Operand<'_>, reading: &Reading, slash: DroppedSlash) {
     let (before, after) = reading.path.as_bytes().split_at(slash.offset);
+    // The name has a slash of its own.
+    if from_first_name(after).starts_with(b"%2F") {
+        return;
+    }
     let kept = [before, b"%2F", &after[1..]].concat();
     let advice = format!("to keep the slash, give {}", OsStr::from_bytes(&kept).maybe_quote());
     let typed = operand.typed.maybe_quote();

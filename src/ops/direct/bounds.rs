@@ -132,6 +132,8 @@ impl<'a> Listing<'a> {
             && self.samples(compared, &key).all(|sample| takes_binary_uuid(&sample))
         {
             key = uuid;
+        } else if !force && !is_segment && self.has_own_escapes(compared, name) {
+            key = name.to_vec();
         } else if !force {
             if is_segment && is_etcd_path(name) {
                 return Err(Failure::new(
@@ -196,6 +198,15 @@ impl<'a> Listing<'a> {
             self.store.vfs().share_of_prefix(&reading.keys(usize::MAX), &reading.rest[..=slash]);
         matches!(share, Share::Some | Share::All)
             .then(|| reading.path_with(&reading.rest, self.style))
+    }
+
+    /// Returns true if `name` is a key's own text, whose `%` the keys of `parts` have too, as URLs do.
+    fn has_own_escapes(&self, parts: &[PathEntry], name: &[u8]) -> bool {
+        let Some(escape) = name.iter().position(|&byte| byte == b'%') else {
+            return false;
+        };
+        is_spelling(name)
+            && self.samples(parts, name).flatten().any(|key| key.starts_with(&name[..=escape]))
     }
 
     /// Verifies that a missing bucket on the path `typed` has the form of the existing ones.
@@ -459,6 +470,10 @@ pub fn ranges_to_copy(
     });
     let mut ranges: Vec<_> =
         lower.iter().chain(&upper).flatten().flat_map(|key| sample_ranges(key)).collect();
+    if order.limit.is_none() && lower.iter().chain(&upper).flatten().any(|key| int::is_decimal(key))
+    {
+        ranges.extend(decimals::DIGITS.chunks(1).flat_map(sample_ranges));
+    }
     for from in &lower {
         ranges.extend(upper.iter().map(|to| KeyRange {
             from: from.clone(),
@@ -483,6 +498,8 @@ fn spelled_keys(typed: &OsStr, operands: &[OsString], style: NameStyle) -> Vec<V
             // The bucket may be the same in another spelling, so the key can start at any slash.
             keys.extend(memchr::memchr_iter(b'/', text).map(|at| text[at + 1..].to_vec()));
             keys.extend(path_keys(typed, style).pop());
+        } else if text.contains(&b'%') && is_spelling(text) {
+            keys.push(text.to_vec());
         }
     }
     keys.sort_unstable();

@@ -39,7 +39,7 @@ const KEYS: [Form; 6] = [
     |n| (n.to_string(), vec![0, 0, 0, n]),
     |n| text(n.to_string()),
     |n| (format!("abababab-abab-abab-abab-ababababab{n:02x}"), [&[0xab; 15][..], &[n]].concat()),
-    |n| text(format!("https://example.org/p{n}")),
+    |n| text(format!("https://example.org/p%20{n}")),
     |n| text(format!("/p{n}")),
 ];
 
@@ -141,7 +141,10 @@ fn the_verdict_follows_the_evidence() {
             ]),
         ),
         ("orgs", bucket([("one", bucket([("zip", value("10115"))])), ("two", bucket(counts()))])),
-        ("sizes", bucket(counts().into_iter().chain([("round", number(1 << 32))]))),
+        (
+            "sizes",
+            bucket(counts().into_iter().chain([("round", number(1 << 32)), ("unset", value(""))])),
+        ),
         ("few", bucket([("k", number(7)), ("x", float(19.3)), ("y", float(20.3))])),
         (
             "temp",
@@ -175,6 +178,9 @@ fn the_verdict_follows_the_evidence() {
         ("echo pages// | boltfs rm -rf db --files-from -", Verdict::Refused),
         ("boltfs mv db pages// moved", Verdict::Refused),
         ("boltfs rm -r --force db pages//", Verdict::Unsafe),
+        ("boltfs rm -r db pages//%2Fabout", Verdict::Silent),
+        ("printf 5 | boltfs put --raw db orgs/one/a", Verdict::Warned),
+        ("printf 5 | boltfs put db sizes/x", Verdict::Unsafe),
         ("boltfs rm -r db pages//about", Verdict::Silent),
         (&format!("{copy} -- cp -a old/users/1 mnt/empty"), Verdict::Unsafe),
         (&format!("{copy} --int -- cp -a old/users/1 mnt/empty"), Verdict::Silent),
@@ -216,9 +222,12 @@ fn a_range_of_decimal_text_is_refused_if_the_numbers_give_another() {
         ("days", of(vec![2025, 202_512, 2026, 202_601])),
         ("zip", of(vec![10115, 20095, 80331])),
     ]));
-    for (range, count) in
-        [("jobs --to 50", 50), ("jobs --from jobs/50", 71), ("'jobs/*' --to jobs/50", 50)]
-    {
+    for (range, count) in [
+        ("jobs --to 50", 50),
+        ("jobs --to 10", 10),
+        ("jobs --from jobs/50", 71),
+        ("'jobs/*' --to jobs/50", 50),
+    ] {
         let refused = case.sh(&format!("boltfs ls db {range}")).expect_failure();
         assert_eq!(refused.text(), "");
         assert_eq!(

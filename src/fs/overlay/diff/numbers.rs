@@ -74,7 +74,8 @@ impl NewValue<'_, '_> {
             unlike.typed = int::read(bytes).map(|number| number.to_string()).or(unlike.typed);
             // `--int` goes by the bucket alone.
             unlike.needs_int = of_bucket == Some(model) && would_int_help(view, &unlike);
-            if !in_favor.is_empty() {
+            // Sibling buckets may be unrelated, and raw bytes, as from `load`, are usually a copy.
+            if !in_favor.is_empty() || (view.raw && of_bucket.is_none()) {
                 unlike.evidence = Evidence::Disputed;
             }
             warnings.push(Warning::UnlikeModel(unlike));
@@ -119,13 +120,18 @@ impl NewValue<'_, '_> {
     fn model_of_bucket(&self) -> Option<Model> {
         let model = (*self.models.of_bucket.get_or_init(|| {
             let first: Vec<_> = self.sources.old_values(self.dir, MAX_VALUES_PER_BUCKET).collect();
-            Model::of_bucket(&first.iter().map(|value| &**value).collect::<Vec<_>>())
+            let values = first.iter().map(|value| &**value).filter(|value| !value.is_empty());
+            Model::of_bucket(&values.collect::<Vec<_>>())
         }))?;
         // Only a model that can stop the commit is worth reading the whole bucket.
         if let Model::Binary { len, .. } = model
             && is_text(&self.value.bytes)
         {
-            let check = || self.sources.old_values(self.dir, usize::MAX).all(|it| it.len() == len);
+            let check = || {
+                self.sources
+                    .old_values(self.dir, usize::MAX)
+                    .all(|it| it.len() == len || it.is_empty())
+            };
             return self.models.has_one_length.get_or_init(check).then_some(model);
         }
         Some(model)

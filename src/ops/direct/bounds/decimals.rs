@@ -13,6 +13,9 @@ use crate::ops::direct::path::{PathEntry, path_components};
 use crate::ops::direct::range::{for_each_in_range, sort_key};
 use crate::value::int;
 
+/// The sample also has the keys around each of these, among which the short IDs are.
+pub(super) const DIGITS: &[u8] = b"23456789";
+
 impl Listing<'_> {
     /// Verifies that the lower and the upper bound select the same decimal keys in both orders.
     ///
@@ -46,8 +49,12 @@ impl Listing<'_> {
     /// tested. Of the others, a sample from both ends and around the bounds is.
     fn find_misplaced(&self, group: &[PathEntry], range: &KeyRange) -> Option<Vec<u8>> {
         let bounds = [&range.from, &range.to].into_iter().flatten().filter(|key| is_id(key));
+        let mut places: Vec<_> = bounds.map(Vec::as_slice).collect();
+        if !places.is_empty() && self.shows_contents(&group[0]) {
+            places.extend(DIGITS.chunks(1));
+        }
         let mut sample: Vec<_> =
-            bounds.flat_map(|key| self.samples(group, key)).flatten().collect();
+            places.iter().flat_map(|key| self.samples(group, key)).flatten().collect();
         // Some hashes have only digits by chance.
         let all = sample.iter().filter(|key| key.first().is_some_and(u8::is_ascii_digit)).count();
         sample.retain(|key| is_id(key));
