@@ -107,18 +107,21 @@ impl<'a> Search<'a> {
         self.metas.iter().any(|meta| meta.root == root) || self.accounts_for(root)
     }
 
-    /// Moves `start` to the root that a salvage takes by default. If the last root page is cut off,
-    /// that root is a confirmed one or none, unless the caller `may_guess`.
+    /// Moves `start` to the root that a salvage takes by default. In a truncated file, that root is
+    /// a confirmed one or none, unless the caller `may_guess`.
     pub fn choose_root(&mut self, start: &mut Start, may_guess: bool) {
         let (pages, own_root) = (self.catalog.pages, start.root);
-        let last_root = self.metas.iter().max_by_key(|meta| meta.txid).map(|meta| meta.root);
-        let Some(cut_root) = last_root.filter(|&root| root >= pages.end && !may_guess) else {
+        let has_only_buckets = self.catalog.get(own_root).is_some_and(|it| it.has_only_buckets);
+        // A root page that survives with plain keys is stale, which no truncation explains.
+        let is_truncated =
+            |meta: &&Meta| meta.root >= pages.end || (meta.hwm > pages.end && has_only_buckets);
+        let last = self.metas.iter().max_by_key(|meta| meta.txid);
+        let Some(last) = last.filter(is_truncated).filter(|_| !may_guess) else {
             return self.replace_stale_root(start);
         };
-        let has_only_buckets = self.catalog.get(own_root).is_some_and(|it| it.has_only_buckets);
         let ranked = self.roots.iter().map(|root| root.page);
         let mut choices = has_only_buckets.then_some(own_root).into_iter().chain(ranked);
-        let root = choices.find(|&root| self.is_confirmed(root)).unwrap_or(cut_root);
+        let root = choices.find(|&root| self.is_confirmed(root)).unwrap_or(last.root);
         if root != own_root {
             start.switch_root(root);
             start.doubt = Some(Doubt::NoRoot);

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::{NewDatabase, StandIn};
 use crate::bolt::check::{self, Place};
-use crate::bolt::lost_writes::Examination;
+use crate::bolt::lost_writes::{Cure, Examination};
 use crate::bolt::salvage::search::{RootSummary, Search};
 use crate::bolt::salvage::{self, Doubt, Kind, Missing, Options, Salvage, Start, Stray};
 use crate::bolt::{CommitError, DbFile, Disk, Error, Map, Meta, OpenError, OpenOptions, Snapshot};
@@ -15,6 +15,7 @@ use crate::fs::commit::proof::{VerifyingDisk, accept_all};
 use crate::fs::copy;
 use crate::fs::database::advice::{ANOTHER, unusable};
 use crate::fs::database::doubt::Doubts;
+use crate::fs::database::verdict::{Subject, choose_cure};
 use crate::fs::database::{self, OpenDatabase, OpenMode, lost_writes};
 use crate::fs::program::Program;
 use crate::host::failure::{Failure, Result};
@@ -183,7 +184,7 @@ pub fn salvage(
             && examination.as_ref().is_some_and(Examination::is_verified),
         examination: examination.as_ref(),
         map: &map,
-        has_guessed_root: false,
+        max_in_place: u64::MAX,
         progress,
     };
 
@@ -203,7 +204,19 @@ pub fn salvage(
             let is_known = state_at(&map, start.root).is_some_and(|state| program.owns(&state));
             search.choose_root(&mut start, state.likely || is_known);
         }
-        job.has_guessed_root = !search.is_confirmed(start.root);
+        if !search.is_confirmed(start.root) {
+            job.max_in_place = 0;
+        } else if let (Some(state), Some(examination)) = (&meta_state, &examination)
+            && start.slot.is_some()
+            && let Cure::RollBack(rollback) = choose_cure(
+                Subject { state, program: None, is_chosen: false },
+                examination,
+                progress,
+            )
+            && rollback.keys_now < examination.report.counts.keys
+        {
+            job.max_in_place = rollback.keys_now;
+        }
         let is_accounted = match &examination {
             Some(examination) => start.slot.is_some() && examination.is_accounted(),
             None => search.accounts_for(start.root),
@@ -224,8 +237,9 @@ struct Job<'a> {
     is_verified: bool,
     /// The damaged file.
     map: &'a Map,
-    /// Neither a meta page nor a freelist confirms the root.
-    has_guessed_root: bool,
+    /// Any further keys lie below an unconfirmed root, or below a page that an earlier state shows to
+    /// be stale.
+    max_in_place: u64,
     progress: &'a Progress,
 }
 
@@ -252,6 +266,9 @@ impl Job<'_> {
         if let Some(doubt) = start.doubt.filter(|_| salvage.has_top_level()) {
             older.push(doubt.to_string());
         }
+        if start.doubt.is_none() && start.slot.is_none() {
+            older.push("this root was chosen with --root: any later write is missing".to_owned());
+        }
         if self.examination.is_some_and(|it| it.has(check::Kind::SnapshotHash)) {
             older.push(
                 "the SHA-256 shows that a byte has changed, and the new file has no hash \
@@ -265,13 +282,12 @@ impl Job<'_> {
             older.extend(gaps.into_iter().map(|note| note.text));
         }
         let keys = salvage.keys_in_place();
-        let guessed_keys =
-            if self.has_guessed_root { keys } else { salvage.guessed_keys.min(keys) };
+        let keys_in_place = keys.saturating_sub(salvage.guessed_keys).min(self.max_in_place);
         let candidates =
             start.candidates.iter().map(|it| RootSummary::of(self.map, start, it.page));
         let lost = SalvageLosses {
-            keys_in_place: keys - guessed_keys,
-            guessed_keys,
+            keys_in_place,
+            guessed_keys: keys - keys_in_place,
             has_lost_top_level: !salvage.has_top_level(),
             candidates: candidates.collect(),
             is_whole: salvage.is_whole() && start.doubt.is_none_or(|doubt| doubt == Doubt::NoMeta),

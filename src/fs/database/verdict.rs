@@ -108,7 +108,8 @@ fn shows_damage(state: &Snapshot, report: &Report) -> bool {
     other.is_some_and(|other| other.txid.abs_diff(state.meta().txid) > 2)
 }
 
-fn choose_cure(subject: Subject<'_>, examination: &Examination, progress: &Progress) -> Cure {
+/// Returns the way from the examined `subject` to a usable database.
+pub fn choose_cure(subject: Subject<'_>, examination: &Examination, progress: &Progress) -> Cure {
     let Subject { state, program, is_chosen } = subject;
     if is_chosen {
         return if examination.is_tree_damaged() { Cure::Salvage(None) } else { Cure::Keep };

@@ -55,12 +55,14 @@ fn a_padded_value_does_not_keep_a_stale_root_in_place() {
             bucket("files"),
             put("files", "padded", &("text ".repeat(999) + &"\0".repeat(PAGE))),
         ]);
-        let before = db.content("db");
+        let (before, old_root) = (db.content("db"), db.state().meta().root);
         db.commit(vec![put("users", "100", "new")]);
         let (meta, stale) = (*db.state().meta(), db.root_of(source));
         db.make_stale(meta.root, stale);
         db.make_stale(meta.freelist, stale);
         assert_output(&db.boltfs("mkdir db new"), 1, "would destroy");
+        let chosen = db.boltfs(&format!("salvage db chosen --root {old_root}"));
+        assert!(chosen.text().contains("any later write is missing"), "{chosen}");
         let repaired = db.boltfs("repair db");
         assert!(
             first_line(&repaired).contains("with 322 keys; later writes are lost"),
@@ -70,16 +72,29 @@ fn a_padded_value_does_not_keep_a_stale_root_in_place() {
     }
 }
 
+// Proves R14.
+#[test]
+fn a_salvage_does_not_count_the_keys_of_a_stale_page_as_in_place() {
+    let db = Database::new();
+    db.commit(users());
+    let stale = db.leaf_of("users", b"100");
+    db.commit(vec![bucket("other"), put("other", "k", &"v".repeat(PAGE / 2))]);
+    db.commit(vec![put("other", "l", "v")]);
+    db.make_stale(db.root_of("other"), stale);
+    db.make_stale(db.state().meta().freelist, stale);
+    assert_output(&db.boltfs("salvage db out"), 1, "out: 300 keys are in place");
+}
+
 // Proves R15.
 #[test]
 fn a_far_larger_root_is_offered_beside_the_repair() {
     let db = Database::new();
     db.commit(users());
-    let (before, old) = (db.content("db"), *db.state().meta());
     db.commit(vec![bucket("other"), put("other", "k", "v")]);
+    let (before, old) = (db.content("db"), *db.state().meta());
+    db.boltfs("rm -r db users").expect_success();
     let new = *db.state().meta();
-    // The root lacks `users`, its last element. No freelist and no meta page confirms the older one.
-    db.change_page(new.root, |page| page[10] -= 1);
+    // No freelist and no meta page confirms the older root.
     for pgid in [old.freelist, new.freelist] {
         db.change_page(pgid, |page| page.fill(0));
     }
@@ -89,7 +104,7 @@ fn a_far_larger_root_is_offered_beside_the_repair() {
     for command in ["check db", "repair db"] {
         let output = db.boltfs(command);
         let text = output.text() + &output.stderr;
-        let offer = "instead of 1 key, an unconfirmed root gives 300 keys in users: boltfs ";
+        let offer = "instead of 1 key, an unconfirmed root gives 301 keys in other, users: boltfs ";
         db.boltfs(text.lines().find_map(|line| line.split_once(offer)).expect(&text).1);
         before.assert_same(&db.content("OUT"), command);
         fs::remove_file(db.directory.join("OUT")).unwrap();
