@@ -1,7 +1,7 @@
 //! The clients that have set the fields of an object, as `metadata.managedFields` and kubectl's last
 //! applied configuration record them.
 
-use crate::value::object::{Node, json};
+use crate::value::object::{Node, Value, json};
 
 /// The annotation in which client-side `kubectl apply` keeps the file that it has applied.
 pub const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
@@ -35,9 +35,14 @@ pub fn is_set_by_client(object: &Node, field: &str) -> bool {
         return true;
     }
     let applied = json::read(object.text_at(&["metadata", "annotations", LAST_APPLIED]));
-    applied.is_ok_and(|applied| {
-        applied.at(&["spec", field]).is_some_and(|value| value.as_text() != Some(""))
-    })
+    // A chart renders an empty value for a field that it leaves to the cluster.
+    let is_choice = |node: &Node| match &node.value {
+        Value::Null => false,
+        Value::Number(number) => number != "0",
+        Value::List(items) => !items.is_empty(),
+        _ => node.as_text() != Some(""),
+    };
+    applied.is_ok_and(|applied| applied.at(&["spec", field]).is_some_and(is_choice))
 }
 
 /// Returns the clients that manage the object with server-side apply.

@@ -25,23 +25,26 @@ use crate::value::object::{Node, Value};
 /// Applies the server's changes to `value`, which replaces `before` at `key`. `sibling` is the
 /// value of another object of the same resource.
 pub fn finish(key: &[u8], value: &[u8], before: Option<&[u8]>, sibling: Option<&[u8]>) -> Finished {
-    finish_with_uid(key, value, before, sibling, || new_uid(key, value))
+    finish_with_uid(key, value, before, None, sibling, || new_uid(key, value))
 }
 
-/// Like [`finish`] at a new key, but an object without a UID gets that of `uid`.
+/// Like [`finish`] at a new key, but an object without a UID gets that of `uid`. `former` is an
+/// earlier revision, whose Pods may still run.
 pub fn finish_new(
     key: &[u8],
     value: &[u8],
     uid: impl Fn() -> String,
+    former: Option<&Node>,
     sibling: Option<&[u8]>,
 ) -> Finished {
-    finish_with_uid(key, value, None, sibling, uid)
+    finish_with_uid(key, value, None, former, sibling, uid)
 }
 
 fn finish_with_uid(
     key: &[u8],
     value: &[u8],
     before: Option<&[u8]>,
+    former: Option<&Node>,
     sibling: Option<&[u8]>,
     new_uid: impl Fn() -> String,
 ) -> Finished {
@@ -61,7 +64,12 @@ fn finish_with_uid(
         return Finished::Removed;
     }
 
-    let node = complete_object(&written, old.as_ref(), &parts, new_uid);
+    let mut node = complete_object(&written, old.as_ref(), &parts, new_uid);
+    if let Some(former) = former.filter(|former| uid(former) == uid(&node))
+        && built_in_kind(&node) == "DaemonSet"
+    {
+        daemon_set::advance_generations(&mut node, former);
+    }
     // Use the encoding of the other objects, JSON or CBOR: every server version reads those.
     let encoding_model = before
         .or(sibling)

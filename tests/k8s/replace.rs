@@ -265,4 +265,9 @@ fn a_changed_template_raises_the_template_generation_of_a_daemon_set() {
         "boltfs cat db --raw {key} | sed s/one/six/ >raw; boltfs put db --raw {key} raw"
     ));
     assert_generations("4", 1);
+
+    // The Pods of a corrupt DaemonSet still have the number of its last readable revision.
+    case.sh_ok(&format!("head -c 60 raw | boltfs put db --raw --force {key}"));
+    put_manifest(&case, &daemon_set("", "seven"));
+    assert_generations("5", 2);
 }

@@ -42,13 +42,13 @@ pub fn replaces_unreadable(
     }
 }
 
-/// Encodes and completes `written`, which replaces the unreadable value `before`. `former_uid` finds
-/// the UID of an earlier revision, and `sibling` is the value of another object of the resource.
+/// Encodes and completes `written`, which replaces the unreadable value `before`. `former` is the
+/// last readable revision, and `sibling` is the value of another object of the resource.
 pub fn finish_replacement(
     key: &[u8],
     written: &[u8],
     before: &[u8],
-    former_uid: impl Fn() -> Option<String>,
+    former: Option<&[u8]>,
     sibling: Option<&[u8]>,
 ) -> Finished {
     let mut content = written.to_vec();
@@ -56,14 +56,17 @@ pub fn finish_replacement(
     if is_text(before) && is_text(written) && !written.ends_with(b"\n") {
         content.push(b'\n');
     }
-    let uid = || former_uid().unwrap_or_else(|| substitute_uid(key, before));
+    let uid = || former.and_then(object::uid_of).unwrap_or_else(|| substitute_uid(key, before));
+    let former = former.and_then(object::read);
     match display::save(&content, None) {
-        Ok(Saved::Changed(encoded)) => match finish_new(key, &encoded, uid, sibling) {
-            Finished::AsWritten => Finished::Value(encoded),
-            finished => finished,
-        },
+        Ok(Saved::Changed(encoded)) => {
+            match finish_new(key, &encoded, uid, former.as_ref(), sibling) {
+                Finished::AsWritten => Finished::Value(encoded),
+                finished => finished,
+            }
+        }
         // Validation refuses the content unless it is a stored value.
-        _ => finish_new(key, written, uid, sibling),
+        _ => finish_new(key, written, uid, former.as_ref(), sibling),
     }
 }
 
@@ -92,12 +95,12 @@ impl KeyRevisions {
         })
     }
 
-    /// Returns the UID in the newest readable revision of `key`.
-    pub fn former_uid(&self, snapshot: &Snapshot, index: &Index, key: &[u8]) -> Option<String> {
+    /// Returns the newest readable value of `key` that has a UID.
+    pub fn last_readable(&self, snapshot: &Snapshot, index: &Index, key: &[u8]) -> Option<Vec<u8>> {
         self.values(snapshot, key)
             .filter_map(|stored| index.keys().decrypt(key, stored).ok())
             .filter(|value| verify(Schema::get(), value).is_ok())
-            .find_map(|value| object::uid_of(&value))
+            .find_map(|value| object::uid_of(&value).map(|_| value.into_owned()))
     }
 }
 

@@ -318,8 +318,8 @@ impl Tree for EtcdTree {
         };
         let layout = KeyLayout::new(snapshot, &self.index, Vec::new());
         if replaces_unreadable(&layout, key, value, before) {
-            let uid = || self.revisions.former_uid(snapshot, &self.index, key);
-            return finish_replacement(key, value, before, uid, find_neighbor());
+            let former = self.revisions.last_readable(snapshot, &self.index, key);
+            return finish_replacement(key, value, before, former.as_deref(), find_neighbor());
         }
         // The template generation of an earlier revision belongs to the template of that revision.
         let is_daemon_set = object::metadata(value).is_some_and(|(kind, _)| kind == "DaemonSet");

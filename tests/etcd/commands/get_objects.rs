@@ -324,6 +324,10 @@ fn manifests_keep_what_a_client_has_set_and_follow_their_prerequisites() {
     let annotations = json!({LAST_APPLIED: r#"{"spec":{"clusterIP":"10.0.0.3"}}"#});
     let applied =
         json!({"metadata": {"annotations": annotations}, "spec": {"clusterIP": "10.0.0.3"}});
+    let unset = json!({
+        "metadata": {"annotations": {LAST_APPLIED: r#"{"spec":{"clusterIP":null}}"#}},
+        "spec": {"clusterIP": "10.0.0.4"},
+    });
     let case = case_with_objects(&[
         managed(
             "services/specs/shop/any",
@@ -334,6 +338,7 @@ fn manifests_keep_what_a_client_has_set_and_follow_their_prerequisites() {
         ),
         managed("services/specs/shop/dns", "Service", "clusterIP", "10.0.0.2", "kubeadm"),
         object("services/specs/shop/file", "v1", "Service", applied),
+        object("services/specs/shop/unset", "v1", "Service", unset),
         managed("pods/shop/pinned", "Pod", "nodeName", "n1", "kubectl-run"),
         managed("pods/shop/scheduled", "Pod", "nodeName", "n2", "kube-scheduler"),
         object("secrets/shop/token", "v1", "Secret", json!({})),
@@ -349,6 +354,7 @@ fn manifests_keep_what_a_client_has_set_and_follow_their_prerequisites() {
         ["dns", {"clusterIP": "10.0.0.2"}],
         ["file", {"clusterIP": "10.0.0.3"}],
         ["any", null],
+        ["unset", null],
         ["pinned", {"nodeName": "n1"}],
         ["scheduled", null],
     ]);
