@@ -7,13 +7,15 @@
 //! | `rebuild` | the source of last resort: the records of all pages, joined with the WAL |
 //! | `input`, `ownership` | backups and other members; whether a backup belongs to the cluster |
 //! | `audit` | whether any input contradicts a candidate |
+//! | `dropped` | the writes that `etcd --force-new-cluster` has cut off, and the state lacks |
 //! | `volumes` | the Kubernetes volumes whose claim a mixture lacks |
 //! | `plan` | the outcome as a value and as text, and the command that runs it |
-//! | `continuation` | the repair that `check` advises for several members |
+//! | `continuation`, `sides` | the repair that `check` advises for several members; how their sides differ |
 //! | `state`, `report`, `full_disk` | writes and verifies the result; the messages |
 
 pub mod audit;
 pub(crate) mod continuation;
+mod dropped;
 mod full_disk;
 pub(crate) mod input;
 pub mod ownership;
@@ -21,6 +23,7 @@ pub(crate) mod plan;
 pub(crate) mod planner;
 pub mod rebuild;
 mod report;
+pub(crate) mod sides;
 pub(crate) mod state;
 mod volumes;
 
@@ -42,7 +45,7 @@ use crate::fs::database::{OpenDatabase, OpenMode};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::terminal::logging;
-use crate::host::terminal::message::{Message, Note};
+use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::say;
 use crate::host::terminal::progress::Progress;
 use crate::host::text::plural::count;
@@ -94,6 +97,8 @@ pub enum Repaired {
         /// True if owners or modes in its data directory were corrected, or would be without
         /// `--dry-run`.
         corrected_access: bool,
+        /// The reason why etcd cannot serve from that directory all the same.
+        obstacle: Option<String>,
     },
     /// The plan was not run, or its result was not put in place.
     Stopped {
@@ -132,7 +137,7 @@ impl Repaired {
             Repaired::Done { plan, .. } if plan.is_exact() => Ok(RepairVerdict::Exact),
             Repaired::Done { .. } => Ok(RepairVerdict::WithLosses),
             Repaired::File { file, .. } if file.doubt.is_some() => Ok(RepairVerdict::WithLosses),
-            Repaired::File { file, corrected_access } => Ok(match (&file.commit, file.trust) {
+            Repaired::File { file, corrected_access, .. } => Ok(match (&file.commit, file.trust) {
                 (_, Trust::Stale) | (Some(_), Trust::Unverified) => RepairVerdict::WithLosses,
                 (Some(commit), Trust::Verified) if commit.plan.go_back => RepairVerdict::RolledBack,
                 (Some(_), Trust::Verified) => RepairVerdict::Exact,
@@ -146,7 +151,7 @@ impl Repaired {
 /// The outcome of the first step, which looks at a data directory as a whole.
 enum DirectoryOutcome {
     /// The directory needs no new `member`.
-    Sound { corrected_access: bool },
+    Sound { corrected_access: bool, obstacle: Option<String> },
     /// The directory needs a new `member`, and has a plan for that.
     Planned(Repaired),
 }
@@ -159,15 +164,20 @@ impl Repair {
     /// message says otherwise. Owners and modes in a data directory may have been corrected, and a
     /// backup may remain. A failure after a plan was made is [`Repaired::Stopped`] instead.
     pub fn run(&self) -> Result<Repaired> {
-        let corrected_access = match open::whole_directory(&self.database, &self.options) {
-            // The directory is unlocked again before its database is opened as a file.
-            Some(directory) => match self.repair_directory(directory)? {
-                DirectoryOutcome::Sound { corrected_access } => corrected_access,
-                DirectoryOutcome::Planned(repaired) => return Ok(repaired),
-            },
-            None if self.from.is_empty() && !self.force_new_cluster && self.name.is_none() => false,
-            None => return Err(not_a_data_directory(&self.database)),
-        };
+        let (corrected_access, obstacle) =
+            match open::whole_directory(&self.database, &self.options) {
+                // The directory is unlocked again before its database is opened as a file.
+                Some(directory) => match self.repair_directory(directory)? {
+                    DirectoryOutcome::Sound { corrected_access, obstacle } => {
+                        (corrected_access, obstacle)
+                    }
+                    DirectoryOutcome::Planned(repaired) => return Ok(repaired),
+                },
+                None if self.from.is_empty() && !self.force_new_cluster && self.name.is_none() => {
+                    (false, None)
+                }
+                None => return Err(not_a_data_directory(&self.database)),
+            };
         let request = TransactionRequest {
             database: self.database.clone(),
             meta: self.options.state.meta,
@@ -193,6 +203,7 @@ impl Repair {
         Ok(Repaired::File {
             file: Box::new(repair::repair(job, &request, salvage)?),
             corrected_access,
+            obstacle,
         })
     }
 
@@ -209,7 +220,10 @@ impl Repair {
         if diagnosis.faults.is_empty() && !self.force_new_cluster {
             self.refuse_unused_name()?;
             self.refuse_unused_inputs(&files, &diagnosis, &progress)?;
-            self.warn_of_obstacle(&files, &diagnosis)?;
+            let wal = files.read_wal()?;
+            let outlook = |db: &OpenDatabase| Outlook::of(&files.directory, &db.snapshot, &wal);
+            let obstacle =
+                diagnosis.database.as_ref().and_then(|db| outlook(db).describe_obstacles());
             let note = if self.output.is_some() {
                 None
             } else if self.dry_run {
@@ -221,7 +235,7 @@ impl Repair {
                 say(note.as_str());
             }
             let corrected_access = note.is_some();
-            return Ok(DirectoryOutcome::Sound { corrected_access });
+            return Ok(DirectoryOutcome::Sound { corrected_access, obstacle });
         }
 
         self.refuse_existing_output()?;
@@ -237,8 +251,10 @@ impl Repair {
             keep_later: self.options.wal.keep_later,
             place: (!self.dry_run).then_some(place),
         };
-        let recovered = recover(&files, &diagnosis, options, &progress)
+        let mut recovered = recover(&files, &diagnosis, options, &progress)
             .map_err(|e| self.explain_full_disk(e, &files, &inputs))?;
+        // The option says that there were other members, although no file lists them.
+        recovered.plan.may_be_side |= self.force_new_cluster && recovered.plan.members.len() == 1;
         let plan = Box::new(recovered.plan.clone());
         let repaired = match self.run_plan(&files, &inputs, recovered, &progress) {
             Ok(report) => Repaired::Done { plan, report },
@@ -335,28 +351,6 @@ impl Repair {
         }
         full_disk::explain(files, inputs, self.output.as_deref(), self.arguments().command())
             .unwrap_or(failure)
-    }
-
-    /// Warns if etcd cannot serve from the undamaged directory, so that the user does not mistake
-    /// "nothing to repair" for a healthy member.
-    fn warn_of_obstacle(&self, files: &DirectoryFiles, diagnosis: &Diagnosis) -> Result<()> {
-        let Some(OpenDatabase { snapshot: database, .. }) = &diagnosis.database else {
-            return Ok(());
-        };
-        let outlook = Outlook::of(&files.directory, database, &files.read_wal()?);
-        let obstacle = if outlook.is_removed {
-            "this member was removed from its cluster".to_owned()
-        } else if outlook.full_disk.is_some() {
-            "the disk is too full for etcd".to_owned()
-        } else if let Some(alarm) = outlook.alarms.first() {
-            format!("the alarm {} is active, so etcd refuses writes", alarm.kind)
-        } else {
-            return Ok(());
-        };
-        let check = CommandLine::on("check", &self.database);
-        let next = Note::hint("a repair does not change that; for the next step").run(check);
-        logging::warn(Message::warning(obstacle).with(next));
-        Ok(())
     }
 
     fn refuse_existing_output(&self) -> Result<()> {

@@ -1,6 +1,7 @@
 //! Builds a data directory that etcd starts from, out of a snapshot, a copy of the database, or
 //! another data directory.
 
+mod hash;
 mod members;
 mod owner;
 mod replaced;

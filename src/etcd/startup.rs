@@ -73,6 +73,18 @@ impl Symptom {
         }
     }
 
+    /// Describes the symptom in a few words.
+    pub fn summary(self) -> &'static str {
+        match self {
+            Symptom::Exits(_) => "etcd will not start",
+            Symptom::MayExit(_) => "etcd may not start",
+            Symptom::WrongKeys => "etcd would serve wrong keys",
+            Symptom::NoWrites => "etcd would lose writes",
+            Symptom::NoQuorum => "etcd has no quorum",
+            Symptom::Rebuilds => "its database is gone",
+        }
+    }
+
     /// Describes the symptom in a clause about the data directory `shown`.
     pub fn describe(self, shown: &dyn std::fmt::Display) -> String {
         match self {

@@ -19,6 +19,7 @@ pub fn deterministic(text: &str) -> String {
     let text = mask(&text, ".rescued-", |c| c.is_ascii_digit(), "N");
     let is_in_record_name = |c: char| c.is_ascii_hexdigit() || c == '-';
     let text = mask(&text, "/state/boltfs/", is_in_record_name, "NAME");
+    let text = mask(&text, "etcdctl member update ", |c| c.is_ascii_hexdigit(), "ID");
     let text = mask(&text, "pid ", |c| c.is_ascii_digit(), "N");
     let text = mask(&text, ", since 20", |c| c != ',', "…");
     let mut text = without_optional_messages(&text);

@@ -17,6 +17,7 @@ mod options;
 mod ownership;
 mod pages;
 mod power_cuts;
+mod sides;
 mod silent_corruption;
 mod trials;
 mod wal_truncation;

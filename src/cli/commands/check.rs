@@ -165,6 +165,7 @@ impl CheckArgs {
             if let Some(verdict) = &directory
                 && let Some(start) = &verdict.start
             {
+                check.outlook = start.headline(&check.etcd);
                 check.advice.extend(start.conclude(&mut check.etcd));
             } else if check.alteration.is_none() && check.etcd.errors + check.etcd.warnings > 0 {
                 let has_skipped = directory::has_skipped_entries(path, &check.state, options);

@@ -120,6 +120,12 @@ impl RepairArgs {
         let warnings = HeldWarnings::start();
         let result = repair.run();
         match &result {
+            Ok(Repaired::File { file, obstacle: Some(obstacle), .. }) => {
+                let mut message = describe_file_repair(file).with_all(warnings.take());
+                message.text.push_str(&format!(", but {obstacle}"));
+                let next = Note::hint("a repair does not change that; for the next step");
+                say(message.with(next.run(CommandLine::on("check", &repair.database))));
+            }
             Ok(Repaired::File { file, .. }) => {
                 say(describe_file_repair(file).with_all(warnings.take()))
             }

@@ -289,6 +289,7 @@ impl DataDirTarget {
         notes.extend(notices::steps_to_start(
             &self.layout,
             "with its usual flags",
+            cluster.own(),
             &left_out,
             inherited,
         ));

@@ -91,13 +91,14 @@ impl LeftOut {
 }
 
 /// Returns the steps from a new `member` to one running cluster, for every command that writes one.
-/// `flags` completes "start etcd".
+/// `flags` completes "start etcd", and `own` is the new member.
 ///
 /// The old members reject the new cluster ID, so nothing tells them that they were removed. Their
 /// directories must be gone before etcd starts.
 pub fn steps_to_start(
     layout: &Layout,
     flags: &str,
+    own: Option<&Member>,
     left_out: &LeftOut,
     inherited: Inherited,
 ) -> Vec<Note> {
@@ -109,13 +110,13 @@ pub fn steps_to_start(
     };
     let mut start = vec![Note::step(format!("start etcd {flags}, then restart kube-apiserver"))];
     start.extend(inherited.step_to_disarm());
-    let (condition, others) = match left_out {
+    let others = match left_out {
         LeftOut::Nobody => {
             notes.extend(start);
             return notes;
         }
-        LeftOut::Unknown => ("if the cluster had other members: ", &[][..]),
-        LeftOut::Members(others) => ("", &others[..]),
+        LeftOut::Unknown => &[][..],
+        LeftOut::Members(others) => others,
     };
     let names: Vec<_> = others.iter().map(|member| line(&member.name)).collect();
     let add = match others.first() {
@@ -127,28 +128,31 @@ pub fn steps_to_start(
         None => "NAME --peer-urls=URL".to_owned(),
     };
     notes.extend([
-        Note::warning(format!(
-            "{condition}old members that boot again can form a second cluster, which serves stale \
-             data and accepts writes"
-        )),
-        Note::step(format!(
-            "{condition}on each other member, stop etcd and move the data directory and any \
-             --wal-dir away; keep etcd stopped there"
-        )),
+        Note::warning(
+            "old members that boot again can form a second cluster, which serves stale data and \
+             accepts writes",
+        ),
+        Note::step(
+            "on each other member, stop etcd and move the data directory and any --wal-dir away; \
+             keep etcd stopped there",
+        ),
     ]);
+    notes.extend(own.map(|own| inherited.note_on_peer_url(own)));
+    if matches!(left_out, LeftOut::Unknown) {
+        notes.push(Note::fact("if the cluster had no other members, skip the steps for them"));
+    }
     notes.extend(start);
     notes.extend([
-        Note::step(format!("{condition}add one other member"))
-            .run(inherited.etcdctl(&format!("member add {add}"))),
-        Note::step(format!("{condition}start the added member with {JOIN_FLAGS}")),
+        Note::step("add one other member").run(inherited.etcdctl(&format!("member add {add}"))),
+        Note::step(format!("start the added member with {JOIN_FLAGS}")),
         Note::detail("the cluster has no quorum until its second member runs"),
         Note::detail("with their usual flags, the emptied members would form an empty cluster"),
     ]);
     if others.len() != 1 {
-        notes.push(Note::step(format!(
-            "{condition}repeat the last two steps for each further member; after \"unhealthy \
-             cluster\", wait 5 seconds and try again"
-        )));
+        notes.push(Note::step(
+            "repeat the last two steps for each further member; after \"unhealthy \
+             cluster\", wait 5 seconds and try again",
+        ));
     }
     notes
 }
@@ -243,6 +247,16 @@ impl Inherited {
     fn etcdctl(self, arguments: &str) -> String {
         let user = if self.has_auth { " --user root" } else { "" };
         format!("etcdctl {arguments}{user}")
+    }
+
+    /// Shows the peer URL of `own`. At a wrong one no member can join, and quorum is lost.
+    fn note_on_peer_url(self, own: &Member) -> Note {
+        let urls = own.peer_urls.join(",");
+        let text = format!(
+            "the peer URL is {}; if that is wrong, run before you add a member",
+            line(&urls)
+        );
+        Note::fact(text).run(self.etcdctl(&format!("member update {:x} --peer-urls=URL", own.id)))
     }
 
     /// Returns the step that clears the alarm in the running cluster, if there is one.

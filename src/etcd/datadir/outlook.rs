@@ -109,6 +109,31 @@ pub struct Outlook {
 }
 
 impl Outlook {
+    /// Says why etcd does not serve all requests from this directory alone, as a clause. The access
+    /// to its files does not count, because a repair corrects it.
+    pub fn describe_obstacles(&self) -> Option<String> {
+        if self.is_removed {
+            return Some(
+                "etcd will not serve: this member was removed from its cluster".to_owned(),
+            );
+        }
+        let mut clauses = Vec::new();
+        if self.full_disk.is_some() {
+            clauses.push("the disk is too full for etcd".to_owned());
+        }
+        if let Some(alarm) = self.alarms.first() {
+            clauses.push(format!("etcd refuses writes (the alarm {} is active)", alarm.kind));
+        }
+        let (needed, voters) = (self.peers.needed_for_quorum(), self.peers.voters().count());
+        // A member that has just joined does not know the others yet.
+        if needed > 0 && voters > 0 {
+            let share = if needed < voters { format!("{needed} of ") } else { String::new() };
+            let others = plural::count(voters as u64, "other member");
+            clauses.push(format!("etcd needs {share}{others} for quorum"));
+        }
+        (!clauses.is_empty()).then(|| clauses.join(", and "))
+    }
+
     /// Examines `directory`, from whose `database` and `wal` etcd starts.
     pub fn of(directory: &DataDir, database: &Snapshot, wal: &Wal<'_>) -> Outlook {
         let cluster = Cluster::read(database);

@@ -118,7 +118,8 @@ impl UnprovedEnd {
     }
 }
 
-fn describe_range(range: &KeyRange<'_>) -> String {
+/// Names the keys of a deletion.
+pub fn describe_range(range: &KeyRange<'_>) -> String {
     let key = visible::key(range.key);
     match range.end {
         [] => key,

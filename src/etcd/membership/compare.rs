@@ -291,6 +291,23 @@ impl MemberComparison {
         splits.map(|divergence| divergence.members).chain(records).chain(separations)
     }
 
+    /// Returns true if each of two directories has committed entries that the other lacks, so that
+    /// neither is a copy of the other.
+    pub fn have_own_histories(
+        &self,
+        members: &[MemberState<'_>],
+        one: usize,
+        other: usize,
+    ) -> bool {
+        let is_pair = |pair: [usize; 2]| pair == [one, other] || pair == [other, one];
+        let committed = members[one].committed().min(members[other].committed());
+        // A member never writes two entries with one index and term.
+        let is_final = |it: &WalDivergence| it.index <= committed || it.terms[0] == it.terms[1];
+        self.wals.iter().any(|it| is_pair(it.members) && is_final(it))
+            || self.separations.iter().any(|it| is_pair(it.members) && it.cause.is_other_log())
+            || self.records.iter().any(|it| is_pair(it.members) && it.has_own_writes == [true; 2])
+    }
+
     /// Returns true if two members have different entries or records, committed or not.
     pub fn have_conflict(&self, one: usize, other: usize) -> bool {
         self.wals

@@ -1,11 +1,12 @@
 //! The repair that continues a cluster from the chosen member, with the others as inputs.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use super::audit::{AuditEvidence, LiveKeys, OtherState};
 use super::ownership::{Ownership, ownership};
 use super::plan::{Overrides, Plan, Refusal, StateSource};
 use super::planner::{PlannerOptions, recover};
+use super::sides::{SideData, SideState};
 use super::state::Recovered;
 use crate::bolt::Map;
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
@@ -18,9 +19,7 @@ use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Progress;
-use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
-use crate::host::text::visible;
 
 /// The command that creates a new cluster with the state of the chosen member.
 pub struct RepairCommand {
@@ -29,10 +28,14 @@ pub struct RepairCommand {
     pub directory: usize,
     /// The command line.
     pub command: CommandLine,
-    /// The notes to print before the command: its outcome, and any data loss or missing input.
+    /// The notes to print before the command: any data loss or missing input.
     pub caveats: Vec<Note>,
     /// The chosen members of the other sides with which this side shares no history.
     pub unrelated: Vec<usize>,
+    /// The result and its gravest loss, if the repair had to be planned.
+    pub outcome: Option<String>,
+    /// The data of the result, if there are several sides.
+    pub data: Option<SideData>,
 }
 
 /// A repair that was planned on trial.
@@ -133,13 +136,16 @@ impl RepairPlanner<'_> {
         let sides: Vec<_> = sides
             .filter_map(|(side, (choice, result))| {
                 let state = result.as_ref()?;
-                Some((side, choice.member, state, LiveKeys::read(&state.snapshot).ok()?))
+                let live = LiveKeys::read(&state.snapshot).ok()?;
+                Some((side, choice.member, state, SideState { database: &state.snapshot, live }))
             })
             .collect();
         for (side, _, own_state, own_keys) in &sides {
             let repair = &mut repairs[*side];
-            for (_, member, state, keys) in sides.iter().filter(|(other, ..)| other != side) {
-                repair.caveats.push(describe_lack(own_keys, keys, &self.paths[*member]));
+            let others = || sides.iter().filter(|(other, ..)| other != side);
+            let other_keys: Vec<_> = others().map(|(.., keys)| keys).collect();
+            repair.data = Some(SideData::of(own_keys, &other_keys));
+            for (_, member, state, _) in others() {
                 if share_no_history(own_state, state) {
                     repair.unrelated.push(*member);
                 }
@@ -171,19 +177,18 @@ impl RepairPlanner<'_> {
         let Some(joint) = joint else {
             return Ok((self.repair_of_sound(choice.member, &agreeing_members, &options)?, None));
         };
-        let outcome = |plan: &Plan| {
+        let losses = |plan: &Plan| {
             if comparison.choices.len() == 1 {
-                return plan.forecast("the repair gives");
+                return plan.losses();
             }
-            // All sides get the same words. Not even an exact repair may say that nothing is lost.
-            let size = Note::warning(format!("the repair gives {}", plan.describe_size()));
-            let losses = plan.loss_clauses().join("; ");
-            let losses = (!plan.is_complete()).then(|| format!("of its own history: {losses}"));
-            std::iter::once(size).chain(losses.map(Note::warning)).collect()
+            let has_loss = !plan.is_complete() || !plan.dropped_writes.is_empty();
+            let losses = format!("of its own history: {}", plan.loss_clauses().join("; "));
+            Vec::from_iter(has_loss.then(|| Note::warning(losses)))
         };
         let repair_from_trial = |member, Trial { result, from, left_out }: &Trial| {
             let mut repair = self.build_command(member, from, &result.plan.refusals, &options);
-            repair.caveats.splice(0..0, outcome(&result.plan));
+            repair.outcome = Some(result.plan.outcome());
+            repair.caveats.splice(0..0, losses(&result.plan));
             repair.caveats.extend(left_out.iter().map(|(_, warning)| warning.clone()));
             repair
         };
@@ -250,6 +255,8 @@ impl RepairPlanner<'_> {
         RepairCommand {
             directory: member,
             unrelated: Vec::new(),
+            outcome: None,
+            data: None,
             command: command.flag_if(refusals.iter().any(needs_force), "--force"),
             caveats: warning.into_iter().chain(drops_v2_keys.then(keep_v2_keys)).collect(),
         }
@@ -365,32 +372,6 @@ fn count_losses(states: &[&Recovered]) -> Vec<usize> {
         audit.losses.len() + maybe_lost
     };
     states.iter().map(count).collect()
-}
-
-/// Says how the side with the keys `own` differs from the side of `path`, whose keys are `other`.
-/// The revisions of two sides cannot be compared, so only keys and values count.
-fn describe_lack(own: &LiveKeys<'_>, other: &LiveKeys<'_>, path: &Path) -> Note {
-    let (mut missing, mut different) = (Vec::new(), Vec::new());
-    for (&key, kv) in other.by_key() {
-        match own.by_key().get(key) {
-            None => missing.push(key),
-            Some(own) if own.value != kv.value => different.push(key),
-            Some(_) => {}
-        }
-    }
-    let only_own = own.by_key().keys().copied().filter(|key| !other.by_key().contains_key(key));
-    let lists = [missing, different, only_own.collect()];
-    let [missing, different, only_own] = lists.map(|keys| match keys.iter().min() {
-        Some(first) => {
-            format!("{} (first {})", count(keys.len() as u64, "key"), visible::key(first))
-        }
-        None => "no key".to_owned(),
-    });
-    let path = path.maybe_quote();
-    Note::warning(format!(
-        "of the side of {path}, it lacks {missing}, and has another value for {different}; it \
-         has {only_own} that the other side lacks or has deleted"
-    ))
 }
 
 fn caveat(refusal: &Refusal) -> Option<&'static str> {

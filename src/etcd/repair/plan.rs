@@ -3,6 +3,7 @@
 //!
 //! `check` prints the plan, and `repair`, `etcd restore` and `salvage` run it.
 
+mod loss;
 mod next_step;
 mod text;
 
@@ -156,6 +157,12 @@ pub struct Plan {
     pub unclaimed_volumes: Vec<String>,
     /// The last requests of the WAL, if they are not known to be committed.
     pub unproved_end: Option<UnprovedEnd>,
+    /// The writes that `etcd --force-new-cluster` has dropped, each as "put /key".
+    pub dropped_writes: Vec<String>,
+    /// The data directories whose writes were compared.
+    pub compared: Vec<PathBuf>,
+    /// These may be one side of a split cluster, whose other sides have writes of their own.
+    pub may_be_side: bool,
     /// A revision above the state's that clients may have seen.
     pub served: Option<ServedRevision>,
     /// The highest revision that any input or clients are known to have had.
@@ -175,7 +182,7 @@ impl Plan {
             Exactness::Mixture
         } else if !self.audit.is_clean() {
             Exactness::Unproved
-        } else if self.served.is_some() {
+        } else if self.served.is_some() || !self.dropped_writes.is_empty() {
             Exactness::LastOfMember
         } else {
             Exactness::Exact
@@ -361,6 +368,7 @@ impl Plan {
             "only_in_inputs": self.offered_keys().into_iter().map(key).collect::<Vec<_>>(),
             "volumes_without_claim": self.unclaimed_volumes,
             "unproved_end": self.unproved_end.iter().flat_map(UnprovedEnd::lines).collect::<Vec<_>>(),
+            "dropped_writes": self.dropped_writes,
             "doubts": self.doubts(),
             "refusals": refusals.collect::<Vec<_>>(),
         })

@@ -21,13 +21,16 @@
 mod related;
 mod sources;
 
+use std::path::PathBuf;
+
 use super::audit::{AuditEvidence, Witness};
+use super::dropped::dropped_writes;
 use super::input::{Input, OtherMember};
 use super::plan::{Plan, Refusal, StateSource};
 use super::rebuild::report::Unproved;
 use super::state::Recovered;
 use crate::etcd::datadir::diagnosis::{Diagnosis, DirectoryFiles, applied_of};
-use crate::etcd::membership::members::{abandoned_members, add_abandoned};
+use crate::etcd::membership::members::{abandoned_members, add_abandoned, removed_by_force};
 use crate::etcd::membership::peers::Peers;
 use crate::etcd::membership::quorum::{Quorum, RaftLog};
 use crate::etcd::meta::Cluster;
@@ -168,14 +171,31 @@ fn recover_from(
         audit: best.audit,
         unclaimed_volumes: best.unclaimed_volumes,
         unproved_end: best.unproved_end,
+        dropped_writes: Vec::new(),
+        compared: compared_directories(files, options.inputs),
+        may_be_side: other_members > peers.len() || is_forced(&wal),
         served,
         highest_revision: served_revision.max(evidence.revision()),
         inputs: usable_paths.chain(contradicted_paths).cloned().collect(),
         not_replayed: sources.not_replayed,
         refusals: Vec::new(),
     };
+    // In any other state, a missing write can have other causes.
+    if plan.is_true_state() && !matches!(goal, Goal::Replay { revision: Some(_) }) {
+        plan.dropped_writes = dropped_writes(&wal, &best.snapshot);
+    }
     plan.refusals = collect_refusals(&plan, files, diagnosis, &related, &wal);
     Ok(Recovered { plan, file: best.file, snapshot: best.snapshot, checksum: best.checksum })
+}
+
+fn compared_directories(files: &DirectoryFiles, inputs: &[Input]) -> Vec<PathBuf> {
+    let members = inputs.iter().filter(|input| input.member.is_some()).map(|input| &*input.path);
+    [files.directory.root()].into_iter().chain(members).map(PathBuf::from).collect()
+}
+
+/// Returns true if `etcd --force-new-cluster` has removed a member in `wal`.
+fn is_forced(wal: &Wal<'_>) -> bool {
+    wal.all_entries().any(|entry| removed_by_force(&entry).is_some())
 }
 
 /// Replaces `best` by each better state of the `inputs`. Returns the last such input.

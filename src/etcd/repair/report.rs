@@ -141,8 +141,8 @@ impl Reporter<'_> {
         }
         offers.extend(self.offer_of_whole_state());
         let mut steps = Vec::from_iter(self.step_into_place.clone());
-        let Installed { left_out, inherited, .. } = self.installed;
-        steps.extend(notices::steps_to_start(layout, &flags, left_out, *inherited));
+        let Installed { own, left_out, inherited, .. } = self.installed;
+        steps.extend(notices::steps_to_start(layout, &flags, own.as_ref(), left_out, *inherited));
         if let [start] = &mut steps[..] {
             start.kind = NoteKind::Hint;
         } else {

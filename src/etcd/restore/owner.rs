@@ -13,8 +13,9 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
-/// A data directory that was created for a restore. It is removed on drop if it is still empty.
-pub(super) struct CreatedDirectory(Option<PathBuf>);
+/// A data directory that was created for a restore, and then its new parents. They are removed on
+/// drop if they are still empty.
+pub(super) struct CreatedDirectory(Vec<PathBuf>);
 
 impl CreatedDirectory {
     /// Creates the directory around `member` if there is none, with the owner of `source`.
@@ -23,7 +24,7 @@ impl CreatedDirectory {
     /// The directory cannot be created.
     pub fn for_member(member: &Path, source: &RestoreSource) -> Result<CreatedDirectory> {
         let Some(directory) = member.parent().filter(|directory| !directory.exists()) else {
-            return Ok(CreatedDirectory(None));
+            return Ok(CreatedDirectory(Vec::new()));
         };
         let shown = directory.maybe_quote();
         let to_failure = |e: io::Error| {
@@ -31,18 +32,20 @@ impl CreatedDirectory {
             Failure::new(what, "give a directory that you can write to")
         };
         let owner = owner_of(source).map_err(to_failure)?;
+        let missing = directory.ancestors().take_while(|path| !path.exists());
+        let created = CreatedDirectory(missing.map(Path::to_owned).collect());
         create_parents(directory).map_err(to_failure)?;
         DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(to_failure)?;
         if let Err(e) = chown(directory, Some(owner.uid()), Some(owner.gid())) {
             log::debug!("{shown} keeps its owner: {e}");
         }
-        Ok(CreatedDirectory(Some(directory.to_owned())))
+        Ok(created)
     }
 }
 
 impl Drop for CreatedDirectory {
     fn drop(&mut self) {
-        if let Some(directory) = &self.0 {
+        for directory in &self.0 {
             let _ = fs::remove_dir(directory);
         }
     }

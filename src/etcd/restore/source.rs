@@ -7,8 +7,8 @@ use std::thread;
 use super::replaced;
 use super::request::Restore;
 use super::write::{KeySummary, NewState, Purpose};
-use crate::bolt::Snapshot;
-use crate::bolt::check::{Kind, Severity};
+use crate::bolt::check::{Options, Severity};
+use crate::bolt::{self, Snapshot};
 use crate::etcd::check::{self, Finding, Severity as Consequence};
 use crate::etcd::datadir::state;
 use crate::etcd::datadir::unproved_end::UnprovedEnd;
@@ -33,7 +33,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::file::resolve::is_same_file;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::text::quote::Quotable;
 use crate::host::text::{plural, visible};
 
@@ -79,23 +79,19 @@ impl RestoreSource {
 }
 
 impl Restore {
-    /// Opens and checks the source, and replays its own WAL and the WAL that `--wal` names.
-    pub(super) fn read_source(
+    /// Opens the source, and replays its own WAL. `old_wal` is the WAL that `--wal` names.
+    pub(super) fn open_source(
         &self,
         path: &Path,
         target: &DataDir,
-        progress: &Progress,
+        old_wal: Option<&DataDir>,
     ) -> Result<RestoreSource> {
         let is_in_place = target.database() == path;
-        let old_wal = match &self.old_wal {
-            Some(wal_path) => Some(locate_wal(wal_path, target)?),
-            None => None,
-        };
         let source_dir = DataDir::of_database(path);
         let wal_dir = source_dir.as_ref().and_then(|dir| self.wal_dir_of_source(dir, target));
         let source_dir = source_dir.map(|dir| dir.with_wal_dir(wal_dir.as_deref()));
 
-        let mode = wal_mode(source_dir.as_ref(), old_wal.as_ref());
+        let mode = wal_mode(source_dir.as_ref(), old_wal);
         let options = open::Options {
             wait: self.wait,
             wal: WalOptions { dir: wal_dir, ..self.wal.clone() },
@@ -109,13 +105,8 @@ impl Restore {
         let opened = open::open(path, access, mode, &options)?;
         verify_etcd(path, &opened.snapshot)?;
         warn_of_edits(path);
-        self.check(path, &opened.snapshot, progress)?;
-        let base = &opened.snapshot;
-        if let Some(member) = &opened.member {
-            self.refuse_v2_keys(&member.directory, member.v2_keys)?;
-        }
-        let mut source = RestoreSource {
-            len_without_hash: len_without_hash(base),
+        Ok(RestoreSource {
+            len_without_hash: len_without_hash(&opened.snapshot),
             audited: None,
             served_revision: 0,
             members: None,
@@ -128,11 +119,7 @@ impl Restore {
             notes: opened.note_on_copy().into_iter().collect(),
             unproved_end: opened.member.as_ref().and_then(|member| member.unproved_end.clone()),
             opened,
-        };
-        if let Some(old_wal) = &old_wal {
-            self.replay(path, &mut source, old_wal, progress)?;
-        }
-        Ok(source)
+        })
     }
 
     /// Returns `--wal-dir` if it holds the WAL of `source_dir`. The option describes `target`, so
@@ -150,7 +137,7 @@ impl Restore {
 
     /// Replays the WAL of `old_wal` on top of `source`: point-in-time recovery. The replay, its
     /// audit and the test of the source's ownership are those of `repair --from`.
-    fn replay(
+    pub(super) fn replay(
         &self,
         path: &Path,
         source: &mut RestoreSource,
@@ -196,7 +183,7 @@ impl Restore {
         let revisions = plural::count(to.abs_diff(from), "revision");
         let note = format!("the WAL added {revisions}: revision {from} became {to}");
         source.notes.push(Note::fact(note));
-        source.is_inexact = plan.exactness().may_lack_writes();
+        source.is_inexact = plan.exactness().may_lack_writes() || !plan.dropped_writes.is_empty();
         if source.is_inexact {
             let outcome = Note::warning(format!("the restore gives {}", plan.outcome()));
             source.notes.push(outcome);
@@ -270,6 +257,18 @@ impl Restore {
 
     /// Refuses a source whose hash is wrong, or that is corrupted.
     pub(crate) fn check(&self, path: &Path, base: &Snapshot, progress: &Progress) -> Result<()> {
+        self.while_hashing(path, base.clone(), progress, |_| {
+            self.check_content(path, base, progress)
+        })
+    }
+
+    /// Refuses a source that is corrupted.
+    pub(super) fn check_content(
+        &self,
+        path: &Path,
+        base: &Snapshot,
+        progress: &Progress,
+    ) -> Result<()> {
         let refuse_content = || {
             if self.force {
                 return Ok(());
@@ -277,9 +276,11 @@ impl Restore {
             refuse_orphaned_keys(path, base)?;
             refuse_unusable_records(path, base)
         };
-        // The check includes the hash, which no second thread can speed up. So the records are
-        // decoded meanwhile.
-        let check = || snapshot_hash::check(base, progress);
+        // The records are decoded while the pages are checked.
+        let check = || {
+            let mut show = progress.of(Phase::Checking);
+            bolt::check::check(base, Options::default(), &mut |at| show(at.done, at.pages))
+        };
         let (report, content) = thread::scope(|scope| {
             let checker = thread::Builder::new().spawn_scoped(scope, check);
             let content = refuse_content();
@@ -290,16 +291,6 @@ impl Restore {
             (report, content)
         });
 
-        let has_wrong_hash = report.findings.iter().any(|found| found.kind == Kind::SnapshotHash);
-        if has_wrong_hash && !self.skip_hash_check {
-            return Err(Failure::new(
-                format!("{}: {}", path.maybe_quote(), snapshot_hash::WRONG_HASH),
-                Note::fact("it was changed or damaged after it was taken"),
-            )
-            .with(Note::hint(
-                "take another snapshot, or take this one as it is: --skip-hash-check",
-            )));
-        }
         Doubts::about(path).add_from_check(base, &report);
         match report.findings.count(Severity::Error) {
             0 => content,

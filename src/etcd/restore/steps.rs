@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::hash::HashCheck;
 use super::members::{Restored, refuse_earlier_ids, refuse_invalid_peer_url};
 use super::owner::{CreatedDirectory, advise_chown};
 use super::replaced::{self, LaterWrites, ReplacedDirectory};
@@ -9,7 +10,7 @@ use super::request::{Bump, Restore};
 use super::source::{
     RestoreSource, count_members_ahead, damage_failure, len_without_hash, locate_wal,
 };
-use super::write::{Installed, KeySummary, Purpose, explain, write_member};
+use super::write::{HiddenMember, Installed, KeySummary, Purpose, explain, write_member};
 use crate::bolt::DbFile;
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
 use crate::etcd::datadir::exchange::{self, Replacement};
@@ -69,12 +70,24 @@ impl Restore {
         let is_in_place = target.database() == path;
         let target_db = if is_in_place { None } else { self.lock_replaced(&target)? };
         let progress = Progress::shown(&path);
-        let source = self.read_source(&path, &target, &progress)?;
-        let source_db = source.opened.original.as_ref().unwrap_or(&source.opened.file);
-        let replaced_db = if is_in_place { Some(source_db.clone()) } else { target_db };
-        let is_inexact = source.is_inexact;
-        let installed = self.install(&path, &source, &target, replaced_db.as_ref(), &progress)?;
-        Ok(RestoreOutcome { message: installed.message, is_inexact })
+        let old_wal = self.old_wal.as_ref().map(|wal| locate_wal(wal, &target)).transpose()?;
+        let mut source = self.open_source(&path, &target, old_wal.as_ref())?;
+        self.while_hashing(&path, source.opened.snapshot.clone(), &progress, |hash| {
+            self.check_content(&path, &source.opened.snapshot, &progress)?;
+            if let Some(member) = &source.opened.member {
+                self.refuse_v2_keys(&member.directory, member.v2_keys)?;
+            }
+            if let Some(old_wal) = &old_wal {
+                // The replay prints warnings, and can lead to a question.
+                hash.wait(&progress)?;
+                self.replay(&path, &mut source, old_wal, &progress)?;
+            }
+            let source_db = source.opened.original.as_ref().unwrap_or(&source.opened.file);
+            let replaced_db = if is_in_place { Some(source_db) } else { target_db.as_ref() };
+            let installed =
+                self.install(&path, &source, Some(hash), &target, replaced_db, &progress)?;
+            Ok(RestoreOutcome { message: installed.message, is_inexact: source.is_inexact })
+        })
     }
 
     /// Locks the database of `target`, if there is one.
@@ -92,6 +105,7 @@ impl Restore {
         &self,
         path: &Path,
         source: &RestoreSource,
+        hash: Option<&HashCheck<'_>>,
         target: &DataDir,
         replaced_db: Option<&DbFile>,
         progress: &Progress,
@@ -110,11 +124,16 @@ impl Restore {
         self.confirm_unproved_end(source)?;
         let layout = &installed.layout;
         let _created = CreatedDirectory::for_member(&layout.member, source)?;
-        let (kept, keys) = write_member(&state, layout, replaced_db, &plan.cluster, progress)
-            .map_err(|e| {
-                let later = plan.later_writes.map(LaterWrites::warning_after_failure);
-                explain(&e, installed.warnings.iter().cloned().chain(later).collect())
-            })?;
+        let to_failure = |e| {
+            let later = plan.later_writes.map(LaterWrites::warning_after_failure);
+            explain(&e, installed.warnings.iter().cloned().chain(later).collect())
+        };
+        let HiddenMember { member, meta, keys } =
+            write_member(&state, layout, &plan.cluster, progress).map_err(to_failure)?;
+        if let Some(hash) = hash {
+            hash.wait(progress)?;
+        }
+        let kept = member.finish(&plan.cluster, &meta, replaced_db).map_err(to_failure)?;
         let access = target.repair_access();
 
         installed.kept = kept;
@@ -421,6 +440,7 @@ fn next_steps(plan: &InstallPlan, installed: &Installed) -> Vec<Note> {
     steps.extend(notices::steps_to_start(
         &installed.layout,
         flags,
+        installed.own.as_ref(),
         &installed.left_out,
         installed.inherited,
     ));
@@ -536,7 +556,7 @@ impl Restore {
         };
         plan.unproved_end.iter().for_each(|end| logging::warn(end.warning()));
         let progress = Progress::shown(&self.source);
-        self.install(&self.source, &source, &target, replaced_db, &progress)
+        self.install(&self.source, &source, None, &target, replaced_db, &progress)
     }
 
     /// Restores the state of a damaged data directory, if the state is provably its last one.

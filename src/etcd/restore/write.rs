@@ -9,6 +9,7 @@ use crate::etcd::datadir::member::{Kept, Layout, NewMember};
 use crate::etcd::datadir::notices::{Inherited, LeftOut};
 use crate::etcd::datadir::state::bump_record;
 use crate::etcd::membership::new_cluster::NewCluster;
+use crate::etcd::meta::Member;
 use crate::etcd::repair::audit::LiveKeys;
 use crate::etcd::repair::state::{Recovered, read_back};
 use crate::fs::commit::errors::{kind_of, write_advice};
@@ -55,15 +56,20 @@ impl KeySummary {
     }
 }
 
-/// Writes the new `member`, reads its database back, and exchanges it for the old one. The caller
-/// holds the lock of `replaced_db`.
+/// A new `member` with its verified database, which does not have its name yet.
+pub struct HiddenMember {
+    pub member: NewMember,
+    pub meta: Meta,
+    pub keys: KeySummary,
+}
+
+/// Writes the database of the new `member`, and reads it back.
 pub fn write_member(
     state: &NewState<'_>,
     layout: &Layout,
-    replaced_db: Option<&DbFile>,
     cluster: &NewCluster,
     progress: &Progress,
-) -> Result<(Kept, KeySummary), CommitError> {
+) -> Result<HiddenMember, CommitError> {
     // The keys of the source are read while the copy is written.
     let (written, keys) = thread::scope(|scope| {
         let reader = thread::Builder::new().spawn_scoped(scope, || state.keys());
@@ -77,7 +83,7 @@ pub fn write_member(
     let (new_member, meta) = written?;
     let keys = keys?;
     read_back(&state_of(new_member.database())?, keys.checksum, progress)?;
-    Ok((new_member.finish(cluster, &meta, replaced_db)?, keys))
+    Ok(HiddenMember { member: new_member, meta, keys })
 }
 
 /// Starts a `member` with the database of `cluster`. Everything is written under a hidden name, so
@@ -153,6 +159,8 @@ pub struct Installed {
     pub layout: Layout,
     /// The replaced directories.
     pub kept: Kept,
+    /// The new member.
+    pub own: Option<Member>,
     /// The members of the old cluster that the new one lacks.
     pub left_out: LeftOut,
     /// The alarm and the authentication setting of the new cluster.
@@ -173,6 +181,7 @@ impl Installed {
             warnings: Vec::new(),
             layout,
             kept: Kept::default(),
+            own: cluster.own().cloned(),
             left_out,
             inherited,
         }

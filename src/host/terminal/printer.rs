@@ -117,7 +117,9 @@ impl Style {
             }
             let prefix = if note.kind == NoteKind::Detail { INDENT } else { "" };
             let command = note.command.clone().map(String::from);
-            lines += &self.line(prefix, note.label(), &text, command.as_deref());
+            // A row of a table is not wrapped, so that a command in it can be copied.
+            let style = if text.contains("  ") { Style { width: None, ..self } } else { self };
+            lines += &style.line(prefix, note.label(), &text, command.as_deref());
         }
         lines
     }

@@ -78,6 +78,15 @@ impl Progress {
         work()
     }
 
+    /// Runs `work`, with this progress reported to the listener of `other`.
+    pub fn shown_in<T>(&self, other: &Progress, work: impl FnOnce() -> T) -> T {
+        let listener = other.0.lock().clone();
+        match listener {
+            Some(listener) => self.during(listener, work),
+            None => work(),
+        }
+    }
+
     /// Returns a reporter that shows progress on the terminal, for the database at `path`.
     pub fn shown(path: &Path) -> Progress {
         let line = Mutex::new(ProgressLine::new(path));

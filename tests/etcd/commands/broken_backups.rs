@@ -149,3 +149,26 @@ fn the_advice_for_a_truncated_snapshot_saves_its_keys() {
     let keys = etcd.ask(&["get", "--prefix", "/app/", "--keys-only"]);
     assert!(keys.matches("/app/").count() > KEYS * 9 / 10, "{keys}");
 }
+
+// Proves K448.
+#[test]
+fn a_wrong_hash_is_the_reported_error_and_leaves_nothing_behind() {
+    let case = case_with_snapshot();
+    case.sh_ok(
+        "perl -pe 's/amount=1/amount=9/' db >value
+         (head -c 8192 db; head -c $(($(wc -c <db) - 8224)) /dev/zero; tail -c 32 db) >pages
+         boltfs etcd restore db existing",
+    );
+    let files = || case.sh_ok("find . -printf '%p %i\\n' | sort").text();
+    let before = files();
+    for source in ["value", "pages"] {
+        for target in ["new/deep/data", "existing", "new --dry-run"] {
+            assert_failed(
+                &case.sh(&format!("boltfs etcd restore {source} {target}")),
+                1,
+                "SHA-256",
+            );
+            assert_eq!(files(), before, "{source} {target}");
+        }
+    }
+}

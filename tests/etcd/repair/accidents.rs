@@ -10,6 +10,7 @@ mod tasks;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::sides::side_rows;
 use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::run;
@@ -314,9 +315,9 @@ fn a_divergence_that_only_a_third_member_shows_separates_the_sides() {
     let fates = vec![Fate::EmptiedWritten, Fate::Sound, Fate::LostPages { seed: 495 }];
     let accident = Accident { is_purged: true, fates, backup: Backup::None, is_moved: false };
     let Recovery { transcript, state, .. } = Judge::new().judge("", &accident, &[]);
-    for side in ["m0", "m1, m2"] {
-        assert!(transcript.contains(&format!("only the side of {side}: ")), "{transcript}");
-    }
+    let mut sides = Vec::from_iter(side_rows(&transcript).iter().map(|side| side.names));
+    sides.sort_unstable();
+    assert_eq!(sides, ["m0", "m1, m2"], "{transcript}");
     assert!(!has_keys_of_emptied_member(&state.unwrap()), "{transcript}");
 }
 
@@ -508,13 +509,9 @@ fn a_majority_does_not_outvote_a_member_with_writes_of_its_own() {
             &[],
         );
         assert!(recovery.is_undecided, "{}", recovery.transcript);
-        // Both sides are described in the same terms, and each has writes that the other lacks.
-        for words in ["  the repair gives ", "  of the side of "] {
-            assert_eq!(recovery.transcript.matches(words).count(), 2, "{}", recovery.transcript);
-        }
-        for words in ["it lacks no key", "it has no key that"] {
-            assert!(!recovery.transcript.contains(words), "{}", recovery.transcript);
-        }
+        let sides = side_rows(&recovery.transcript);
+        let with_own_keys = sides.iter().filter(|side| side.own.contains(" key"));
+        assert_eq!(with_own_keys.count(), 2, "{}", recovery.transcript);
     }
     judge.finish();
 }

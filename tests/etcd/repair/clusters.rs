@@ -3,9 +3,10 @@
 use std::thread;
 
 use super::damage::{MemberFiles, remove};
+use super::sides::side_rows;
 use super::{
-    WAIT_LIMIT, assert_exact, assert_healthy, boltfs, exits, exits_unchanged, fill, printed_after,
-    put, read, read_keys, save,
+    WAIT_LIMIT, assert_exact, assert_healthy, boltfs, exits, exits_unchanged, fill, put, read,
+    read_keys, save,
 };
 use crate::common::Etcd;
 use crate::common::process::{free_port, free_url, wait_until};
@@ -96,7 +97,8 @@ fn later_members_do_not_outvote_the_member_of_etcds_forced_new_cluster() {
     drop(members);
     let report = exits(&cluster.case, i32::from(have_diverged), "check m0 m1 m2");
     if have_diverged {
-        cluster.sh(&format!("not {}", printed_after(&report, "only the side of m0")));
+        let side = side_rows(&report).into_iter().find(|side| side.names == "m0").expect(&report);
+        cluster.sh(&format!("not {}", side.command));
         assert_contains(&cluster.start(0).ctl(&["get", "/only"]).text(), "here");
     }
 }

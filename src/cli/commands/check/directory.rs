@@ -159,8 +159,12 @@ impl DirectoryVerdict {
         let Some(plan) = &self.plan else {
             return Message::default();
         };
-        let verdict =
-            format!("{} is damaged: a repair gives {}", path.maybe_quote(), plan.outcome());
+        let symptom = self.faults.first().map_or("", |fault| fault.symptom.summary());
+        let verdict = format!(
+            "{} is damaged, and {symptom}: a repair gives {}",
+            path.maybe_quote(),
+            plan.outcome()
+        );
         let causes = self.faults.iter().map(|fault| Note::error(&fault.cause));
         Message::outcome(verdict)
             .with_all(self.prediction(path).map(Note::detail))
@@ -239,6 +243,28 @@ impl StartOutlook {
     /// Wraps `outlook`, which is that of the directory at `path`.
     pub fn new(path: &Path, has_uncommitted: bool, outlook: Outlook) -> StartOutlook {
         StartOutlook { path: path.to_owned(), has_uncommitted, outlook }
+    }
+
+    /// Says whether etcd will work, as the end of the first line. `records` is the check of etcd's
+    /// records, before [`conclude`](Self::conclude).
+    pub fn headline(&self, records: &EtcdReport) -> String {
+        if let Some(effect) = records.effect() {
+            return format!("; {effect}");
+        }
+        let is_sound = self.errors().is_empty() && self.warnings().is_empty();
+        let lead = if is_sound { "" } else { "; no data is damaged" };
+        let denied = self
+            .outlook
+            .inaccessible
+            .as_ref()
+            .map(|_| "etcd has no permission to open its files".to_owned());
+        match denied.or_else(|| self.outlook.describe_obstacles()) {
+            Some(clause) => format!("{lead}, but {clause}"),
+            None if self.outlook.has_torn_end => {
+                "; etcd will start, without a torn last write".to_owned()
+            }
+            None => format!("{lead}, and etcd will start"),
+        }
     }
 
     /// Adds the errors that keep etcd from serving to `report`. Returns the prediction and the next

@@ -38,6 +38,8 @@ pub(super) struct FileCheck {
     pub alteration: Option<Alteration>,
     /// The state of the content, and the next steps.
     pub advice: Vec<Note>,
+    /// The end of the first line for a data directory: whether etcd will work.
+    pub outlook: String,
     /// The file is checked as a part of its data directory.
     is_in_data_directory: bool,
 }
@@ -81,6 +83,7 @@ impl FileCheck {
         };
         Ok(FileCheck {
             advice,
+            outlook: String::new(),
             alteration,
             etcd: EtcdReport::check(&state, keys).unwrap_or_default(),
             is_in_data_directory,
@@ -170,7 +173,7 @@ impl FileCheck {
         let verdict = self.verdict();
         // The numbers of the file lack the writes in the WAL.
         if self.is_in_data_directory {
-            return format!("{shown}: {verdict}");
+            return format!("{shown}: {verdict}{}", self.outlook);
         }
         let counts = &self.examination.report.counts;
         let buckets = count(counts.buckets + counts.inline_buckets, "bucket");
@@ -182,8 +185,9 @@ impl FileCheck {
         if self.error_count() == 0 {
             return format!("{shown}: {verdict} ({content})");
         }
+        let is_in_doubt = !matches!(self.cure, Cure::Keep) || self.examination.is_freelist_lost();
         // The alteration of a file in transit can be undone.
-        let has_loss = !matches!(self.cure, Cure::Keep) && !self.is_corrupted_in_transit();
+        let has_loss = is_in_doubt && !self.is_corrupted_in_transit();
         let loss = if has_loss { "; keys may be lost" } else { "" };
         format!("{shown} is damaged: {verdict}{loss} ({content})")
     }

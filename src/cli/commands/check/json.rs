@@ -80,14 +80,13 @@ pub(super) fn advice_json(notes: &[Note]) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     let mut is_open = false;
     for note in message.ordered_notes() {
+        let is_detail = note.kind == NoteKind::Detail;
         match lines.last_mut() {
-            Some(line) if is_open && note.kind == NoteKind::Detail => {
-                line.push_str(&format!(" {note}"))
-            }
+            Some(line) if is_open && is_detail => line.push_str(&format!(" {note}")),
             _ => lines.push(note.to_string()),
         }
-        // A command ends its string.
-        is_open = note.command.is_none();
+        // A command ends its string, and so does the row of a table.
+        is_open = note.command.is_none() && (is_open || !is_detail);
     }
     lines
 }

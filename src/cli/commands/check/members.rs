@@ -1,6 +1,7 @@
 //! `boltfs check DIR1 DIR2 DIR3`: compares the members of an etcd cluster.
 
 mod report;
+mod sides;
 
 use std::cell::OnceCell;
 use std::fmt::Display;
@@ -8,13 +9,12 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use self::report::{MemberDirectory, MemberVerdict, MembersReport};
+use self::report::{MemberDirectory, MemberVerdict, MembersReport, table_notes};
 use super::directory::{self, StartOutlook};
 use super::json::advice_json;
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::cli::exit::{FAILURE, SUCCESS, TROUBLE};
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
-use crate::etcd::directory::DataDir;
 use crate::etcd::is_etcd;
 use crate::etcd::membership::compare::{
     Choice, Health, MemberComparison, MemberState, RecordDivergence, Separation, SeparationCause,
@@ -26,7 +26,7 @@ use crate::etcd::repair::continuation::{RepairCommand, RepairPlanner};
 use crate::etcd::repair::plan::Plan;
 use crate::fs::database::OpenMode;
 use crate::host::failure::{Failure, FailureKind, Result};
-use crate::host::terminal::message::{Message, Note};
+use crate::host::terminal::message::{Message, Note, NoteKind};
 use crate::host::terminal::stdout::{print, print_report};
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
@@ -46,6 +46,9 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
     }
     let directories =
         paths.iter().map(|path| open::find_member(path)).collect::<Result<Vec<_>>>()?;
+    if let Some([a, b]) = pairs(paths.len()).find(|&[a, b]| directories[a] == directories[b]) {
+        return Err(copy_failure(&paths[a], &paths[b], "the same directory"));
+    }
     let files: Vec<_> = directories
         .iter()
         .map(|directory| open::directory_files(directory.clone(), OpenMode::Read, options))
@@ -75,7 +78,6 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
         verdicts.push(examined.verdict);
         plans.push(examined.plan);
     }
-    refuse_copies(paths, &directories, &members)?;
 
     let checked_files = files.iter().zip(&verdicts).map(|(files, verdict)| match verdict {
         MemberVerdict::Unchecked(_) => None,
@@ -121,6 +123,7 @@ fn compare_members<'a>(
         }
     }
     let mut comparison = MemberComparison::of(&members);
+    refuse_copies(planner.paths, &members, &comparison)?;
     if verdicts.iter().any(MemberVerdict::may_be_running) {
         comparison.choices.clear();
     }
@@ -189,28 +192,31 @@ fn examine<'a>(
     })
 }
 
-const EACH_MEMBER_ONCE: &str = "give each member once: a copy would count twice towards a quorum";
+fn pairs(count: usize) -> impl Iterator<Item = [usize; 2]> {
+    (0..count).flat_map(|later| (0..later).map(move |n| [n, later]))
+}
 
-/// Refuses the same member of a cluster twice. `paths`, `directories` and `members` have the same
-/// order.
+fn copy_failure(one: &Path, other: &Path, what: &str) -> Failure {
+    Failure::new(
+        format!("{} and {} are {what}", one.maybe_quote(), other.maybe_quote()),
+        "give each member once: a copy would count twice towards a quorum",
+    )
+}
+
+/// Refuses two copies of one member. Restores with the same flags give equal IDs too, but then each
+/// directory has a history of its own.
 fn refuse_copies(
     paths: &[PathBuf],
-    directories: &[DataDir],
     members: &[MemberState<'_>],
+    comparison: &MemberComparison,
 ) -> Result<()> {
-    let pairs = (0..paths.len()).flat_map(|later| (0..later).map(move |n| (n, later)));
-    for (a, b) in pairs {
-        let both = format!("{} and {}", paths[a].maybe_quote(), paths[b].maybe_quote());
-        let one = &members[a];
-        let other = &members[b];
-        if directories[a] == directories[b] {
-            return Err(Failure::new(format!("{both} are the same directory"), EACH_MEMBER_ONCE));
-        }
-        if let Some(id) = one.id()
-            && other.id() == Some(id)
-            && other.cluster_id() == one.cluster_id()
+    for [a, b] in pairs(paths.len()) {
+        if let Some(id) = members[a].id()
+            && members[b].id() == Some(id)
+            && members[b].cluster_id() == members[a].cluster_id()
+            && !comparison.have_own_histories(members, a, b)
         {
-            return Err(Failure::new(format!("{both} are both member {id:x}"), EACH_MEMBER_ONCE));
+            return Err(copy_failure(&paths[a], &paths[b], &format!("both member {id:x}")));
         }
     }
     Ok(())
@@ -240,7 +246,12 @@ fn report_message(report: &MembersReport<'_>) -> Message {
     });
     let separations =
         comparison.separations.iter().map(|it| Note::error(separation_line(report, it)));
-    let mut findings: Vec<_> = separations.chain(records).chain(wals).collect();
+    // Sides have a table of their own, and the JSON has the raft indexes of each pair.
+    let (table, mut findings) = if report.repairs.len() > 1 {
+        (Vec::new(), Vec::new())
+    } else {
+        (format_table(report), separations.chain(records).chain(wals).collect())
+    };
     for (number, directory) in report.directories.iter().enumerate() {
         let causes = match &directory.verdict {
             MemberVerdict::Damaged(causes) => causes.iter().map(String::as_str).collect(),
@@ -256,19 +267,27 @@ fn report_message(report: &MembersReport<'_>) -> Message {
         MemberVerdict::Unchecked(failure) => Some(failure.notes().to_vec()),
         MemberVerdict::Sound { .. } | MemberVerdict::Damaged(_) => None,
     });
-    let advice = report.advice();
+    let advice = advice(report);
+    let detail_count = advice.notes.iter().take_while(|note| note.kind == NoteKind::Detail).count();
+    let (details, notes) = advice.notes.split_at(detail_count);
     Message::outcome(advice.text)
-        .with_all(format_table(report).into_iter().map(Note::detail))
+        .with_all(table)
+        .with_all(details.to_vec())
         .with_all(findings)
         .with_all(unchecked.flatten())
-        .with_all(advice.notes)
+        .with_all(notes.to_vec())
+}
+
+/// Returns the verdict on the members, with the next steps.
+fn advice(report: &MembersReport<'_>) -> Message {
+    if report.repairs.len() > 1 { sides::describe(report) } else { report.advice() }
 }
 
 fn format_cell(value: Option<impl Display>) -> String {
     value.map_or("-".to_owned(), |value| value.to_string())
 }
 
-fn format_table(report: &MembersReport<'_>) -> Vec<String> {
+fn format_table(report: &MembersReport<'_>) -> Vec<Note> {
     let mut rows = vec![HEADINGS.map(str::to_owned)];
     for (number, directory) in report.directories.iter().enumerate() {
         let position = report.comparison.positions[number];
@@ -283,18 +302,7 @@ fn format_table(report: &MembersReport<'_>) -> Vec<String> {
             directory.verdict.word().to_owned(),
         ]);
     }
-    let widths: [usize; HEADINGS.len()] = std::array::from_fn(|column| {
-        rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0)
-    });
-    let lines = rows.iter().map(|row| {
-        row.iter()
-            .zip(widths)
-            .map(|(cell, width)| format!("{cell:width$}  "))
-            .collect::<String>()
-            .trim_end()
-            .to_owned()
-    });
-    lines.collect()
+    table_notes(&rows)
 }
 
 /// Says why two directories are not members of one cluster.
@@ -394,6 +402,14 @@ fn report_json(report: &MembersReport<'_>) -> Value {
             "command": repair.command.to_string(),
             "passed_over": passed_over,
             "shares_no_history_with": repair.unrelated.iter().copied().map(path_of).collect::<Vec<_>>(),
+            "directories": choice.side.iter().copied().map(path_of).collect::<Vec<_>>(),
+            "data": repair.data.as_ref().map(|data| json!({
+                "keys": data.keys,
+                "own_keys": data.own_keys,
+                "own_values": data.own_values,
+                "lacking": data.lacking,
+                "has_other_auth": data.has_other_auth,
+            })),
             "missing_voters": missing_voters,
             "last_requests": {
                 "committed": choice.tail.committed,
@@ -403,7 +419,7 @@ fn report_json(report: &MembersReport<'_>) -> Value {
             },
         })
     };
-    let advice = report.advice();
+    let advice = advice(report);
     json!({
         "cluster_id": report.cluster_id.map(hex),
         "members": members,

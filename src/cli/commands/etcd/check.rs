@@ -122,6 +122,21 @@ impl EtcdReport {
         Some(report)
     }
 
+    /// Says what the gravest finding means for the cluster, as a clause.
+    pub fn effect(&self) -> Option<String> {
+        let objects = self.kubernetes_errors + self.placement_errors;
+        if self.errors > objects {
+            Some("etcd may not start, because a record is corrupt".to_owned())
+        } else if objects > 0 {
+            Some(format!(
+                "etcd will start, but kube-apiserver cannot use {}",
+                plural::count(objects, "object")
+            ))
+        } else {
+            (self.warnings > 0).then(|| "etcd will start, but serves inconsistent data".to_owned())
+        }
+    }
+
     /// Returns the number of errors and warnings that are counted, but not listed.
     pub fn omitted(&self) -> u64 {
         (self.errors + self.warnings).saturating_sub(MAX_LISTED)

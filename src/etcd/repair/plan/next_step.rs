@@ -415,7 +415,10 @@ impl Plan {
     pub fn forecast(&self, lead: &str) -> Vec<Note> {
         let outcome = format!("{lead} {}", self.outcome());
         let losses = self.losses();
-        let is_lossless = self.is_complete() && losses.is_empty() && self.v2_keys == 0;
+        let is_lossless = self.is_complete()
+            && losses.is_empty()
+            && self.v2_keys == 0
+            && self.dropped_writes.is_empty();
         let mut notes =
             vec![if is_lossless { Note::fact(outcome) } else { Note::warning(outcome) }];
         notes.extend(losses.into_iter().map(|loss| Note::detail(loss.text)));

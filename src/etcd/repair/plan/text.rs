@@ -5,6 +5,7 @@ use std::fmt;
 use std::mem::discriminant;
 use std::path::PathBuf;
 
+use super::loss::LossClause;
 use super::next_step::absolute;
 use super::{Exactness, NotReplayed, Plan, StateSource};
 use crate::etcd::datadir::unproved_end::UnprovedEnd;
@@ -12,7 +13,7 @@ use crate::etcd::repair::audit::{Lack, Loss, Witness};
 use crate::etcd::repair::rebuild::report::{KeyDoubt, RevisionRange, Unproved};
 use crate::host::command_line::CommandLine;
 use crate::host::terminal::message::Note;
-use crate::host::text::plural::{self, count, subject};
+use crate::host::text::plural::{self, count};
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible;
 
@@ -176,6 +177,11 @@ impl Plan {
         }
         let unproved: Vec<_> = self.unproved_end.iter().flat_map(UnprovedEnd::lines).collect();
         lists.push(unproved.into_iter());
+        lists.push(
+            self.dropped_writes
+                .iter()
+                .map(|write| format!("dropped by etcd --force-new-cluster: {write}")),
+        );
         lists
     }
 
@@ -340,8 +346,9 @@ impl Plan {
 
     /// Describes the losses and doubts. If anything is known to be lost, the first clause says so.
     pub(crate) fn loss_clauses(&self) -> Vec<String> {
-        let mut clauses = self.v3_loss_clauses();
-        if let Some(v2_loss) = describe_count(self.v2_keys, "v2 key", "lost") {
+        let mut clauses: Vec<_> = self.v3_loss_clauses().iter().map(LossClause::describe).collect();
+        if self.v2_keys > 0 {
+            let v2_loss = LossClause::V2Keys(self.v2_keys).describe();
             match clauses.first_mut() {
                 Some(gravest) => *gravest = format!("{v2_loss}; {gravest}"),
                 None => clauses.push(v2_loss),
@@ -351,35 +358,37 @@ impl Plan {
     }
 
     /// Returns the [`loss_clauses`](Self::loss_clauses) for the keys in the database.
-    fn v3_loss_clauses(&self) -> Vec<String> {
-        let mut clauses = Vec::new();
+    fn v3_loss_clauses(&self) -> Vec<LossClause> {
         if self.report.lacks_database {
-            clauses.push("most keys are lost: the database is gone".to_owned());
-            clauses.extend(describe_count(self.missing_revisions(), "revision", "missing"));
-            return clauses;
+            return vec![LossClause::Database(self.missing_revisions())];
         }
+        let mut clauses = Vec::new();
+        let dropped = self.dropped_writes.len() as u64;
         match self.exactness() {
-            Exactness::Exact | Exactness::LastOfMember if self.v2_keys > 0 => {}
-            Exactness::Exact => clauses.push("nothing is lost".to_owned()),
+            Exactness::Exact | Exactness::LastOfMember if self.v2_keys + dropped > 0 => {}
+            Exactness::Exact if self.may_be_side => {
+                let paths: Vec<_> =
+                    self.compared.iter().map(|it| it.maybe_quote().to_string()).collect();
+                clauses.push(LossClause::NothingOfSide(paths.join(", ")));
+            }
+            Exactness::Exact => clauses.push(LossClause::Nothing),
             Exactness::LastOfMember if self.served.is_none() => {
-                clauses.push("no write of this member is lost".to_owned());
+                clauses.push(LossClause::NothingOfMember)
             }
             Exactness::Mixture if Exactness::of(&self.report) == Exactness::Mixture => {
-                clauses.push("keys last written in a gap are lost or outdated".to_owned());
+                clauses.push(LossClause::Gap)
             }
             _ => {}
         }
-        clauses.extend(describe_count(self.dropped_keys(), "key", "lost"));
+        clauses.extend(unless_zero(self.dropped_keys(), LossClause::Keys));
         clauses.extend(self.later_losses());
+        clauses.extend(unless_zero(dropped, LossClause::DroppedWrites));
         clauses.extend(self.doubt_counts());
         if self.served.is_some() {
-            if clauses.is_empty() {
-                clauses.push("later writes are left out".to_owned());
-            }
-            clauses.push("the writes since an earlier repair or restore are left out".to_owned());
+            clauses.push(LossClause::SinceEarlierRepair);
         }
         if clauses.is_empty() && self.exactness() != Exactness::Mixture && self.v2_keys == 0 {
-            clauses.push("no known loss (not proved)".to_owned());
+            clauses.push(LossClause::NotProved);
         }
         clauses
     }
@@ -404,36 +413,34 @@ impl Plan {
     }
 
     /// Describes the writes after the state.
-    fn later_losses(&self) -> Vec<String> {
+    fn later_losses(&self) -> Vec<LossClause> {
         let has_doubt = |test: fn(&Unproved) -> bool| self.report.unproved.iter().any(test);
         let lost_writes = self.report.cut.as_ref().map_or(0, |cut| cut.lost_writes);
         let mut losses = Vec::new();
         if lost_writes > 0 {
-            losses.push(format!("at least {} lost", subject(lost_writes, "later write")));
+            losses.push(LossClause::LaterWrites(lost_writes));
         } else if has_doubt(|doubt| matches!(doubt, Unproved::LostWalEnd { .. })) {
-            losses.extend(
-                ["the end of the WAL is lost", "any later write is lost"].map(String::from),
-            );
+            losses.extend([LossClause::WalEnd, LossClause::AnyLaterWrite]);
         } else if has_doubt(ends_state_early) {
-            losses.push("any later write is lost".to_owned());
+            losses.push(LossClause::AnyLaterWrite);
         }
         for doubt in &self.report.unproved {
             if let Unproved::Uncommitted { requests } = *doubt {
-                losses.push(format!("{} left out", subject(requests, "later request")));
+                losses.push(LossClause::SkippedRequests(requests));
             }
         }
         losses
     }
 
     /// Counts the keys and revisions of the state that are in doubt.
-    fn doubt_counts(&self) -> impl Iterator<Item = String> {
+    fn doubt_counts(&self) -> impl Iterator<Item = LossClause> {
         let outdated = self.audit.losses.values().filter(|loss| loss.lack != Lack::Key).count();
-        let missing =
-            if self.report.min_revision.is_some() { "missing at most" } else { "missing" };
+        let is_bound = self.report.min_revision.is_some();
+        let missing = |revisions| LossClause::MissingRevisions { revisions, is_bound };
         let counts = [
-            describe_count(outdated as u64, "key", "outdated"),
-            describe_count(self.missing_revisions(), "revision", missing),
-            describe_count(self.doubtful_kept_keys().len() as u64, "key", "doubtful"),
+            unless_zero(outdated as u64, LossClause::OutdatedKeys),
+            unless_zero(self.missing_revisions(), missing),
+            unless_zero(self.doubtful_kept_keys().len() as u64, LossClause::DoubtfulKeys),
         ];
         counts.into_iter().flatten()
     }
@@ -465,6 +472,10 @@ impl Plan {
         let offered = self.offered_keys().into_iter().map(shorten_key);
         let lists = [
             list_first_items("lost:", lost),
+            list_first_items(
+                "dropped, and perhaps acknowledged:",
+                self.dropped_writes.iter().cloned(),
+            ),
             list_first_items("missing: revisions", missing),
             list_first_items("doubtful:", doubtful),
             list_first_items("only in the snapshot:", offered),
@@ -512,9 +523,8 @@ impl Plan {
     }
 }
 
-/// Returns "3 keys are lost", unless the number is 0.
-fn describe_count(number: u64, noun: &str, state: &str) -> Option<String> {
-    (number > 0).then(|| format!("{} {state}", subject(number, noun)))
+fn unless_zero(number: u64, clause: impl Fn(u64) -> LossClause) -> Option<LossClause> {
+    (number > 0).then(|| clause(number))
 }
 
 fn ends_state_early(doubt: &Unproved) -> bool {

@@ -96,7 +96,7 @@ fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
 
     let (message, report) = cluster.compare("m0 m1 m2", 0);
     assert!(message.ends_with(START), "{message}");
-    assert_contains(&message, "are sound; m1 is furthest ahead");
+    assert_contains(&message, "m1 is furthest ahead");
     // The followers could be older copies, so the leader's last requests are kept.
     let kept = json!({"committed": 0, "undecided": 30, "uncommitted": 0});
     assert_eq!(report["continue_with"]["last_requests"], kept);
@@ -289,10 +289,8 @@ fn assert_separate_histories_are_found(cluster: &Cluster) {
     let (message, report) = cluster.compare("m1 forced", 1);
     let kinds = column(&report["differences"], "kind");
     assert_eq!(kinds, json!(["wal", "mvcc", "cluster"]), "{message}");
-    assert_contains(&message, "forced has /other/1, m1 has /a/1");
-    // The leader has never changed, so both entries have the same term.
-    assert_contains(&message, "different entries at index");
-    assert!(!message.contains("(terms"), "{message}");
+    assert_contains(&message, "1 key, first /other/1");
+    assert_contains(&message, "first /a/1");
 }
 
 fn assert_other_clusters_are_sides(cluster: &Cluster) {

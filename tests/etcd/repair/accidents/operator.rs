@@ -11,6 +11,7 @@ use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
 use crate::common::temp::TempDir;
+use crate::etcd::repair::sides::{SideRow, side_rows};
 
 const FROM_BACKUP: &str = " --from backup.db";
 const MEMBERS: [&str; 3] = ["m0", "m1", "m2"];
@@ -30,7 +31,7 @@ pub struct Recovery {
     pub unprinted_doubts: Vec<String>,
     /// boltfs has exited with 0, or has said that nothing is lost.
     pub claims_no_loss: bool,
-    /// `check` has printed a command for each of several sides.
+    /// `check` has left the choice among several sides to the operator.
     pub is_undecided: bool,
     /// boltfs was given the backup.
     pub has_seen_backup: bool,
@@ -76,8 +77,6 @@ fn hints(report: &str) -> Vec<Hint<'_>> {
         let line: &str = line;
         let step = line.split_once(". ").filter(|(number, _)| number.parse::<u8>().is_ok());
         let text = step.map_or(line, |(_, text)| text);
-        // The steps for other members do nothing if there are none.
-        let text = text.trim_start_matches("if the cluster had other members: ");
         let starts = [": boltfs ", ": mv ", ": chown ", ": etcdctl "];
         let start = starts.iter().filter_map(|start| text.find(start)).min();
         Hint { text, command: start.map(|at| &text[at + 2..]), is_numbered: step.is_some() }
@@ -176,17 +175,15 @@ impl<'a> Operator<'a> {
         let hints = hints(&report);
         let (_, operands) = line.rsplit_once("boltfs check ").expect(line);
         let paths: Vec<_> = operands.split(' ').collect();
-        let sides = hints.iter().filter(|hint| hint.text.starts_with("to keep only the side of"));
         // Of several sides, the operator recognizes the cluster's own.
-        let own_side = sides.max_by_key(|hint| {
-            let (names, _) = hint.text.split_once(": ").unwrap();
+        let own_side = side_rows(&report).into_iter().max_by_key(|SideRow { names, .. }| {
             let fates: Vec<_> = members_in(names).map(|member| self.fate(member)).collect();
             let strangers = fates.iter().filter(|fate| fate.has_diverged()).count();
             let is_favourite = members_in(names).any(|it| Some(it) == self.favourite.as_deref());
             let revision = fates.iter().map(|fate| fate.revision(self.ledger)).max();
             (is_favourite, revision, Reverse(strangers))
         });
-        self.recovery.is_undecided |= own_side.is_some();
+        self.recovery.is_undecided |= report.contains("the cluster is split");
         let steps: Vec<_> = hints.iter().filter(|hint| hint.is_numbered).collect();
         let last_text = hints.last().map_or("", |hint| hint.text);
         let quorum = self.accident.fates.len() / 2 + 1;
@@ -197,7 +194,9 @@ impl<'a> Operator<'a> {
             let (sound, _) = rest.split_once(" and replace").expect(&report);
             self.start_old_members(members_in(sound).collect());
             self.recovery.claims_no_loss = true;
-        } else if let Some(command) = own_side.or(hints.last()).and_then(|hint| hint.command) {
+        } else if let Some(command) =
+            own_side.map(|side| side.command).or_else(|| hints.last()?.command)
+        {
             self.follow(command);
         } else if output.is_success() && paths.len() < quorum {
             let path = paths[0];

@@ -27,7 +27,7 @@ fn the_first_line_distinguishes_no_loss_from_the_loss_of_most_keys() {
     let (dirs, source, d) = small_etcd(Recent);
     assert_eq!(
         dirs.exits(0, "check d").lines().next(),
-        Some("d: sound"),
+        Some("d: sound, and etcd will start"),
         "no statistics, and no note on the file format"
     );
     dirs.copy("d", "intact");
@@ -38,7 +38,7 @@ fn the_first_line_distinguishes_no_loss_from_the_loss_of_most_keys() {
     }
     dirs.copy("intact", "d");
     remove(&d.db());
-    assert_first_line(&dirs.exits(1, "check d"), "only 100 keys; most keys are lost");
+    assert_first_line(&dirs.exits(1, "check d"), "only 100 keys; the database is gone");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The result of comparing data directories, and the advice that follows from it.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::cli::commands::check::directory::warning_of_alarms;
@@ -12,7 +13,7 @@ use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::repair::continuation::RepairCommand;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind};
-use crate::host::terminal::message::{Command, Message, Note, NoteKind};
+use crate::host::terminal::message::{Message, Note};
 use crate::host::text::plural::{count, subject};
 use crate::host::text::quote::Quotable;
 
@@ -93,8 +94,8 @@ impl<'a> MemberDirectory<'a> {
         verdict: MemberVerdict,
     ) -> Self {
         let state = &members[number];
-        let named_member = members
-            .iter()
+        let named_member = std::iter::once(state)
+            .chain(members)
             .flat_map(MemberState::members)
             .find(|member| Some(member.id) == state.id() && !member.name.is_empty());
         MemberDirectory {
@@ -149,8 +150,8 @@ impl MembersReport<'_> {
             .filter(|&number| self.is_healthy(number))
             .filter_map(|number| self.directories[number].id)
             .filter(|id| choice.voters.contains(id))
-            .count();
-        healthy_voters > choice.voters.len() / 2 && choice.reach == Reach::Quorum
+            .collect::<BTreeSet<_>>();
+        healthy_voters.len() > choice.voters.len() / 2 && choice.reach == Reach::Quorum
     }
 
     /// Returns true if a member is sound, and does not differ from the majority.
@@ -161,7 +162,7 @@ impl MembersReport<'_> {
 
     /// Returns the steps that put the `needed` directories where etcd reads them, and then compare
     /// the members again. Returns `None` if all are in place.
-    fn steps_into_place(&self, needed: impl IntoIterator<Item = usize>) -> Option<Vec<Note>> {
+    pub fn steps_into_place(&self, needed: impl IntoIterator<Item = usize>) -> Option<Vec<Note>> {
         let mut paths: Vec<_> = self.directories.iter().map(|dir| dir.path.to_owned()).collect();
         let mut steps = Vec::new();
         for number in needed {
@@ -180,78 +181,9 @@ impl MembersReport<'_> {
         Some(steps)
     }
 
-    /// Lists the directories of the side of `choice`.
-    fn name_side(&self, choice: &Choice) -> String {
-        let paths: Vec<_> = choice.side.iter().map(|&n| self.quoted_path(n)).collect();
-        paths.join(", ")
-    }
-
-    /// Returns the pairs of chosen members whose sides share no history.
-    fn unrelated_pairs(&self) -> Vec<[usize; 2]> {
-        let mut pairs = Vec::new();
-        for (choice, repair) in self.sides() {
-            let later = repair.unrelated.iter().filter(|&&other| other > choice.member);
-            pairs.extend(later.map(|&other| [choice.member, other]));
-        }
-        pairs
-    }
-
-    /// Returns true if two members have different raft logs from their first entry on.
-    fn have_other_logs(&self, [one, other]: [usize; 2]) -> bool {
-        let separations = self.comparison.separations.iter();
-        let mut pairs = separations.filter(|it| it.cause.is_other_log()).map(|it| it.members);
-        pairs.any(|pair| pair == [one, other] || pair == [other, one])
-    }
-
-    /// Describes directories of which some have neither their cluster nor their data in common. The
-    /// steps of a repair would empty all other sides, so none is advised.
-    fn describe_clusters(&self, warnings: Vec<Note>) -> Message {
-        let mut message =
-            Message::outcome("the directories belong to different clusters").with_all(warnings);
-        for (choice, repair) in self.sides() {
-            let paths = choice.side.iter().map(|&n| self.directories[n].path);
-            let check = paths.fold(CommandLine::new("check"), CommandLine::path);
-            let purpose = format!("check the side of {} by itself", self.name_side(choice));
-            message.notes.push(Note::hint(purpose).run(check));
-            message.notes.extend(as_details(&repair.caveats));
-        }
-        message
-    }
-
-    /// Shows each side with the outcome of its repair and the command.
-    fn describe_sides(&self) -> Message {
-        let unrelated = self.unrelated_pairs();
-        let warnings = unrelated.iter().map(|pair| {
-            let [one, other] = pair.map(|n| self.quoted_path(n));
-            Note::warning(format!("{one} and {other} share no history; empty neither of them"))
-        });
-        if unrelated.iter().any(|&pair| self.have_other_logs(pair)) {
-            return self.describe_clusters(warnings.collect());
-        }
-        let is_kept = |&member: &usize| !self.comparison.is_outvoted(member);
-        let pair = self.comparison.diverged_pairs().find(|pair| pair.iter().all(is_kept));
-        let [one, other] = pair.unwrap_or_default().map(|n| self.directories[n].path);
-        let diff = CommandLine::on("diff", one).database(other);
-        let verdict = if self.comparison.separations.is_empty() {
-            "the members have different data, and boltfs cannot tell which is right"
-        } else {
-            "the members are no longer one cluster, and boltfs cannot tell which side is right"
-        };
-        let compare = Note::hint("stop all members, keep all directories, and compare first");
-        let mut message = Message::outcome(verdict).with_all(warnings).with(compare.run(diff));
-        for (choice, repair) in self.sides() {
-            let purpose = format!("to keep only the side of {}", self.name_side(choice));
-            let command = match self.steps_into_place([repair.directory]) {
-                Some(steps) => {
-                    let commands = steps.into_iter().filter_map(|step| step.command);
-                    Command::from(commands.map(String::from).collect::<Vec<_>>().join(" && "))
-                }
-                None => Command::from(&repair.command),
-            };
-            message.notes.push(Note::hint(purpose).run(command));
-            message.notes.extend(as_details(&repair.caveats));
-        }
-        message
+    /// Lists the directories of `members`.
+    pub fn list(&self, members: &[usize]) -> String {
+        members.iter().map(|&n| self.quoted_path(n)).collect::<Vec<_>>().join(", ")
     }
 
     /// Lists the directories whose verdict passes `test`, if there are any.
@@ -306,14 +238,11 @@ impl MembersReport<'_> {
         has_alarm.then(|| Note::hint("when they run, clear the alarm").run("etcdctl alarm disarm"))
     }
 
-    /// Returns the verdict on the members, with the next steps.
+    /// Returns the verdict on members that form at most one side, with the next steps.
     pub fn advice(&self) -> Message {
         if let Some(paths) = self.paths_with(MemberVerdict::may_be_running) {
             let verdict = format!("no member is chosen: {paths} cannot be read, and may be ahead");
             return Message::outcome(verdict).with_all(self.advice_while_running());
-        }
-        if self.repairs.len() > 1 {
-            return self.describe_sides();
         }
         let Some((choice, repair)) = self.only_side() else {
             return Message::outcome("no directory has a readable raft index")
@@ -326,6 +255,11 @@ impl MembersReport<'_> {
             _ => &[],
         });
         let mut notes: Vec<_> = obstacles.cloned().collect();
+        let outlook = match self.directories[choice.member].verdict.alarms() {
+            _ if !notes.is_empty() => "etcd cannot start on every member".to_owned(),
+            [alarm, ..] => format!("etcd refuses writes (the alarm {alarm} is active)"),
+            [] => "the cluster will work".to_owned(),
+        };
         notes.extend(self.describe_alarms(choice));
         let (healthy, others): (Vec<_>, Vec<_>) =
             (0..self.directories.len()).partition(|&number| self.is_healthy(number));
@@ -337,26 +271,37 @@ impl MembersReport<'_> {
             } else {
                 "then start the members; their data needs no repair"
             };
-            let verdict = format!("the members are sound; {shown} {}", self.describe_lead(choice));
+            let verdict =
+                format!("{outlook}; the members are sound, and have all committed writes");
+            notes.push(self.describe_lead(choice));
             let next = steps_into_place.unwrap_or_else(|| vec![Note::hint(action)]);
             return Message::outcome(verdict)
                 .with_all(notes)
                 .with_all(next)
                 .with_all(self.hint_to_disarm(choice));
         }
-        let verdict = if choice.passed_over.is_empty() {
-            format!("continue with {shown}: it {}", self.describe_lead(choice))
+        let verdict = if can_start {
+            let (healthy, others) = (self.list(&healthy), self.list(&others));
+            format!(
+                "{outlook}; {healthy} have quorum and all committed writes, so replace {others}"
+            )
         } else {
-            let others: Vec<_> = choice.passed_over.iter().map(|&n| self.quoted_path(n)).collect();
+            format!(
+                "the cluster needs a repair; continue with {shown}: {}",
+                self.describe_result(choice, repair)
+            )
+        };
+        if choice.passed_over.is_empty() {
+            notes.push(self.describe_lead(choice));
+        } else {
             notes.extend([
                 Note::warning(format!(
                     "further ahead, but too damaged or different from the majority: {}",
-                    others.join(", ")
+                    self.list(&choice.passed_over)
                 )),
                 Note::detail("the latest writes may be only there"),
             ]);
-            format!("continue with {shown}")
-        };
+        }
         let warnings = self
             .explain_reach(choice)
             .into_iter()
@@ -374,9 +319,7 @@ impl MembersReport<'_> {
         if let Some(steps) = steps_into_place {
             notes.extend(steps);
         } else if can_start {
-            let [healthy, others] = [healthy, others].map(|members| {
-                members.iter().map(|&n| self.quoted_path(n)).collect::<Vec<_>>().join(", ")
-            });
+            let (healthy, others) = (self.list(&healthy), self.list(&others));
             notes.extend([
                 Note::hint(format!("only if {healthy} cannot reach each other, stop all and run"))
                     .run(&repair.command),
@@ -393,7 +336,18 @@ impl MembersReport<'_> {
         Message::outcome(verdict).with_all(notes)
     }
 
-    fn describe_lead(&self, choice: &Choice) -> String {
+    /// Says what is missing after the `repair` of `choice`.
+    fn describe_result(&self, choice: &Choice, repair: &RepairCommand) -> String {
+        match (&repair.outcome, self.missing_voters(choice).len()) {
+            (Some(outcome), _) => outcome.clone(),
+            (None, 0) => "it has all writes of the other members".to_owned(),
+            (None, missing) => {
+                format!("{} may have later writes", count(missing as u64, "missing member"))
+            }
+        }
+    }
+
+    fn describe_lead(&self, choice: &Choice) -> Note {
         let positions = &self.comparison.positions;
         let is_level = |&n: &usize| n != choice.member && positions[n] == positions[choice.member];
         let level_paths: Vec<_> =
@@ -403,7 +357,10 @@ impl MembersReport<'_> {
         } else {
             format!(", level with {}", level_paths.join(", "))
         };
-        format!("is furthest ahead by last term and index{tie}")
+        Note::fact(format!(
+            "{} is furthest ahead by last term and index{tie}",
+            self.quoted_path(choice.member)
+        ))
     }
 
     /// Warns of members that could elect a leader without some committed entries.
@@ -484,8 +441,14 @@ impl MembersReport<'_> {
     }
 }
 
-/// Turns the `caveats` of a side into details, which stay with the line before them.
-fn as_details(caveats: &[Note]) -> Vec<Note> {
-    let caveats = Message::default().with_all(caveats.to_vec());
-    caveats.ordered_notes().map(|note| Note { kind: NoteKind::Detail, ..note.clone() }).collect()
+/// Returns `rows` as lines with aligned columns.
+pub fn table_notes<const N: usize>(rows: &[[String; N]]) -> Vec<Note> {
+    let widths: [usize; N] = std::array::from_fn(|column| {
+        rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0)
+    });
+    let lines = rows.iter().map(|row| {
+        let cells = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}  "));
+        Note::detail(cells.collect::<String>().trim_end())
+    });
+    lines.collect()
 }
