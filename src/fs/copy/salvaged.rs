@@ -177,6 +177,7 @@ pub fn salvage(
         lost_writes::examine(state, owner, doubts.check(state, progress), progress)
     });
     let has_lost_root = matches!(start.doubt, Some(Doubt::Older(_) | Doubt::NoRoot));
+    let examined = meta_state.as_ref().zip(examination.as_ref()).filter(|_| owner.is_none());
     let mut job = Job {
         place,
         is_verified: !has_lost_root
@@ -184,7 +185,9 @@ pub fn salvage(
             && examination.as_ref().is_some_and(Examination::is_verified),
         examination: examination.as_ref(),
         map: &map,
-        max_in_place: u64::MAX,
+        max_in_place: examined
+            .and_then(|(state, examination)| keys_on_current_pages(state, examination, progress))
+            .unwrap_or(u64::MAX),
         progress,
     };
 
@@ -206,16 +209,8 @@ pub fn salvage(
         }
         if !search.is_confirmed(start.root) {
             job.max_in_place = 0;
-        } else if let (Some(state), Some(examination)) = (&meta_state, &examination)
-            && start.slot.is_some()
-            && let Cure::RollBack(rollback) = choose_cure(
-                Subject { state, program: None, is_chosen: false },
-                examination,
-                progress,
-            )
-            && rollback.keys_now < examination.report.counts.keys
-        {
-            job.max_in_place = rollback.keys_now;
+        } else if start.slot.is_none() {
+            job.max_in_place = u64::MAX;
         }
         let is_accounted = match &examination {
             Some(examination) => start.slot.is_some() && examination.is_accounted(),
@@ -227,6 +222,19 @@ pub fn salvage(
 
     let Written { new, meta, lost } = written.map_err(|e| copy::failed(place, &e))?;
     Ok(Salvaged { source, new, meta, start, lost })
+}
+
+/// Counts the keys of `state` without those on stale pages, if an earlier state reveals such a page.
+fn keys_on_current_pages(
+    state: &Snapshot,
+    examination: &Examination,
+    progress: &Progress,
+) -> Option<u64> {
+    let subject = Subject { state, program: None, is_chosen: false };
+    let Cure::RollBack(rollback) = choose_cure(subject, examination, progress) else {
+        return None;
+    };
+    (rollback.keys_now < examination.report.counts.keys).then_some(rollback.keys_now)
 }
 
 /// The parts of a salvage that do not depend on its plan.
@@ -266,7 +274,7 @@ impl Job<'_> {
         if let Some(doubt) = start.doubt.filter(|_| salvage.has_top_level()) {
             older.push(doubt.to_string());
         }
-        if start.doubt.is_none() && start.slot.is_none() {
+        if start.doubt.is_none() && start.slot.is_none() && salvage.has_top_level() {
             older.push("this root was chosen with --root: any later write is missing".to_owned());
         }
         if self.examination.is_some_and(|it| it.has(check::Kind::SnapshotHash)) {

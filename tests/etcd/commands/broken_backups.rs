@@ -156,12 +156,12 @@ fn a_wrong_hash_is_the_reported_error_and_leaves_nothing_behind() {
     let case = case_with_snapshot();
     case.sh_ok(
         "perl -pe 's/amount=1/amount=9/' db >value
-         (head -c 8192 db; head -c $(($(wc -c <db) - 8224)) /dev/zero; tail -c 32 db) >pages
+         perl -0777 -pe 's|../app/|~~/app/|gs' db >records
          boltfs etcd restore db existing",
     );
     let files = || case.sh_ok("find . -printf '%p %i\\n' | sort").text();
     let before = files();
-    for source in ["value", "pages"] {
+    for source in ["value", "records"] {
         for target in ["new/deep/data", "existing", "new --dry-run"] {
             assert_failed(
                 &case.sh(&format!("boltfs etcd restore {source} {target}")),

@@ -188,7 +188,13 @@ impl FileCheck {
         let is_in_doubt = !matches!(self.cure, Cure::Keep) || self.examination.is_freelist_lost();
         // The alteration of a file in transit can be undone.
         let has_loss = is_in_doubt && !self.is_corrupted_in_transit();
-        let loss = if has_loss { "; keys may be lost" } else { "" };
+        let loss = if has_loss {
+            "; keys may be lost"
+        } else if self.examination.has(Kind::SnapshotHash) {
+            "; a restore refuses its SHA-256, and any value may have changed"
+        } else {
+            ""
+        };
         format!("{shown} is damaged: {verdict}{loss} ({content})")
     }
 

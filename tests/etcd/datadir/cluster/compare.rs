@@ -290,7 +290,7 @@ fn assert_separate_histories_are_found(cluster: &Cluster) {
     let kinds = column(&report["differences"], "kind");
     assert_eq!(kinds, json!(["wal", "mvcc", "cluster"]), "{message}");
     assert_contains(&message, "1 key, first /other/1");
-    assert_contains(&message, "first /a/1");
+    assert_contains(&message, "2 keys, first /b/1");
 }
 
 fn assert_other_clusters_are_sides(cluster: &Cluster) {

@@ -172,7 +172,10 @@ fn many_broken_objects_in_an_undamaged_directory_are_counted() {
     }
     etcd.stop();
     let report = dirs.exits(1, "check d");
-    assert_contains(&report, "d: 30 errors\n");
+    assert_contains(
+        &report,
+        "d: 30 errors; etcd will start, but kube-apiserver cannot use 30 objects\n",
+    );
     assert_contains(&report, "(and 29 more of this kind)");
     let listed = dirs.case.boltfs(&["check", "-v", "d"]).text();
     assert_eq!(listed.matches("/registry/pods/default/p").count(), 30, "{listed}");

@@ -286,10 +286,11 @@ impl MembersReport<'_> {
                 "{outlook}; {healthy} have quorum and all committed writes, so replace {others}"
             )
         } else {
-            format!(
-                "the cluster needs a repair; continue with {shown}: {}",
-                self.describe_result(choice, repair)
-            )
+            let problem = match choice.reach {
+                Reach::Minority => "starting these members may lose writes",
+                Reach::Unknown | Reach::Quorum => "these members need a repair to have quorum",
+            };
+            format!("{problem}; continue with {shown}: {}", self.describe_result(choice, repair))
         };
         if choice.passed_over.is_empty() {
             notes.push(self.describe_lead(choice));
@@ -367,7 +368,7 @@ impl MembersReport<'_> {
     fn explain_reach(&self, choice: &Choice) -> Option<String> {
         let behind: Vec<_> = choice.behind.iter().map(|&n| self.quoted_path(n)).collect();
         let consequence = match choice.reach {
-            Reach::Minority => "these are older copies, and starting them would lose writes",
+            Reach::Minority => "some are older copies, and starting them can lose writes",
             Reach::Unknown if !behind.is_empty() => {
                 "if other members are behind too, starting them would lose writes"
             }

@@ -55,7 +55,7 @@ fn describe_lack(report: &MembersReport<'_>) -> String {
     let lacks = report.repairs.iter().flat_map(|repair| &repair.data).map(|data| data.lacking);
     match lacks.max() {
         None | Some(0) => String::new(),
-        Some(most) => format!(", and each lacks up to {} of another", count(most, "key")),
+        Some(most) => format!(", and one lacks {} of another", count(most, "key")),
     }
 }
 
