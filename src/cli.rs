@@ -45,7 +45,7 @@ use crate::host::terminal::printer::{say, say_note};
 use crate::host::text::quote::Quotable;
 use args::{Cli, TopCommand};
 use command_fallback::Process;
-use exit::{FAILURE, Failed, USAGE, usage};
+use exit::{FAILURE, Failed, SUCCESS, USAGE, usage};
 use help::definition;
 use suggestions::Meaning;
 #[cfg(not(mounts))]
@@ -81,6 +81,13 @@ pub fn run_as_typed(args: &[OsString]) -> u8 {
         Meaning::Run(args) => run_with(boltfs, &args, Process::Caller),
         Meaning::Mistake(message) => {
             say(message);
+            USAGE
+        }
+        Meaning::Overview { tree, hints } => {
+            if run_with(boltfs, &tree, Process::Caller) == SUCCESS {
+                hints.iter().for_each(say_note);
+            }
+            // A script at a terminal must not take this for a mount.
             USAGE
         }
     }
@@ -120,7 +127,7 @@ fn is_valid(args: &[OsString]) -> bool {
         Meaning::Run(args) => {
             parse(help::definition_for(boltfs, &args), &args).err().is_none_or(|e| !e.use_stderr())
         }
-        Meaning::Mistake(_) => false,
+        Meaning::Mistake(_) | Meaning::Overview { .. } => false,
     }
 }
 
@@ -184,9 +191,16 @@ fn dispatch(cli: Cli, args: &[OsString], process: Process) -> Result<u8, Failed>
 /// Turns `--shell` into a COMMAND that starts a shell in the mount.
 fn expand_shell_option(mut cli: Cli) -> Cli {
     if cli.shell {
-        say("this shell is in the database; `exit 0` commits your edits");
-        let start = "cd \"$BOLTFS_MOUNT\" && exec \"${SHELL:-/bin/sh}\"";
-        cli.run = ["/bin/sh", "-c", start].map(OsString::from).to_vec();
+        let flags = &cli.flags;
+        let prompt = if flags.read_only || flags.snapshot || flags.dry_run {
+            say("this shell is in the database; nothing will be committed");
+            "(boltfs) "
+        } else {
+            say("this shell is in the database; `exit 0` commits your edits");
+            "(boltfs: exit commits) "
+        };
+        let start = include_str!("cli/shell.sh");
+        cli.run = ["/bin/sh", "-c", start, "sh", prompt].map(OsString::from).to_vec();
     }
     cli
 }

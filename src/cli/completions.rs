@@ -54,7 +54,10 @@ pub fn listing(words: &[OsString], boltfs: &Command) -> Option<Vec<OsString>> {
     };
     glob.push(without_partial_escape(current));
     glob.push("*");
-    Some(vec!["ls".into(), "-d".into(), "--".into(), args.get(database)?.clone(), glob])
+    let mut ls = vec!["ls".into(), "-d".into()];
+    ls.extend(words.iter().take_while(|word| *word != "--").find(|word| *word == "--int").cloned());
+    ls.extend(["--".into(), args.get(database)?.clone(), glob]);
+    Some(ls)
 }
 
 /// Returns `word` without the start of an escape at its end, which no wildcard would complete. The

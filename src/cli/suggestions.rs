@@ -10,6 +10,7 @@ mod options;
 mod typo;
 
 use std::ffi::{OsStr, OsString};
+use std::io::{self, IsTerminal};
 use std::path::Path;
 
 use clap::Command;
@@ -33,6 +34,8 @@ pub enum Meaning {
     Run(Vec<OsString>),
     /// Print this message, and run nothing.
     Mistake(Message),
+    /// A database alone, at a terminal: run the command `tree`, and then print the hints.
+    Overview { tree: Vec<OsString>, hints: Vec<Note> },
 }
 
 fn mistake(what: impl Into<String>, hints: impl IntoIterator<Item = Note>) -> Meaning {
@@ -142,14 +145,14 @@ fn detect_missing_operand(args: &[OsString], operands: &[usize]) -> Option<Meani
         let mount =
             format!("mkdir -p mnt && {}", CommandLine::of_args(args.to_owned()).path("mnt"));
         let shell = CommandLine::mount().path(path).flag("--shell");
-        return Some(mistake(
-            "the mount point is missing",
-            [
-                Note::hint("to see its buckets").run(CommandLine::on("tree", path)),
-                Note::hint("to mount it").run(mount),
-                Note::hint("to open a shell in it").run(shell),
-            ],
-        ));
+        let hints =
+            [Note::hint("to mount it").run(mount), Note::hint("to open a shell in it").run(shell)];
+        let tree = [&["tree".into()], args].concat();
+        if io::stdout().is_terminal() && io::stderr().is_terminal() && is_accepted(&tree) {
+            return Some(Meaning::Overview { tree, hints: hints.into() });
+        }
+        let look = Note::hint("to see its buckets").run(CommandLine::on("tree", path));
+        return Some(mistake("the mount point is missing", [look].into_iter().chain(hints)));
     }
     if !path.is_dir() {
         return None;

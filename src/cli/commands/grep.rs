@@ -25,7 +25,7 @@ use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::ops::direct::finder::Finder;
 use crate::ops::direct::path::{PathEntry, tree_name};
-use crate::ops::direct::value::{EncryptedValues, ValuesHint};
+use crate::ops::direct::value::EncryptedValues;
 use crate::ops::direct::vfs_failure;
 use crate::ops::direct::walk::for_each_value;
 use crate::value::path_list::BYTE_ORDER_MARK;
@@ -97,13 +97,11 @@ impl GrepArgs {
             return Ok(FAILURE);
         }
         let is_quiet = self.output.report() == Report::Nothing;
-        let hint = ValuesHint::new(&store.vfs(), !self.read.decoded && !is_quiet);
         let misses = Misses::new(&typed, &regex, is_quiet);
         if self.read.is_raw() || self.read.decoded || self.matching.skips_binary {
             misses.ignore_binary_values();
         }
         let mut search = Search {
-            hint: &hint,
             misses: &misses,
             args: &self,
             regex: &regex,
@@ -136,13 +134,10 @@ impl GrepArgs {
                 path.maybe_quote()
             );
             let next = "match one line as `boltfs cat` prints it, with a space after the colon";
-            say(&Failure::new(what, next).with(Note::hint("to list such keys too, add --force")));
+            say(Failure::new(what, next).with(Note::hint("to list such keys too, add --force")));
             return Ok(TROUBLE);
         }
-        match self.hint_on_form(&typed, &search.printer, &misses) {
-            Some(note) => say_note(&note),
-            None => hint.print(),
-        }
+        self.hint_on_form(&typed, &search.printer, &misses).iter().for_each(say_note);
         if search.has_failed && !is_answered {
             return Ok(TROUBLE);
         }
@@ -229,7 +224,6 @@ struct Search<'a> {
     args: &'a GrepArgs,
     regex: &'a GrepRegex,
     printer: Printer<'a>,
-    hint: &'a ValuesHint,
     misses: &'a Misses<'a>,
     /// The first write error, which ends the search.
     write_result: io::Result<()>,
@@ -261,7 +255,7 @@ impl Search<'_> {
 
     fn search_tree(&mut self, store: &Store, entry: &PathEntry) -> ControlFlow<()> {
         let vfs = store.vfs();
-        let Search { args, regex, hint, misses, .. } = *self;
+        let Search { args, regex, misses, .. } = *self;
         let wants_all = args.matching.invert_match
             || matches!(args.output.report(), Report::Count | Report::PathUnlessSelected);
         // Encrypted values are counted. Their first byte rules out most others without a call.
@@ -270,7 +264,6 @@ impl Search<'_> {
             prefix.is_some_and(|p| value.first() == p.first() && value.starts_with(p))
         };
         let is_wanted = |value: &[u8]| {
-            hint.meet(value);
             let is_wanted = wants_all || regex.may_match(value) || is_encrypted(value);
             if !is_wanted {
                 misses.meet(value);
@@ -279,7 +272,6 @@ impl Search<'_> {
         };
         for_each_value(&vfs, entry, is_wanted, &mut |path, value| match value {
             Ok(value) => {
-                hint.meet(value);
                 if !self.encrypted.meet(&vfs, path, value) {
                     misses.meet(value);
                 }

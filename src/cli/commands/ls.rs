@@ -97,7 +97,7 @@ pub struct ListArgs {
     #[arg(value_name = "PATH")]
     pub paths: Vec<OsString>,
 
-    /// Show the length of each value, in bytes
+    /// Show the length of each value in bytes, as shown; with --raw, as stored
     #[arg(short, long)]
     long: bool,
 

@@ -1,6 +1,6 @@
 //! `boltfs put`: stores one value in one transaction.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::{self, IsTerminal, Read};
 use std::path::{Path, PathBuf};
@@ -10,7 +10,10 @@ use rustix::fs::OFlags;
 
 use super::args::{EditArgs, SourceArgs};
 use crate::bolt::limits::MAX_VALUE;
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
+use crate::host::invocation;
+use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::say;
 use crate::host::terminal::prompt;
 use crate::host::text::quote::Quotable;
@@ -86,11 +89,31 @@ fn read_value(file: Option<&Path>) -> Result<Vec<u8>> {
     };
     read.map_err(|e| {
         let shown = file.map_or("standard input".to_owned(), |file| file.maybe_quote().to_string());
-        Failure::new(
-            format!("cannot read {shown}: {e}"),
-            "give a file, or the value on standard input: printf VALUE | boltfs put …",
-        )
+        let what = format!("cannot read {shown}: {e}");
+        match file {
+            Some(text) => {
+                let hint = Note::hint("the last operand is a file; to store this text instead");
+                Failure::new(what, hint.run(command_with_value(text.as_os_str())))
+            }
+            None => Failure::new(what, "pass the value in a pipe or in a file"),
+        }
     })
+}
+
+/// Returns the user's command, with its last operand `value` on standard input.
+fn command_with_value(value: &OsStr) -> String {
+    let mut args = invocation::current().map(|typed| typed.args.clone()).unwrap_or_default();
+    let put = PutArgs::augment_args(clap::Command::new("put"));
+    // The value of a later option, as in `--wait 5`, can equal the operand.
+    let is_option_value = |at: usize| {
+        let name = args[at - 1].to_str().and_then(|word| word.strip_prefix("--"));
+        let mut options = put.get_arguments().filter(|it| it.get_action().takes_values());
+        name.is_some() && options.any(|option| option.get_long() == name)
+    };
+    if let Some(at) = (1..args.len()).rfind(|&at| args[at] == value && !is_option_value(at)) {
+        args.remove(at);
+    }
+    format!("printf %s {} | {}", value.maybe_quote(), CommandLine::of_args(args))
 }
 
 /// Returns true if standard input was closed at startup. Rust's runtime then opens `/dev/null` for

@@ -56,6 +56,12 @@ _boltfs_paths() {
     _boltfs_keys && return
     _boltfs "$@" || true
     [[ $current != -* ]] || return 0
+    # Beside any option, bash would not fall back to files. clap also offers its placeholders.
+    local offers=("${COMPREPLY[@]}")
+    COMPREPLY=()
+    for word in "${offers[@]}"; do
+        [[ $word == [-\<\[]* ]] || COMPREPLY+=("$word")
+    done
     for word in "${COMP_WORDS[@]:1:COMP_CWORD-1}"; do
         [[ $word == -* ]] || operands+=("$word")
     done

@@ -22,7 +22,12 @@ fn assert_accepted(line: &str) {
 /// Returns the message for a mistaken `line`, whose advice the argument parser must accept.
 #[track_caller]
 fn message_for(line: &str) -> String {
-    let Meaning::Mistake(message) = meaning_of(line) else {
+    let meaning = match meaning_of(line) {
+        // The tests may run at a terminal.
+        Meaning::Overview { hints, .. } => super::mistake("the mount point is missing", hints),
+        meaning => meaning,
+    };
+    let Meaning::Mistake(message) = meaning else {
         panic!("{line} means {:?}", meaning_of(line));
     };
     message

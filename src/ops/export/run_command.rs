@@ -383,7 +383,7 @@ fn clean_up_stale(temp_dir: &Path, opener: Opener) {
         match exported.filter(has_edits) {
             Some(directory) => {
                 let warning = Message::warning(format!(
-                    "a command that was killed has left its edits in {}",
+                    "an earlier command has left its edits in {}",
                     directory.maybe_quote()
                 ));
                 // The options of that command are unknown.

@@ -122,6 +122,13 @@ fn bash_completes() {
     }
     assert_eq!(offers(&["boltfs", "cat", "--wait", "=", "1", "real.db", "lea"])[0], "lease/");
     assert_eq!(offers(&["boltfs", "cat", "cluster.db", ".etcd/r"])[0], ".etcd/registry/");
+    // Without offers, bash completes files. The last line is that of `complete -p`.
+    for command in ["tree", "ls", "cat", "check", "umount"] {
+        assert_eq!(offers(&["boltfs", command, ""])[0], "", "{command}");
+    }
+    fs::copy(concat!(env!("CARGO_MANIFEST_DIR"), "/examples/app.db"), dir.join("app.db")).unwrap();
+    assert_eq!(offers(&["boltfs", "cat", "--int", "../app.db", "posts/"])[0], "posts/1");
+    assert_eq!(offers(&["boltfs", "--int", "cat", "../app.db", "posts/2"])[0], "posts/2");
     // A word can end inside an escape.
     let create = "for k in a%2Fb a%25 ab; do echo v | boltfs put -p ../escapes.db b/$k; done";
     sh(&dir.join("files"), &format!("boltfs create ../escapes.db; {create}")).expect_success();

@@ -225,7 +225,7 @@ fn the_warning_on_json_over_gob_names_the_option() {
 fn a_hint_names_the_option_once_and_in_a_pipe_only_after_a_missed_match() {
     let counts = run_on_jobs(
         r#"count() { grep -c ' add --values all' || true; }
-           for line in "cat db jobs/*" "grep db Status.:..failed jobs" "edit --values binary db $k" "cat --values all db $k" "grep db a users"; do
+           for line in "cat db jobs/*" "grep db Status.:..failed jobs" "edit --values binary db $k" "cat --values all db $k" "grep db example.com"; do
                { NO_COLOR=1 EDITOR=true script -qec "boltfs $line" /dev/null || true; } | count
            done
            not boltfs grep db Status.:..unknown jobs 2>&1 | count

@@ -91,7 +91,7 @@ fn a_typed_value_is_stored_as_meant_or_its_model_stops_it() {
     }
 }
 
-// Proves U340, U341, V335.
+// Proves U345, U341, V335.
 #[test]
 fn a_typed_key_is_written_as_meant_or_reported() {
     for form in KEYS {
@@ -125,7 +125,7 @@ fn a_typed_key_is_written_as_meant_or_reported() {
     }
 }
 
-// Proves U340, V332, V334, V335.
+// Proves U345, V332, V334, V335.
 #[test]
 fn the_verdict_follows_the_evidence() {
     let float = |x: f64| Node::Value(x.to_le_bytes().into());
