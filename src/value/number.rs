@@ -6,6 +6,8 @@
 use std::collections::{HashMap, HashSet};
 use std::str;
 
+use super::object::json::string_len;
+
 /// An integer with fewer digits fits a double.
 const MIN_DIGITS: usize = 16;
 /// This many digits distinguish any double from the next.
@@ -82,7 +84,7 @@ fn number_tokens(text: &[u8]) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
         loop {
             match rest.first()? {
-                b'"' => rest = skip_string(rest),
+                b'"' => rest = rest.get(string_len(rest)?..)?,
                 b'-' | b'0'..=b'9' => {
                     let is_number_byte =
                         |b: &u8| matches!(b, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E');
@@ -95,18 +97,6 @@ fn number_tokens(text: &[u8]) -> impl Iterator<Item = &str> {
             }
         }
     })
-}
-
-/// Returns the rest of `text` after the string literal that it starts with.
-fn skip_string(text: &[u8]) -> &[u8] {
-    let mut escaped = false;
-    for (at, &byte) in text.iter().enumerate().skip(1) {
-        if byte == b'"' && !escaped {
-            return &text[at + 1..];
-        }
-        escaped = byte == b'\\' && !escaped;
-    }
-    &[]
 }
 
 #[cfg(test)]

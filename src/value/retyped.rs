@@ -71,7 +71,7 @@ impl<'a> Iterator for Outline<'a> {
         let text = self.0.trim_ascii_start();
         let first = *text.first()?;
         let len = match first {
-            b'"' => string_len(text),
+            b'"' => json::string_len(text).unwrap_or(text.len()),
             b'{' | b'}' | b'[' | b']' | b',' | b':' => 1,
             _ => text.iter().position(|byte| b",]}".contains(byte)).unwrap_or(text.len()),
         };
@@ -84,19 +84,6 @@ impl<'a> Iterator for Outline<'a> {
             _ => token,
         })
     }
-}
-
-/// Returns the length of the string literal at the start of `text`, with its quotes.
-fn string_len(text: &[u8]) -> usize {
-    let mut at = 1;
-    while let Some(&byte) = text.get(at) {
-        match byte {
-            b'"' => return at + 1,
-            b'\\' => at += 2,
-            _ => at += 1,
-        }
-    }
-    text.len()
 }
 
 #[cfg(test)]

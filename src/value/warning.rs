@@ -457,12 +457,8 @@ impl Warning {
             Warning::NoModel { .. } => {
                 format!("is {}; no other value shows whether that is right", self.short()).into()
             }
-            Warning::RespelledCopy { was_number: true } => {
-                "is a text key, but was copied from a binary number".into()
-            }
-            Warning::RespelledCopy { was_number: false } => {
-                "is a binary number, but was copied from a text key".into()
-            }
+            Warning::RespelledCopy { was_number: true } => "is text, copied from a number".into(),
+            Warning::RespelledCopy { was_number: false } => "is a number, copied from text".into(),
             Warning::Refused(why) | Warning::Misread(why) | Warning::Doubtful(why) => {
                 why.clone().into()
             }

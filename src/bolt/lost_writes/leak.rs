@@ -43,15 +43,19 @@ pub(super) fn explain(state: &Snapshot, report: &Report, previous: Option<&Snaps
     {
         return Leak::Abandoned;
     }
+    // A deletion frees the pages of its keys. Keys that vanish onto leaked pages were cut off.
     if let Some(cut_off) = find_cut_off(previous.meta().root, state, &leaked) {
         return cut_off;
     }
+    // The leaked pages are old versions, and no key is missing: the writer only failed to free them.
     if previous_report.findings.count(Severity::Error) == 0
         && are_whole_runs(previous, &previous_report, &leaked)
         && Difference::between(previous, state).removed == 0
     {
         return Leak::Replaced;
     }
+    // A transaction allocates a page only to link it, so a new page without a link has a stale parent.
+    // An older leak can be a stale page that the previous state had too, or a leak of boltdb.
     let previous_leak = leaked_pages(previous, &previous_report);
     let is_new = |pgid: &u64| {
         let was_free = previous_leak.as_ref().is_some_and(|old| !old.contains(*pgid));

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use super::data_dir::{
-    WalRead, find_data_dir, note_on_included_writes, pending_snap_db, wal_files,
+    WalRead, announce_pending_snap_db, find_data_dir, note_on_included_writes, wal_files,
 };
 use super::etcd::warn_if_untested;
 use super::opened::Opened;
@@ -49,7 +49,7 @@ pub fn snapshot(
     options: &Options,
 ) -> Result<(VerifiedCopy, Option<Note>)> {
     let wal = &options.wal;
-    let received = pending_snap_db(path, wal);
+    let received = announce_pending_snap_db(path, wal);
     let source = received.as_deref().unwrap_or(path);
     let writers = if freeze { Writers::Freeze } else { Writers::LeaveRunning };
     let verified = in_use::take(source, place, &options.copy_limits(), writers)?;
@@ -81,7 +81,7 @@ pub fn salvage(
     progress: &Progress,
 ) -> Result<Salvaged> {
     let is_latest = state.meta.is_none() && state.root.is_none();
-    let received = if is_latest { pending_snap_db(path, &options.wal) } else { None };
+    let received = if is_latest { announce_pending_snap_db(path, &options.wal) } else { None };
     let source = received.as_deref().unwrap_or(path);
     let mut salvaged = rebuilt_file::salvage(source, place, state, options, progress)?;
     let can_replay = salvaged.lost.is_whole && is_latest && !options.wal.ignore;

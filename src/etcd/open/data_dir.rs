@@ -37,8 +37,9 @@ pub fn peek(path: &Path) -> Option<Snapshot> {
     Snapshot::open(map, options).ok()
 }
 
-/// Returns the file that etcd will rename to the database at `path` when it starts, if any.
-pub(super) fn pending_snap_db(path: &Path, options: &WalOptions) -> Option<PathBuf> {
+/// Warns if etcd will rename another file to the database at `path` when it starts. Returns that
+/// file, which the caller must use instead.
+pub(super) fn announce_pending_snap_db(path: &Path, options: &WalOptions) -> Option<PathBuf> {
     let directory = DataDir::of_database(path)?.with_wal_dir(options.dir.as_deref());
     if options.ignore || directory.received_databases().is_empty() {
         return None;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::data_dir::{
-    WalRead, find_data_dir, note_on_included_writes, pending_snap_db, wal_files, warn_of_unapplied,
+    WalRead, announce_pending_snap_db, find_data_dir, note_on_included_writes, wal_files,
+    warn_of_unapplied,
 };
 use super::etcd::warn_if_untested;
 use super::options::{Access, Options, WalMode};
@@ -172,7 +173,7 @@ impl Opened {
             return Ok(self);
         };
         let has_chosen_meta = options.state.meta.is_some();
-        if !has_chosen_meta && let Some(received) = pending_snap_db(&path, &options.wal) {
+        if !has_chosen_meta && let Some(received) = announce_pending_snap_db(&path, &options.wal) {
             self.continue_with_received(&received, access, wal, options)?;
         }
 

@@ -15,19 +15,17 @@
 mod fill;
 pub(in crate::fs) mod state;
 
-use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use std::{io, thread};
+use std::{fs, io, thread};
 
 use crate::bolt::{CommitError, DbFile, Error};
 use crate::fs::copy::invalidate_replaced;
 use crate::fs::recovery::committed;
 use crate::fs::store::{CommitState, FileStamp, Store};
 use crate::host::file::lease::{Lease, has_only_readers};
-use crate::host::file::resolve::file_id;
+use crate::host::file::resolve::{file_id, is_at};
 use crate::host::process::procfs;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
@@ -227,15 +225,5 @@ impl Store {
         let new = self.handover.new_path()?.maybe_quote();
         let old = self.base.path().maybe_quote();
         Some(Note::fact(format!("{old} was renamed to {new} after the unmount")))
-    }
-}
-
-/// Returns true if `path` names the open `file`.
-fn is_at(file: &File, path: &Path) -> io::Result<bool> {
-    let opened = file.metadata()?;
-    match fs::symlink_metadata(path) {
-        Ok(at_path) => Ok((at_path.dev(), at_path.ino()) == (opened.dev(), opened.ino())),
-        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(false),
-        Err(e) => Err(e),
     }
 }

@@ -42,12 +42,6 @@ impl<'a> Reader<'a> {
         Reader { at: HEADER, unread: PayloadReader::default(), ..*self }
     }
 
-    /// Reads the operations of the next record, which form one user action.
-    pub fn next_record(&mut self) -> Option<Vec<Op<'a>>> {
-        let first = self.next()?;
-        Some(std::iter::once(first).chain(self.unread.by_ref()).collect())
-    }
-
     /// Returns the committed state that the operations apply to.
     pub fn origin(&self) -> Origin {
         self.origin

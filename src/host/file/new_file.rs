@@ -13,7 +13,7 @@ use rustix::fs::{AtFlags, CWD, OFlags};
 
 use super::{rename, side_file, xattr};
 use crate::host::file::blocks::{copy_range, next_data, reopen, share_blocks};
-use crate::host::file::resolve::file_id;
+use crate::host::file::resolve::{file_id, is_at};
 use crate::host::file::xattr::POSIX_ACL;
 use crate::host::process::procfs::path_of_descriptor;
 use crate::host::text::quote::Quotable;
@@ -392,11 +392,7 @@ fn lock(file: &File, hidden: &Path) -> io::Result<bool> {
         Err(TryLockError::Error(e)) => log::debug!("{}: {e}", hidden.maybe_quote()),
         Ok(()) => {}
     }
-    match fs::symlink_metadata(hidden) {
-        Ok(at_path) => Ok(file_id(&at_path) == file_id(&file.metadata()?)),
-        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(false),
-        Err(e) => Err(e),
-    }
+    is_at(file, hidden)
 }
 
 /// Removes the temporary file that a killed process may have left next to `destination`.

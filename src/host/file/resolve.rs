@@ -8,7 +8,7 @@
 //! So a path into a container keeps the prefix `/proc/PID/root`. Below that prefix, absolute links
 //! and `..` are resolved as the container resolves them, and never lead back to the host.
 
-use std::fs::{self, Metadata};
+use std::fs::{self, File, Metadata};
 use std::io;
 use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::MetadataExt;
@@ -104,6 +104,18 @@ fn is_working_directory_covered() -> bool {
 pub fn is_same_file(one: &Path, other: &Path) -> bool {
     let id = |path| fs::metadata(path).map(|metadata| file_id(&metadata)).ok();
     id(one).is_some_and(|one| Some(one) == id(other))
+}
+
+/// Returns true if `path` names the open `file` itself, and not a symbolic link to it.
+///
+/// # Errors
+/// The file or the path cannot be examined.
+pub fn is_at(file: &File, path: &Path) -> io::Result<bool> {
+    match fs::symlink_metadata(path) {
+        Ok(at_path) => Ok(file_id(&at_path) == file_id(&file.metadata()?)),
+        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(false),
+        Err(e) => Err(e),
+    }
 }
 
 /// Returns the device and inode number, which identify a file.

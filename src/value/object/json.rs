@@ -133,7 +133,7 @@ impl<'a> Reader<'a> {
 
     fn read_string(&mut self, path: &FieldPath<'_>) -> Result<String, ValidationError> {
         let rest = self.text.get(self.at..).unwrap_or_default();
-        let Some(quoted) = quoted_prefix(rest) else {
+        let Some(quoted) = string_len(rest.as_bytes()).and_then(|len| rest.get(..len)) else {
             return Err(self.syntax_error(path, "a string has no closing quote"));
         };
         let text = serde_json::from_str(quoted)
@@ -160,17 +160,17 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Returns the string literal that `text` starts with, including its quotes; `None` if it has no
-/// closing quote.
-fn quoted_prefix(text: &str) -> Option<&str> {
-    let mut is_escaped = false;
-    for (offset, byte) in text.bytes().enumerate().skip(1) {
-        if byte == b'"' && !is_escaped {
-            return text.get(..=offset);
+/// Returns the length of the string literal that `text` starts with, including its quotes; `None` if
+/// it has no closing quote.
+pub fn string_len(text: &[u8]) -> Option<usize> {
+    let mut at = 1;
+    loop {
+        match text.get(at)? {
+            b'"' => return Some(at + 1),
+            b'\\' => at += 2,
+            _ => at += 1,
         }
-        is_escaped = byte == b'\\' && !is_escaped;
     }
-    None
 }
 
 /// Sorts the keys of each map, as Go's encoder does. Their order has no meaning.

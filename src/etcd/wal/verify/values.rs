@@ -115,12 +115,16 @@ pub fn find_changed<'a>(
     let last_witness = witnesses.get(WITNESSES - 1);
 
     // The three rules of the module's comment, in their order.
+    let wal_has_every_record = attempts.starts_empty && has_matched_all;
+    let follows_witnesses = |matched: &Match<'a>| {
+        last_witness.is_some_and(|last| last.record.key.revision.main < matched.written_from())
+    };
+    let is_only_trace_of_put = |matched: &Match<'a>| {
+        applied.is_some_and(|state| attempts.has_succeeded(matched, state, &witnesses))
+            && attempts.is_value_missing(matched, records)
+    };
     let is_written_by_wal = |matched: &&Match<'a>| {
-        attempts.starts_empty && has_matched_all
-            || last_witness
-                .is_some_and(|last| last.record.key.revision.main < matched.written_from())
-            || applied.is_some_and(|state| attempts.has_succeeded(matched, state, &witnesses))
-                && attempts.is_value_missing(matched, records)
+        wal_has_every_record || follows_witnesses(matched) || is_only_trace_of_put(matched)
     };
     let changed =
         matches.iter().filter(|matched| !matched.is_equal()).filter(is_written_by_wal).map(
