@@ -5,8 +5,10 @@ use super::transcript::transcripts;
 transcripts! {
     page: "README.md",
     not_run: [
-        // This block builds boltfs and runs these tests. scripts/test-bare runs its two scripts.
-        "cargo install --locked --path .",
+        // The tests in cli::installed run scripts/install.
+        "cargo build --release",
+        // This block runs these tests. scripts/test-bare runs its two scripts.
+        "scripts/demo",
         // scripts/test-release runs the static binary in an empty root.
         "scripts/release",
     ],

@@ -4,7 +4,6 @@
 //! The sources are parsed, and each path in them is followed to the file that defines what it
 //! names: a re-export leads on to the file behind it. Test modules do not count.
 
-mod directories;
 mod entry_points;
 
 use std::collections::{BTreeMap, BTreeSet};
