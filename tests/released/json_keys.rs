@@ -45,3 +45,8 @@ fn the_json_keys_of_0_6_0_are_printed() {
 fn the_json_keys_of_0_7_0_are_printed() {
     assert_keys_are_printed("0.7.0", include_str!("0.7.0/json-keys.txt"));
 }
+
+#[test]
+fn the_json_keys_of_0_8_0_are_printed() {
+    assert_keys_are_printed("0.8.0", include_str!("0.8.0/json-keys.txt"));
+}

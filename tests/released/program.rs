@@ -12,6 +12,7 @@
 //! | 341d64d | 0.5.0 | `0.5.0`: also a dump; its journal and export (format 4) have `--values all` |
 //! | 6dbdc80 | 0.6.0 | `0.6.0`: the same, its rendering of every format, and undo records |
 //! | e4af2fd | 0.7.0 | `0.7.0`: the same without the rendering; its undo records are from `0.6.0/undo/commits.sh` |
+//! | ba320b2 | 0.8.0 | `0.8.0`: the same; its journal and export (format 5) also have `--int` |
 
 // Quick tier: needs bbolt.
 mod dumps;

@@ -45,6 +45,13 @@ fn the_records_of_0_7_0_are_used() {
     assert_uses_the_records_of("0.7.0", identity);
 }
 
+// Quick tier: needs bbolt.
+// Proves U82.
+#[test]
+fn the_records_of_0_8_0_are_used() {
+    assert_uses_the_records_of("0.8.0", identity);
+}
+
 /// Undoes the commits of `version`, whose records have the hash of `identity_of` in their names.
 fn assert_uses_the_records_of(version: &str, identity_of: fn(&Path) -> Vec<u8>) {
     let directory = Path::new(RELEASED).join(version).join("undo");

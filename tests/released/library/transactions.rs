@@ -1,4 +1,4 @@
-//! The transaction objects, and the other items that 0.6.0 added.
+//! The transaction objects, and the other items that 0.6.0 and 0.8.0 added.
 
 use std::borrow::Cow;
 use std::fmt::Debug;
@@ -79,6 +79,19 @@ fn a_write_transaction_edits_several_buckets_at_once() -> Result<()> {
 
     assert_eq!(db.begin_read()?.open_bucket("b")?.iter().count(), 1);
     assert_eq!(db.update(|root| Ok(root.bucket(b"new")?.unwrap().range("t"..).count()))?, 2);
+    Ok(())
+}
+
+#[test]
+fn the_opt_in_for_lost_writes_also_commits_to_a_sound_file() -> Result<()> {
+    let (_directory, path) = create_database();
+    let mut db = Db::open(&path)?;
+    let allow: fn(&mut Db) = Db::allow_commit_after_lost_write;
+    allow(&mut db);
+    let tx = db.begin_write()?;
+    tx.delete_bucket("b")?;
+    tx.commit()?;
+    assert!(db.begin_read()?.bucket("b")?.is_none());
     Ok(())
 }
 
