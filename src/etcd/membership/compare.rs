@@ -211,7 +211,9 @@ impl MemberComparison {
     }
 
     /// Returns the divergences that only a third member shows. Members that share a request have the
-    /// same raft log up to it, even if one has purged those entries or lost those records.
+    /// same raft log up to it, even if one has purged those entries or lost those records. So a
+    /// member that shares a later request with one of two diverged members is not on the side of
+    /// the other.
     fn imply_divergences(&self, members: &[MemberState<'_>]) -> Vec<[usize; 2]> {
         // Each entry has a member, one that differs from it, and an index from which on that holds.
         let mut known = Vec::new();
