@@ -134,7 +134,10 @@ impl GrepArgs {
                 path.maybe_quote()
             );
             let next = "match one line as `boltfs cat` prints it, with a space after the colon";
-            say(Failure::new(what, next).with(Note::hint("to list such keys too, add --force")));
+            say(Failure::new(what, next).with_all([
+                Note::hint("if all values are stored without spaces, search them with only --raw"),
+                Note::hint("to list such keys too, add --force"),
+            ]));
             return Ok(TROUBLE);
         }
         self.hint_on_form(&typed, &search.printer, &misses).iter().for_each(say_note);

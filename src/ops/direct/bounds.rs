@@ -41,6 +41,9 @@ use crate::value::name::{NameStyle, Parent};
 
 const FORCE_ADVICE: &str = "to compare the bytes as typed, add --force";
 
+/// A sample of decimal keys also has those around each of these, among which the short IDs are.
+const DIGITS: &[u8] = b"23456789";
+
 /// The entries that the operands of `ls` select, in ascending order.
 pub struct Listing<'a> {
     store: &'a Store,
@@ -472,7 +475,7 @@ pub fn ranges_to_copy(
         lower.iter().chain(&upper).flatten().flat_map(|key| sample_ranges(key)).collect();
     if order.limit.is_none() && lower.iter().chain(&upper).flatten().any(|key| int::is_decimal(key))
     {
-        ranges.extend(decimals::DIGITS.chunks(1).flat_map(sample_ranges));
+        ranges.extend(DIGITS.chunks(1).flat_map(sample_ranges));
     }
     for from in &lower {
         ranges.extend(upper.iter().map(|to| KeyRange {

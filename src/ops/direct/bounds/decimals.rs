@@ -4,7 +4,7 @@
 use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
-use super::{FORCE_ADVICE, ListBound, Listing};
+use super::{DIGITS, FORCE_ADVICE, ListBound, Listing};
 use crate::bolt::live::KeyRange;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -12,9 +12,6 @@ use crate::host::terminal::message::Note;
 use crate::ops::direct::path::{PathEntry, path_components};
 use crate::ops::direct::range::{for_each_in_range, sort_key};
 use crate::value::int;
-
-/// The sample also has the keys around each of these, among which the short IDs are.
-pub(super) const DIGITS: &[u8] = b"23456789";
 
 impl Listing<'_> {
     /// Verifies that the lower and the upper bound select the same decimal keys in both orders.
