@@ -115,7 +115,7 @@ impl DataDirs {
 
 /// Returns the messages of etcd that a report of `check` quotes.
 fn quoted(report: &str) -> Vec<&str> {
-    let prediction = report.lines().find(|line| line.contains("will not start"));
+    let prediction = report.lines().find(|line| line.contains("will not start from"));
     prediction.iter().flat_map(|line| line.split('"').skip(1).step_by(2)).collect()
 }
 

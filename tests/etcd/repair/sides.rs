@@ -67,7 +67,7 @@ fn members_with_equal_ids_are_sides_unless_one_is_a_copy() {
     };
     write("one", "/one");
     write("two", "/two");
-    let refusal = cluster.sh("not boltfs check one older");
+    let refusal = cluster.sh("not 2 boltfs check one older");
     assert_contains(&refusal, "are both member");
     let report = exits(&cluster.case, 1, "check one two");
     let mut rows = Vec::from_iter(side_rows(&report).iter().map(|side| (side.names, side.own)));
@@ -93,7 +93,7 @@ fn any_of_equal_sides_is_kept_and_its_peer_url_can_be_corrected() {
 
     let repair = printed_after(&report, "keep any side");
     let n = (0..3).find(|n| repair.starts_with(&format!("boltfs repair m{n} "))).expect(repair);
-    let report = cluster.case.sh(repair).stderr;
+    let report = cluster.case.sh(repair).text();
     assert_contains(&report, &format!("the peer URL is {}", cluster.peers[n]));
     let etcd = cluster.start(n);
     let moved = free_url();

@@ -230,10 +230,7 @@ fn a_range_of_decimal_text_is_refused_if_the_numbers_give_another() {
     ] {
         let refused = case.sh(&format!("boltfs ls db {range}")).expect_failure();
         assert_eq!(refused.text(), "");
-        assert_eq!(
-            case.sh_ok(&refused.advice("to select by number")).text().lines().count(),
-            count
-        );
+        assert_eq!(case.sh_ok(refused.advice("to select by number")).text().lines().count(), count);
     }
     for (range, count) in [
         ("jobs --to 50 --force", 67),

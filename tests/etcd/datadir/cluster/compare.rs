@@ -311,7 +311,7 @@ fn assert_other_clusters_are_sides(cluster: &Cluster) {
     stranger.stop();
     let (message, _) = cluster.compare("m0 m1 stranger", 1);
     assert_contains(&message, "share no history");
-    assert!(!message.contains("boltfs repair") && !message.contains("start the"), "{message}");
+    assert!(!message.contains("boltfs repair") && !message.contains("start the "), "{message}");
 }
 
 fn assert_other_paths_are_refused(cluster: &Cluster) {
