@@ -20,7 +20,10 @@ fn common_tools_copy_all_salvaged_data() {
     case.sh_ok("mkdir tmp other");
     let mounted = case.sh("TMPDIR=$PWD/tmp boltfs -o salvage db mnt");
     let stderr = mounted.expect_success().stderr;
-    assert!(stderr.contains("shows the salvaged data\n") && stderr.contains(" are in place"), "{stderr}");
+    assert!(
+        stderr.contains("shows the salvaged data\n") && stderr.contains(" are in place"),
+        "{stderr}"
+    );
     case.sh_ok(
         "
         ls -R mnt > list

@@ -137,7 +137,9 @@ impl RepairPlanner<'_> {
             .filter_map(|(side, (choice, result))| {
                 let state = result.as_ref()?;
                 let live = LiveKeys::read(&state.snapshot).ok()?;
-                Some((side, choice.member, state, SideState { database: &state.snapshot, live }))
+                let revision = state.plan.proved_revision();
+                let keys = SideState { database: &state.snapshot, live, revision };
+                Some((side, choice.member, state, keys))
             })
             .collect();
         for (side, _, own_state, own_keys) in &sides {

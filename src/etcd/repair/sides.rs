@@ -11,6 +11,7 @@ use crate::etcd::buckets::{AUTH_BUCKETS, bucket};
 pub struct SideState<'a> {
     pub database: &'a Snapshot,
     pub live: LiveKeys<'a>,
+    pub revision: i64,
 }
 
 /// The data of one side, compared with all others.
@@ -18,6 +19,8 @@ pub struct SideState<'a> {
 pub struct SideData {
     /// The number of live keys.
     pub keys: u64,
+    /// The revision, including the writes in the WAL.
+    pub revision: i64,
     /// The keys that no other side has.
     pub own_keys: u64,
     /// The keys that other sides have too, but none with this value.
@@ -33,7 +36,8 @@ pub struct SideData {
 impl SideData {
     /// Compares `own` with `others`.
     pub fn of(own: &SideState<'_>, others: &[&SideState<'_>]) -> SideData {
-        let mut data = SideData { keys: own.live.count(), ..SideData::default() };
+        let mut data =
+            SideData { keys: own.live.count(), revision: own.revision, ..SideData::default() };
         for (&key, kv) in own.live.by_key() {
             let mut elsewhere = others.iter().filter_map(|it| it.live.by_key().get(key)).peekable();
             if elsewhere.peek().is_none() {

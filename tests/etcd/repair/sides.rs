@@ -20,7 +20,7 @@ pub fn side_rows(report: &str) -> Vec<SideRow<'_>> {
     let rows = report.lines().skip_while(|line| !line.starts_with("  SIDE  ")).skip(1);
     let rows = rows.take_while(|line| line.starts_with("  ")).map(|line| {
         let cells: Vec<_> = line.split("  ").map(str::trim).filter(|it| !it.is_empty()).collect();
-        SideRow { names: cells[0], own: cells[2], command: cells[3] }
+        SideRow { names: cells[0], own: cells[3], command: cells[4] }
     });
     rows.collect()
 }

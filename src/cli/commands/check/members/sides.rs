@@ -65,7 +65,7 @@ fn any_of_equal_sides<'a>(report: &'a MembersReport<'_>) -> Option<(&'a RepairCo
     let are_equal =
         report.repairs.iter().all(|it| it.data.as_ref().is_some_and(SideData::lacks_nothing));
     let repair =
-        report.repairs.iter().rev().max_by_key(|it| report.directories[it.directory].revision)?;
+        report.repairs.iter().rev().max_by_key(|it| it.data.as_ref().map(|data| data.revision))?;
     are_equal.then_some((repair, repair.data.as_ref()?.keys))
 }
 
@@ -86,13 +86,14 @@ fn table(
     purpose: &str,
     commands: impl Iterator<Item = String>,
 ) -> Vec<Note> {
-    let mut rows = vec![["SIDE", "KEYS", "ONLY ON THIS SIDE", purpose].map(str::to_owned)];
+    let mut rows =
+        vec![["SIDE", "KEYS", "REVISION", "ONLY ON THIS SIDE", purpose].map(str::to_owned)];
     for ((choice, repair), command) in report.sides().zip(commands) {
-        let [keys, own] = match &repair.data {
-            Some(data) => [data.keys.to_string(), describe_own(data)],
-            None => ["-", "-"].map(str::to_owned),
+        let [keys, revision, own] = match &repair.data {
+            Some(data) => [data.keys.to_string(), data.revision.to_string(), describe_own(data)],
+            None => ["-"; 3].map(str::to_owned),
         };
-        rows.push([report.list(&choice.side), keys, own, command]);
+        rows.push([report.list(&choice.side), keys, revision, own, command]);
     }
     table_notes(&rows)
 }
