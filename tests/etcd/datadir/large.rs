@@ -5,11 +5,12 @@ use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;
 
 const PUT: &str = "boltfs put d .etcd/x /dev/null";
+const PAD: &str = "head -c 80M /dev/zero >>d/member/snap/db";
 
 /// Creates `d` from a killed etcd, with unused space that makes its database large.
 fn large_directory() -> DataDirs {
     let dirs = killed_etcd(&[]);
-    dirs.sh("head -c 80M /dev/zero >>d/member/snap/db");
+    dirs.sh(PAD);
     dirs
 }
 
@@ -40,9 +41,11 @@ fn a_refused_edit_leaves_no_copy() {
 /// strace counts the calls of each thread, so the first sync of every thread fails.
 #[test]
 fn a_failed_sync_of_a_large_copy_changes_nothing() {
-    let dirs = large_directory();
+    let dirs = killed_etcd(&[]);
     // Without writes to replay, the copy has the first sync.
     dirs.start("d").stop();
+    // etcd sets the size of its file when it needs a new page, which would cut off earlier padding.
+    dirs.sh(PAD);
     let failing = "strace -f -o trace -e inject=fdatasync:error=EIO:when=1";
     // A sparse copy would be too short for a sync of its parts.
     dirs.sh("cp --sparse=never d/member/snap/db before.db");
