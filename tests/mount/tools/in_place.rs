@@ -196,7 +196,7 @@ as_everybody! {
         ");
         mount.sh("
             echo 3.6.0 >cluster/clusterVersion
-            echo 12345678 >large/blob
+            echo abcdefgh >large/blob
             cp members/80020537c70f3495 config/copy
         ");
         mount.sh("echo v3 >config/new; printf v3 >config/newer");
@@ -216,7 +216,7 @@ as_everybody! {
             mount.expect_value(&format!("config/{path}"), value);
         }
         mount.expect_value("cluster/clusterVersion", "3.6.0");
-        mount.expect_value("large/blob", "12345678\n");
+        mount.expect_value("large/blob", "abcdefgh\n");
         let report = mount.commit();
         for note in [
             "note: config/id: ",
