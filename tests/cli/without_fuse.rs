@@ -47,6 +47,38 @@ fn a_failed_command_a_dry_run_and_a_reader_change_nothing() {
     assert!(fs::read(case.db()).unwrap() == before);
 }
 
+// Proves T29.
+#[test]
+fn a_terminal_is_asked_about_the_edits_of_a_failed_command() {
+    for (edit, typed, is_committed, kept) in [
+        ("rm b/k", r"c\n", true, 0),
+        ("rm b/k", r"d\n", false, 0),
+        ("rm b/k", r"k\n", false, 1),
+        ("rm b/k", r"\003", false, 1), // Ctrl-C
+        ("cat b/k", "", false, 0),
+        ("touch .notes", "", false, 1),
+    ] {
+        let case = Case::new();
+        let output = case.sh(&format!(
+            r#"{NO_MOUNT}
+            mkdir tmp
+            export TMPDIR=$PWD/tmp
+            command='cd $BOLTFS_MOUNT; {edit}; exit 3'
+            mkfifo keyboard
+            exec 3<> keyboard
+            set -m # Otherwise a background job ignores Ctrl-C.
+            no_mount script -qfec "exec boltfs db -- sh -c '$command'" screen <&3 &
+            until grep -qsF 'later [k]?' screen || ! kill -0 $!; do sleep 0.05; done
+            printf '{typed}' >&3
+            wait $!"#
+        ));
+        assert_eq!(output.code(), Some(3), "{output}");
+        assert_eq!(output.text().contains("deleted b/k"), !typed.is_empty(), "{output}");
+        assert_eq!(case.value("b", "k").is_none(), is_committed, "{output}");
+        assert_eq!(count_leftovers(&case), kept, "{output}");
+    }
+}
+
 // Proves U6.
 #[test]
 fn a_command_works_on_plain_files() {

@@ -26,9 +26,10 @@ use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::{private_dir, resolve};
 use crate::host::process::command::{Exit, Running};
-use crate::host::terminal::logging;
+use crate::host::process::signals::Interrupt;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
+use crate::host::terminal::{logging, prompt};
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::ops::direct::{DatabaseSource, Opener};
@@ -53,8 +54,7 @@ pub enum CommandOutcome {
     /// nothing under `--dry-run`. Top-level files that are not keys are not committed either: the
     /// directory is then kept.
     Exited(u8),
-    /// The command has exited with 0, but its edits could not be applied, or `--read-only` has
-    /// dropped them.
+    /// The edits were to be committed and could not be applied, or `--read-only` has dropped them.
     NotCommitted,
 }
 
@@ -111,28 +111,65 @@ pub fn run_command(request: &CommandRequest, path: &Path) -> Result<CommandOutco
         export.keep(&request.apply.wal);
         return Ok(CommandOutcome::NotCommitted);
     }
-    if status == 0 {
-        return Ok(apply_or_keep(export, request));
-    }
-    if hung_up || io::stdin().is_terminal() {
-        // Keep the edits: a shell exits with the status of its last command, even after an hour of
-        // good work.
-        let what =
-            format!("the command ended with exit status {status}, and nothing was committed");
-        say(Message::error(what));
-        export.keep(&request.apply.wal);
+    let action = if status == 0 {
+        Action::Commit
+    } else if hung_up {
+        Action::Keep
+    } else if had_terminal {
+        ask_after_failure(&export, status, &interrupt)
     } else {
-        say(Message::error(format!(
+        Action::Discard
+    };
+    match action {
+        Action::Commit => return Ok(apply_or_keep(export, request, status)),
+        Action::Keep => {
+            let what =
+                format!("the command ended with exit status {status}, and nothing was committed");
+            say(Message::error(what));
+            export.keep(&request.apply.wal);
+        }
+        Action::Discard => say(Message::error(format!(
             "discarded the command's edits because it ended with exit status {status}: {} is \
              unchanged",
             path.maybe_quote()
-        )));
+        ))),
     }
     Ok(CommandOutcome::Exited(status))
 }
 
-/// Commits the edits in `export`. The directory is kept if it has anything that was not committed.
-fn apply_or_keep(export: TempExport, request: &CommandRequest) -> CommandOutcome {
+/// The fate of a command's edits.
+#[derive(Clone, Copy)]
+enum Action {
+    Commit,
+    Discard,
+    Keep,
+}
+
+/// Asks about the edits of a command that has failed at a terminal: a shell exits with the status of
+/// its last command, even after an hour of good work. Without an answer, the edits are kept.
+fn ask_after_failure(export: &TempExport, status: u8, interrupt: &Interrupt) -> Action {
+    let (sender, signals) = mpsc::channel();
+    interrupt.set_handler(move |signal| {
+        let _ = sender.send(signal);
+    });
+    let edits = match describe_edits(&export.directory, export.opener) {
+        Ok(edits) if !edits.is_empty() => edits,
+        Ok(_) if !has_unknown_files(&export.directory) => return Action::Discard,
+        // The command has left files that no commit can store.
+        _ => return Action::Keep,
+    };
+    let ended = format!("the command ended with exit status {status}, and changes are pending");
+    let situation = Message::warning(ended).with(Note::detail(line(&edits)));
+    let question = "Commit [c], discard [d], or keep the files for later [k]?";
+    let choices =
+        vec![("commit", Action::Commit), ("discard", Action::Discard), ("keep", Action::Keep)];
+    let is_interrupted = || signals.try_recv().is_ok();
+    prompt::choose(&situation, question, choices, is_interrupted).unwrap_or(Action::Keep)
+}
+
+/// Commits the edits in `export` of a command that has exited with `status`. The directory is kept if
+/// it has anything that was not committed.
+fn apply_or_keep(export: TempExport, request: &CommandRequest, status: u8) -> CommandOutcome {
     let applied = run_apply(&export.directory, &request.apply);
     let has_failed = !matches!(applied, Ok(0));
     if let Err(failure) = applied {
@@ -143,7 +180,7 @@ fn apply_or_keep(export: TempExport, request: &CommandRequest) -> CommandOutcome
     if has_failed || !covers_all_files {
         export.keep(&request.apply.wal);
     }
-    if has_failed { CommandOutcome::NotCommitted } else { CommandOutcome::Exited(0) }
+    if has_failed { CommandOutcome::NotCommitted } else { CommandOutcome::Exited(status) }
 }
 
 /// Prefix of the names of the temporary directories.
