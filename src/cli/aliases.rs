@@ -268,6 +268,19 @@ fn creates_foreign_bucket(guess: &Guess, arguments: &[OsString]) -> bool {
     inspect(Path::new(database), |store| foreign_bucket(store, path)).is_some()
 }
 
+/// Returns the hint to read `path`, if that is no file but a bucket or key of `database`.
+pub fn reading_hint(database: &Path, path: &Path) -> Option<Note> {
+    if path.symlink_metadata().is_ok() || !is_certainly_database(database) {
+        return None;
+    }
+    let (purpose, command) = if is_key(database, path.as_os_str())? {
+        ("to print that key instead", "cat")
+    } else {
+        ("to list that bucket instead", "ls")
+    };
+    Some(Note::hint(purpose).run(CommandLine::on(command, database).path(path)))
+}
+
 /// Returns whether `path` in `database` is a key, not a bucket; `None` if it cannot be found.
 fn is_key(database: &Path, path: &OsStr) -> Option<bool> {
     inspect(database, |store| Some(!Finder::new(store, path).one().ok()?.is_bucket()))

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::aliases::reading_hint;
 use super::command_fallback;
 use super::commands::args::destination;
 use super::exit::FAILURE_WITH_COMMAND;
@@ -171,7 +172,8 @@ fn mount_and_serve(request: &MountRequest, created: Option<&CreatedDatabase>) ->
         }
     };
     clear_mount_point(requested_point);
-    let point = mountpoint::check(requested_point, &source)?;
+    let point = mountpoint::check(requested_point, &source)
+        .map_err(|failure| failure.with_all(reading_hint(&request.database, requested_point)))?;
 
     let destination = if request.view.read_only {
         Destination::DryRun

@@ -192,3 +192,15 @@ fn cat_separates_several_values_only_on_a_terminal() {
     let piped = case.boltfs(&["cat", "db", "b/text", "c/deep/k"]);
     assert_eq!(piped.text(), "some textv");
 }
+
+#[test]
+fn a_bucket_or_key_in_place_of_the_mount_point_gets_the_command_that_reads_it() {
+    let case = Case::new();
+    for (path, hint, content) in
+        [("b", "to list that bucket instead", "b/k"), ("b/k", "to print that key instead", "value")]
+    {
+        let refused = case.boltfs(&["db", path]).expect_failure();
+        assert!(refused.stderr.contains("mkdir"), "{refused}");
+        assert!(case.sh_ok(refused.advice(hint)).text().contains(content), "{refused}");
+    }
+}
