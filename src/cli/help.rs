@@ -33,6 +33,11 @@ Buckets are directories, keys are files, and JSON values are indented:
 Open:
   DB MOUNTPOINT  Mount a database, to edit it with any tool";
 
+/// The end of `--help`, which stays on the screen.
+const OTHER_HELP: &str = "\
+The commands on one screen: boltfs -h
+The details of each option: man boltfs, or boltfs generate man | man -l -";
+
 /// A heading of the help, and the names of the options below it, separated by spaces.
 type Section = (&'static str, &'static str);
 
@@ -91,25 +96,17 @@ pub fn definition_for(boltfs: Command, args: &[OsString]) -> Command {
         return boltfs;
     }
     // clap's long help takes three lines for each option, so this is the short help of a copy.
-    let options = boltfs.get_arguments().map(|arg| arg.clone().hide_short_help(false));
+    let summary = |arg: &Arg| arg.clone().hide_short_help(false).long_help(None);
     let copy = Command::new("boltfs")
         .version(VERSION)
         .max_term_width(100)
         .help_template("{all-args}")
-        .args(options.map(with_details));
+        .args(boltfs.get_arguments().map(summary));
     let options = under_headings(copy, &[VIEW, COMMIT, RECOVERY, ACCESS, ETCD]).render_help();
     let examples = boltfs.get_after_long_help().cloned().unwrap_or_default();
     boltfs
         .help_template("{about}.\n{before-help}{usage-heading} {usage}{after-help}")
-        .after_long_help(format!("{options}\n{examples}"))
-}
-
-/// Moves the long help of `arg` into its short help.
-fn with_details(arg: Arg) -> Arg {
-    let Some(long_help) = arg.get_long_help().map(ToString::to_string) else {
-        return arg;
-    };
-    arg.help(long_help.replacen("\n\n", ". ", 1)).long_help(None)
+        .after_long_help(format!("{options}\n{examples}\n\n{OTHER_HELP}"))
 }
 
 /// Replaces the common options in the help of `command` by a list of their names.

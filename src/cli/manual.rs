@@ -116,6 +116,9 @@ pub fn overview(boltfs: Command) -> io::Result<ManPage> {
 pub fn semantics() -> io::Result<ManPage> {
     let summary = "the guarantees and limits of mounts and commands";
     let mut page = ManPage::new("boltfs-semantics", 7, summary)?;
+    let (_, guarantees) = split_before(SEMANTICS[0], "\n1. ");
+    let (guarantees, _) = split_before(guarantees, "\n\n");
+    write_markdown(&format!("# Main guarantees\n{guarantees}"), &mut page.text)?;
     for document in SEMANTICS {
         // Skip the title and the table of contents, and raise each heading by one level.
         let (_, sections) = split_before(document, "\n## ");
@@ -296,6 +299,13 @@ impl Blocks<'_> {
             self.roff.control("IP", [label, width]);
             self.open_block = BlockKind::Item;
             self.words = words;
+        } else if let Some((number, item)) = line.split_once(". **")
+            && number.parse::<u8>().is_ok()
+        {
+            self.close_block();
+            self.roff.control("IP", [&*format!("{number}."), "4"]);
+            self.open_block = BlockKind::Item;
+            self.words = format!("**{item}");
         } else {
             if !is_in_text {
                 self.close_block();

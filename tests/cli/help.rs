@@ -150,7 +150,10 @@ fn the_options_for_etcd_come_last_and_only_in_the_long_help() {
 #[test]
 fn a_command_only_names_the_common_options_and_the_main_help_describes_them() {
     let main = boltfs().arg("--help").run().expect_success().text();
-    assert!(main.contains("Talos") && main.contains("BOLTFS_STRICT"), "{main}");
+    let manual = boltfs().args(&["generate", "man"]).run().expect_success().text();
+    for detail in ["Talos", "BOLTFS_STRICT"] {
+        assert!(manual.contains(detail) && !main.contains(detail), "{detail}: {main}");
+    }
     let mut named = 0;
     for command in listed_commands() {
         let words: Vec<_> = command.split(' ').collect();

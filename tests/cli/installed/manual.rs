@@ -143,6 +143,7 @@ fn the_man_page_has_its_sections_and_examples() {
 #[ignore = "slow: scripts/test --all"]
 fn the_semantics_page_has_every_statement() {
     let text = &PAGES["boltfs-semantics.7"];
+    assert!(text.contains("10. A mount is as private"), "the main guarantees are missing");
     let semantics = concat!(
         include_str!("../../../docs/reference/semantics.md"),
         include_str!("../../../docs/reference/semantics-etcd.md"),
