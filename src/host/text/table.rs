@@ -17,6 +17,11 @@ pub fn left_aligned(rows: &[Vec<String>]) -> String {
     render(&rows, Align::Left, "   ")
 }
 
+/// Formats rows for a message: left-aligned, two spaces apart.
+pub fn narrow<const COLUMNS: usize>(rows: &[[String; COLUMNS]]) -> String {
+    render(&rows.iter().map(|cells| (&cells[..], "")), Align::Left, "  ")
+}
+
 /// Formats rows of right-aligned numbers, each followed by a name.
 pub fn right_aligned<const COLUMNS: usize>(rows: &[([String; COLUMNS], String)]) -> String {
     let rows = rows.iter().map(|(cells, name)| (&cells[..], &name[..]));

@@ -16,6 +16,7 @@ use crate::host::failure::{Failure, FailureKind};
 use crate::host::terminal::message::{Message, Note};
 use crate::host::text::plural::{count, subject};
 use crate::host::text::quote::Quotable;
+use crate::host::text::table;
 
 /// The result of checking one directory by itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -444,12 +445,5 @@ impl MembersReport<'_> {
 
 /// Returns `rows` as lines with aligned columns.
 pub fn table_notes<const N: usize>(rows: &[[String; N]]) -> Vec<Note> {
-    let widths: [usize; N] = std::array::from_fn(|column| {
-        rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0)
-    });
-    let lines = rows.iter().map(|row| {
-        let cells = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}  "));
-        Note::detail(cells.collect::<String>().trim_end())
-    });
-    lines.collect()
+    table::narrow(rows).lines().map(Note::detail).collect()
 }
