@@ -44,6 +44,26 @@ fn no_bucket_and_no_leaf_takes_the_place_of_a_root_that_is_cut_off() {
     }
 }
 
+// Proves R13.
+#[test]
+fn a_root_that_survives_a_truncation_keeps_its_buckets_in_place() {
+    let db = Database::new();
+    let names = || (100..400).map(|n| format!("b{n}"));
+    let fill = |name: String| [bucket(&name), put(&name, "key", &"v".repeat(200))];
+    db.commit(names().flat_map(fill).collect());
+    // The first commit frees pages, which the root of the second one reuses.
+    db.commit(names().map(|name| put(&name, "key", &"w".repeat(200))).collect());
+    db.commit(vec![put("b100", "key", "new")]);
+    let meta = *db.state().meta();
+    let end = meta.hwm - 10;
+    assert!(meta.root < end);
+    fs::write(db.directory.join("db"), &db.bytes()[..end as usize * PAGE]).unwrap();
+
+    db.boltfs("salvage db out").expect_failure();
+    assert_eq!(db.boltfs("cat out b100/key").text(), "new");
+    assert_eq!(db.boltfs("cat out b250/key").text(), "w".repeat(200));
+}
+
 // Proves D22, R14.
 #[test]
 fn a_padded_value_does_not_keep_a_stale_root_in_place() {

@@ -217,6 +217,9 @@ impl Judge {
                 );
             }
         }
+        if recovery.state.is_none() {
+            println!("# {name} ends in a refusal: {accident:?}\n{}", recovery.transcript);
+        }
         for (outcome, applies) in [
             ("cases", true),
             (IS_EXACT, recovery.state == Some(ledger.state_at(i64::MAX))),
