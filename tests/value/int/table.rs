@@ -221,10 +221,14 @@ fn a_range_of_decimal_text_is_refused_if_the_numbers_give_another() {
         ("jobs", of((1..=120).collect())),
         ("days", of(vec![2025, 202_512, 2026, 202_601])),
         ("zip", of(vec![10115, 20095, 80331])),
+        ("queue", of((1000..1100).collect())),
+        ("padded", bucket((0..120).map(|n| (format!("{n:06}"), value("v"))))),
     ]));
     for (range, count) in [
         ("jobs --to 50", 50),
         ("jobs --to 10", 10),
+        ("padded --to 100", 101),
+        ("padded --from 100", 20),
         ("jobs --from jobs/50", 71),
         ("'jobs/*' --to jobs/50", 50),
     ] {
@@ -232,17 +236,18 @@ fn a_range_of_decimal_text_is_refused_if_the_numbers_give_another() {
         assert_eq!(refused.text(), "");
         assert_eq!(case.sh_ok(refused.advice("to select by number")).text().lines().count(), count);
     }
-    for (range, count) in [
-        ("jobs --to 50 --force", 67),
-        ("jobs --from 50 --limit 2", 2),
-        ("jobs --from 101 --to 103", 3),
-        ("days --from 2026", 2),
-        ("zip --from 1 --to 3", 2),
+    for (range, count, warns) in [
+        ("jobs --to 50 --force", 67, false),
+        ("jobs --from 50 --limit 2", 2, false),
+        ("jobs --from 101 --to 103", 3, false),
+        ("days --from 2026", 2, false),
+        ("padded --from 0 --to 000010", 11, false),
+        ("padded --from 0001 --to 999999", 20, false),
+        ("zip --from 1 --to 3", 2, true),
+        ("queue --to 900", 100, true),
     ] {
-        assert_eq!(
-            case.sh_ok(&format!("boltfs ls db {range}")).text().lines().count(),
-            count,
-            "{range}"
-        );
+        let listed = case.sh_ok(&format!("boltfs ls db {range}"));
+        assert_eq!(listed.text().lines().count(), count, "{range}");
+        assert_eq!(listed.stderr.contains("warning"), warns, "{listed}");
     }
 }

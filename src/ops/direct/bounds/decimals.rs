@@ -8,18 +8,31 @@ use super::{DIGITS, FORCE_ADVICE, ListBound, Listing};
 use crate::bolt::live::KeyRange;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::message::Note;
+use crate::host::terminal::logging;
+use crate::host::terminal::message::{Message, Note};
 use crate::ops::direct::path::{PathEntry, path_components};
 use crate::ops::direct::range::{for_each_in_range, sort_key};
 use crate::value::int;
 
+const CAUSE: &str = "the keys are decimal text, and a range compares bytes";
+
+/// A key that is in the range of bytes or in the range of numbers, but not in both.
+enum Misplaced {
+    /// The bounds are numbers like the keys.
+    Certainly(Vec<u8>),
+    /// A bound is shorter than every key, and may be meant as a prefix.
+    UnlessPrefix(Vec<u8>),
+}
+
 impl Listing<'_> {
     /// Verifies that the lower and the upper bound select the same decimal keys in both orders.
+    /// Only warns if a bound may be a prefix.
     ///
     /// # Errors
     /// A key is in one of the two ranges only.
     pub fn verify_decimal_range(&self, bounds: &[Option<ListBound>; 2]) -> Result<()> {
         let mut start = 0;
+        let mut warning = None;
         for group in self.parts.chunk_by(|a, b| self.are_siblings(a, b)) {
             let end = start + group.len();
             let limits_group = |bound: &&ListBound| {
@@ -34,17 +47,29 @@ impl Listing<'_> {
             let [from, to] =
                 bounds.each_ref().map(|it| Some(it.as_ref().filter(limits_group)?.key.clone()));
             let range = KeyRange { from, to, is_reversed: false, limit: None };
-            if let Some(key) = self.find_misplaced(group, &range) {
-                return Err(self.decimal_failure(&group[0], &range, &key));
+            let hints = || self.hints_on_decimals(&group[0], &range);
+            match self.find_misplaced(group, &range) {
+                Some(Misplaced::Certainly(key)) => {
+                    let verb = if range.contains(&key) { "include" } else { "leave out" };
+                    let what = format!("{CAUSE}: it would {verb} {}", key.escape_ascii());
+                    return Err(Failure::of(what).with_all(hints()));
+                }
+                Some(Misplaced::UnlessPrefix(key)) if warning.is_none() => {
+                    let verb = if range.contains(&key) { "includes" } else { "leaves out" };
+                    let what = format!("{CAUSE}: it {verb} {}", key.escape_ascii());
+                    warning = Some(Message::warning(what).with_all(hints()));
+                }
+                _ => {}
             }
             start = end;
         }
+        warning.into_iter().for_each(logging::warn);
         Ok(())
     }
 
     /// Returns a key of `group` on which the two orders disagree. Every key that would be printed is
     /// tested. Of the others, a sample from both ends and around the bounds is.
-    fn find_misplaced(&self, group: &[PathEntry], range: &KeyRange) -> Option<Vec<u8>> {
+    fn find_misplaced(&self, group: &[PathEntry], range: &KeyRange) -> Option<Misplaced> {
         let bounds = [&range.from, &range.to].into_iter().flatten().filter(|key| is_id(key));
         let mut places: Vec<_> = bounds.map(Vec::as_slice).collect();
         if !places.is_empty() && self.shows_contents(&group[0]) {
@@ -54,52 +79,50 @@ impl Listing<'_> {
             places.iter().flat_map(|key| self.samples(group, key)).flatten().collect();
         // Some hashes have only digits by chance.
         let all = sample.iter().filter(|key| key.first().is_some_and(u8::is_ascii_digit)).count();
-        sample.retain(|key| is_id(key));
+        sample.retain(|key| is_number(key));
         if sample.len() * 2 <= all {
             return None;
         }
-        let shortest = sample.iter().map(Vec::len).min()?;
         let are_dates = sample.iter().all(|key| is_date(key));
-        let compare = |key: &[u8], bound: &[u8]| {
-            let is_prefix =
-                bound.len() < shortest || (are_dates && bound.get(..4).is_some_and(is_date));
-            if is_id(bound) && !is_prefix {
-                (key.len(), key).cmp(&(bound.len(), bound))
-            } else {
-                key.cmp(bound)
-            }
-        };
-        let is_misplaced = |key: &Vec<u8>| {
-            let is_beyond = |bound: &Option<Vec<u8>>, side| {
-                bound.as_ref().is_some_and(|it| compare(key, it) == side)
+        // A bound of fewer than `number_len` digits counts as a prefix.
+        let is_misplaced = |key: &[u8], number_len: usize| {
+            let number = &key[key.iter().take_while(|&&digit| digit == b'0').count()..];
+            let number = if number.is_empty() { b"0" } else { number };
+            let compare = |bound: &[u8]| {
+                let is_prefix =
+                    bound.len() < number_len || (are_dates && bound.get(..4).is_some_and(is_date));
+                if is_id(bound) && !is_prefix {
+                    (number.len(), number).cmp(&(bound.len(), bound))
+                } else {
+                    key.cmp(bound)
+                }
             };
-            let is_outside =
-                is_beyond(&range.from, Ordering::Less) || is_beyond(&range.to, Ordering::Greater);
-            is_id(key) && is_outside == range.contains(key)
+            let is_outside = range.from.as_deref().map(compare) == Some(Ordering::Less)
+                || range.to.as_deref().map(compare) == Some(Ordering::Greater);
+            is_number(key) && is_outside == range.contains(key)
         };
-        let mut found = sample.into_iter().find(is_misplaced);
+        // An ID is no prefix of a key that is padded with zeros.
+        let shortest = sample.iter().filter(|key| is_id(key)).map(Vec::len).min().unwrap_or(0);
+        let mut found = sample.iter().find(|key| is_misplaced(key, shortest)).cloned();
         if found.is_none() && self.shows_contents(&group[0]) {
             let vfs = self.store.vfs();
             // The listing reports damage.
             let _ = for_each_in_range(self.store, &group[0], range, &mut |entry| {
-                found = Some(sort_key(&vfs, &entry)).filter(is_misplaced);
+                found = Some(sort_key(&vfs, &entry)).filter(|key| is_misplaced(key, shortest));
                 if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             });
         }
-        found
+        found.map(Misplaced::Certainly).or_else(|| {
+            sample.into_iter().find(|key| is_misplaced(key, 0)).map(Misplaced::UnlessPrefix)
+        })
     }
 
-    fn decimal_failure(&self, part: &PathEntry, range: &KeyRange, key: &[u8]) -> Failure {
-        let verb = if range.contains(key) { "include" } else { "leave out" };
-        let what = format!(
-            "the keys are decimal text, and a range compares bytes: it would {verb} {}",
-            String::from_utf8_lossy(key)
-        );
+    fn hints_on_decimals(&self, part: &PathEntry, range: &KeyRange) -> [Note; 2] {
         let next = match self.awk_filter(part, range) {
             Some(command) => Note::hint("to select by number").run(command),
             None => Note::hint("to select by number, filter the whole list"),
         };
-        Failure::new(what, next).with(Note::hint(FORCE_ADVICE))
+        [next, Note::hint(FORCE_ADVICE)]
     }
 
     /// Returns a pipeline that lists the numbers in `range`, if awk can compare them exactly.
@@ -122,6 +145,11 @@ impl Listing<'_> {
             CommandLine::on("ls", self.store.path()).flag_if(self.is_flat, "-d").arg(operand.typed);
         Some(format!("{ls} | awk -F/ '{condition}'"))
     }
+}
+
+/// Returns true for digits, which may be padded with zeros.
+fn is_number(key: &[u8]) -> bool {
+    !key.is_empty() && key.iter().all(u8::is_ascii_digit)
 }
 
 fn is_id(key: &[u8]) -> bool {
