@@ -50,12 +50,16 @@ fn field_at(format: Format, value: &[u8], at: usize) -> Option<NestedField> {
 }
 
 /// Describes the corruption that the edit from `old` to `new` caused. Returns `None` if `old` was
-/// not a structured value, or if `new` is still valid.
+/// neither a structured value nor a Go time, or if `new` is still valid.
 pub fn broken(old: &[u8], new: &[u8]) -> Option<Broken> {
     if old == new {
         return None;
     }
-    let format = structure_format(old)?;
+    let Some(format) = structure_format(old) else {
+        let is_time_as_text = Format::GoTime.fits(old) && !new.is_empty() && is_text(new);
+        let broken = || Broken { format: "time.Time", place: "byte 0".to_owned(), lengths: None };
+        return is_time_as_text.then(broken);
+    };
     let changed = changed_range(old, new);
     // The length prefix is unchanged, but the string is longer or shorter.
     let resized_field = field_at(format, old, changed.start).filter(|field| {

@@ -282,3 +282,17 @@ fn a_value_past_a_limit_stays_binary_and_refuses_json() {
         assert!(matches!(outcome, SaveOutcome::Refused(why) if why.contains("250,000 fields")));
     }
 }
+
+// Proves V6.
+#[test]
+fn text_over_a_binary_time_is_unsafe() {
+    Case::new().sh_ok(
+        r#"printf '\1\0\0\0\16\337\6\174\200\0\0\0\0\377\377' | boltfs put -p db meta/t
+           boltfs cat --values all db meta/t | sed s/2025/2026/ >edited
+           grep 2026 edited
+           not boltfs put --strict db meta/t edited
+           printf 2026-01-01T00:00:00Z | not boltfs put --strict db meta/t
+           boltfs put --strict --values all db meta/t edited
+           test "$(boltfs cat db meta/t | wc -c)" = 15"#,
+    );
+}
