@@ -144,12 +144,14 @@ fn detect_missing_operand(args: &[OsString], operands: &[usize]) -> Option<Meani
     if is_database(path) {
         let mount =
             format!("mkdir -p mnt && {}", CommandLine::of_args(args.to_owned()).path("mnt"));
-        let shell = CommandLine::mount().path(path).flag("--shell");
-        let hints =
-            [Note::hint("to mount it").run(mount), Note::hint("to open a shell in it").run(shell)];
+        let mut hints = vec![Note::hint("to mount it").run(mount)];
+        let shell = [args, &["--shell".into()]].concat();
+        if is_accepted(&shell) {
+            hints.push(Note::hint("to open a shell in it").run(CommandLine::of_args(shell)));
+        }
         let tree = [&["tree".into()], args].concat();
         if io::stdout().is_terminal() && io::stderr().is_terminal() && is_accepted(&tree) {
-            return Some(Meaning::Overview { tree, hints: hints.into() });
+            return Some(Meaning::Overview { tree, hints });
         }
         let look = Note::hint("to see its buckets").run(CommandLine::on("tree", path));
         return Some(mistake("the mount point is missing", [look].into_iter().chain(hints)));

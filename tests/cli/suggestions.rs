@@ -204,3 +204,13 @@ fn a_bucket_or_key_in_place_of_the_mount_point_gets_the_command_that_reads_it() 
         assert!(case.sh_ok(refused.advice(hint)).text().contains(content), "{refused}");
     }
 }
+
+#[test]
+fn the_suggested_shell_keeps_the_options() {
+    let case = Case::new();
+    let refused = case.boltfs(&["--output", "copy", "db"]).expect_failure();
+    let shell = refused.advice("to open a shell in it");
+    case.sh_ok(&format!("echo 'printf new >b/k' | SHELL=/bin/sh {shell}"));
+    assert_eq!(case.value("b", "k").as_deref(), Some("value"));
+    assert_eq!(case.boltfs(&["cat", "copy", "b/k"]).text(), "new");
+}
