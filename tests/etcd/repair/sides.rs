@@ -31,23 +31,28 @@ fn force_new_cluster(cluster: &Cluster, n: usize) -> Etcd {
     Etcd::start_existing_with(&cluster.case.join(&name), &name, &cluster.peers[n], &flags)
 }
 
-// Proves K445.
-#[test]
-#[ignore = "slow: scripts/test --all"]
-fn a_repair_names_the_write_that_a_forced_start_has_dropped() {
+/// Returns a cluster whose member `m0` has dropped `/acknowledged` in a forced start. Returns `None`
+/// if etcd has kept the write, because another entry, such as that of an election, followed it.
+fn cluster_with_dropped_write() -> Option<Cluster> {
     let cluster = Cluster::new(RARE_COMMITS);
     let members = cluster.grow(cluster.start(0));
     members[0].ask(&["put", "/acknowledged", "v"]);
     drop(members);
     let etcd = force_new_cluster(&cluster, 0);
-    // etcd keeps the write only if another entry, such as that of an election, has followed it.
     let is_dropped = etcd.ask(&["get", "/acknowledged"]).is_empty();
     etcd.ask(&["put", "/later", "v"]);
     etcd.stop();
+    is_dropped.then_some(cluster)
+}
 
+// Proves K445.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_repair_names_the_write_that_a_forced_start_has_dropped() {
+    let cluster = (0..20).find_map(|_| cluster_with_dropped_write()).expect("etcd drops no write");
     exits(&cluster.case, 0, "check m0");
-    let report = exits(&cluster.case, i32::from(is_dropped), "repair m0 --force-new-cluster");
-    assert_eq!(report.contains("put /acknowledged"), is_dropped, "{report}");
+    let report = exits(&cluster.case, 1, "repair m0 --force-new-cluster");
+    assert_contains(&report, "put /acknowledged");
     assert!(!report.contains("nothing is lost"), "{report}");
 }
 
@@ -70,6 +75,7 @@ fn members_with_equal_ids_are_sides_unless_one_is_a_copy() {
     let refusal = cluster.sh("not 2 boltfs check one older");
     assert_contains(&refusal, "are both member");
     let report = exits(&cluster.case, 1, "check one two");
+    assert_contains(&report, "differ in at least 1 key");
     let mut rows = Vec::from_iter(side_rows(&report).iter().map(|side| (side.names, side.own)));
     rows.sort_unstable();
     assert_eq!(rows, [("one", "1 key, first /one"), ("two", "1 key, first /two")], "{report}");

@@ -203,6 +203,7 @@ fn a_quorum_of_older_copies_is_not_started() {
         let (message, report) = cluster.compare(directories, status);
         assert_eq!(report["has_quorum"], false, "{message}");
         assert_contains(&message, "no quorum of these WALs has the committed raft index");
+        assert_contains(message.lines().next().unwrap(), "may lose writes");
         assert!(!message.contains("start them") && !message.contains(START), "{message}");
     }
     let (message, _) = cluster.compare("m0 m1 m2", 1);

@@ -147,12 +147,17 @@ impl MembersReport<'_> {
     /// Returns true if the sound members are a quorum, and can simply be started: whichever of
     /// them is elected has every committed entry.
     pub fn has_quorum(&self, choice: &Choice) -> bool {
+        self.has_healthy_majority(choice) && choice.reach == Reach::Quorum
+    }
+
+    /// Returns true if the healthy members can elect a leader, which may lack committed writes.
+    fn has_healthy_majority(&self, choice: &Choice) -> bool {
         let healthy_voters = (0..self.directories.len())
             .filter(|&number| self.is_healthy(number))
             .filter_map(|number| self.directories[number].id)
             .filter(|id| choice.voters.contains(id))
             .collect::<BTreeSet<_>>();
-        healthy_voters.len() > choice.voters.len() / 2 && choice.reach == Reach::Quorum
+        healthy_voters.len() > choice.voters.len() / 2
     }
 
     /// Returns true if a member is sound, and does not differ from the majority.
@@ -287,9 +292,12 @@ impl MembersReport<'_> {
                 "{outlook}; {healthy} have quorum and all committed writes, so replace {others}"
             )
         } else {
-            let problem = match choice.reach {
-                Reach::Minority => "starting these members may lose writes",
-                Reach::Unknown | Reach::Quorum => "these members need a repair to have quorum",
+            let problem = if choice.reach == Reach::Minority {
+                "starting these members may lose writes"
+            } else if self.has_healthy_majority(choice) {
+                "these members have quorum, but starting all may lose writes"
+            } else {
+                "these members need a repair to have quorum"
             };
             format!("{problem}; continue with {shown}: {}", self.describe_result(choice, repair))
         };

@@ -50,12 +50,12 @@ pub fn describe(report: &MembersReport<'_>) -> Message {
         .with(compare.run(CommandLine::on("diff", one).database(other)))
 }
 
-/// Says how many keys the choice of a side gives up, as the end of a clause.
+/// Says how many keys or values the choice of a side gives up, as the end of a clause.
 fn describe_lack(report: &MembersReport<'_>) -> String {
     let lacks = report.repairs.iter().flat_map(|repair| &repair.data).map(|data| data.lacking);
     match lacks.max() {
         None | Some(0) => String::new(),
-        Some(most) => format!(", and one lacks {} of another", count(most, "key")),
+        Some(most) => format!(", which differ in at least {}", count(most, "key")),
     }
 }
 
