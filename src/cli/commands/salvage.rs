@@ -152,6 +152,11 @@ fn describe_file(salvaged: &SalvagedFile) -> Message {
         notes.push(Note::detail(losses.describe_parts()));
     }
     add_capped(&mut notes, &losses.missing, |missing| Note::warning(missing.to_string()));
+    if losses.missing.iter().any(|part| part.found.is_none() && part.records > 0) {
+        notes.push(Note::warning(
+            "guessed keys can also come from another bucket with similar keys",
+        ));
+    }
     add_capped(&mut notes, &losses.older, |older| Note::warning(older));
     let folder = show_path(std::slice::from_ref(&losses.lost_and_found));
     if losses.has_lost_top_level {
