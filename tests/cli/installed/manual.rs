@@ -178,7 +178,8 @@ fn long_options(text: &str) -> BTreeSet<String> {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_man_pages_have_every_option() {
-    let mut known = BTreeSet::new();
+    // The pages also mention this option of kube-apiserver.
+    let mut known = BTreeSet::from(["--encryption-provider-config".to_owned()]);
     for command in listed_commands().into_iter().chain([String::new()]) {
         let words: Vec<_> = command.split_whitespace().collect();
         let in_help = long_options(&stdout_of(&[&words[..], &["--help"]].concat()));
