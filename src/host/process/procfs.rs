@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fmt::Display;
 use std::fs;
+use std::io::{BufRead, BufReader};
 use std::os::fd::{AsFd, AsRawFd};
 use std::path::{Path, PathBuf};
 
@@ -239,10 +240,29 @@ pub fn holders(pids: impl IntoIterator<Item = u32>, lock_id: &str) -> Vec<Holder
     pids.into_iter().filter_map(find_holder).collect()
 }
 
+/// Returns the lines of `/proc/locks`. A lock can appear more than once.
+///
+/// Each read(2) resumes at a line number, and so skips a line if an earlier lock has been released
+/// meanwhile. The table is therefore read a whole page at a time, and repeatedly if it is longer.
+pub fn lock_table() -> String {
+    /// A page, less the room for one line.
+    const SINGLE_READ_LEN: usize = 4000;
+    const MAX_PASSES: usize = 3;
+    let mut table = String::new();
+    for _ in 0..MAX_PASSES {
+        let Ok(file) = fs::File::open("/proc/locks") else { break };
+        // `read_to_string` would start with a read of a few bytes.
+        table.extend(BufReader::new(file).lines().map_while(Result::ok).map(|line| line + "\n"));
+        if table.len() < SINGLE_READ_LEN {
+            break;
+        }
+    }
+    table
+}
+
 /// Lists the other processes that have taken an exclusive flock(2) on any file.
 pub fn exclusive_lockers() -> BTreeSet<u32> {
-    let table = fs::read_to_string("/proc/locks").unwrap_or_default();
-    table.lines().filter_map(other_exclusive_locker).collect()
+    lock_table().lines().filter_map(other_exclusive_locker).collect()
 }
 
 /// Returns the PID in a line that describes an exclusive flock(2) of another process. The line reads

@@ -1,6 +1,7 @@
 //! Finds the processes that hold a `flock(2)`, from `/proc/locks` and the mount tables.
 
-use std::fs::{self, File};
+use std::collections::HashSet;
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -33,7 +34,7 @@ pub fn lockers_at(path: &Path) -> Vec<u32> {
 /// Lists the processes that took a lock on `file`. One may have exited and left its lock to a
 /// child.
 pub(super) fn locking_pids(file: &File) -> Vec<u32> {
-    let table = fs::read_to_string("/proc/locks").unwrap_or_default();
+    let table = procfs::lock_table();
     lock_id(file).map_or(Vec::new(), |lock_id| parse_lockers(&table, &lock_id))
 }
 
@@ -161,7 +162,7 @@ fn mounted_at(table: &[Mount], path: &Path) -> Option<PathBuf> {
 
 /// Lists the processes that hold a lock on the file with this `/proc/locks` identity.
 fn holders(lock_id: &str) -> Vec<Holder> {
-    let table = fs::read_to_string("/proc/locks").unwrap_or_default();
+    let table = procfs::lock_table();
     let pids = parse_lockers(&table, lock_id);
     let mut holders = procfs::holders(pids.iter().copied(), lock_id);
     if holders.is_empty() {
@@ -181,6 +182,7 @@ fn holders(lock_id: &str) -> Vec<Holder> {
 /// Parses the PIDs of one file's FLOCK lines in `/proc/locks`. A line reads `1: FLOCK  ADVISORY
 /// WRITE 1234 fd:01:5678 0 EOF`; a waiter has `->` after the number.
 fn parse_lockers(table: &str, lock_id: &str) -> Vec<u32> {
+    let mut seen = HashSet::new();
     table
         .lines()
         .filter_map(|line| {
@@ -190,6 +192,7 @@ fn parse_lockers(table: &str, lock_id: &str) -> Vec<u32> {
                 _ => None,
             }
         })
+        .filter(|&pid| seen.insert(pid))
         .collect()
 }
 
@@ -211,5 +214,21 @@ mod tests {
         assert_eq!(parse_lockers(TABLE, "fd:01:78"), [14]);
         assert_eq!(parse_lockers(TABLE, "00:2a:77"), [15]);
         assert!(parse_lockers(TABLE, "00:2a:78").is_empty());
+        assert_eq!(parse_lockers(&TABLE.repeat(2), "fd:01:77"), [12]);
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_lock_is_found_while_other_locks_come_and_go() {
+        let [held, others @ ..] = [(); 9].map(|()| tempfile::tempfile().unwrap());
+        held.lock().unwrap();
+        let reader = std::thread::spawn(move || {
+            (0..1000).filter(|_| locking_pids(&held).is_empty()).count()
+        });
+        while !reader.is_finished() {
+            others.iter().for_each(|file| file.lock().unwrap());
+            others.iter().for_each(|file| file.unlock().unwrap());
+        }
+        assert_eq!(reader.join().unwrap(), 0, "searches that have missed the lock");
     }
 }
