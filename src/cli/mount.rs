@@ -172,8 +172,13 @@ fn mount_and_serve(request: &MountRequest, created: Option<&CreatedDatabase>) ->
         }
     };
     clear_mount_point(requested_point);
-    let point = mountpoint::check(requested_point, &source)
-        .map_err(|failure| failure.with_all(reading_hint(&request.database, requested_point)))?;
+    let point = mountpoint::check(requested_point, &source).map_err(|failure| {
+        if request.create {
+            failure
+        } else {
+            failure.with_all(reading_hint(&request.database, requested_point))
+        }
+    })?;
 
     let destination = if request.view.read_only {
         Destination::DryRun
