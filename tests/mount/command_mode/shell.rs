@@ -21,7 +21,7 @@ fn a_missing_mount_point_gets_suggestions() {
     for options in [&["db"][..], &["-r", "db"]] {
         let output = case.boltfs(options);
         assert_failed(&output, 2, "mkdir -p mnt && boltfs ");
-        assert_failed(&output, 2, "boltfs db --shell");
+        assert_failed(&output, 2, &format!("boltfs {} --shell", options.join(" ")));
     }
     let help = case.boltfs(&[]);
     assert_failed(&help, 2, "Usage: boltfs [OPTIONS] DB");

@@ -32,7 +32,11 @@ fn assert_edits_are_recovered(case: &Case) {
 #[test]
 fn etcd_restores_the_edits_and_accepts_their_hash() {
     for earlier_commit in [":", &format!("mv mnt/new mnt/earlier; boltfs commit mnt; {EDIT}")] {
-        let case = snapshot_case();
+        // etcd 3.4 decodes the records in a restore, so they must be real ones.
+        let case = Case::cluster().with_undo_records();
+        case.sh_ok(
+            r#"hash=$(sha256sum db | cut -c -64); printf "$(sed 's/../\\x&/g' <<<$hash)" >>db"#,
+        );
         let mount = mount_and_edit();
         case.sh_ok(&format!(
             "{BARRIER}{mount}; {earlier_commit}; hold_commit; fusermount3 -u mnt; await_commit
