@@ -221,6 +221,10 @@ impl Fault {
                      entry {index})"
                 ),
             ),
+            Defect::Revision(revision) => Fault::new(
+                Symptom::WrongKeys,
+                format!("the database lacks writes of revision {revision}, which is not compacted"),
+            ),
         }
     }
 

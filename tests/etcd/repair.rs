@@ -208,6 +208,13 @@ fn fill(gateway: &Gateway, numbers: std::ops::Range<usize>) {
     }
 }
 
+fn set_alarm(gateway: &Gateway, action: &str, kind: &str) {
+    let status = call(gateway, "maintenance/status", json!({}));
+    let member = &status["header"]["member_id"];
+    let request = json!({"action": action, "memberID": member, "alarm": kind});
+    call(gateway, "maintenance/alarm", request);
+}
+
 /// Saves a snapshot next to the data directory. etcd first commits all writes to its database.
 #[track_caller]
 fn save(etcd: &Etcd, name: &str) {

@@ -206,7 +206,7 @@ impl Diagnosis {
         let state = &database.snapshot;
         let tick = progress.each(Phase::Checking, state.meta().hwm);
         let defect = inspect(state.map(), state.meta().root, wal, &tick);
-        let is_well_formed = matches!(defect, None | Some(Defect::Write(_)));
+        let is_well_formed = matches!(defect, None | Some(Defect::Write(_) | Defect::Revision(_)));
         if is_well_formed && let Some(proof) = prove_foreign(state, applied_of(state), wal) {
             self.is_foreign = true;
             return Some(Fault { symptom: Symptom::WrongKeys, cause: proof.to_string() });

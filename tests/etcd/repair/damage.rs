@@ -158,13 +158,38 @@ impl MemberFiles {
 
     /// Zeroes each page of the database, used or free, that contains `text`.
     pub fn zero_pages_with(&self, text: &str) {
+        self.change_pages_with(text, |page| page.fill(0));
+    }
+
+    /// Leaves only the first record in each leaf that contains `text`. The leaf stays well-formed,
+    /// like its stale version from before etcd appended the other records.
+    pub fn shorten_leaves_with(&self, text: &str) {
+        // Offsets in the page header, and in the first element, whose position is relative to itself.
+        const COUNT: usize = 10;
+        const ELEMENT: usize = 16;
+        const POSITION: usize = 20;
+        const KEY_SIZE: usize = 24;
+        const VALUE_SIZE: usize = 28;
+        const DATA: usize = 32;
+        self.change_pages_with(text, |page| {
+            let field = |at| u32::from_le_bytes(page[at..at + 4].try_into().unwrap()) as usize;
+            let start = ELEMENT + field(POSITION);
+            let length = field(KEY_SIZE) + field(VALUE_SIZE);
+            page.copy_within(start..start + length, DATA);
+            page[DATA + length..].fill(0);
+            page[COUNT..][..2].copy_from_slice(&1_u16.to_le_bytes());
+            page[POSITION..][..4].copy_from_slice(&((DATA - ELEMENT) as u32).to_le_bytes());
+        });
+    }
+
+    fn change_pages_with(&self, text: &str, change: impl Fn(&mut [u8])) {
         let mut bytes = fs::read(self.db()).expect("the database is readable");
-        let mut zeroed = 0;
+        let mut changed = 0;
         for page in bytes.chunks_mut(PAGE).filter(|page| contains(page, text)) {
-            page.fill(0);
-            zeroed += 1;
+            change(page);
+            changed += 1;
         }
-        assert_ne!(zeroed, 0, "no {text}");
+        assert_ne!(changed, 0, "no {text}");
         fs::write(self.db(), bytes).expect("the database is writable");
     }
 

@@ -1,11 +1,13 @@
-//! Writes that are lost from the WAL and the database alike, stale top pages, and backups.
+//! Writes that are lost from the WAL and the database alike, stale pages, and backups.
 
 use std::fs;
 
 use serde_json::Value;
 
 use super::damage::{MemberFiles, PAGE, PAGE_ID_LEN, flip, overwrite};
-use super::{assert_exact, boltfs, call, fill, put, read, read_keys, save, wrong_values};
+use super::{
+    assert_exact, boltfs, call, fill, put, read, read_keys, save, set_alarm, wrong_values,
+};
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;
 use crate::etcd::support::gateway::{Gateway, text};
@@ -252,6 +254,84 @@ fn a_changed_value_is_found_if_the_wal_has_it_before_a_gap() {
 
     // The gap could hide another write to the key, so its value from the WAL is not proved.
     assert_contains(&dirs.exits(1, "repair d"), "doubtful: /app/k040");
+    assert_exact(&truth, &dirs.keys_served("d"));
+}
+
+/// Creates `d` with 100 keys, and with a stale leaf near key 65. Returns the true keys.
+fn create_with_stale_leaf(dirs: &DataDirs, before_stop: fn(&Gateway)) -> (MemberFiles, Keys) {
+    let etcd = dirs.start("d");
+    let gateway = Gateway::new(&etcd);
+    // Each commit reuses free pages, which would otherwise have copies of the lost records.
+    for first in (0..100).step_by(5) {
+        fill(&gateway, first..first + 5);
+        save(&etcd, "commit.db");
+    }
+    before_stop(&gateway);
+    let truth = read_keys(&gateway);
+    etcd.stop();
+    let d = MemberFiles(dirs.case.join("d"));
+    d.shorten_leaves_with("value065-");
+    (d, truth)
+}
+
+// Proves K40.
+#[test]
+fn the_writes_of_a_stale_leaf_are_recovered_from_before_a_gap_in_the_wal() {
+    let dirs = DataDirs::new();
+    let (d, truth) = create_with_stale_leaf(&dirs, |_| {});
+    d.corrupt_record("value090-");
+
+    assert_contains(&dirs.exits(1, "check d"), "lacks writes of revision");
+    repair_with_losses(&dirs, "d");
+    assert_exact(&truth, &dirs.keys_served("d"));
+}
+
+// Proves K78.
+#[test]
+fn a_repair_stops_at_a_stale_leaf_after_the_end_of_the_wal() {
+    let dirs = DataDirs::new();
+    let (d, truth) = create_with_stale_leaf(&dirs, |_| {});
+    lose_wal_from(&d, "value020-");
+
+    let plan = repair_with_losses(&dirs, "d");
+    let revision = plan["revision"].as_i64().unwrap();
+    assert!(revision > revision_of_key(20), "{plan}");
+    assert_exact(&keys_up_to(&truth, revision), &dirs.keys_served("d"));
+}
+
+// Proves K40.
+#[test]
+fn an_alarm_does_not_hide_a_stale_leaf() {
+    let dirs = DataDirs::new();
+    let (_, truth) = create_with_stale_leaf(&dirs, |gateway| {
+        set_alarm(gateway, "ACTIVATE", "NOSPACE");
+        set_alarm(gateway, "DEACTIVATE", "NOSPACE");
+    });
+
+    assert_contains(&dirs.exits(1, "check d"), "lacks writes of revision");
+    dirs.exits(0, "repair d");
+    assert_exact(&truth, &dirs.keys_served("d"));
+}
+
+// Proves K41.
+#[test]
+fn a_record_that_was_deleted_before_a_restore_is_no_loss() {
+    let dirs = DataDirs::new();
+    let etcd = dirs.start("first");
+    fill(&Gateway::new(&etcd), 0..20);
+    save(&etcd, "edited.db");
+    etcd.stop();
+    dirs.exits(0, &format!("rm edited.db key/0x{:016x}5f{:016x}", revision_of_key(10), 0));
+    dirs.restore("edited.db", "d");
+    let etcd = dirs.start("d");
+    fill(&Gateway::new(&etcd), 20..50);
+    let truth = read_keys(&Gateway::new(&etcd));
+    assert_eq!(truth.len(), 49);
+    etcd.stop();
+
+    dirs.exits(0, "check d");
+    MemberFiles(dirs.case.join("d")).corrupt_record("value040-");
+    dirs.exits(0, "repair d");
     assert_exact(&truth, &dirs.keys_served("d"));
 }
 

@@ -34,6 +34,8 @@ pub enum Defect {
     Value(Vec<u8>),
     /// The database counts this entry as applied, and does not reflect it.
     Write(u64),
+    /// Records of this revision are missing, although no compaction has reached it.
+    Revision(i64),
 }
 
 /// Inspects the transaction of `map` whose root bucket is at page `root`. `tick` is called for
@@ -92,14 +94,20 @@ pub(super) fn inspect_root<'a>(
         .last()
         .map(|value| value.entry)
         .or_else(|| verifier.first_unreflected(wal, &applied))
-        .or_else(|| changed_before_gap(file, root, wal))
         .map(Defect::Write)
+        .or_else(|| compare_by_anchors(file, root, wal, &tree))
 }
 
-/// Returns an entry whose value the B+tree has with other bytes, if damage has split `wal` into
-/// several runs. The [`Verifier`] compares only one of them.
-fn changed_before_gap<'a>(file: &RawFile<'a>, root: &EtcdRoot<'a>, wal: &Wal<'a>) -> Option<u64> {
-    if wal.runs().count() < 2 {
+/// Finds a changed value or a lost revision that the [`Verifier`] cannot prove. The verifier compares
+/// only the run of `wal` that has the last applied entry, and excuses requests that may have failed.
+fn compare_by_anchors<'a>(
+    file: &RawFile<'a>,
+    root: &EtcdRoot<'a>,
+    wal: &Wal<'a>,
+    tree: &Tree,
+) -> Option<Defect> {
+    let is_split = wal.runs().count() > 1;
+    if !is_split && tree.gaps.is_empty() {
         return None;
     }
     let mut records = Vec::new();
@@ -108,9 +116,15 @@ fn changed_before_gap<'a>(file: &RawFile<'a>, root: &EtcdRoot<'a>, wal: &Wal<'a>
     });
     let steps = Steps::read(wal, u64::MAX);
     let anchors = Anchors::find(&steps, records.iter().copied(), StartState::of(wal));
-    let step =
-        records.iter().find_map(|&record| anchors.find_contradicting_step(record, &steps))?;
-    steps.steps.get(step).map(|step| step.index)
+    let contradicting_step = |&record| anchors.find_contradicting_step(record, &steps);
+    if is_split && let Some(step) = records.iter().find_map(contradicting_step) {
+        return steps.steps.get(step).map(|step| Defect::Write(step.index));
+    }
+    // etcd skips no revision, but the stale version of a leaf lacks the records that were appended
+    // later. A gap from before the WAL proves nothing: etcd may have started from an edited file.
+    let first_anchor = anchors.anchors.first().filter(|_| !anchors.are_too_few)?;
+    let gap = tree.gaps.iter().find(|gap| gap.first >= first_anchor.revision)?;
+    Some(Defect::Revision(gap.first))
 }
 
 /// Returns true if the top page of bucket `key` is from an earlier commit, although `tree` is

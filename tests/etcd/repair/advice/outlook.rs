@@ -5,17 +5,10 @@ use serde_json::{Value, json};
 use super::printed_command;
 use crate::common::process::needs_root;
 use crate::etcd::datadir::cluster::Cluster;
-use crate::etcd::repair::{call, exits, fill, put};
+use crate::etcd::repair::{call, exits, fill, put, set_alarm};
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::{DataDirs, RARE_COMMITS};
 use crate::etcd::support::gateway::Gateway;
-
-fn set_alarm(gateway: &Gateway, action: &str, kind: &str) {
-    let status = call(gateway, "maintenance/status", json!({}));
-    let member = &status["header"]["member_id"];
-    let request = json!({"action": action, "memberID": member, "alarm": kind});
-    call(gateway, "maintenance/alarm", request);
-}
 
 // Proves K41.
 #[test]
