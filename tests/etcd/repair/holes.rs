@@ -295,7 +295,8 @@ fn a_repair_stops_at_a_stale_leaf_after_the_end_of_the_wal() {
 
     let plan = repair_with_losses(&dirs, "d");
     let revision = plan["revision"].as_i64().unwrap();
-    assert!(revision > revision_of_key(20), "{plan}");
+    // The first record of the stale leaf survives, and a leaf holds at most 11 of these records.
+    assert!(revision >= revision_of_key(55), "{plan}");
     assert_exact(&keys_up_to(&truth, revision), &dirs.keys_served("d"));
 }
 
