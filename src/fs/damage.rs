@@ -56,7 +56,7 @@ impl Store {
         if self.vfs.options().view.read_only {
             return Effort::Minimal;
         }
-        Effort::before_commit(self.vfs.snapshot(), self.destination())
+        Effort::before_commit(self.vfs.snapshot(), self.route.output())
     }
 
     /// Like [`verdict`](Self::verdict). `effort` applies only if there is no verdict yet.

@@ -20,7 +20,6 @@ use std::sync::Arc;
 
 use rustix::fs::Access;
 
-use super::commit::destination::Destination;
 use super::database::directory::verify_access;
 use super::journal::path_of;
 use super::store::Store;
@@ -61,7 +60,7 @@ pub fn adopt_view(
     mut decision: Option<Decision>,
 ) -> Result<Option<Decision>> {
     let view = &store.vfs.options().view;
-    if view.read_only || *store.destination() == Destination::DryRun {
+    if view.read_only || store.route.is_dry_run() {
         return Ok(decision);
     }
     let Some(path) = journal_to_recover(store, decision) else {
@@ -109,10 +108,8 @@ fn journal_to_recover(store: &Store, decision: Option<Decision>) -> Option<PathB
     let is_asked_for = asks_for_recovery(decision);
     match uncommitted::find(store.path()) {
         Some(found) if found.relation == Relation::Own => Some(found.journal),
-        Some(found) if is_asked_for && store.destination().output().is_none() => {
-            Some(found.journal)
-        }
-        _ if is_asked_for && store.destination().writes_database() => committed::review(store),
+        Some(found) if is_asked_for && store.route.output().is_none() => Some(found.journal),
+        _ if is_asked_for && store.route.writes_database() => committed::review(store),
         _ => None,
     }
 }
@@ -127,7 +124,7 @@ pub fn prepare(store: &Store, decision: Option<Decision>) -> Result<()> {
     let mut own_path = path_of(store.target());
     let leftover = find_leftover(store, &own_path, decision)
         .or_else(|| find_committed(store, &own_path, decision));
-    if vfs.options().view.read_only || *store.destination() == Destination::DryRun {
+    if vfs.options().view.read_only || store.route.is_dry_run() {
         if let Some(leftover) = leftover {
             warn_of_hidden(store.path(), &leftover.path, Some(vfs.snapshot()));
         }
@@ -165,7 +162,7 @@ fn find_leftover(
     if own_path.symlink_metadata().is_ok() {
         return Some(LeftoverJournal { path: own_path.to_owned(), is_read_only: false });
     }
-    let is_read_only = store.destination().output().is_some();
+    let is_read_only = store.route.output().is_some();
     let Uncommitted { journal, relation } = uncommitted::find(store.path())?;
     // The journal may belong to a copy, or to another output file. Only the user knows.
     if relation != Relation::Own {
@@ -176,7 +173,7 @@ fn find_leftover(
             warn_of_orphan(store.path(), &journal);
             return None;
         }
-        if store.destination().writes_database() {
+        if store.route.writes_database() {
             warn_of_orphan_recovery(store.path(), &journal);
         }
     }
@@ -190,7 +187,7 @@ fn find_committed(
     own_path: &Path,
     decision: Option<Decision>,
 ) -> Option<LeftoverJournal> {
-    if !store.destination().writes_database() {
+    if !store.route.writes_database() {
         return None;
     }
     let kept = committed::review(store);

@@ -27,7 +27,7 @@ use super::recovery::command::{RECOVER, recover_command_for};
 use super::undo::plan::UndoPlan;
 use super::vfs::options::{Mode, MountInfo};
 use super::vfs::{self, Committing, StagedSnapshot, Vfs};
-use crate::bolt::{CommitError, Committed, DbFile, Disk, Meta, Metas, check};
+use crate::bolt::{CommitError, Committed, DbFile, Disk, Meta, Metas, Snapshot, check};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::{new_file, permissions};
@@ -44,9 +44,9 @@ pub struct Store {
     pub(super) base: DbFile,
     /// The database file, if `base` is a copy of it or has a layer over it.
     pub(super) original: Option<DbFile>,
-    /// Other files that a commit has to change together with the database.
-    pub(super) commit_target: Option<Box<dyn CommitTarget>>,
-    pub(super) destination: Destination,
+    pub(super) route: Route,
+    /// The file of `--backup`, which gets a copy of the database before the first commit.
+    pub(super) backup: Option<PathBuf>,
     /// The options that apply to every commit.
     pub(super) policy: CommitPolicy,
     /// The edits are the input of `boltfs load`.
@@ -75,6 +75,76 @@ pub struct Store {
     first_segments: Mutex<HashMap<Vec<u8>, bool>>,
     /// The progress of a commit.
     pub progress: Progress,
+}
+
+/// What a commit does to the user's file. [`Store::new`] chooses the route, and the `match` in
+/// `commit/staged.rs` takes it.
+pub enum Route {
+    /// Writes the transaction into the database.
+    InPlace,
+    /// Writes the transaction and a new hash to a copy of an etcd snapshot, which then replaces the
+    /// snapshot.
+    ReplaceSnapshot,
+    /// Writes the transaction to a copy at the path of `--output`. The database stays as it is.
+    Output(PathBuf),
+    /// Builds new files for the data directory, and exchanges them for the old ones.
+    DataDir(Box<dyn CommitTarget>),
+    /// Writes nothing. A read-only store has this route too.
+    DryRun {
+        /// The data directory of the database. Its refusals also apply to a dry run.
+        data_dir: Option<Box<dyn CommitTarget>>,
+    },
+}
+
+impl Route {
+    fn choose(
+        destination: &Destination,
+        data_dir: Option<Box<dyn CommitTarget>>,
+        state: &Snapshot,
+    ) -> Route {
+        match (destination, data_dir) {
+            (Destination::DryRun, data_dir) => Route::DryRun { data_dir },
+            (Destination::Output { file, .. }, _) => Route::Output(file.clone()),
+            (Destination::Database { .. }, Some(data_dir)) => Route::DataDir(data_dir),
+            (Destination::Database { .. }, None) if snapshot_hash::is_snapshot(state) => {
+                Route::ReplaceSnapshot
+            }
+            (Destination::Database { .. }, None) => Route::InPlace,
+        }
+    }
+
+    /// Returns true if commits change or replace the database itself.
+    pub fn writes_database(&self) -> bool {
+        matches!(self, Route::InPlace | Route::ReplaceSnapshot | Route::DataDir(_))
+    }
+
+    /// Returns true if commits change or replace the database, and no other file. Only such commits
+    /// get a lease and an undo record.
+    pub fn writes_single_file(&self) -> bool {
+        matches!(self, Route::InPlace | Route::ReplaceSnapshot)
+    }
+
+    /// Returns true if commits write nothing.
+    pub fn is_dry_run(&self) -> bool {
+        matches!(self, Route::DryRun { .. })
+    }
+
+    /// Returns the file of `--output`.
+    pub fn output(&self) -> Option<&Path> {
+        match self {
+            Route::Output(file) => Some(file),
+            _ => None,
+        }
+    }
+
+    /// Returns the data directory that commits replace, or would replace without `--dry-run`.
+    pub fn data_dir(&self) -> Option<&dyn CommitTarget> {
+        match self {
+            Route::DataDir(data_dir) => Some(&**data_dir),
+            Route::DryRun { data_dir } => data_dir.as_deref(),
+            _ => None,
+        }
+    }
 }
 
 /// A set of files that a commit has to change together with the database, such as a data directory.
@@ -132,7 +202,7 @@ impl CommitState {
 
 impl Store {
     /// Creates the file system over `database`, for the mount point `point`.
-    /// `commit_target` has the other files that commits must change.
+    /// `data_dir` has the other files that commits must change.
     ///
     /// # Errors
     /// The file's owner and mode cannot be read, another mount has the output file, or the
@@ -143,9 +213,10 @@ impl Store {
         point: &Path,
         database: OpenDatabase,
         doubts: Doubts,
-        commit_target: Option<Box<dyn CommitTarget>>,
+        data_dir: Option<Box<dyn CommitTarget>>,
     ) -> Result<Store> {
         let OpenDatabase { file, snapshot } = database;
+        let route = Route::choose(&destination, data_dir, &snapshot);
         let read_failure = |e: io::Error| {
             let what = format!("{}: {e}", file.path().maybe_quote());
             Failure::new(what, "check the file's disk")
@@ -166,10 +237,10 @@ impl Store {
         };
         let store = Store {
             original: None,
-            commit_target,
             claim: Mutex::new(claim),
             base: file,
-            destination,
+            route,
+            backup: destination.backup().map(Path::to_owned),
             policy: CommitPolicy::default(),
             vfs: Arc::new(Vfs::new(snapshot, options)),
             written: Mutex::new(CommitState {
@@ -194,7 +265,8 @@ impl Store {
         };
 
         let view = &store.vfs.options().view;
-        if !view.read_only {
+        // The database of a data directory can be a snapshot too, which the user has put there.
+        if store.route.writes_database() && snapshot_hash::is_snapshot(store.vfs.snapshot()) {
             store.prepare_for_trailer()?;
         }
         if view.keys_only {
@@ -255,20 +327,10 @@ impl Store {
         *self.trailer.get_or_init(|| snapshot_hash::of(self.vfs.snapshot(), &self.progress))
     }
 
-    /// Returns true if commits create a new file instead of writing in place.
-    pub fn writes_new_file(&self) -> bool {
-        self.destination.output().is_some()
-            || self.commit_target.is_some()
-            || snapshot_hash::is_snapshot(self.vfs.snapshot())
-    }
-
     /// Verifies before the mount that a commit will be able to replace an etcd snapshot.
     fn prepare_for_trailer(&self) -> Result<()> {
         let base = self.vfs.snapshot();
         let database = self.path();
-        if !self.destination.writes_database() || !snapshot_hash::is_snapshot(base) {
-            return Ok(());
-        }
         let shown = database.maybe_quote();
         let replaced =
             format!("{shown} is an etcd snapshot, which a commit replaces by a new file");
@@ -337,7 +399,7 @@ impl Store {
 
     /// Returns the path of the file that commits create or change.
     pub fn target(&self) -> &Path {
-        self.destination.output().unwrap_or(self.path())
+        self.route.output().unwrap_or(self.path())
     }
 
     /// Returns the meta page of this mount's last commit.
@@ -346,9 +408,9 @@ impl Store {
         written.prior.as_ref().map(|committed| committed.meta)
     }
 
-    /// Returns the destination of commits.
-    pub fn destination(&self) -> &Destination {
-        &self.destination
+    /// Returns the route of commits.
+    pub fn route(&self) -> &Route {
+        &self.route
     }
 
     /// Returns true unless the file at the database's path is known to have lost the mounted state.
@@ -378,7 +440,7 @@ impl Store {
                 self.path().maybe_quote()
             )));
         }
-        if let Some(file) = self.destination.output() {
+        if let Some(file) = self.route.output() {
             command = command.path_option("--output", file);
             if file.symlink_metadata().is_ok() {
                 notes.push(Note::step(format!("move {} away", file.maybe_quote())));

@@ -20,7 +20,7 @@ use crate::fs::commit::finish::{self, FinalAction};
 use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::CommitPolicy;
 use crate::fs::damage;
-use crate::fs::store::Store;
+use crate::fs::store::{Route, Store};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::invocation::Reader;
@@ -170,7 +170,7 @@ fn announce_and_start(
         .map_err(cleanup.on_error("cannot start a thread"))?;
 
     greeting.into_iter().for_each(say);
-    if store.commits_to_directory() && command_pid.is_none() {
+    if matches!(store.route(), Route::DataDir(_)) && command_pid.is_none() {
         let unmount = CommandLine::new("umount").path(plan.point.path());
         say_note(&Note::hint("a plain umount returns before the commit, so end with").run(unmount));
     }

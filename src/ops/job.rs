@@ -186,7 +186,7 @@ impl Job {
     /// # Errors
     /// The database has lost a write, and would be replaced.
     pub fn guard_original(&self) -> Result<()> {
-        let verdict = self.verdict(Effort::before_commit(self.base(), &self.destination));
+        let verdict = self.verdict(Effort::before_commit(self.base(), self.destination.output()));
         if !verdict.has_lost_write() {
             return Ok(());
         }

@@ -80,7 +80,7 @@ impl Store {
     /// help.
     fn needs_other_disk(&self, e: &io::Error) -> bool {
         let is_full = matches!(e.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
-        is_full && self.destination.writes_database()
+        is_full && self.route.writes_database()
     }
 }
 

@@ -1,6 +1,5 @@
 //! The final action of a mount on its staged edits: commit, discard or keep them.
 
-use super::destination::Destination;
 use super::errors::with_outcome;
 use super::report::{CommitReport, NOT_COMMITTED, NOTHING_CHANGED, describe_outcome};
 use super::request::CommitPolicy;
@@ -8,7 +7,7 @@ use super::rescue::locate_edits;
 use super::write::catch_panic;
 use crate::fs::overlay::{Change, Pending};
 use crate::fs::recovery::refusals::discard_advice;
-use crate::fs::store::Store;
+use crate::fs::store::{Route, Store};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::terminal::message::{Message, Note};
@@ -67,7 +66,7 @@ pub fn finish(store: &Store, action: FinalAction) -> CommitReport {
             CommitReport::failed(drop_own_edits(store, "you declined the commit"))
         }
     };
-    if store.destination().output().is_some()
+    if matches!(store.route, Route::Output(_))
         && store.target().exists()
         && let Some(doubt) = store.doubts().of_exact_copy()
     {
@@ -178,9 +177,9 @@ fn with_target(outcome: &str, store: &Store) -> Message {
         let text = format!("{outcome}, {target} may have edits of the commit that failed");
         return Message::warning(text).with(Note::hint("look").run(mount.mount_point(None)));
     }
-    let state = match (store.vfs().committed_txid(), store.destination()) {
+    let state = match (store.vfs().committed_txid(), store.route()) {
         (Some(txid), _) => format!("stays at transaction {txid}, which this mount committed"),
-        (None, Destination::Output { .. }) => "was not created".to_owned(),
+        (None, Route::Output(_)) => "was not created".to_owned(),
         (None, _) => "is unchanged".to_owned(),
     };
     Message::outcome(format!("{outcome}, {target} {state}"))

@@ -38,20 +38,10 @@ pub(super) struct Unawaited {
 }
 
 impl Store {
-    /// Returns true if commits go to the database, and that is a single file.
-    fn commits_to_file(&self) -> bool {
-        self.destination.writes_database() && self.commit_target.is_none()
-    }
-
-    /// Returns true if commits replace the content of a directory, which cannot have a lease.
-    pub fn commits_to_directory(&self) -> bool {
-        self.destination.writes_database() && self.commit_target.is_some()
-    }
-
     /// Records that the mount has ended. An earlier rename means to keep the old state, as in
     /// `mv db db.bak`. A later one means to put the result in place.
     pub fn note_unmount(&self) {
-        if self.commits_to_file() {
+        if self.route.writes_single_file() {
             let is_in_place = self.is_in_place(&self.written.lock()).unwrap_or(false);
             self.handover.follows_renames.store(is_in_place, Ordering::SeqCst);
         }
@@ -61,7 +51,7 @@ impl Store {
     /// to the database file.
     pub fn delay_readers(&self) {
         let has_bump = self.vfs.pending_revision_bump().is_some();
-        if !self.commits_to_file() || !(has_bump || self.vfs.has_edits_since_commit()) {
+        if !self.route.writes_single_file() || !(has_bump || self.vfs.has_edits_since_commit()) {
             return;
         }
         let file = self.current_file();
@@ -112,7 +102,7 @@ impl Store {
         self.delay_readers();
         // A reader of an output file that does not exist yet fails. A data directory is replaced as
         // a whole, and its old journal stays with the old files.
-        if self.commit_target.is_none() && !self.lacks_output() {
+        if self.route.data_dir().is_none() && !self.lacks_output() {
             self.vfs.let_journal_outlive_commit();
         }
         Unawaited { txid: self.vfs.committed_txid(), database_len: self.database_len() }

@@ -3,12 +3,11 @@
 //! Any commit overwrites the older meta page, and may reuse the pages of earlier states. It also
 //! writes a freelist that matches the damaged tree, so the file can look sound afterwards.
 
-use super::destination::Destination;
 use super::request::CommitPolicy;
 use crate::bolt::lost_writes::{HintKind, Rollback};
 use crate::fs::database::advice::{salvage_command, warn_of_dry_run_refusal, warn_of_refusal};
 use crate::fs::database::lost_writes::{describe_cost, describe_state};
-use crate::fs::store::Store;
+use crate::fs::store::{Route, Store};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::mount::advice::unmount_command;
@@ -19,8 +18,8 @@ impl Store {
     /// Returns true if the next commit is the first one, and leaves no copy of the database as it
     /// is. A backup keeps the old pages, and so does a commit to a data directory.
     pub(in crate::fs) fn overwrites_only_copy(&self) -> bool {
-        self.destination == Destination::Database { backup: None }
-            && self.commit_target.is_none()
+        self.route.writes_single_file()
+            && self.backup.is_none()
             && self.vfs.committed_txid().is_none()
     }
 
@@ -52,8 +51,7 @@ impl Store {
         let Some(rollback) = self.verdict().rollback() else {
             return Ok(self.suspicion_warning());
         };
-        if self.destination == Destination::DryRun && self.commit_target.is_none() && !policy.force
-        {
+        if matches!(self.route, Route::DryRun { data_dir: None }) && !policy.force {
             warn_of_dry_run_refusal(&self.rollback_refusal(rollback));
         }
         if !self.overwrites_only_copy() {

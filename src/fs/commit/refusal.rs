@@ -10,7 +10,6 @@
 
 use std::sync::atomic::Ordering;
 
-use super::destination::Destination;
 use super::edit_notes::{EditOrigin, NoteCollector};
 use super::request::CommitPolicy;
 use crate::fs::store::Store;
@@ -60,7 +59,7 @@ impl Store {
     }
 
     fn describe_unsafe(&self, mount_point: Option<&str>) -> Option<Message> {
-        if !self.policy.needs_confirmation() || self.destination == Destination::DryRun {
+        if !self.policy.needs_confirmation() || self.route.is_dry_run() {
             return None;
         }
         let staged = self.vfs.staged_snapshot();
@@ -89,9 +88,9 @@ impl Store {
 
     /// Returns a risk of committing the `staged` edits, whether or not they are unsafe.
     fn risk_to_confirm(&self, staged: &StagedSnapshot) -> Option<Message> {
-        if let Some(target) = &self.commit_target
+        if let Some(data_dir) = self.route.data_dir()
             && self.may_have_changes()
-            && let Some(risk) = target.risk_to_confirm()
+            && let Some(risk) = data_dir.risk_to_confirm()
         {
             return Some(risk);
         }
@@ -120,7 +119,7 @@ impl Store {
         // An application that cannot see the lock may have started since the database was opened.
         // If the store holds a lease, no other process has the file open.
         let database = self.original.as_ref().unwrap_or(&self.base);
-        if self.destination.writes_database()
+        if self.route.writes_database()
             && !self.handover.has_lease()
             && let Err(refusal) = openers::refuse_writer(database.file(), self.path())
         {
@@ -132,8 +131,8 @@ impl Store {
         if let Some(refusal) = self.known_rollback_refusal() {
             return Some(refusal);
         }
-        if let Some(target) = &self.commit_target
-            && let Some(refusal) = target.refusal(&self.vfs, staged)
+        if let Some(data_dir) = self.route.data_dir()
+            && let Some(refusal) = data_dir.refusal(&self.vfs, staged)
         {
             return Some(refusal);
         }

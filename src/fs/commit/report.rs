@@ -195,7 +195,7 @@ impl Store {
             ));
         }
         notes.extend(unlisted_pages(committed.pages_unlisted));
-        if self.writes_new_file() && self.trailer() == SnapshotHash::Wrong {
+        if self.trailer() == SnapshotHash::Wrong {
             notes.extend(hash_left_out());
         }
         notes
@@ -223,7 +223,7 @@ impl Store {
         };
         let before = self.vfs.snapshot();
         let is_empty = |snapshot: &Snapshot| snapshot.root().iter().next().is_none();
-        if self.destination.writes_database() && is_empty(&now) && !is_empty(before) {
+        if self.route.writes_database() && is_empty(&now) && !is_empty(before) {
             result.notes.push(Note::warning("the database is now empty"));
             result.offers_undo = true;
         } else if let Some(program) = self.vfs.program() {
@@ -234,8 +234,8 @@ impl Store {
 
     /// Returns the hint on how to undo the last commit; `None` after a dry run.
     pub fn how_to_undo(&self) -> Option<Note> {
-        if let Some(commit_target) = &self.commit_target {
-            return commit_target.undo();
+        if let Some(data_dir) = self.route.data_dir() {
+            return data_dir.undo();
         }
         let written = self.written.lock();
         let txid = written.prior.as_ref()?.meta.txid;

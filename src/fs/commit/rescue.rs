@@ -3,13 +3,12 @@
 
 use std::path::{Path, PathBuf};
 
-use super::destination::Destination;
 use super::staged::EditsInCopy;
 use super::write::catch_panic;
 use crate::fs::copy::Placement;
 use crate::fs::overlay::FileSet;
 use crate::fs::recovery::refusals::journal_advice;
-use crate::fs::store::Store;
+use crate::fs::store::{Route, Store};
 use crate::fs::vfs::JournalState;
 use crate::host::command_line::CommandLine;
 use crate::host::file::side_file;
@@ -21,7 +20,7 @@ use crate::host::text::quote::Quotable;
 /// Describes where the uncommitted edits are. If the journal is unreliable, first rescues them into
 /// a new file.
 pub fn locate_edits(store: &Store) -> Vec<Note> {
-    if *store.destination() == Destination::DryRun {
+    if store.route.is_dry_run() {
         return vec![Note::fact("it was a dry run: the edits are dropped")];
     }
     let journal = store.journal();
@@ -79,7 +78,7 @@ fn describe_rescued(store: &Store, rescued: &Rescued) -> Vec<Note> {
 
 /// Returns the step that puts a rescued file to use. The mount is gone, so no commit can follow.
 fn how_to_use_rescued(store: &Store, rescued: &Path) -> Vec<Note> {
-    if store.commit_target.is_some() {
+    if matches!(store.route, Route::DataDir(_)) {
         let restore = CommandLine::on("etcd restore", rescued).placeholder("DIR");
         return vec![Note::hint("to start etcd from that file").run(restore)];
     }

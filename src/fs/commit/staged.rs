@@ -28,7 +28,7 @@
 use std::path::Path;
 use std::{io, thread};
 
-use super::destination::{Destination, NewFileOption};
+use super::destination::NewFileOption;
 use super::disks::DryRunDisk;
 use super::edit_notes::{CommitNotes, inspection_failed};
 use super::errors::{OUTCOME_UNKNOWN, check_advice, replaced_failure, with_outcome};
@@ -42,7 +42,7 @@ use crate::bolt::{
 use crate::fs::copy::{self, Model, Placement};
 use crate::fs::overlay::FileSet;
 use crate::fs::program::tree::KeyStats;
-use crate::fs::store::{CommitState, FileStamp, Store};
+use crate::fs::store::{CommitState, FileStamp, Route, Store};
 use crate::fs::undo::plan::UndoPlan;
 use crate::fs::vfs::Committing;
 use crate::host::failure::{Failure, FailureKind, Result};
@@ -112,7 +112,7 @@ impl Store {
 
     /// Explains a panic that may have come after the meta page, and stops all further edits.
     fn handle_panic(&self, panic: &str, committing: &Committing<'_>) -> Failure {
-        if self.destination == Destination::DryRun {
+        if self.route.is_dry_run() {
             return Failure::new(panic, Note::fact("nothing was written"));
         }
         let shown = self.target().maybe_quote();
@@ -166,7 +166,7 @@ impl Store {
         self.verify_undisturbed(&written)?;
 
         let mut notes = Vec::from_iter(self.guard_rollback(policy)?);
-        if let Some(file) = self.destination.backup()
+        if let Some(file) = &self.backup
             && !written.backed_up
         {
             notes.push(copy::back_up(&self.base, file, &self.progress)?);
@@ -174,14 +174,26 @@ impl Store {
         }
 
         let replaced = self.identity_to_replace();
-        let (result, undo_draft) = if self.destination == Destination::DryRun {
-            (self.dry_run(&written), None)
-        } else if self.writes_new_file() {
-            (self.write_new_file(&mut written, committing, policy), None)
-        } else {
-            self.drafting_undo_record(&written, committing, |on_pages_written| {
+        let over_source = Placement::OverSource { force: policy.force };
+        let (result, undo_draft) = match &self.route {
+            Route::InPlace => self.drafting_undo_record(&written, committing, |on_pages_written| {
                 self.write_in_place(&written, committing, on_pages_written)
-            })
+            }),
+            Route::ReplaceSnapshot => {
+                (self.write_new_file(&mut written, committing, over_source), None)
+            }
+            Route::Output(_) if written.file.is_none() => {
+                (self.write_new_file(&mut written, committing, Placement::NewName), None)
+            }
+            Route::Output(_) => (self.write_new_file(&mut written, committing, over_source), None),
+            Route::DataDir(data_dir) => {
+                let result = data_dir.write(self, &written, committing).map(|(committed, file)| {
+                    written.file = Some(file);
+                    committed
+                });
+                (result, None)
+            }
+            Route::DryRun { .. } => (self.dry_run(&written), None),
         };
         // A commit that failed may have written, too.
         if let Ok(metadata) = written.file_or(&self.base).file().metadata() {
@@ -192,7 +204,7 @@ impl Store {
         self.follow_rename(&written);
         notes.extend(self.note_on_rename());
         notes.extend(self.notes_on_transaction(&written, &committed));
-        let dry = self.destination == Destination::DryRun;
+        let dry = self.route.is_dry_run();
         let mut offers_undo = false;
         if !dry {
             let meta = committed.meta;
@@ -201,8 +213,8 @@ impl Store {
             let result = self.notes_on_result(&written, record);
             notes.extend(result.notes);
             offers_undo = result.offers_undo;
-            if let Some(commit_target) = &self.commit_target {
-                notes.extend(commit_target.notes());
+            if let Route::DataDir(data_dir) = &self.route {
+                notes.extend(data_dir.notes());
             }
         } else if let Some(forecast) = self.undo_forecast(committing.snapshot()) {
             notes.push(Note::warning(forecast.text));
@@ -215,7 +227,7 @@ impl Store {
             stats.keys_added = stats.keys_added.saturating_sub(keys.elements_added);
             stats.keys_changed = stats.keys_changed.saturating_sub(keys.elements_changed);
         }
-        if written.prior.is_none() && keys.is_some() && self.commit_target.is_none() {
+        if written.prior.is_none() && keys.is_some() && self.route.data_dir().is_none() {
             notes.extend(several_members(self.vfs.member_count()));
         }
 
@@ -257,18 +269,8 @@ impl Store {
         &self,
         written: &mut CommitState,
         committing: &Committing<'_>,
-        policy: CommitPolicy,
+        placement: Placement,
     ) -> Result<Committed, CommitError> {
-        if let Some(commit_target) = &self.commit_target {
-            let (committed, file) = commit_target.write(self, written, committing)?;
-            written.file = Some(file);
-            return Ok(committed);
-        }
-        let placement = if self.destination.writes_database() || written.file.is_some() {
-            Placement::OverSource { force: policy.force }
-        } else {
-            Placement::NewName
-        };
         let edits = EditsInCopy::Commit(committing);
         loop {
             match self.write_copy(written, self.target(), placement, edits) {
@@ -380,7 +382,7 @@ impl Store {
 
     /// Returns true if `--output` was given and no commit has created the file.
     pub fn lacks_output(&self) -> bool {
-        self.destination.output().is_some() && self.written.lock().file.is_none()
+        matches!(self.route, Route::Output(_)) && self.written.lock().file.is_none()
     }
 
     /// Writes the mounted state to the file of `--output`, for a mount that had nothing to commit.
@@ -451,7 +453,7 @@ impl Store {
             let what = format!("{} is no longer accessible: {e}", file.path().maybe_quote());
             Failure::new(what, Note::fact("its disk fails; nothing was written"))
         };
-        let must_stay = self.destination.writes_database() || written.file.is_some();
+        let must_stay = self.route.writes_database() || written.file.is_some();
         if must_stay && !self.find_database(written).map_err(access_failure)? {
             return Err(replaced_failure(self.handover.new_path().unwrap_or(file.path())));
         }
@@ -492,6 +494,7 @@ fn several_members(members: usize) -> Vec<Note> {
 mod tests {
     use super::*;
     use crate::bolt::OpenOptions;
+    use crate::fs::commit::destination::Destination;
     use crate::fs::commit::finish::{FinalAction, finish};
     use crate::fs::database;
     use crate::fs::database::doubt::Doubts;

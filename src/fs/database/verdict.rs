@@ -1,13 +1,14 @@
 //! [`Verdict`]: whether a database has lost a write, and what cures it. Every command that acts on
 //! the answer takes it from here, so that none destroys the cure that `boltfs check` advises.
 
+use std::path::Path;
+
 use super::doubt;
 use super::lost_writes::{find_stale_pages, search_other_roots};
 use crate::bolt::Snapshot;
 use crate::bolt::check::{Report, Severity};
 use crate::bolt::lost_writes::{self, Cure, Examination, Rollback};
 use crate::bolt::meta::other_slot;
-use crate::fs::commit::destination::Destination;
 use crate::fs::program::Program;
 use crate::host::terminal::progress::{Phase, Progress};
 
@@ -25,10 +26,10 @@ pub enum Effort {
 }
 
 impl Effort {
-    /// Returns the effort before `state` is committed to `destination`. A write in place ends the
-    /// chance of a rollback, whereas the original of a copy keeps its pages.
-    pub fn before_commit(state: &Snapshot, destination: &Destination) -> Effort {
-        let is_in_place = destination.output().is_none();
+    /// Returns the effort before `state` is committed, in place or to the copy `output`. A write in
+    /// place ends the chance of a rollback, whereas the original of a copy keeps its pages.
+    pub fn before_commit(state: &Snapshot, output: Option<&Path>) -> Effort {
+        let is_in_place = output.is_none();
         if is_in_place && state.fits_in_memory() { Effort::State } else { Effort::Minimal }
     }
 }

@@ -32,7 +32,7 @@ fn recover_in(store: &Store, how: &'static str, journal: &Path) -> CommandLine {
 /// Like [`recover_in`], for the current state.
 fn recover_to_destination(store: &Store, how: &'static str, journal: &Path) -> CommandLine {
     let command = recover_command(how, store.path(), journal);
-    match store.destination().output() {
+    match store.route.output() {
         Some(file) => command.path_option("--output", file),
         None => command,
     }
@@ -146,7 +146,7 @@ pub fn outdated(path: &Path, store: &Store, origin: Origin) -> Failure {
 /// replayed.
 fn wal_options_hint(store: &Store) -> Option<Note> {
     let text = "if that mount had --include-uncommitted or --ignore-wal, give the same here";
-    store.commit_target.is_some().then(|| Note::hint(text))
+    store.route.data_dir().is_some().then(|| Note::hint(text))
 }
 
 /// Reports that the database has the base transaction of the edits, but another value at `place`.

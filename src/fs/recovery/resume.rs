@@ -46,7 +46,7 @@ pub struct LeftoverJournal {
 
 /// Returns the journal of this mount, at `path`.
 pub fn journal_file(store: &Store, path: PathBuf) -> JournalFile {
-    if store.destination().writes_database() {
+    if store.route.writes_database() {
         JournalFile::of(store.base.clone(), path)
     } else {
         JournalFile::new(path)

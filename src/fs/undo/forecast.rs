@@ -5,7 +5,6 @@ use std::ops::ControlFlow;
 use super::directory;
 use super::format::entry_size;
 use super::save::with_path;
-use crate::fs::commit::destination::Destination;
 use crate::fs::store::Store;
 use crate::fs::vfs::StagedSnapshot;
 use crate::host::terminal::message::{Message, Note};
@@ -16,10 +15,7 @@ impl Store {
     /// Returns the warning that the undo record of a commit of `staged` cannot be saved. Returns
     /// `None` if it can, or if the commit would get no record anyway, or leaves a copy of the old state.
     pub(in crate::fs) fn undo_forecast(&self, staged: &StagedSnapshot) -> Option<Message> {
-        let overwrites = matches!(
-            self.destination,
-            Destination::Database { backup: None } | Destination::DryRun
-        );
+        let overwrites = self.route.output().is_none() && self.backup.is_none();
         let is_older = self.vfs.snapshot().newer().is_some() && self.vfs.committed_txid().is_none();
         if !overwrites || is_older || !self.keeps_undo_records() {
             return None;

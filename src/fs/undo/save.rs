@@ -19,7 +19,7 @@ use crate::bolt::meta::other_slot;
 use crate::bolt::{Disk, Meta, Snapshot};
 use crate::fs::commit::write::catch_panic;
 use crate::fs::journal::Origin;
-use crate::fs::store::{CommitState, Store};
+use crate::fs::store::{CommitState, Route, Store};
 use crate::fs::vfs::{BucketMove, Committing};
 use crate::host::process::limits::is_open_file_limit_low;
 use crate::host::terminal::message::Note;
@@ -56,17 +56,19 @@ impl Store {
     /// Returns true if commits to this database can get records. A data directory keeps its old
     /// `member` instead.
     pub(super) fn keeps_undo_records(&self) -> bool {
-        self.uses_undo_directory() && self.commit_target.is_none() && !is_turned_off()
+        self.uses_undo_directory() && self.route.data_dir().is_none() && !is_turned_off()
     }
 
     fn wants_undo_record(&self) -> bool {
-        self.destination.writes_database() && self.keeps_undo_records()
+        self.route.writes_database() && self.keeps_undo_records()
     }
 
     /// Returns the identity of the database, if the next commit replaces it by a new file.
     pub(in crate::fs) fn identity_to_replace(&self) -> Option<Identity> {
-        let replaces = self.destination.writes_database() && self.writes_new_file();
-        (replaces && self.commit_target.is_none()).then(|| Identity::of(self.target()).ok())?
+        match self.route {
+            Route::ReplaceSnapshot => Identity::of(self.target()).ok(),
+            _ => None,
+        }
     }
 
     fn moved_buckets(&self, committing: &Committing<'_>) -> Vec<BucketMove> {
@@ -191,7 +193,7 @@ impl Store {
                 written.has_undo_record = true;
                 UndoRecord::Saved(notes)
             }
-            Err(why) if self.destination.backup().is_some() => UndoRecord::Dispensable { why },
+            Err(why) if self.backup.is_some() => UndoRecord::Dispensable { why },
             Err(why) if self.starts_from_older_state(written) => UndoRecord::Dispensable { why },
             Err(why) => UndoRecord::Missing { why },
         }

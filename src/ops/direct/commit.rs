@@ -49,7 +49,7 @@ pub fn edit_and_commit(
 /// # Errors
 /// The changes of a dry run cannot be listed or printed.
 pub fn commit(store: &Store, policy: CommitPolicy) -> Result<CommitReport> {
-    if *store.destination() == Destination::DryRun {
+    if store.route().is_dry_run() {
         print_changes(store)?;
     }
     Ok(declined(store, policy).unwrap_or_else(|| write(store, policy)))

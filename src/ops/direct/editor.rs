@@ -28,7 +28,6 @@ use super::steps::read_all;
 use super::target;
 use super::value::{EncryptedValues, ValuesHint, read_value};
 use super::vfs_failure;
-use crate::fs::commit::destination::Destination;
 use crate::fs::commit::finish::{self, FinalAction};
 use crate::fs::commit::request::CommitPolicy;
 use crate::fs::overlay::naming;
@@ -137,7 +136,7 @@ pub fn edit(store: &Store, request: &EditRequest<'_>) -> Result<EditOutcome> {
         Ending::Discard | Ending::EditorFailed => FinalAction::CommandFailed,
     };
     let report = finish_with_progress(store, action);
-    let is_stored = !report.failed && *store.destination() != Destination::DryRun;
+    let is_stored = !report.failed && !store.route().is_dry_run();
     let kept = editor.close(match ending {
         Ending::Discard => Saved::Settled,
         Ending::Commit if is_stored && store.vfs().committed_txid().is_some() => Saved::Settled,
