@@ -40,10 +40,12 @@ pub enum FinalAction {
 pub fn finish(store: &Store, action: FinalAction) -> CommitReport {
     store.stop_edits();
     let mut report = match action {
-        FinalAction::Commit(policy) => commit_or_keep(store, policy),
+        FinalAction::Commit(policy) => commit_or_copy(store, policy)
+            .unwrap_or_else(|failure| keep_after_failure(store, failure)),
         FinalAction::CommitUnawaited(policy) => {
             let before = store.before_unawaited_commit();
-            let mut report = commit_or_keep(store, policy);
+            let mut report = commit_or_copy(store, policy)
+                .unwrap_or_else(|failure| keep_after_failure(store, failure));
             report.message.notes.splice(..0, store.after_unawaited_commit(&before));
             report
         }
@@ -82,14 +84,12 @@ pub fn is_outcome_unknown(store: &Store) -> bool {
     store.written.lock().unknown.is_some()
 }
 
-/// Commits the staged edits. If that fails, the report says where they are.
-fn commit_or_keep(store: &Store, policy: CommitPolicy) -> CommitReport {
-    commit_or_copy(store, policy).unwrap_or_else(|failure| {
-        let failure = failure.with_all(locate_edits(store));
-        // After any other failure, the edits are sound, and dropping them is no next step.
-        let journal = store.journal().filter(|_| failure.kind() == FailureKind::Refused);
-        CommitReport::failed(failure.with_all(journal.as_deref().map(discard_advice)))
-    })
+/// Reports a failed commit, and says where its edits are.
+fn keep_after_failure(store: &Store, failure: Failure) -> CommitReport {
+    let failure = failure.with_all(locate_edits(store));
+    // After any other failure, the edits are sound, and dropping them is no next step.
+    let journal = store.journal().filter(|_| failure.kind() == FailureKind::Refused);
+    CommitReport::failed(failure.with_all(journal.as_deref().map(discard_advice)))
 }
 
 /// Commits the staged edits. The file of `--output` is created even if there are none.

@@ -1,10 +1,12 @@
 //! Inspects the pending changes once for the question, the refusals and the report of a commit.
 
 use std::sync::Arc;
+use std::thread::{self, Scope};
 
 use super::edit_notes::{CommitNotes, Inspection, NoteCollector, inspection_failed};
 use crate::fs::store::Store;
 use crate::fs::vfs::StagedSnapshot;
+use crate::host::process::panic_message;
 use crate::value::warning::Warning;
 
 impl Store {
@@ -35,9 +37,26 @@ impl Store {
         inspection
     }
 
+    /// Starts the [survey](Self::survey) in a thread of `scope`. Returns a function that waits for
+    /// the result, or runs the survey if no thread could be started.
+    pub(super) fn start_survey<'scope>(
+        &'scope self,
+        scope: &'scope Scope<'scope, '_>,
+        staged: &'scope StagedSnapshot,
+    ) -> impl FnOnce() -> CommitNotes {
+        let survey = move || self.survey(staged);
+        let surveyor = thread::Builder::new().spawn_scoped(scope, survey);
+        move || match surveyor {
+            Ok(surveyor) => surveyor
+                .join()
+                .unwrap_or_else(|panic| inspection_failed(panic_message::of(&*panic))),
+            Err(_) => survey(),
+        }
+    }
+
     /// Collects the warnings for the report. After the first commit of a mount, also counts the
     /// changes since the last one.
-    pub(super) fn survey(&self, staged: &StagedSnapshot) -> CommitNotes {
+    fn survey(&self, staged: &StagedSnapshot) -> CommitNotes {
         let inspection = self.inspect(staged);
         let collected = inspection.all.with_unsafe(&self.known_unsafe.lock());
         let mut commit_notes = collected.finish(self.target(), self.live_mount_point());

@@ -42,34 +42,35 @@ impl Store {
         }
     }
 
-    /// Reaches the verdict before a commit. Returns a warning if `--force` gives up a rollback, or
-    /// if the file may have lost a write.
+    /// Reaches the verdict before a commit.
     ///
     /// # Errors
     /// The commit would destroy a rollback.
-    pub(super) fn guard_rollback(&self, policy: CommitPolicy) -> Result<Option<Note>> {
+    pub(super) fn guard_rollback(&self, policy: CommitPolicy) -> Result<()> {
         let Some(rollback) = self.verdict().rollback() else {
-            return Ok(self.suspicion_warning());
+            return Ok(());
         };
-        if matches!(self.route, Route::DryRun { data_dir: None }) && !policy.force {
+        if policy.force {
+            return Ok(());
+        }
+        if matches!(self.route, Route::DryRun { data_dir: None }) {
             warn_of_dry_run_refusal(&self.rollback_refusal(rollback));
         }
-        if !self.overwrites_only_copy() {
-            return Ok(None);
-        }
-        if !policy.force {
+        if self.overwrites_only_copy() {
             return Err(self.rollback_refusal(rollback).with_kind(FailureKind::Refused));
         }
-        let state = describe_state(rollback);
-        Ok(Some(Note::warning(format!("--force has given up the rollback to {state}"))))
+        Ok(())
     }
 
-    /// Returns the warning for a sign of a lost write that no rollback is known to cure. Such a
-    /// file may have all its content, so the commit is not refused.
-    fn suspicion_warning(&self) -> Option<Note> {
-        if !self.overwrites_only_copy() {
-            return None;
+    /// Returns the warning for a commit that has overwritten the only copy of a file that has lost a
+    /// write, or may have.
+    pub(super) fn lost_write_warning(&self) -> Option<Note> {
+        if let Some(rollback) = self.verdict().rollback() {
+            let state = describe_state(rollback);
+            return Some(Note::warning(format!("--force has given up the rollback to {state}")));
         }
+        // No rollback is known to cure the signs below. Such a file may have all its content, so its
+        // commit was not refused.
         let examination = &self.verdict().examination;
         if examination.is_freelist_lost() {
             let text = "unused pages may hold lost keys; save them before the next write";

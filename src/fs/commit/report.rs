@@ -2,15 +2,19 @@
 
 use std::path::Path;
 
+use super::edit_notes::CommitNotes;
 use super::errors::with_outcome;
-use super::staged::CommitOutcome;
+use crate::bolt::writer::Stats;
 use crate::bolt::{Committed, Disk, OpenOptions, Snapshot};
 use crate::fs::copy::hash_left_out;
 use crate::fs::copy::snapshot_hash::SnapshotHash;
 use crate::fs::program::tree::KeyStats;
 use crate::fs::program::{Program, StartupError};
-use crate::fs::store::{CommitState, Store};
+use crate::fs::store::{CommitState, Route, Store};
+use crate::fs::undo::directory::MAX_DAYS;
+use crate::fs::undo::plan::UndoPlan;
 use crate::fs::undo::save::UndoRecord;
+use crate::fs::vfs::StagedSnapshot;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;
 use crate::host::terminal::message::{Level, Message, Note};
@@ -51,6 +55,73 @@ impl CommitReport {
     pub fn exit_status(&self) -> u8 {
         (self.failed || self.is_doubtful_copy).into()
     }
+}
+
+/// The result of a commit.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct CommitOutcome {
+    /// The transaction ID.
+    pub txid: u64,
+    /// The number of changed keys and buckets, and the amount written.
+    pub stats: Stats,
+    /// Changes to an application's own key space. Their records are not counted in `stats`.
+    pub keys: Option<KeyStats>,
+    /// Warnings and notes for the user, such as leftovers of editors.
+    pub notes: Vec<Note>,
+    /// The report ends with the undo command: the commit has an unsafe edit, has emptied the
+    /// database, or lacks its undo record.
+    pub offers_undo: bool,
+    /// The transaction that this one undoes.
+    pub undone: Option<u64>,
+    /// True for a dry run: nothing was written.
+    pub dry: bool,
+}
+
+impl CommitOutcome {
+    /// Puts the notes on the edits before those on the transaction.
+    pub(super) fn with_edit_notes(mut self, edit_notes: CommitNotes) -> CommitOutcome {
+        let CommitNotes { notes, has_unsafe_edit, stats_since_last_commit } = edit_notes;
+        self.notes.splice(..0, notes);
+        self.offers_undo |= has_unsafe_edit;
+        if let Some(since_last_commit) = stats_since_last_commit {
+            // The writer counts all changes since the mount.
+            self.stats = Stats {
+                pages_written: self.stats.pages_written,
+                pages_freed: self.stats.pages_freed,
+                bytes_written: self.stats.bytes_written,
+                ..since_last_commit
+            };
+        }
+        self
+    }
+
+    fn add_undo_record(&mut self, record: UndoRecord) {
+        match record {
+            UndoRecord::NotWanted | UndoRecord::Saved => {}
+            UndoRecord::FirstSaved { directory } => {
+                let shown = directory.maybe_quote();
+                self.notes.push(Note::fact(format!(
+                    "undo records keep deleted data for {MAX_DAYS} days in {shown} (off: BOLTFS_UNDO=0)"
+                )));
+            }
+            UndoRecord::Dispensable { why } => {
+                self.notes.push(Note::fact(format!("no undo record was saved: {why}")));
+            }
+            UndoRecord::Missing { why } => {
+                self.notes.push(Note::warning(format!("no undo record was saved: {why}")));
+                self.notes.push(Note::detail("the way back ends when the application starts"));
+                self.offers_undo = true;
+            }
+        }
+    }
+}
+
+/// The facts from before the write that the report of a commit needs.
+pub(super) struct Precautions {
+    /// The commit has left no copy of the mounted state.
+    pub overwrites_only_copy: bool,
+    /// The note on the file of `--backup`, if this commit has created it.
+    pub backup: Option<Note>,
 }
 
 /// The first words of the report of a commit that has not happened.
@@ -161,21 +232,69 @@ pub fn unlisted_pages(count: u64) -> Option<Note> {
     })
 }
 
-/// The notes on the result of a commit.
-#[derive(Default)]
-pub(super) struct ResultNotes {
-    pub notes: Vec<Note>,
-    /// The report must end with the undo command.
-    pub offers_undo: bool,
-}
-
 impl Store {
-    /// Returns the notes on a transaction that do not concern its edits.
-    pub(super) fn notes_on_transaction(
+    /// Reports the transaction `committed`, which follows `written.prior`.
+    pub(super) fn report_commit(
         &self,
         written: &CommitState,
         committed: &Committed,
-    ) -> Vec<Note> {
+        precautions: Precautions,
+        record: UndoRecord,
+    ) -> CommitOutcome {
+        let mut outcome = self.count_changes(committed);
+        if precautions.overwrites_only_copy {
+            outcome.notes.extend(self.lost_write_warning());
+        }
+        outcome.notes.extend(precautions.backup);
+        outcome.notes.extend(self.note_on_rename());
+        outcome.notes.extend(self.notes_on_transaction(written, committed));
+        outcome.add_undo_record(record);
+        self.add_notes_on_new_state(&mut outcome, written);
+        if let Route::DataDir(data_dir) = &self.route {
+            outcome.notes.extend(data_dir.notes());
+        }
+        outcome.notes.extend(self.notes_on_members(written, &outcome));
+        outcome
+    }
+
+    /// Reports the transaction that a dry run has made of the `staged` edits.
+    pub(super) fn report_dry_run(
+        &self,
+        written: &CommitState,
+        committed: &Committed,
+        staged: &StagedSnapshot,
+    ) -> CommitOutcome {
+        let mut outcome = self.count_changes(committed);
+        outcome.notes.extend(self.notes_on_transaction(written, committed));
+        if let Some(forecast) = self.undo_forecast(staged) {
+            outcome.notes.push(Note::warning(forecast.text));
+            outcome.notes.extend(forecast.notes);
+        }
+        outcome.notes.extend(self.notes_on_members(written, &outcome));
+        outcome
+    }
+
+    /// Returns the outcome of the transaction `committed`, without notes.
+    fn count_changes(&self, committed: &Committed) -> CommitOutcome {
+        let keys = self.vfs.key_stats();
+        let mut stats = committed.stats;
+        if let Some(keys) = keys {
+            stats.keys_added = stats.keys_added.saturating_sub(keys.elements_added);
+            stats.keys_changed = stats.keys_changed.saturating_sub(keys.elements_changed);
+        }
+        CommitOutcome {
+            txid: committed.meta.txid,
+            stats,
+            keys,
+            notes: Vec::new(),
+            offers_undo: false,
+            undone: self.undo.as_ref().map(UndoPlan::txid),
+            dry: self.route.is_dry_run(),
+        }
+    }
+
+    /// Returns the notes on a transaction that do not concern its edits.
+    fn notes_on_transaction(&self, written: &CommitState, committed: &Committed) -> Vec<Note> {
         let mut notes = Vec::new();
         let base = self.vfs.snapshot();
         let is_first_commit = written.prior.is_none();
@@ -201,35 +320,39 @@ impl Store {
         notes
     }
 
-    /// Returns the notes on the undo record of a commit, and on the state that the commit has left.
-    pub(super) fn notes_on_result(&self, written: &CommitState, record: UndoRecord) -> ResultNotes {
-        let mut result = ResultNotes::default();
-        match record {
-            UndoRecord::NotWanted => {}
-            UndoRecord::Saved(notes) => result.notes = notes,
-            UndoRecord::Dispensable { why } => {
-                result.notes.push(Note::fact(format!("no undo record was saved: {why}")));
-            }
-            UndoRecord::Missing { why } => {
-                result.notes.push(Note::warning(format!("no undo record was saved: {why}")));
-                result.notes.push(Note::detail("the way back ends when the application starts"));
-                result.offers_undo = true;
-            }
-        }
-
+    /// Warns if the commit has emptied the database, or keeps the application from starting.
+    fn add_notes_on_new_state(&self, outcome: &mut CommitOutcome, written: &CommitState) {
         let map = written.file_or(&self.base).map().ok();
         let Some(now) = map.and_then(|map| Snapshot::open(map, OpenOptions::default()).ok()) else {
-            return result;
+            return;
         };
         let before = self.vfs.snapshot();
         let is_empty = |snapshot: &Snapshot| snapshot.root().iter().next().is_none();
         if self.route.writes_database() && is_empty(&now) && !is_empty(before) {
-            result.notes.push(Note::warning("the database is now empty"));
-            result.offers_undo = true;
+            outcome.notes.push(Note::warning("the database is now empty"));
+            outcome.offers_undo = true;
         } else if let Some(program) = self.vfs.program() {
-            result.notes.extend(startup_error(program, before, &now));
+            outcome.notes.extend(startup_error(program, before, &now));
         }
-        result
+    }
+
+    /// Returns the notes for the first commit of a mount, if it edits the key space of a cluster with
+    /// several members. Some of them may be former members that a restore has left in the database.
+    fn notes_on_members(&self, written: &CommitState, outcome: &CommitOutcome) -> Vec<Note> {
+        // A data directory has its own notes on the cluster.
+        if written.prior.is_some() || outcome.keys.is_none() || self.route.data_dir().is_some() {
+            return Vec::new();
+        }
+        let members = self.vfs.member_count();
+        if members <= 1 {
+            return Vec::new();
+        }
+        vec![
+            Note::warning(format!("the database names {members} members that have started")),
+            Note::hint(
+                "restore each that is still in the cluster from this file, or they serve different data",
+            ),
+        ]
     }
 
     /// Returns the hint on how to undo the last commit; `None` after a dry run.
@@ -263,7 +386,6 @@ pub fn undo_command(database: &Path, txid: u64) -> CommandLine {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bolt::writer::Stats;
 
     #[test]
     fn the_report_leaves_out_counts_of_zero() {

@@ -30,45 +30,25 @@ use std::{io, thread};
 
 use super::destination::NewFileOption;
 use super::disks::DryRunDisk;
-use super::edit_notes::{CommitNotes, inspection_failed};
 use super::errors::{OUTCOME_UNKNOWN, check_advice, replaced_failure, with_outcome};
 use super::proof::VerifyingDisk;
+use super::report::{CommitOutcome, Precautions};
 use super::request::CommitPolicy;
-use super::write::{Target, catch_panic, write};
-use crate::bolt::writer::{self, Stats};
+use super::write::{Target, catch_panic, in_place, write};
+use crate::bolt::writer;
 use crate::bolt::{
     Changes, CommitError, CommitOptions, Committed, DbFile, Disk, Error, Meta, Snapshot,
 };
 use crate::fs::copy::{self, Model, Placement};
 use crate::fs::overlay::FileSet;
-use crate::fs::program::tree::KeyStats;
-use crate::fs::store::{CommitState, FileStamp, Route, Store};
+use crate::fs::store::{CommitState, CommitTarget, FileStamp, Route, Store};
 use crate::fs::undo::plan::UndoPlan;
+use crate::fs::undo::save::DraftResult;
 use crate::fs::vfs::Committing;
 use crate::host::failure::{Failure, FailureKind, Result};
-use crate::host::process::{deferral, panic_message};
+use crate::host::process::deferral;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
-
-/// The result of a commit.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct CommitOutcome {
-    /// The transaction ID.
-    pub txid: u64,
-    /// The number of changed keys and buckets, and the amount written.
-    pub stats: Stats,
-    /// Changes to an application's own key space. Their records are not counted in `stats`.
-    pub keys: Option<KeyStats>,
-    /// Warnings and notes for the user, such as leftovers of editors.
-    pub notes: Vec<Note>,
-    /// The report ends with the undo command: the commit has an unsafe edit, has emptied the
-    /// database, or lacks its undo record.
-    pub offers_undo: bool,
-    /// The transaction that this one undoes.
-    pub undone: Option<u64>,
-    /// True for a dry run: nothing was written.
-    pub dry: bool,
-}
 
 /// The purpose of writing the edits to a copy.
 #[derive(Clone, Copy)]
@@ -104,10 +84,17 @@ impl Store {
             return Err(refusal.with_kind(FailureKind::Refused));
         }
 
+        let result = catch_panic(|| {
+            thread::scope(|scope| {
+                // The survey is only for the report, so it runs in parallel with the writer.
+                let wait_for_survey = self.start_survey(scope, committing.snapshot());
+                let outcome = self.run_steps(&committing, policy.union(self.policy));
+                let edit_notes = wait_for_survey();
+                outcome.map(|outcome| outcome.with_edit_notes(edit_notes))
+            })
+        });
         // The edit lock is still held when a panic is handled, so no edit can slip in.
-        catch_panic(|| self.write_and_survey(&committing, policy.union(self.policy)))
-            .unwrap_or_else(|panic| Err(self.handle_panic(&panic, &committing)))
-            .map(Some)
+        result.unwrap_or_else(|panic| Err(self.handle_panic(&panic, &committing))).map(Some)
     }
 
     /// Explains a panic that may have come after the meta page, and stops all further edits.
@@ -125,125 +112,87 @@ impl Store {
         failure
     }
 
-    fn write_and_survey(
+    /// Runs the steps of a commit that is not refused.
+    fn run_steps(
         &self,
         committing: &Committing<'_>,
         policy: CommitPolicy,
     ) -> Result<CommitOutcome> {
-        // The survey is only for the report, so it runs in parallel with the writer.
-        let survey = || self.survey(committing.snapshot());
-        thread::scope(|scope| {
-            let surveyor = thread::Builder::new().spawn_scoped(scope, survey);
-            let outcome = self.write(committing, policy);
-            let CommitNotes { notes, has_unsafe_edit, stats_since_last_commit } = match surveyor {
-                Ok(surveyor) => surveyor
-                    .join()
-                    .unwrap_or_else(|panic| inspection_failed(panic_message::of(&*panic))),
-                Err(_) => survey(),
-            };
-
-            let mut outcome = outcome?;
-            outcome.notes.splice(..0, notes);
-            outcome.offers_undo |= has_unsafe_edit;
-            if let Some(since_last_commit) = stats_since_last_commit {
-                // The writer counts all changes since the mount.
-                outcome.stats = Stats {
-                    pages_written: outcome.stats.pages_written,
-                    pages_freed: outcome.stats.pages_freed,
-                    bytes_written: outcome.stats.bytes_written,
-                    ..since_last_commit
-                };
-            }
-            Ok(outcome)
-        })
-    }
-
-    fn write(&self, committing: &Committing<'_>, policy: CommitPolicy) -> Result<CommitOutcome> {
         let mut written = self.written.lock();
-        if let Some(failure) = &written.unknown {
-            return Err(failure.clone());
-        }
-        self.verify_undisturbed(&written)?;
 
-        let mut notes = Vec::from_iter(self.guard_rollback(policy)?);
-        if let Some(file) = &self.backup
-            && !written.backed_up
-        {
-            notes.push(copy::back_up(&self.base, file, &self.progress)?);
-            written.backed_up = true;
-        }
-
+        // 1. Check the file, and protect its old state.
+        let precautions = self.take_precautions(&mut written, policy)?;
         let replaced = self.identity_to_replace();
-        let over_source = Placement::OverSource { force: policy.force };
-        let (result, undo_draft) = match &self.route {
-            Route::InPlace => self.drafting_undo_record(&written, committing, |on_pages_written| {
-                self.write_in_place(&written, committing, on_pages_written)
-            }),
-            Route::ReplaceSnapshot => {
-                (self.write_new_file(&mut written, committing, over_source), None)
-            }
-            Route::Output(_) if written.file.is_none() => {
-                (self.write_new_file(&mut written, committing, Placement::NewName), None)
-            }
-            Route::Output(_) => (self.write_new_file(&mut written, committing, over_source), None),
-            Route::DataDir(data_dir) => {
-                let result = data_dir.write(self, &written, committing).map(|(committed, file)| {
-                    written.file = Some(file);
-                    committed
-                });
-                (result, None)
-            }
-            Route::DryRun { .. } => (self.dry_run(&written), None),
-        };
+
+        // 2. Write.
+        let (result, undo_draft) = self.write_along_route(&mut written, committing, policy);
         // A commit that failed may have written, too.
         if let Ok(metadata) = written.file_or(&self.base).file().metadata() {
             written.stamp = FileStamp::of(&metadata);
         }
         let committed = result.map_err(|e| self.handle_failure(&e, &mut written, committing))?;
-
+        if self.route.is_dry_run() {
+            return Ok(self.report_dry_run(&written, &committed, committing.snapshot()));
+        }
         self.follow_rename(&written);
-        notes.extend(self.note_on_rename());
-        notes.extend(self.notes_on_transaction(&written, &committed));
-        let dry = self.route.is_dry_run();
-        let mut offers_undo = false;
-        if !dry {
-            let meta = committed.meta;
-            let record =
-                self.save_undo_record(&mut written, committing, meta, undo_draft, replaced);
-            let result = self.notes_on_result(&written, record);
-            notes.extend(result.notes);
-            offers_undo = result.offers_undo;
-            if let Route::DataDir(data_dir) = &self.route {
-                notes.extend(data_dir.notes());
-            }
-        } else if let Some(forecast) = self.undo_forecast(committing.snapshot()) {
-            notes.push(Note::warning(forecast.text));
-            notes.extend(forecast.notes);
-        }
 
-        let keys = self.vfs.key_stats();
-        let mut stats = committed.stats;
-        if let Some(keys) = keys {
-            stats.keys_added = stats.keys_added.saturating_sub(keys.elements_added);
-            stats.keys_changed = stats.keys_changed.saturating_sub(keys.elements_changed);
-        }
-        if written.prior.is_none() && keys.is_some() && self.route.data_dir().is_none() {
-            notes.extend(several_members(self.vfs.member_count()));
-        }
+        // 3. Save the undo record.
+        let record =
+            self.save_undo_record(&mut written, committing, committed.meta, undo_draft, replaced);
 
-        let outcome = CommitOutcome {
-            txid: committed.meta.txid,
-            stats,
-            keys,
-            notes,
-            offers_undo,
-            undone: self.undo.as_ref().map(UndoPlan::txid),
-            dry,
-        };
-        if !dry {
-            written.prior = Some(committed);
-        }
+        // 4. Report.
+        let outcome = self.report_commit(&written, &committed, precautions, record);
+        written.prior = Some(committed);
         Ok(outcome)
+    }
+
+    /// Verifies that the file may be written, and makes the copy of `--backup`.
+    fn take_precautions(
+        &self,
+        written: &mut CommitState,
+        policy: CommitPolicy,
+    ) -> Result<Precautions> {
+        if let Some(failure) = &written.unknown {
+            return Err(failure.clone());
+        }
+        self.verify_undisturbed(written)?;
+        self.guard_rollback(policy)?;
+
+        let overwrites_only_copy = self.overwrites_only_copy();
+        let mut backup = None;
+        if let Some(file) = &self.backup
+            && !written.backed_up
+        {
+            backup = Some(copy::back_up(&self.base, file, &self.progress)?);
+            written.backed_up = true;
+        }
+        Ok(Precautions { overwrites_only_copy, backup })
+    }
+
+    /// Writes the transaction. This `match` is all that happens to the user's file.
+    fn write_along_route(
+        &self,
+        written: &mut CommitState,
+        committing: &Committing<'_>,
+        policy: CommitPolicy,
+    ) -> (Result<Committed, CommitError>, Option<DraftResult>) {
+        let over_source = Placement::OverSource { force: policy.force };
+        let result = match &self.route {
+            Route::InPlace => {
+                return self.drafting_undo_record(written, committing, |on_pages_written| {
+                    self.write_in_place(written, committing, on_pages_written)
+                });
+            }
+            Route::ReplaceSnapshot => self.write_new_file(written, committing, over_source),
+            // The first commit creates the output file, and each later one replaces it.
+            Route::Output(_) if written.file.is_none() => {
+                self.write_new_file(written, committing, Placement::NewName)
+            }
+            Route::Output(_) => self.write_new_file(written, committing, over_source),
+            Route::DataDir(data_dir) => self.write_data_dir(&**data_dir, written, committing),
+            Route::DryRun { .. } => self.dry_run(written),
+        };
+        (result, None)
     }
 
     /// Explains a failed commit, and stops all further edits if the file may show it after all.
@@ -263,6 +212,17 @@ impl Store {
             written.unknown = Some(failure.clone());
         }
         failure
+    }
+
+    fn write_data_dir(
+        &self,
+        data_dir: &dyn CommitTarget,
+        written: &mut CommitState,
+        committing: &Committing<'_>,
+    ) -> Result<Committed, CommitError> {
+        let (committed, file) = data_dir.write(self, written, committing)?;
+        written.file = Some(file);
+        Ok(committed)
     }
 
     fn write_new_file(
@@ -305,9 +265,7 @@ impl Store {
             };
             let options = CommitOptions { before_meta: Some(&before_meta), ..options };
             committing.commit(disk, |disk, base, changes| {
-                self.publish(Target::InPlace(&self.base), || {
-                    self.run_writer(disk, base, prior, changes, &options)
-                })
+                in_place(&self.base, || self.run_writer(disk, base, prior, changes, &options))
             })
         })
     }
@@ -476,20 +434,6 @@ impl Store {
     }
 }
 
-/// Returns the notes for edits to the key space of a cluster with several `members`. Some of them
-/// may be former members that a restore has left in the database.
-fn several_members(members: usize) -> Vec<Note> {
-    if members <= 1 {
-        return Vec::new();
-    }
-    vec![
-        Note::warning(format!("the database names {members} members that have started")),
-        Note::hint(
-            "restore each that is still in the cluster from this file, or they serve different data",
-        ),
-    ]
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -499,7 +443,6 @@ mod tests {
     use crate::fs::database;
     use crate::fs::database::doubt::Doubts;
     use crate::fs::overlay::{Ino, ViewOptions};
-    use crate::fs::store::CommitTarget;
     use crate::fs::vfs::{StagedSnapshot, Vfs};
     use crate::host::terminal::message::Level;
 

@@ -1,4 +1,4 @@
-//! The one function that writes a transaction to a database or to a copy, and publishes the result.
+//! Writes a transaction to a database or to a copy, and publishes the result.
 //!
 //! | result | outcome |
 //! | --- | --- |
@@ -40,9 +40,7 @@ pub fn write<T>(
 ) -> Result<(DbFile, T), CommitError> {
     let (new, model) = match target {
         Target::InPlace(file) => {
-            let before = current_txid(file);
-            let (_, value) = catch_panic(|| transaction(file))
-                .map_err(|panic| outcome_in_place(&panic, before, current_txid(file)))??;
+            let (_, value) = in_place(file, || transaction(file))?;
             return Ok((file.clone(), value));
         }
         Target::Copy(new, model) => (new, Some(model)),
@@ -58,6 +56,19 @@ pub fn write<T>(
         txid: meta.txid,
     })??;
     Ok((file, value))
+}
+
+/// Runs `transaction`, which writes to `file` and publishes itself with its meta page.
+///
+/// # Errors
+/// See the [table](self).
+pub fn in_place<T>(
+    file: &DbFile,
+    transaction: impl FnOnce() -> Result<T, CommitError>,
+) -> Result<T, CommitError> {
+    let before = current_txid(file);
+    catch_panic(transaction)
+        .map_err(|panic| outcome_in_place(&panic, before, current_txid(file)))?
 }
 
 /// Runs `step`. Returns the description of its panic as an error, so that the user gets an outcome.

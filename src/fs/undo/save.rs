@@ -10,7 +10,7 @@ use std::{env, io, thread};
 
 use rustix::process::{Resource, getrlimit};
 
-use super::directory::{self, MAX_DAYS, RecordFile, RecordName, Stage};
+use super::directory::{self, RecordFile, RecordName, Stage};
 use super::format::RecordWriter;
 use super::history::{History, Identity, contradicts};
 use super::index::Index;
@@ -22,7 +22,6 @@ use crate::fs::journal::Origin;
 use crate::fs::store::{CommitState, Route, Store};
 use crate::fs::vfs::{BucketMove, Committing};
 use crate::host::process::limits::is_open_file_limit_low;
-use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 static IS_ENABLED: AtomicBool = AtomicBool::new(false);
@@ -44,8 +43,10 @@ const MIN_ENTRIES_FOR_THREAD: usize = 1000;
 pub(in crate::fs) enum UndoRecord {
     /// This commit gets no record.
     NotWanted,
-    /// The record was saved. The first record of a database has a note.
-    Saved(Vec<Note>),
+    /// The record was saved.
+    Saved,
+    /// The record was saved in `directory`, and is the first one of its database.
+    FirstSaved { directory: PathBuf },
     /// The record could not be saved, but the commit has a backup, or is itself a rollback.
     Dispensable { why: String },
     /// The record could not be saved, so only the older meta page leads back.
@@ -189,9 +190,9 @@ impl Store {
         };
         match catch_panic(save).and_then(|result| result.map_err(|e| e.to_string())) {
             Ok(None) => UndoRecord::NotWanted,
-            Ok(Some(notes)) => {
+            Ok(Some(saved)) => {
                 written.has_undo_record = true;
-                UndoRecord::Saved(notes)
+                saved
             }
             Err(why) if self.backup.is_some() => UndoRecord::Dispensable { why },
             Err(why) if self.starts_from_older_state(written) => UndoRecord::Dispensable { why },
@@ -199,17 +200,16 @@ impl Store {
         }
     }
 
-    /// Brings the directory up to date after a commit, and publishes its `draft`. Returns the note
-    /// for the first record of a database.
+    /// Brings the directory up to date after a commit, and publishes its `draft`.
     fn update_records(
         &self,
         written: &CommitState,
         replaced: Option<Identity>,
         draft: Option<Draft>,
-    ) -> Result<Vec<Note>, RecordError> {
+    ) -> Result<UndoRecord, RecordError> {
         let directory = self.undo_directory()?;
         if draft.is_none() && !directory::is_own(&directory) {
-            return Ok(Vec::new());
+            return Ok(UndoRecord::NotWanted);
         }
         let identity = replaced.map_or_else(|| Identity::of(self.target()), Ok)?;
         let previous = self.previous_state(written)?;
@@ -239,12 +239,11 @@ impl Store {
         {
             log::debug!("cannot sync {}: {e}", directory.maybe_quote());
         }
-        let shown = directory.maybe_quote();
-        Ok(Vec::from_iter(is_first.then(|| {
-            Note::fact(format!(
-                "undo records keep deleted data for {MAX_DAYS} days in {shown} (off: BOLTFS_UNDO=0)"
-            ))
-        })))
+        Ok(match record {
+            None => UndoRecord::NotWanted,
+            Some(_) if is_first => UndoRecord::FirstSaved { directory },
+            Some(_) => UndoRecord::Saved,
+        })
     }
 }
 
