@@ -22,6 +22,7 @@ use crate::fs::copy::salvaged::SalvageLosses;
 use crate::fs::database::{self, CreatedDatabase, OpenDatabase};
 use crate::fs::overlay::ViewOptions;
 use crate::fs::recovery::refusals::Decision;
+use crate::fs::store::StoreRole;
 use crate::fs::{damage, recovery};
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::file::lock;
@@ -200,7 +201,8 @@ fn mount_and_serve(request: &MountRequest, created: Option<&CreatedDatabase>) ->
     let mut view = request.view.clone();
     view.program = program_of(&opened.snapshot);
     view.lost_and_found = losses.as_ref().map(|losses| losses.lost_and_found.clone());
-    let mut store = opened.into_store(view, destination, plan.point.path())?;
+    let role = StoreRole::Mount(plan.point.path().to_owned());
+    let mut store = opened.into_store(view, destination, role)?;
     store.set_policy(request.policy);
     let earlier_edits =
         recovery::adopt_view(&mut store, recovery::Adopts::Int, request.earlier_edits)?;

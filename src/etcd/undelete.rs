@@ -35,7 +35,7 @@ use crate::fs::commit::request::CommitPolicy;
 use crate::fs::overlay::{Ino, NodeKind, ViewOptions};
 use crate::fs::program::names::{self, Beside, KeyKind};
 use crate::fs::program::{HistorySource, OpenError, Program, TREE};
-use crate::fs::store::Store;
+use crate::fs::store::{Store, StoreRole};
 use crate::fs::vfs::{self, RenameMode, SetXattr, Vfs};
 use crate::fs::{damage, recovery};
 use crate::host::command_line::CommandLine;
@@ -180,7 +180,8 @@ impl Undelete<'_> {
             view: ViewOptions { raw: true, ..self.source.view.clone() },
             ..self.source.clone()
         };
-        let mut locked = LockedSource::new(&source, Purpose::Edit(destination), State::Current)?;
+        let purpose = Purpose::Edit(destination, &StoreRole::Command);
+        let mut locked = LockedSource::new(&source, purpose, State::Current)?;
         let history = self.plan(&mut locked.opened)?;
         let store = locked.into_store(Some(&Etcd))?;
         recovery::refuse_if_journal_exists(store.path())?;

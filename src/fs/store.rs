@@ -5,7 +5,6 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use jiff::Timestamp;
@@ -13,7 +12,8 @@ use parking_lot::Mutex;
 
 use super::commit::destination::Destination;
 use super::commit::edit_notes::Inspection;
-use super::commit::handover::state::Handover;
+use super::commit::handover::lease::DatabaseLease;
+use super::commit::handover::renames::Renames;
 use super::commit::output_lock::{self, OutputLock};
 use super::commit::request::CommitPolicy;
 use super::copy::snapshot_hash::{self, SnapshotHash};
@@ -44,17 +44,14 @@ pub struct Store {
     pub(super) base: DbFile,
     /// The database file, if `base` is a copy of it or has a layer over it.
     pub(super) original: Option<DbFile>,
+    pub(super) role: StoreRole,
     pub(super) route: Route,
     /// The file of `--backup`, which gets a copy of the database before the first commit.
     pub(super) backup: Option<PathBuf>,
     /// The options that apply to every commit.
     pub(super) policy: CommitPolicy,
-    /// The edits are the input of `boltfs load`.
-    pub(super) is_load: AtomicBool,
     /// The undo that the commit writes in place of staged edits.
     pub(super) undo: Option<UndoPlan>,
-    /// The database is boltfs's own copy of another one.
-    pub(super) is_internal: bool,
     pub(super) vfs: Arc<Vfs>,
     pub(super) written: Mutex<CommitState>,
     /// The verdict on the mounted state, once it was checked.
@@ -65,8 +62,8 @@ pub struct Store {
     pub(super) known_unsafe: Mutex<Vec<String>>,
     /// The last inspection of the staged edits. Locked only to clone or replace it.
     pub(super) inspection: Mutex<Option<Arc<Inspection>>>,
-    /// The lease and the renames after the unmount.
-    pub(super) handover: Handover,
+    pub(super) lease: DatabaseLease,
+    pub(super) renames: Renames,
     /// Reserves the output file for this mount.
     claim: Mutex<Option<OutputLock>>,
     /// The cached result of [`snapshot_hash::of`] for the mounted state.
@@ -75,6 +72,30 @@ pub struct Store {
     first_segments: Mutex<HashMap<Vec<u8>, bool>>,
     /// The progress of a commit.
     pub progress: Progress,
+}
+
+/// The user of a [`Store`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StoreRole {
+    /// A mount on this mount point.
+    Mount(PathBuf),
+    /// `boltfs load`. Advice on an edit refers to the lines of its input.
+    Load,
+    /// Any other command without a mount.
+    Command,
+    /// The copy of a database in an exported directory. Its commits get no undo records, and delay
+    /// no signal.
+    ExportBase,
+}
+
+impl StoreRole {
+    /// Returns the mount point, also after the mount has ended.
+    pub fn mount_point(&self) -> Option<&Path> {
+        match self {
+            StoreRole::Mount(point) => Some(point),
+            _ => None,
+        }
+    }
 }
 
 /// What a commit does to the user's file. [`Store::new`] chooses the route, and the `match` in
@@ -201,8 +222,8 @@ impl CommitState {
 }
 
 impl Store {
-    /// Creates the file system over `database`, for the mount point `point`.
-    /// `data_dir` has the other files that commits must change.
+    /// Creates the file system over `database`. `data_dir` has the other files that commits must
+    /// change.
     ///
     /// # Errors
     /// The file's owner and mode cannot be read, another mount has the output file, or the
@@ -210,7 +231,7 @@ impl Store {
     pub fn new(
         mut view: ViewOptions,
         destination: Destination,
-        point: &Path,
+        role: StoreRole,
         database: OpenDatabase,
         doubts: Doubts,
         data_dir: Option<Box<dyn CommitTarget>>,
@@ -225,7 +246,7 @@ impl Store {
         let mode = permissions::mode(file.file()).map_err(read_failure)?;
         // etcd's lease IDs and indexes keep the form in which its tools and all advice name them.
         view.names.int &= view.program.is_none();
-        let info = mount_info(&view, &destination, file.path(), point);
+        let info = mount_info(&view, &destination, file.path(), role.mount_point());
         let mut options = file_system_options(view, &destination, &metadata, mode);
         options.about = info;
         let output_dir = destination.output().and_then(Path::parent);
@@ -239,6 +260,7 @@ impl Store {
             original: None,
             claim: Mutex::new(claim),
             base: file,
+            role,
             route,
             backup: destination.backup().map(Path::to_owned),
             policy: CommitPolicy::default(),
@@ -255,10 +277,9 @@ impl Store {
             doubts,
             known_unsafe: Mutex::default(),
             inspection: Mutex::default(),
-            is_load: AtomicBool::default(),
             undo: None,
-            handover: Handover::default(),
-            is_internal: false,
+            lease: DatabaseLease::default(),
+            renames: Renames::default(),
             trailer: OnceLock::new(),
             first_segments: Mutex::default(),
             progress: Progress::default(),
@@ -372,14 +393,10 @@ impl Store {
         self.policy = policy;
     }
 
-    /// Makes `plan` the content of this store's only commit. Nothing may be staged.
+    /// Makes `plan`, which was made for the locked state of this store, the content of its only
+    /// commit. Nothing may be staged.
     pub fn set_undo(&mut self, plan: UndoPlan) {
         self.undo = Some(plan);
-    }
-
-    /// Marks the database as boltfs's own copy, whose commits get no undo records.
-    pub fn set_internal(&mut self) {
-        self.is_internal = true;
     }
 
     /// Returns the mounted file.
@@ -394,7 +411,7 @@ impl Store {
 
     /// Returns the path of the database.
     pub fn path(&self) -> &Path {
-        self.handover.new_path().unwrap_or(self.base.path())
+        self.renames.new_path().unwrap_or(self.base.path())
     }
 
     /// Returns the path of the file that commits create or change.
@@ -472,13 +489,13 @@ impl Store {
 
     /// Returns true if the store serves a mount, even one that has ended, and not a command.
     pub(super) fn is_mount(&self) -> bool {
-        !self.vfs.options().about.mountpoint.is_empty()
+        matches!(self.role, StoreRole::Mount(_))
     }
 
     /// Returns the mount point, unless there is none or the mount is ending.
     pub(super) fn live_mount_point(&self) -> Option<&str> {
         let point = self.vfs.options().about.mountpoint.as_str();
-        (!point.is_empty() && !self.vfs.are_edits_stopped()).then_some(point)
+        (self.is_mount() && !self.vfs.are_edits_stopped()).then_some(point)
     }
 
     /// Refuses every further edit. When this returns, none is under way.
@@ -610,7 +627,7 @@ fn mount_info(
     view: &ViewOptions,
     destination: &Destination,
     database: &Path,
-    point: &Path,
+    point: Option<&Path>,
 ) -> MountInfo {
     let now = Timestamp::now();
     let started = Timestamp::from_second(now.as_second()).unwrap_or(now);
@@ -625,7 +642,7 @@ fn mount_info(
     };
     MountInfo {
         database: database.display().to_string(),
-        mountpoint: point.display().to_string(),
+        mountpoint: point.map(|point| point.display().to_string()).unwrap_or_default(),
         mode,
         output: destination.output().map(|path| path.display().to_string()),
         backup: destination.backup().map(|path| path.display().to_string()),

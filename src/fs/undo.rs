@@ -16,7 +16,7 @@
 
 pub mod delta;
 pub mod directory;
-mod forecast;
+pub(super) mod forecast;
 pub mod format;
 pub mod history;
 mod index;

@@ -32,7 +32,7 @@ use crate::bolt::live::Selection;
 use crate::fs::commit::destination::Destination;
 use crate::fs::overlay::ViewOptions;
 use crate::fs::recovery::refusals::Decision;
-use crate::fs::store::Store;
+use crate::fs::store::{Store, StoreRole};
 use crate::fs::{damage, recovery, vfs};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -79,7 +79,7 @@ pub enum Purpose<'a> {
     /// Like `Read`, after a database of any size was checked for doubts.
     Copy,
     /// Edits that go to this destination.
-    Edit(&'a Destination),
+    Edit(&'a Destination, &'a StoreRole),
 }
 
 /// The state of a database to open.
@@ -124,16 +124,17 @@ impl DatabaseSource {
     /// As [`Self::open_to_read`]. Also if a killed mount has left uncommitted edits, which would
     /// no longer apply after a commit.
     pub fn open_to_edit(&self, destination: &Destination) -> Result<Store> {
-        self.open_state_to_edit(destination, State::Current)
+        Ok(self.open_editable(destination, &StoreRole::Command, State::Current)?.store)
     }
 
-    /// Like [`Self::open_to_edit`], at another `state`.
-    pub fn open_state_to_edit(&self, destination: &Destination, state: State<'_>) -> Result<Store> {
-        Ok(self.open_editable(destination, state)?.store)
-    }
-
-    fn open_editable(&self, destination: &Destination, state: State<'_>) -> Result<OpenedStore> {
-        let opened = (self.opener)(self, Purpose::Edit(destination), state)?;
+    /// Like [`Self::open_to_edit`], for any `role` and `state`.
+    pub fn open_editable(
+        &self,
+        destination: &Destination,
+        role: &StoreRole,
+        state: State<'_>,
+    ) -> Result<OpenedStore> {
+        let opened = (self.opener)(self, Purpose::Edit(destination, role), state)?;
         recovery::refuse_if_journal_exists(opened.store.path())?;
         Ok(opened)
     }
@@ -151,7 +152,11 @@ impl DatabaseSource {
         earlier_edits: Option<Decision>,
         adopts: recovery::Adopts,
     ) -> Result<Store> {
-        let purpose = if self.view.read_only { Purpose::Read } else { Purpose::Edit(destination) };
+        let purpose = if self.view.read_only {
+            Purpose::Read
+        } else {
+            Purpose::Edit(destination, &StoreRole::Command)
+        };
         let state = meta.map_or(State::Current, State::Meta);
         let mut store = (self.opener)(self, purpose, state)?.store;
         let earlier_edits = recovery::adopt_view(&mut store, adopts, earlier_edits)?;

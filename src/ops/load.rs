@@ -30,6 +30,7 @@ use crate::fs::commit::write::{Target, write};
 use crate::fs::overlay::{Ino, ViewOptions};
 use crate::fs::program::wal::WalOptions;
 use crate::fs::recovery::refuse_if_journal_exists;
+use crate::fs::store::StoreRole;
 use crate::fs::vfs::{self, BulkContent, Vfs};
 use crate::fs::{copy, program};
 use crate::host::command_line::CommandLine;
@@ -101,10 +102,11 @@ impl Load {
             opener: self.opener,
         };
         let mut notes = Vec::new();
-        let mut report = edit_and_commit(&source, &self.destination, self.policy, |opened| {
-            notes = stage(opened, spool, self.policy.force)?;
-            Ok(())
-        })?;
+        let mut report =
+            edit_and_commit(&source, &self.destination, &StoreRole::Load, self.policy, |opened| {
+                notes = stage(opened, spool, self.policy.force)?;
+                Ok(())
+            })?;
         if !report.failed {
             report.message.notes.extend(notes);
         }
@@ -239,7 +241,6 @@ impl<E: Into<vfs::Error>> From<E> for Refusal {
 pub fn stage(opened: &OpenedStore, mut spool: Spool, force: bool) -> Result<Vec<Note>> {
     let store = &opened.store;
     let vfs = store.vfs();
-    store.set_edited_by_load();
     if vfs.program().is_some() {
         etcd_keys::stage(store, &mut spool)?;
     } else {

@@ -14,7 +14,7 @@ use crate::fs::commit::report::{CommitReport, undo_command};
 use crate::fs::commit::request::CommitPolicy;
 use crate::fs::overlay::naming;
 use crate::fs::recovery::refuse_if_journal_exists;
-use crate::fs::store::Store;
+use crate::fs::store::{Store, StoreRole};
 use crate::fs::undo::delta::Delta;
 use crate::fs::undo::format::database_of;
 use crate::fs::undo::history::{History, Staleness};
@@ -103,8 +103,8 @@ impl Revert {
             return Ok(None);
         }
         let source = DatabaseSource { view: stored_view(&self.source.view), ..self.source.clone() };
-        let mut store =
-            (source.opener)(&source, Purpose::Edit(&self.destination), State::Current)?.store;
+        let purpose = Purpose::Edit(&self.destination, &StoreRole::Command);
+        let mut store = (source.opener)(&source, purpose, State::Current)?.store;
         // The file may have been replaced or compacted before it was locked.
         let Some(found) = self.find(path, store.vfs().snapshot()) else {
             return Ok(None);

@@ -17,7 +17,7 @@ use crate::fs::commit::destination::Destination;
 use crate::fs::commit::request::CommitPolicy;
 use crate::fs::overlay::{Values, ViewOptions};
 use crate::fs::program::wal::WalOptions;
-use crate::fs::store::Store;
+use crate::fs::store::{Store, StoreRole};
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::file::lock::EarlyWait;
 use crate::host::terminal::message::Note;
@@ -443,7 +443,9 @@ impl EditArgs {
     /// The database cannot be opened, or `stage` fails.
     pub fn run(&self, source: &SourceArgs, stage: impl FnOnce(&Store) -> Result<()>) -> Result<u8> {
         let (source, destination) = (source.source(), self.destination());
-        edit_and_commit(&source, &destination, self.policy(), |opened| stage(&opened.store))
-            .map(reported)
+        edit_and_commit(&source, &destination, &StoreRole::Command, self.policy(), |opened| {
+            stage(&opened.store)
+        })
+        .map(reported)
     }
 }

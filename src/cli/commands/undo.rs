@@ -21,6 +21,7 @@ use crate::fs::commit::report::undo_command;
 use crate::fs::database::lost_writes::list_buckets;
 use crate::fs::overlay::ViewOptions;
 use crate::fs::recovery::warn_of_edits;
+use crate::fs::store::StoreRole;
 use crate::fs::undo::directory::RecordFile;
 use crate::fs::undo::history::Staleness;
 use crate::fs::undo::summary;
@@ -221,7 +222,7 @@ impl UndoArgs {
         let store_of = |state: Snapshot| {
             let view = ViewOptions { program: program_of(&state), ..stored_view(&view) };
             let alone = Opened::alone(opened.file.clone(), state);
-            alone.into_store(view, Destination::DryRun, Path::new(""))
+            alone.into_store(view, Destination::DryRun, StoreRole::Command)
         };
         print_differences(&store_of(previous)?, &store_of(opened.snapshot.clone())?, &view, false)?;
         say(Message::outcome(format!("the changes above are those of transaction {txid}"))

@@ -20,7 +20,7 @@ use crate::fs::database::{OpenDatabase, archive};
 use crate::fs::overlay::ViewOptions;
 use crate::fs::program::Program;
 use crate::fs::program::wal::WalOptions;
-use crate::fs::store::{CommitTarget, Store};
+use crate::fs::store::{CommitTarget, Store, StoreRole};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
@@ -65,11 +65,10 @@ impl Opened {
     pub fn store_for_paths(&self, program: Option<&'static dyn Program>) -> Result<Store> {
         let view = ViewOptions { program, read_only: true, ..ViewOptions::default() };
         let alone = Opened::alone(self.file.clone(), self.snapshot.clone());
-        alone.into_store(view, Destination::DryRun, Path::new(""))
+        alone.into_store(view, Destination::DryRun, StoreRole::Command)
     }
 
-    /// Makes the file system over the database, to be mounted at `point`. In a data directory its
-    /// commits replace `member`.
+    /// Makes the file system over the database. In a data directory, its commits replace `member`.
     ///
     /// # Errors
     /// A key file cannot be read, or no commit could be made; and as [`Store::new`].
@@ -77,7 +76,7 @@ impl Opened {
         self,
         mut view: ViewOptions,
         destination: Destination,
-        point: &Path,
+        role: StoreRole,
     ) -> Result<Store> {
         match self.refusal {
             Some(failure) if destination == Destination::DryRun => {
@@ -110,7 +109,7 @@ impl Opened {
         let mut store = Store::new(
             view,
             destination,
-            point,
+            role,
             OpenDatabase { file: self.file, snapshot: self.snapshot },
             self.doubts,
             commit_target,
@@ -266,6 +265,7 @@ pub struct LockedSource {
     pub opened: Opened,
     view: ViewOptions,
     destination: Destination,
+    role: StoreRole,
 }
 
 impl LockedSource {
@@ -279,9 +279,11 @@ impl LockedSource {
         state: State<'_>,
     ) -> Result<LockedSource> {
         let path = find(source)?;
-        let (read_only, destination) = match purpose {
-            Purpose::Read | Purpose::Copy => (true, Destination::DryRun),
-            Purpose::Edit(destination) => (false, destination.resolve(&path, None)?),
+        let (read_only, destination, role) = match purpose {
+            Purpose::Read | Purpose::Copy => (true, Destination::DryRun, StoreRole::Command),
+            Purpose::Edit(destination, role) => {
+                (false, destination.resolve(&path, None)?, role.clone())
+            }
         };
         let view = ViewOptions { read_only, ..source.view.clone() };
         let meta = match state {
@@ -305,7 +307,7 @@ impl LockedSource {
         if matches!(purpose, Purpose::Copy) {
             opened.check(&Progress::shown(opened.file.path()));
         }
-        Ok(LockedSource { opened, view, destination })
+        Ok(LockedSource { opened, view, destination, role })
     }
 
     /// Makes the file system over the database, which belongs to `program`.
@@ -314,7 +316,7 @@ impl LockedSource {
     /// As [`Opened::into_store`].
     pub fn into_store(self, program: Option<&'static dyn Program>) -> Result<Store> {
         let view = ViewOptions { program, ..self.view };
-        self.opened.into_store(view, self.destination, Path::new(""))
+        self.opened.into_store(view, self.destination, self.role)
     }
 }
 

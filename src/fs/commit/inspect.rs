@@ -77,14 +77,15 @@ mod tests {
     use crate::fs::database;
     use crate::fs::database::doubt::Doubts;
     use crate::fs::overlay::{Ino, ViewOptions};
+    use crate::fs::store::StoreRole;
     use crate::host::terminal::message::Note;
 
     fn store_with_leftovers(directory: &Path) -> Store {
         let path = directory.join("db");
         let opened = database::create(&path).unwrap().open(&path, Default::default()).unwrap();
         let (view, doubts) = (ViewOptions::default(), Doubts::about(&path));
-        let store =
-            Store::new(view, Destination::DryRun, Path::new(""), opened, doubts, None).unwrap();
+        let store = Store::new(view, Destination::DryRun, StoreRole::Command, opened, doubts, None)
+            .unwrap();
         for name in ["a~", "b~", "c~"] {
             store.vfs().bucket_by_key(Ino::ROOT, name.as_bytes()).unwrap();
         }

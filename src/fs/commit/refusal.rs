@@ -8,11 +8,10 @@
 //! | no undo record can be saved | committed; a terminal asks first | committed | committed | committed |
 //! | only risky edits and notes | committed | committed | committed | committed |
 
-use std::sync::atomic::Ordering;
-
 use super::edit_notes::{EditOrigin, NoteCollector};
 use super::request::CommitPolicy;
-use crate::fs::store::Store;
+use crate::fs::store::{Store, StoreRole};
+use crate::fs::undo::forecast;
 use crate::fs::vfs::StagedSnapshot;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;
@@ -94,23 +93,15 @@ impl Store {
         {
             return Some(risk);
         }
-        self.undo_forecast(staged)
-    }
-
-    /// Records that the edits are the input of `boltfs load`, so that advice refers to its lines.
-    pub fn set_edited_by_load(&self) {
-        self.is_load.store(true, Ordering::Relaxed);
+        forecast::missing_record(self, staged)
     }
 
     fn unsafe_list(&self, collected: &NoteCollector, mount_point: Option<&str>) -> Vec<Note> {
-        let origin = if self.is_load.load(Ordering::Relaxed) {
-            EditOrigin::Load
-        } else if let Some(point) = mount_point {
-            EditOrigin::LiveMount(point)
-        } else if self.is_mount() {
-            EditOrigin::EndingMount
-        } else {
-            EditOrigin::Command
+        let origin = match (&self.role, mount_point) {
+            (StoreRole::Mount(_), Some(point)) => EditOrigin::LiveMount(point),
+            (StoreRole::Mount(_), None) => EditOrigin::EndingMount,
+            (StoreRole::Load, _) => EditOrigin::Load,
+            (StoreRole::Command | StoreRole::ExportBase, _) => EditOrigin::Command,
         };
         collected.unsafe_list(self.target(), origin)
     }
@@ -120,7 +111,7 @@ impl Store {
         // If the store holds a lease, no other process has the file open.
         let database = self.original.as_ref().unwrap_or(&self.base);
         if self.route.writes_database()
-            && !self.handover.has_lease()
+            && !self.lease.is_held()
             && let Err(refusal) = openers::refuse_writer(database.file(), self.path())
         {
             return Some(refusal);

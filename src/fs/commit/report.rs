@@ -12,6 +12,7 @@ use crate::fs::program::tree::KeyStats;
 use crate::fs::program::{Program, StartupError};
 use crate::fs::store::{CommitState, Route, Store};
 use crate::fs::undo::directory::MAX_DAYS;
+use crate::fs::undo::forecast;
 use crate::fs::undo::plan::UndoPlan;
 use crate::fs::undo::save::UndoRecord;
 use crate::fs::vfs::StagedSnapshot;
@@ -266,9 +267,9 @@ impl Store {
     ) -> CommitOutcome {
         let mut outcome = self.count_changes(committed);
         outcome.notes.extend(self.notes_on_transaction(written, committed));
-        if let Some(forecast) = self.undo_forecast(staged) {
-            outcome.notes.push(Note::warning(forecast.text));
-            outcome.notes.extend(forecast.notes);
+        if let Some(warning) = forecast::missing_record(self, staged) {
+            outcome.notes.push(Note::warning(warning.text));
+            outcome.notes.extend(warning.notes);
         }
         outcome.notes.extend(self.notes_on_members(written, &outcome));
         outcome
@@ -291,6 +292,13 @@ impl Store {
             undone: self.undo.as_ref().map(UndoPlan::txid),
             dry: self.route.is_dry_run(),
         }
+    }
+
+    /// Returns the note on a rename that the commit has followed.
+    fn note_on_rename(&self) -> Option<Note> {
+        let new = self.renames.new_path()?.maybe_quote();
+        let old = self.base.path().maybe_quote();
+        Some(Note::fact(format!("{old} was renamed to {new} after the unmount")))
     }
 
     /// Returns the notes on a transaction that do not concern its edits.

@@ -41,9 +41,9 @@ use crate::bolt::{
 };
 use crate::fs::copy::{self, Model, Placement};
 use crate::fs::overlay::FileSet;
-use crate::fs::store::{CommitState, CommitTarget, FileStamp, Route, Store};
+use crate::fs::store::{CommitState, CommitTarget, FileStamp, Route, Store, StoreRole};
 use crate::fs::undo::plan::UndoPlan;
-use crate::fs::undo::save::DraftResult;
+use crate::fs::undo::save::{Drafter, UndoRecorder};
 use crate::fs::vfs::Committing;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::process::deferral;
@@ -122,10 +122,10 @@ impl Store {
 
         // 1. Check the file, and protect its old state.
         let precautions = self.take_precautions(&mut written, policy)?;
-        let replaced = self.identity_to_replace();
+        let mut recorder = UndoRecorder::new(self, committing);
 
         // 2. Write.
-        let (result, undo_draft) = self.write_along_route(&mut written, committing, policy);
+        let result = self.write_along_route(&mut written, committing, policy, &mut recorder);
         // A commit that failed may have written, too.
         if let Ok(metadata) = written.file_or(&self.base).file().metadata() {
             written.stamp = FileStamp::of(&metadata);
@@ -134,11 +134,10 @@ impl Store {
         if self.route.is_dry_run() {
             return Ok(self.report_dry_run(&written, &committed, committing.snapshot()));
         }
-        self.follow_rename(&written);
+        self.renames.follow(self.file_at_path(&written));
 
         // 3. Save the undo record.
-        let record =
-            self.save_undo_record(&mut written, committing, committed.meta, undo_draft, replaced);
+        let record = recorder.save(&mut written, committed.meta);
 
         // 4. Report.
         let outcome = self.report_commit(&written, &committed, precautions, record);
@@ -175,14 +174,18 @@ impl Store {
         written: &mut CommitState,
         committing: &Committing<'_>,
         policy: CommitPolicy,
-    ) -> (Result<Committed, CommitError>, Option<DraftResult>) {
+        recorder: &mut UndoRecorder<'_>,
+    ) -> Result<Committed, CommitError> {
         let over_source = Placement::OverSource { force: policy.force };
-        let result = match &self.route {
-            Route::InPlace => {
-                return self.drafting_undo_record(written, committing, |on_pages_written| {
-                    self.write_in_place(written, committing, on_pages_written)
-                });
-            }
+        match &self.route {
+            Route::InPlace => thread::scope(|scope| {
+                let drafter = recorder.start_drafter(scope, written);
+                let result = self.write_in_place(written, committing, drafter.as_ref());
+                if let Some(drafter) = drafter {
+                    recorder.take_draft(drafter);
+                }
+                result
+            }),
             Route::ReplaceSnapshot => self.write_new_file(written, committing, over_source),
             // The first commit creates the output file, and each later one replaces it.
             Route::Output(_) if written.file.is_none() => {
@@ -191,8 +194,7 @@ impl Store {
             Route::Output(_) => self.write_new_file(written, committing, over_source),
             Route::DataDir(data_dir) => self.write_data_dir(&**data_dir, written, committing),
             Route::DryRun { .. } => self.dry_run(written),
-        };
-        (result, None)
+        }
     }
 
     /// Explains a failed commit, and stops all further edits if the file may show it after all.
@@ -239,7 +241,8 @@ impl Store {
                     return Ok(committed);
                 }
                 // The copy was meant for a path that the database has left meanwhile.
-                Err(CommitError::NotCommitted(_)) if self.follow_rename(written) => {}
+                Err(CommitError::NotCommitted(_))
+                    if self.renames.follow(self.file_at_path(written)) => {}
                 Err(e) => return Err(e),
             }
         }
@@ -249,18 +252,24 @@ impl Store {
         &self,
         written: &CommitState,
         committing: &Committing<'_>,
-        on_pages_written: &dyn Fn(&Meta),
+        drafter: Option<&Drafter<'_>>,
     ) -> Result<Committed, CommitError> {
         let prior = written.prior.as_ref();
         self.write_verified(&self.base, prior, |disk, options| {
             // The last chance to notice that the commit would go to an unlinked file.
             let before_meta = |meta: &Meta| {
                 let doing = "write to the database";
-                if !self.find_database(written).map_err(|e| Error::io(doing, e))? {
+                if !self
+                    .renames
+                    .find(self.file_at_path(written))
+                    .map_err(|e| Error::io(doing, e))?
+                {
                     let what = "it was moved or replaced meanwhile";
                     return Err(Error::io(doing, io::Error::other(what)));
                 }
-                on_pages_written(meta);
+                if let Some(drafter) = drafter {
+                    drafter.announce(meta);
+                }
                 options.before_meta.map_or(Ok(()), |record| record(meta))
             };
             let options = CommitOptions { before_meta: Some(&before_meta), ..options };
@@ -389,7 +398,7 @@ impl Store {
         let disk = VerifyingDisk::mounted(&file, base, report, prior, &self.progress);
         let before_meta = |meta: &Meta| {
             self.undo.as_ref().map_or(Ok(()), UndoPlan::verify_record)?;
-            if !self.is_internal {
+            if self.role != StoreRole::ExportBase {
                 deferral::begin();
             }
             self.vfs.record_commit(meta, &disk.new_bytes(meta)?)
@@ -412,8 +421,8 @@ impl Store {
             Failure::new(what, Note::fact("its disk fails; nothing was written"))
         };
         let must_stay = self.route.writes_database() || written.file.is_some();
-        if must_stay && !self.find_database(written).map_err(access_failure)? {
-            return Err(replaced_failure(self.handover.new_path().unwrap_or(file.path())));
+        if must_stay && !self.renames.find(self.file_at_path(written)).map_err(access_failure)? {
+            return Err(replaced_failure(self.renames.new_path().unwrap_or(file.path())));
         }
         let expected = written.stamp;
         let actual = FileStamp::of(&file.file().metadata().map_err(access_failure)?);
@@ -460,7 +469,7 @@ mod tests {
             written: &CommitState,
             committing: &Committing<'_>,
         ) -> Result<(Committed, DbFile), CommitError> {
-            store.write_in_place(written, committing, &|_| {})?;
+            store.write_in_place(written, committing, None)?;
             panic!("after the meta page")
         }
 
@@ -482,7 +491,7 @@ mod tests {
         let store = Store::new(
             ViewOptions::default(),
             Destination::Database { backup: None },
-            Path::new(""),
+            StoreRole::Command,
             open(),
             Doubts::about(&path),
             Some(Box::new(PanicsAfterCommit)),

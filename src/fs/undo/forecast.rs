@@ -4,63 +4,59 @@ use std::ops::ControlFlow;
 
 use super::directory;
 use super::format::entry_size;
-use super::save::with_path;
+use super::save::{directory_of, keeps_records, with_path};
 use crate::fs::store::Store;
 use crate::fs::vfs::StagedSnapshot;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
 
-impl Store {
-    /// Returns the warning that the undo record of a commit of `staged` cannot be saved. Returns
-    /// `None` if it can, or if the commit would get no record anyway, or leaves a copy of the old state.
-    pub(in crate::fs) fn undo_forecast(&self, staged: &StagedSnapshot) -> Option<Message> {
-        let overwrites = self.route.output().is_none() && self.backup.is_none();
-        let is_older = self.vfs.snapshot().newer().is_some() && self.vfs.committed_txid().is_none();
-        if !overwrites || is_older || !self.keeps_undo_records() {
-            return None;
-        }
-        let limit = self.undo_directory().and_then(|directory| {
-            directory::probe(&directory).map_err(|e| with_path(&directory, &e))
-        });
-        let (what, other_place) = match limit {
-            Ok(limit) if self.record_size(staged, limit) <= limit => return None,
-            Ok(limit) => (
-                format!("this commit is too large for an undo record (over {})", size(limit)),
-                None,
-            ),
-            Err(_) if !self.may_have_changes() => return None,
-            Err(e) => (
-                format!("this commit will get no undo record: {e}"),
-                Some(Note::hint("to get records, set XDG_STATE_HOME to a writable directory")),
-            ),
-        };
-        if self.vfs.edits_key_space(staged) {
-            return None;
-        }
-        let backup = if self.is_mount() {
-            format!("copy {} first, as a mount with --backup FILE does", self.path().maybe_quote())
-        } else {
-            "to keep a copy of the database, add --backup FILE".to_owned()
-        };
-        Some(
-            Message::warning(what)
-                .with(Note::detail("it cannot be undone once the application has started"))
-                .with_all(other_place)
-                .with(Note::hint(backup)),
-        )
+/// Returns the warning that the undo record of a commit of `staged` cannot be saved. Returns
+/// `None` if it can, or if the commit would get no record anyway, or leaves a copy of the old state.
+pub fn missing_record(store: &Store, staged: &StagedSnapshot) -> Option<Message> {
+    let overwrites = store.route.output().is_none() && store.backup.is_none();
+    let is_older = store.vfs.snapshot().newer().is_some() && store.vfs.committed_txid().is_none();
+    if !overwrites || is_older || !keeps_records(store) {
+        return None;
     }
+    let limit = directory_of(store)
+        .and_then(|directory| directory::probe(&directory).map_err(|e| with_path(&directory, &e)));
+    let (what, other_place) = match limit {
+        Ok(limit) if record_size(store, staged, limit) <= limit => return None,
+        Ok(limit) => {
+            (format!("this commit is too large for an undo record (over {})", size(limit)), None)
+        }
+        Err(_) if !store.may_have_changes() => return None,
+        Err(e) => (
+            format!("this commit will get no undo record: {e}"),
+            Some(Note::hint("to get records, set XDG_STATE_HOME to a writable directory")),
+        ),
+    };
+    if store.vfs.edits_key_space(staged) {
+        return None;
+    }
+    let backup = if store.is_mount() {
+        format!("copy {} first, as a mount with --backup FILE does", store.path().maybe_quote())
+    } else {
+        "to keep a copy of the database, add --backup FILE".to_owned()
+    };
+    Some(
+        Message::warning(what)
+            .with(Note::detail("it cannot be undone once the application has started"))
+            .with_all(other_place)
+            .with(Note::hint(backup)),
+    )
+}
 
-    /// Estimates the size of the record in bytes. Stops counting above `limit`.
-    fn record_size(&self, staged: &StagedSnapshot, limit: u64) -> u64 {
-        if let Some(plan) = &self.undo {
-            return plan.record_size();
-        }
-        let mut total = 0;
-        self.vfs.for_each_affected(staged, &mut |entry| {
-            total += entry_size(entry.key, entry.old_value, entry.gets_value);
-            if total > limit { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-        });
-        total
+/// Estimates the size of the record in bytes. Stops counting above `limit`.
+fn record_size(store: &Store, staged: &StagedSnapshot, limit: u64) -> u64 {
+    if let Some(plan) = &store.undo {
+        return plan.record_size();
     }
+    let mut total = 0;
+    store.vfs.for_each_affected(staged, &mut |entry| {
+        total += entry_size(entry.key, entry.old_value, entry.gets_value);
+        if total > limit { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    });
+    total
 }

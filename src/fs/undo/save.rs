@@ -6,7 +6,8 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
-use std::{env, io, thread};
+use std::thread::{self, Scope, ScopedJoinHandle};
+use std::{env, io};
 
 use rustix::process::{Resource, getrlimit};
 
@@ -19,7 +20,7 @@ use crate::bolt::meta::other_slot;
 use crate::bolt::{Disk, Meta, Snapshot};
 use crate::fs::commit::write::catch_panic;
 use crate::fs::journal::Origin;
-use crate::fs::store::{CommitState, Route, Store};
+use crate::fs::store::{CommitState, Route, Store, StoreRole};
 use crate::fs::vfs::{BucketMove, Committing};
 use crate::host::process::limits::is_open_file_limit_low;
 use crate::host::text::quote::Quotable;
@@ -53,135 +54,123 @@ pub(in crate::fs) enum UndoRecord {
     Missing { why: String },
 }
 
-impl Store {
-    /// Returns true if commits to this database can get records. A data directory keeps its old
-    /// `member` instead.
-    pub(super) fn keeps_undo_records(&self) -> bool {
-        self.uses_undo_directory() && self.route.data_dir().is_none() && !is_turned_off()
-    }
+/// Returns true if commits to the database of `store` can get records. A data directory keeps its old
+/// `member` instead.
+pub(super) fn keeps_records(store: &Store) -> bool {
+    uses_directory(store) && store.route.data_dir().is_none() && !is_turned_off()
+}
 
-    fn wants_undo_record(&self) -> bool {
-        self.route.writes_database() && self.keeps_undo_records()
-    }
+fn uses_directory(store: &Store) -> bool {
+    IS_ENABLED.load(Ordering::Relaxed) && store.role != StoreRole::ExportBase
+}
 
-    /// Returns the identity of the database, if the next commit replaces it by a new file.
-    pub(in crate::fs) fn identity_to_replace(&self) -> Option<Identity> {
-        match self.route {
-            Route::ReplaceSnapshot => Identity::of(self.target()).ok(),
+/// Returns the directory for the records of `store`.
+pub(super) fn directory_of(store: &Store) -> io::Result<PathBuf> {
+    // A write to this mount would wait for the edit lock, which the commit holds.
+    let is_in_mount = |directory: &Path| match store.role.mount_point() {
+        Some(point) => directory.starts_with(point),
+        None => false,
+    };
+    directory::locate()
+        .filter(|directory| !is_in_mount(directory))
+        .ok_or_else(|| io::Error::other("there is no directory for it; set XDG_STATE_HOME"))
+}
+
+/// Saves the undo record of one commit.
+pub(in crate::fs) struct UndoRecorder<'a> {
+    store: &'a Store,
+    committing: &'a Committing<'a>,
+    /// The identity of the database, if the commit replaces it by a new file.
+    replaced: Option<Identity>,
+    /// The record, if it was drafted during the commit.
+    drafted: Option<DraftResult>,
+}
+
+/// A thread that drafts the record of a commit in place, while the new pages are verified.
+pub(in crate::fs) struct Drafter<'scope> {
+    meta: mpsc::Sender<Meta>,
+    thread: ScopedJoinHandle<'scope, Option<DraftResult>>,
+}
+
+impl Drafter<'_> {
+    /// Starts the draft. All pages of the transaction but its `meta` page must be written.
+    pub fn announce(&self, meta: &Meta) {
+        // Without the thread, the record is drafted after the commit.
+        let _ = self.meta.send(*meta);
+    }
+}
+
+impl<'a> UndoRecorder<'a> {
+    /// Prepares the record of `committing`, which has not written anything yet.
+    pub fn new(store: &'a Store, committing: &'a Committing<'a>) -> UndoRecorder<'a> {
+        let replaced = match store.route {
+            Route::ReplaceSnapshot => Identity::of(store.target()).ok(),
             _ => None,
-        }
+        };
+        UndoRecorder { store, committing, replaced, drafted: None }
     }
 
-    fn moved_buckets(&self, committing: &Committing<'_>) -> Vec<BucketMove> {
-        self.undo.as_ref().map_or_else(|| committing.moved_buckets(), |plan| plan.moved_buckets())
-    }
-
-    fn uses_undo_directory(&self) -> bool {
-        IS_ENABLED.load(Ordering::Relaxed) && !self.is_internal
-    }
-
-    pub(super) fn undo_directory(&self) -> io::Result<PathBuf> {
-        // A write to this mount would wait for the edit lock, which the commit holds.
-        let point = &self.vfs.options().about.mountpoint;
-        directory::locate()
-            .filter(|directory| point.is_empty() || !directory.starts_with(point))
-            .ok_or_else(|| io::Error::other("there is no directory for it; set XDG_STATE_HOME"))
-    }
-
-    /// Runs `commit`, which writes in place and announces its meta page once all other pages are
-    /// written. The record of a large commit is drafted while these are verified.
-    pub(in crate::fs) fn drafting_undo_record<T>(
+    /// Starts a [`Drafter`] in `scope`, if the commit is large enough to gain from one.
+    pub fn start_drafter<'scope>(
         &self,
-        written: &CommitState,
-        committing: &Committing<'_>,
-        commit: impl FnOnce(&dyn Fn(&Meta)) -> T,
-    ) -> (T, Option<DraftResult>) {
+        scope: &'scope Scope<'scope, '_>,
+        written: &'scope CommitState,
+    ) -> Option<Drafter<'scope>>
+    where
+        'a: 'scope,
+    {
+        let store = self.store;
         // The draft must not take descriptors or address space that the commit needs.
         let is_limited = || is_open_file_limit_low() || getrlimit(Resource::As).current.is_some();
-        let is_large = match &self.undo {
+        let is_large = match &store.undo {
             Some(plan) => plan.change_count() > MIN_ENTRIES_FOR_THREAD as u64,
-            None => committing.has_more_than(MIN_ENTRIES_FOR_THREAD),
+            None => self.committing.has_more_than(MIN_ENTRIES_FOR_THREAD),
         };
-        if !self.wants_undo_record() || !is_large || is_limited() {
-            return (commit(&|_| {}), None);
+        if !self.wants_record() || !is_large || is_limited() {
+            return None;
         }
-        let moves = self.moved_buckets(committing);
-        thread::scope(|scope| {
-            let (sender, receiver) = mpsc::channel();
-            let drafter = thread::Builder::new().spawn_scoped(scope, move || {
-                Some(self.draft_record(written, receiver.recv().ok()?, &moves))
-            });
-            let result = commit(&|meta| {
-                // Without the thread, the record is drafted after the commit.
-                let _ = sender.send(*meta);
-            });
-            drop(sender);
-            (result, drafter.ok().and_then(|drafter| drafter.join().ok()?))
-        })
+        let moves = self.moved_buckets();
+        let (sender, receiver) = mpsc::channel();
+        let draft = move || Some(draft_record(store, written, receiver.recv().ok()?, &moves));
+        let thread = thread::Builder::new().spawn_scoped(scope, draft).ok()?;
+        Some(Drafter { meta: sender, thread })
     }
 
-    /// Writes the record of the transaction `meta`, which follows `written.prior`.
-    fn draft_record(&self, written: &CommitState, meta: Meta, moves: &[BucketMove]) -> DraftResult {
-        let old = self.previous_state(written)?;
-        let new =
-            Snapshot::as_if(written.file_or(&self.base).map()?, meta, other_slot(old.slot()))?;
-        // To take back MVCC records would rewrite the history of the application's keys.
-        if let Some(program) = self.vfs.program()
-            && changes_key_space(program, &old, &new)?
-        {
-            return Ok(None);
-        }
-        if self.starts_from_older_state(written) {
-            return Err(io::Error::other("the commit starts from the older state").into());
-        }
-        let directory = self.undo_directory()?;
-        let limit = directory::prepare(&directory).map_err(|e| with_path(&directory, &e))?;
-        let name = Identity::of(self.target())?.name_for(&new);
-        let (draft, mut file) = Draft::create(&directory, name)?;
-        let mut writer = RecordWriter::new(&mut file, Origin::of(&meta, true), limit);
-        let buckets = write_inverse(&old, &new, moves, &mut writer)?;
-        writer.finish(self.target(), &buckets)?;
-        file.sync_data()?;
-        Ok(Some(draft))
+    /// Waits for `drafter`, and keeps its draft for [`Self::save`].
+    pub fn take_draft(&mut self, drafter: Drafter<'_>) {
+        // Ends a thread that still waits for the meta page.
+        drop(drafter.meta);
+        self.drafted = drafter.thread.join().ok().flatten();
     }
 
-    fn starts_from_older_state(&self, written: &CommitState) -> bool {
-        written.prior.is_none() && self.vfs.snapshot().newer().is_some()
+    fn wants_record(&self) -> bool {
+        self.store.route.writes_database() && keeps_records(self.store)
     }
 
-    fn previous_state(&self, written: &CommitState) -> Result<Snapshot, RecordError> {
-        Ok(match &written.prior {
-            Some(prior) => {
-                Snapshot::as_if(written.file_or(&self.base).map()?, prior.meta, prior.slot)?
-            }
-            None => self.vfs.snapshot().clone(),
-        })
+    fn moved_buckets(&self) -> Vec<BucketMove> {
+        match &self.store.undo {
+            Some(plan) => plan.moved_buckets(),
+            None => self.committing.moved_buckets(),
+        }
     }
 
     /// Saves the record of the committed transaction `meta`, and deletes old records.
-    /// `replaced` is from [`Self::identity_to_replace`].
-    pub(in crate::fs) fn save_undo_record(
-        &self,
-        written: &mut CommitState,
-        committing: &Committing<'_>,
-        meta: Meta,
-        drafted: Option<DraftResult>,
-        replaced: Option<Identity>,
-    ) -> UndoRecord {
+    pub fn save(mut self, written: &mut CommitState, meta: Meta) -> UndoRecord {
+        let store = self.store;
         written.has_undo_record = false;
-        if !self.uses_undo_directory() {
+        if !uses_directory(store) {
             return UndoRecord::NotWanted;
         }
         let save = || {
-            let draft = match drafted {
+            let draft = match self.drafted.take() {
                 Some(drafted) => drafted,
-                None if !self.wants_undo_record() => Ok(None),
-                None => self.draft_record(written, meta, &self.moved_buckets(committing)),
+                None if !self.wants_record() => Ok(None),
+                None => draft_record(store, written, meta, &self.moved_buckets()),
             };
             match draft {
-                Ok(Some(draft)) => self.update_records(written, replaced, Some(draft)).map(Some),
+                Ok(Some(draft)) => self.update_records(written, Some(draft)).map(Some),
                 Ok(None) | Err(_) => {
-                    if let Err(e) = self.update_records(written, replaced, None) {
+                    if let Err(e) = self.update_records(written, None) {
                         log::debug!("cannot update the undo records: {e}");
                     }
                     draft.map(|_| None)
@@ -194,8 +183,8 @@ impl Store {
                 written.has_undo_record = true;
                 saved
             }
-            Err(why) if self.backup.is_some() => UndoRecord::Dispensable { why },
-            Err(why) if self.starts_from_older_state(written) => UndoRecord::Dispensable { why },
+            Err(why) if store.backup.is_some() => UndoRecord::Dispensable { why },
+            Err(why) if starts_from_older_state(store, written) => UndoRecord::Dispensable { why },
             Err(why) => UndoRecord::Missing { why },
         }
     }
@@ -204,15 +193,15 @@ impl Store {
     fn update_records(
         &self,
         written: &CommitState,
-        replaced: Option<Identity>,
         draft: Option<Draft>,
     ) -> Result<UndoRecord, RecordError> {
-        let directory = self.undo_directory()?;
+        let UndoRecorder { store, replaced, .. } = *self;
+        let directory = directory_of(store)?;
         if draft.is_none() && !directory::is_own(&directory) {
             return Ok(UndoRecord::NotWanted);
         }
-        let identity = replaced.map_or_else(|| Identity::of(self.target()), Ok)?;
-        let previous = self.previous_state(written)?;
+        let identity = replaced.map_or_else(|| Identity::of(store.target()), Ok)?;
+        let previous = previous_state(store, written)?;
         let index = Index::open(&directory);
         let latest = identity.file_hashes.map(|file| index.as_ref()?.latest(file));
         let mut is_first = latest == [None, None];
@@ -225,7 +214,7 @@ impl Store {
             is_first = history.files().iter().all(|record| record.name.stage == Stage::Unfinished);
             history.mark_stale(&previous)?;
             if replaced.is_some() {
-                history.carry_over(self.target())?;
+                history.carry_over(store.target())?;
             }
         }
 
@@ -247,6 +236,48 @@ impl Store {
     }
 }
 
+/// Writes the record of the transaction `meta`, which follows `written.prior`.
+fn draft_record(
+    store: &Store,
+    written: &CommitState,
+    meta: Meta,
+    moves: &[BucketMove],
+) -> DraftResult {
+    let old = previous_state(store, written)?;
+    let new = Snapshot::as_if(written.file_or(&store.base).map()?, meta, other_slot(old.slot()))?;
+    // To take back MVCC records would rewrite the history of the application's keys.
+    if let Some(program) = store.vfs.program()
+        && changes_key_space(program, &old, &new)?
+    {
+        return Ok(None);
+    }
+    if starts_from_older_state(store, written) {
+        return Err(io::Error::other("the commit starts from the older state").into());
+    }
+    let directory = directory_of(store)?;
+    let limit = directory::prepare(&directory).map_err(|e| with_path(&directory, &e))?;
+    let name = Identity::of(store.target())?.name_for(&new);
+    let (draft, mut file) = Draft::create(&directory, name)?;
+    let mut writer = RecordWriter::new(&mut file, Origin::of(&meta, true), limit);
+    let buckets = write_inverse(&old, &new, moves, &mut writer)?;
+    writer.finish(store.target(), &buckets)?;
+    file.sync_data()?;
+    Ok(Some(draft))
+}
+
+fn starts_from_older_state(store: &Store, written: &CommitState) -> bool {
+    written.prior.is_none() && store.vfs.snapshot().newer().is_some()
+}
+
+fn previous_state(store: &Store, written: &CommitState) -> Result<Snapshot, RecordError> {
+    Ok(match &written.prior {
+        Some(prior) => {
+            Snapshot::as_if(written.file_or(&store.base).map()?, prior.meta, prior.slot)?
+        }
+        None => store.vfs.snapshot().clone(),
+    })
+}
+
 /// Lists the records, deletes old ones other than `new`, and indexes the rest.
 fn sweep(directory: &Path, new: Option<RecordName>) -> io::Result<()> {
     let mut records = directory::list(directory)?;
@@ -259,10 +290,10 @@ pub(super) fn with_path(path: &Path, e: &io::Error) -> io::Error {
 }
 
 /// A complete draft, or the reason why it is missing. `None` if such a commit gets no record.
-pub(in crate::fs) type DraftResult = Result<Option<Draft>, RecordError>;
+type DraftResult = Result<Option<Draft>, RecordError>;
 
 /// A record under a temporary name. Dropping it removes that name.
-pub(in crate::fs) struct Draft {
+struct Draft {
     path: PathBuf,
     name: RecordName,
 }

@@ -7,7 +7,7 @@ use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::CommitPolicy;
 use crate::fs::damage;
 use crate::fs::overlay::Selection;
-use crate::fs::store::Store;
+use crate::fs::store::{Store, StoreRole};
 use crate::host::failure::{Failure, Result};
 use crate::host::process::deferral;
 use crate::host::process::timeout::{self, SlowNotice};
@@ -23,11 +23,12 @@ use crate::host::text::visible::line;
 pub fn edit_and_commit(
     source: &DatabaseSource,
     destination: &Destination,
+    role: &StoreRole,
     policy: CommitPolicy,
     stage: impl FnOnce(&OpenedStore) -> Result<()>,
 ) -> Result<CommitReport> {
     let source = DatabaseSource { force: policy.force, ..source.clone() };
-    let opened = source.open_editable(destination, State::Current)?;
+    let opened = source.open_editable(destination, role, State::Current)?;
     let store = &opened.store;
     damage::check_before_mount(store);
     let slow_notice = SlowNotice::new();

@@ -10,7 +10,7 @@ use super::stat_cache::StatCache;
 use crate::bolt::Snapshot;
 use crate::fs::commit::destination::Destination;
 use crate::fs::database::OpenMode;
-use crate::fs::store::Store;
+use crate::fs::store::{Store, StoreRole};
 use crate::fs::vfs::Vfs;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -96,8 +96,8 @@ impl ExportedDir {
             OpenMode::Read => Destination::DryRun,
         };
         let select_txid = || ExportOrigin::read(&metadata_dir).ok()?.base_txid;
-        let mut base = source.open_state_to_edit(&destination, State::Transaction(&select_txid))?;
-        base.set_internal();
+        let state = State::Transaction(&select_txid);
+        let base = source.open_editable(&destination, &StoreRole::ExportBase, state)?.store;
         // Another apply may have ended while this one waited.
         let origin = read_origin(&metadata_dir, directory)?;
         if !metadata_dir.is_same_file(BASE, base.file()) {
