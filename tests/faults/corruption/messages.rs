@@ -115,6 +115,9 @@ fn each_damaged_place_is_reported_once() {
     fs::write(case.db(), bytes).unwrap();
     let file = fs::File::options().write(true).open(case.db()).unwrap();
     file.set_len(3 << 30).unwrap();
+    // This process also serves the failing disks. With the file open, it would look like a union file
+    // system through which another test's mount uses the database.
+    drop(file);
     mount(&case, "");
     assert_eq!(daemon_stderr(&case), "");
     for _ in 0..3 {
