@@ -10,7 +10,7 @@
 //! | any | equal to it | old value | `Unchanged` |
 //! | text | text as UTF-16, or with a byte order mark | as for plain text | `EncodingKept` |
 //! | text with line feeds alone | text with `\r\n` alone | as for line feeds | `LineEndsKept` |
-//! | none: a new key | compact JSON as a mount shows it | that value | `JsonCompacted` |
+//! | none, or empty | compact JSON as a mount shows it | that value | `JsonCompacted` |
 //! | none: a new key | other | the content | `AsWritten` |
 //! | JSON that is shown indented | the same JSON but for white space | old value | `Unchanged` |
 //! | JSON that is shown indented | other JSON | in the style of the old value | `JsonStyleKept` |
@@ -100,7 +100,7 @@ pub enum Note {
     Unchanged,
     /// The content is JSON, and was reformatted in the style of the previous value.
     JsonStyleKept,
-    /// A new key with JSON as a mount shows it, which is stored compact.
+    /// A new or empty key gets JSON as a mount shows it, which is stored compact.
     JsonCompacted,
     /// The value is the content. Unlike the previous value it is not a JSON object or array, or is
     /// nested deeper than [`json::MAX_DEPTH`].
@@ -128,6 +128,13 @@ pub fn stored<'a>(content: &'a [u8], previous: Option<&'a [u8]>) -> Stored<'a> {
     let unchanged = Stored::new(Cow::Borrowed(previous), Note::Unchanged);
     if content == previous {
         return unchanged;
+    }
+    // An empty value has no style to keep. It is often a record that was overwritten by mistake, and
+    // is now restored from a copy.
+    if previous.is_empty()
+        && let Some(value) = compact_original(content)
+    {
+        return Stored::new(Cow::Owned(value), Note::JsonCompacted);
     }
     match convert_to_form_of(previous, content) {
         None => stored_plain(content, previous),

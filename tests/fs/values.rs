@@ -307,6 +307,16 @@ fn a_new_key_gets_what_was_written() {
     assert_saves("new", SHOWN, STORED, Some("stored as compact JSON"));
 }
 
+// Proves V9.
+#[test]
+fn a_copy_that_is_restored_over_an_emptied_value_gets_its_old_bytes() {
+    let mut fs = Fs::new(&sample());
+    fs.save("b/compact", "").unwrap();
+    fs.commit();
+    fs.save("b/compact", SHOWN).unwrap();
+    assert_eq!(fs.commit().value(&[b"b".to_vec()], b"compact"), Some(STORED.as_bytes()));
+}
+
 // Proves V10.
 #[test]
 fn a_moved_value_keeps_its_bytes() {

@@ -32,6 +32,10 @@ const ROWS: &[Row] = &[
     (b"[\n]\n", None, b"[\n]\n", AsWritten),
     (b"7\n", None, b"7\n", AsWritten),
     (b"{\n  \"a\": 1,\n}\n", None, b"{\n  \"a\": 1,\n}\n", AsWritten),
+    // An empty value. Only JSON as a mount shows it is stored as for a new key.
+    (INDENTED, Some(b""), COMPACT, JsonCompacted),
+    (b"{\n    \"a\": 1\n}\n", Some(b""), b"{\n    \"a\": 1\n}", NewlineLeftOff),
+    (b"3.4.0\n", Some(b""), b"3.4.0", NewlineLeftOff),
     // A value that is shown indented.
     (INDENTED, Some(COMPACT), COMPACT, Unchanged),
     (COMPACT, Some(COMPACT), COMPACT, Unchanged),
