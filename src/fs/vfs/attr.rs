@@ -1,6 +1,6 @@
 //! Attributes: stat, chmod, chown, utimes, truncate.
 
-use std::time::SystemTime;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::{Error, FreeSpace, Result, Vfs, control_nodes};
 use crate::fs::overlay::{Attrs, FoundNode, Ino, NodeKind, Staged};
@@ -129,7 +129,7 @@ impl Vfs {
         let node = if staged.is_empty() { None } else { staged.node(ino) };
         let attrs = node
             .and_then(|node| node.attrs.as_deref().copied())
-            .unwrap_or_else(|| self.initial_attrs(kind));
+            .unwrap_or_else(|| self.unedited_attrs(ino, kind));
         let content = node.and_then(|node| node.content.as_ref());
         let size = match (kind, content, element) {
             (NodeKind::Directory, ..) => 0,
@@ -138,6 +138,18 @@ impl Vfs {
             (_, None, None) => 0,
         };
         Attr { ino: staged.numbers().of(ino), kind, size, attrs, nlink: 1, volatile: false }
+    }
+
+    /// Returns the attributes of a node that no edit has touched.
+    fn unedited_attrs(&self, ino: Ino, kind: NodeKind) -> Attrs {
+        let attrs = self.initial_attrs(kind);
+        if kind == NodeKind::File
+            && let Some(age) = self.base.age(ino)
+        {
+            let time = attrs.mtime.checked_sub(age).unwrap_or(UNIX_EPOCH).max(UNIX_EPOCH);
+            return Attrs { atime: time, mtime: time, ctime: time, ..attrs };
+        }
+        attrs
     }
 
     /// Changes attributes, and truncates or extends a file.

@@ -5,7 +5,9 @@ use std::ffi::OsString;
 use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::time::{Duration, UNIX_EPOCH};
 
 use crate::common::mount::boltfs;
 use crate::common::{Etcd, Mount, Rng, TempDir, process};
@@ -200,4 +202,48 @@ fn earlier_states_of_the_tree_are_read_only() {
         let error = fs::write(mount.join(&format!("{root}/new")), "").unwrap_err();
         assert_eq!(error.kind(), ErrorKind::ReadOnlyFilesystem, "{root}");
     }
+}
+
+fn mod_revision(file: &Path) -> u64 {
+    let digits = attribute(file, "user.etcd.mod_revision").unwrap();
+    str::from_utf8(&digits).unwrap().parse().unwrap()
+}
+
+// Proves K449.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn rsync_restores_values_of_equal_length_from_any_revision() {
+    let dir = TempDir::new("etcd-rsync");
+    let file = unpack("k136.snap.db", &dir);
+    let mount = Mount::new(&file, &[]);
+    mount.sh("mkdir .etcd/app; printf 3 >.etcd/app/replicas; echo commit >.boltfs/control
+              printf 2 >.etcd/app/replicas; echo commit >.boltfs/control
+              printf 0 >.etcd/app/replicas");
+    mount.umount();
+
+    let mount = Mount::new(&file, &[]);
+    let latest = mod_revision(&mount.join(".etcd/app/replicas"));
+    let restore = |revision| {
+        mount.sh(&format!("rsync -a .etcd@{revision}/app/ .etcd/app/; cat .etcd/app/replicas"))
+    };
+    assert_eq!([latest - 1, latest, latest - 2].map(restore), ["2", "0", "3"]);
+    mount.umount();
+    assert_eq!(live_values(&file)["/app/replicas"], b"3");
+}
+
+// Proves K449.
+#[test]
+fn the_files_of_a_revision_are_older_but_not_from_before_1970() {
+    let dir = TempDir::new("etcd-times");
+    let file = unpack("k136.snap.db", &dir);
+    boltfs().arg("put").arg(&file).args(&["/last", "/dev/null"]).run().expect_success();
+    let time = UNIX_EPOCH + Duration::from_secs(3);
+    fs::File::options().write(true).open(&file).unwrap().set_modified(time).unwrap();
+    let mount = Mount::new(&file, &["-r"]);
+    let latest = mod_revision(&mount.join(".etcd/last"));
+    let mtime = |tree: String| {
+        fs::metadata(mount.join(&format!("{tree}/registry/namespaces/default"))).unwrap().mtime()
+    };
+    assert_eq!(mtime(".etcd".to_owned()), 3);
+    assert_eq!([0, 1, 2, 3].map(|back| mtime(format!(".etcd@{}", latest - back))), [2, 1, 0, 0]);
 }

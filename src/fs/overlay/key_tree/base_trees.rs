@@ -1,6 +1,7 @@
 //! The methods of [`Base`] that open and read key trees.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::bolt::{Result, Snapshot};
 use crate::fs::overlay::base::{Base, BaseDir, NO_SLOT};
@@ -80,6 +81,12 @@ impl Base {
     /// Returns true if an open key tree has unreadable records, so that keys may be missing.
     pub fn are_trees_damaged(&self) -> bool {
         self.trees.are_damaged()
+    }
+
+    /// Returns the time by which the file `ino` of `.etcd@REVISION` is older than the database. Returns
+    /// `None` for any other file.
+    pub fn age(&self, ino: Ino) -> Option<Duration> {
+        if ino.is_in_key_tree() { self.trees.age(ino) } else { None }
     }
 
     /// Returns the root of the key tree in `parent` at the latest revision, if it is open.

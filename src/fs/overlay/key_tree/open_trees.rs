@@ -6,6 +6,7 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 
@@ -32,6 +33,8 @@ struct OpenTree {
     name: Box<[u8]>,
     /// The revision that it shows; `None` for the latest.
     revision: Option<i64>,
+    /// See [`Trees::age`].
+    age: Option<Duration>,
     tree: Arc<dyn Tree>,
     /// The state to read from, if the mounted snapshot lacks the revision.
     state: Option<Snapshot>,
@@ -48,6 +51,15 @@ impl OpenTree {
         state.map().has_lost_any();
         state
     }
+}
+
+/// Returns the age of the files of `revision`. Each revision has a time of its own, and none has that
+/// of `.etcd`, because rsync skips a file whose size and time are those of its destination.
+///
+/// If the `latest` revision is 7, the files of `.etcd@7` are 1 second older than those of `.etcd`, and
+/// the files of `.etcd@4` are 4 seconds older.
+fn age_of_revision(revision: i64, latest: i64) -> Duration {
+    Duration::from_secs(latest.abs_diff(revision).saturating_add(1))
 }
 
 /// The directories that were visited.
@@ -130,6 +142,10 @@ impl Trees {
             (Some(revision), Some(history)) => history.state(revision)?,
             _ => None,
         };
+        let age = revision.map(|revision| {
+            let latest = snapshot.map().steady(|| program.latest_revision(snapshot));
+            age_of_revision(revision, latest.unwrap_or(revision))
+        });
         let _opening = self.opening.lock();
         if self.position(parent, name).is_some() {
             return Ok(()); // another thread was faster
@@ -151,7 +167,7 @@ impl Trees {
         // Without a slot, every visit of the root reports the limit.
         let _ = self.dirs.write().add(root);
         let name = name.into();
-        let _ = place.set(OpenTree { parent, name, revision, tree, state });
+        let _ = place.set(OpenTree { parent, name, revision, age, tree, state });
         Ok(())
     }
 
@@ -230,6 +246,14 @@ impl Trees {
             None => ino.tree(),
         };
         tree.is_none() || tree != self.latest_at(Ino::ROOT).map(|(index, _)| index)
+    }
+
+    /// Returns the time by which the file `ino` is older than the database, if its tree is that of a
+    /// revision.
+    pub fn age(&self, ino: Ino) -> Option<Duration> {
+        let (slot, _) = ino.element()?;
+        let tree = self.dirs.read().slots.get(slot as usize)?.tree;
+        self.opened.get(tree)?.get()?.age
     }
 
     /// Returns the entry of `ino`; `None` for a number that was never assigned.
