@@ -41,7 +41,10 @@ pub fn expand(word: &str, args: &[OsString], operands: &[usize]) -> Option<Vec<O
         Some(line)
     };
     match (word, operands) {
-        ("mount", []) => surround(&["status"], &[]),
+        // Like mount(8), `boltfs mount` without operands lists the mounts.
+        ("mount", []) if !args.iter().any(|arg| arg == "--help" || arg == "-h") => {
+            surround(&["status"], &[])
+        }
         ("mount" | "open", _) => surround(&[], &[]),
         ("sh" | "shell", [_]) if is_database => surround(&[], &["--shell"]),
         ("backup", [_, _]) if is_database => surround(&["snapshot"], &[]),

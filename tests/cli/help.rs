@@ -207,3 +207,13 @@ fn every_command_with_the_option_names_has_the_flag_too() {
     }
     case.sh_ok("EDITOR=true boltfs edit --names text db users/alice");
 }
+
+#[test]
+fn the_help_of_the_word_mount_is_that_of_a_mount() {
+    for (typed, flag) in [("mount --help", "--help"), ("mount -h", "-h"), ("help mount", "--help")]
+    {
+        let words: Vec<_> = typed.split(' ').collect();
+        let help = boltfs().args(&words).run().expect_success().text();
+        assert_eq!(help, boltfs().arg(flag).run().expect_success().text(), "{typed}");
+    }
+}
