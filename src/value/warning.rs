@@ -70,7 +70,7 @@ pub enum Warning {
     StoredCompact,
     /// JSON without an earlier binary value is encoded like similar values.
     EncodedAlike,
-    /// A new key with `{}` or `[]` and a newline is stored without the newline.
+    /// `{}` or `[]` with a newline, for a new or empty key, is stored without the newline.
     EmptyJsonTrimmed,
     /// A new etcd key is stored without the lease that it, or the key it was copied from, had.
     LeaseLeftOff,
@@ -198,14 +198,33 @@ pub enum Stage {
     Committed,
 }
 
-impl Stage {
-    /// Returns the start of a hint on a decimal that has become text. Once that text is stored,
-    /// `--int` would keep it.
-    fn advice_on_int(self) -> &'static str {
+/// The way in which an edit was made. A command can be repeated with other options, whereas a mount
+/// keeps the options that it has started with.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MadeBy {
+    /// A program in a mount.
+    Mount,
+    /// A command without a mount.
+    Command,
+}
+
+impl MadeBy {
+    /// Returns the words that go before "with OPTION" or "without OPTION" in a hint.
+    fn place_of_option(self) -> &'static str {
         match self {
-            Stage::Pending => "add --int to type numbers in decimal, or ",
-            Stage::Committed => "next time, add --int; now ",
+            MadeBy::Mount => "in a new mount ",
+            MadeBy::Command => "",
         }
+    }
+}
+
+/// Returns the start of a hint on a decimal that has become text. Once that text is stored, `--int`
+/// would keep it.
+fn advice_on_int(stage: Stage, made_by: MadeBy) -> &'static str {
+    match (stage, made_by) {
+        (Stage::Pending, MadeBy::Command) => "add --int to type numbers in decimal, or ",
+        (Stage::Committed, MadeBy::Command) => "next time, add --int; now ",
+        (_, MadeBy::Mount) => "next time, mount with --int; now ",
     }
 }
 
@@ -501,22 +520,25 @@ impl Warning {
 
     /// Returns the hint on how to correct the edit. It names its subject, because a report may have
     /// several warnings.
-    pub fn fix(&self, stage: Stage) -> Option<message::Note> {
+    pub fn fix(&self, stage: Stage, made_by: MadeBy) -> Option<message::Note> {
+        let place = made_by.place_of_option();
         let text = match self {
             Warning::Leftover | Warning::ToolFile => "delete the leftover if you did not mean it",
             Warning::NoLonger { lengths: Some(_), .. } => {
-                "keep the length, or edit the value with --values all"
+                &format!("keep the length, or edit the value {place}with --values all")
             }
-            Warning::NoLonger { lengths: None, .. } => "edit the value with --values all",
-            Warning::OtherFormat { found: Misfit::TextAmongBinary, .. } => {
-                "with --values all, write the new value as JSON with the fields of the others"
+            Warning::NoLonger { lengths: None, .. } => {
+                &format!("edit the value {place}with --values all")
             }
+            Warning::OtherFormat { found: Misfit::TextAmongBinary, .. } => &format!(
+                "{place}with --values all, write the new value as JSON with the fields of the others"
+            ),
             Warning::Retyped(_) => {
                 "restore the type if you did not mean it; jq has --argjson for that"
             }
-            Warning::LeftAsText => {
-                "to keep a value binary, copy it with --raw, and edit it after the commit"
-            }
+            Warning::LeftAsText => &format!(
+                "to keep a value binary, copy it {place}with --raw, and edit it after the commit"
+            ),
             Warning::ResizedText(_) => "keep the length of a text in a binary value",
             Warning::OfLibrary(library) => {
                 let name = library.name();
@@ -533,13 +555,16 @@ impl Warning {
             }
             Warning::Rounded(_) => "restore the rounded numbers",
             Warning::UnlikeIds { intended: None, .. } => "give the key the form of the others",
-            Warning::UnlikeIds { intended: Some(key), .. } => return Some(key.fix(stage)),
+            Warning::UnlikeIds { intended: Some(key), .. } => return Some(key.fix(stage, made_by)),
             Warning::NumberAmongOthers { id, are_text: true } => {
                 let text = format!("for a text key, give the name %3{id}");
                 return Some(message::Note::hint(text));
             }
             Warning::NumberAmongOthers { are_text: false, .. } => {
                 "give the key the form of the others"
+            }
+            Warning::KeyOutOfRange if made_by == MadeBy::Mount => {
+                "for a binary key, give its name from `boltfs name --int`; for text, mount again without --int"
             }
             Warning::KeyOutOfRange => {
                 "for a binary key, give its name from `boltfs name --int`; for text, leave --int out"
@@ -556,12 +581,15 @@ impl Warning {
             Warning::NumberInDoubt(_)
             | Warning::NoModel { is_number: true }
             | Warning::UnlikeModel(UnlikeModel { model: Model::Text, .. }) => {
-                "to store text, write the value with --raw, or without --int"
+                &format!("to store text, write the value {place}with --raw, or without --int")
             }
             Warning::NoModel { is_number: false } => {
                 "to store a number, write the output of `boltfs value --int`"
             }
-            Warning::UnlikeModel(unlike) => return Some(number_fix(unlike, stage)),
+            Warning::UnlikeModel(unlike) => return Some(number_fix(unlike, stage, made_by)),
+            Warning::RespelledCopy { .. } if made_by == MadeBy::Mount => {
+                "delete the copy and unmount; `boltfs dump BACKUP PATH | boltfs load DB` keeps every byte"
+            }
             Warning::RespelledCopy { .. } => {
                 "delete the copy; `boltfs dump BACKUP PATH | boltfs load DB` keeps every byte"
             }
@@ -572,15 +600,16 @@ impl Warning {
 }
 
 /// Returns the hint on how to store a number like its binary model.
-fn number_fix(unlike: &UnlikeModel, stage: Stage) -> message::Note {
+fn number_fix(unlike: &UnlikeModel, stage: Stage, made_by: MadeBy) -> message::Note {
     let Some(layout) = unlike.model.layout() else {
         let text = "write the bytes in the application's encoding; for fixed-width numbers, see";
         return message::Note::hint(text).run(CommandLine::new("value").flag("--help"));
     };
     let first = if unlike.needs_int {
-        stage.advice_on_int()
+        advice_on_int(stage, made_by)
     } else if unlike.may_be_gob {
-        "if the value is gob, edit it with --values all; if not, "
+        let place = made_by.place_of_option();
+        &format!("if the value is gob, edit it {place}with --values all; if not, ")
     } else {
         ""
     };
@@ -589,16 +618,20 @@ fn number_fix(unlike: &UnlikeModel, stage: Stage) -> message::Note {
 }
 
 impl IntendedKey {
-    fn fix(&self, stage: Stage) -> message::Note {
+    fn fix(&self, stage: Stage, made_by: MadeBy) -> message::Note {
         let id = self.id;
         let path = self.path.maybe_quote();
         if self.exists {
-            let int = if self.needs_int { "; --int takes IDs in decimal" } else { "" };
+            let int = match made_by {
+                _ if !self.needs_int => "",
+                MadeBy::Mount => "; a new mount with --int takes IDs in decimal",
+                MadeBy::Command => "; --int takes IDs in decimal",
+            };
             return message::Note::hint(format!(
                 "ID {id} exists already as {path}: delete the new key, or give it an unused ID{int}"
             ));
         }
-        let add_int = if self.needs_int { stage.advice_on_int() } else { "" };
+        let add_int = if self.needs_int { advice_on_int(stage, made_by) } else { "" };
         message::Note::hint(format!("{add_int}rename it to {path}, the name from"))
             .run(CommandLine::new("name").option("--int", id))
     }

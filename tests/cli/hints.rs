@@ -232,3 +232,34 @@ fn the_repair_that_a_mount_advises_keeps_the_content() {
     ));
     assert!(case.content() == before);
 }
+
+/// A mount keeps its options, so each hint that names another option must say "mount".
+#[cfg(feature = "mount")]
+#[test]
+fn the_hints_of_an_unmount_work_in_this_mount_or_ask_for_a_new_one() {
+    let case = Case::copy_of("examples/app.db".as_ref());
+    for (options, edit, option) in [
+        ("", "echo 0 >settings/schema", "--int"),
+        ("", "printf {} >posts/7", "--int"),
+        ("", "printf {} >posts/1", "--int"),
+        ("", "sed -i s/mail/smtp.mail/ settings/smtp", "--values"),
+        ("", "printf text >jobs/0x0000000000000002", "--values"),
+        ("--int", "printf {} >posts/-1", "without --int"),
+    ] {
+        let mount = format!("boltfs {options} db mnt; (cd mnt; {edit})");
+        let refusal = case.sh(&format!("{mount}; boltfs umount --strict mnt")).expect_failure();
+        let report = case.sh_ok("boltfs umount mnt");
+        for output in [refusal, report] {
+            let names_option = |line: &&str| line.starts_with("hint: ") && line.contains(option);
+            let hint = output.stderr.lines().find(names_option);
+            assert!(hint.is_some_and(|hint| hint.contains("mount ")), "{edit}: {output}");
+        }
+        std::fs::copy("examples/app.db", case.db()).unwrap();
+    }
+    case.sh_ok(&format!(
+        "{FUNCTIONS}boltfs db mnt; echo 9 >mnt/settings/schema
+         ask boltfs umount --strict mnt; follow 'now write' >mnt/settings/schema
+         boltfs umount --strict mnt"
+    ));
+    assert_eq!(case.value("settings", "schema").as_deref(), Some("\0\0\0\0\0\0\0\t"));
+}

@@ -10,13 +10,13 @@ use crate::host::command_line::CommandLine;
 use crate::host::terminal::message::Note;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
-use crate::value::warning::{Class, Stage, Warning};
+use crate::value::warning::{Class, MadeBy, Stage, Warning};
 use crate::value::{dump, name};
 
 /// Number of examples that one list of a report has at most.
 const MAX_SHOWN: usize = 10;
 
-/// The origin of uncommitted edits, which decides how the user can still correct them.
+/// The origin of edits, which decides how the user can still correct them.
 #[derive(Clone, Copy)]
 pub enum EditOrigin<'a> {
     /// A mount that continues at this mount point.
@@ -27,6 +27,15 @@ pub enum EditOrigin<'a> {
     Load,
     /// Any other command without a mount.
     Command,
+}
+
+impl EditOrigin<'_> {
+    fn made_by(self) -> MadeBy {
+        match self {
+            EditOrigin::LiveMount(_) | EditOrigin::EndingMount => MadeBy::Mount,
+            EditOrigin::Load | EditOrigin::Command => MadeBy::Command,
+        }
+    }
 }
 
 /// The warnings on one version of the pending changes.
@@ -119,10 +128,10 @@ fn count_omitted(count: u64) -> Option<String> {
 }
 
 /// Returns the hints for the examples of `lists`, each once.
-fn fixes(stage: Stage, lists: &[&Examples]) -> Vec<Note> {
+fn fixes(stage: Stage, origin: EditOrigin<'_>, lists: &[&Examples]) -> Vec<Note> {
     let examples = lists.iter().flat_map(|list| &list.shown);
     let mut hints = Vec::new();
-    for hint in examples.filter_map(|example| example.warning.fix(stage)) {
+    for hint in examples.filter_map(|example| example.warning.fix(stage, origin.made_by())) {
         if !hints.contains(&hint) {
             hints.push(hint);
         }
@@ -199,7 +208,7 @@ impl NoteCollector {
     /// hints.
     pub fn unsafe_list(&self, target: &Path, origin: EditOrigin<'_>) -> Vec<Note> {
         let mut notes = self.unsafe_lines(Note::detail);
-        notes.extend(fixes(Stage::Pending, &[&self.unsafe_edits, &self.leftovers]));
+        notes.extend(fixes(Stage::Pending, origin, &[&self.unsafe_edits, &self.leftovers]));
         notes.extend(
             self.sequence_advice(|bucket, id| {
                 sequence_fix_before_commit(target, origin, bucket, id)
@@ -208,14 +217,15 @@ impl NoteCollector {
         notes
     }
 
-    /// Returns the notes for a commit to `target`. `mount_point` is given if the mount continues.
-    pub fn finish(self, target: &Path, mount_point: Option<&str>) -> CommitNotes {
+    /// Returns the notes for a commit to `target`.
+    pub fn finish(self, target: &Path, origin: EditOrigin<'_>) -> CommitNotes {
         let mut notes = self.unsafe_lines(Note::warning);
         notes.extend(self.risky_edits.lines(Note::warning));
         notes.extend(self.cautions.lines(Note::fact));
         notes.extend(self.storage.lines(Note::fact));
         notes.extend(fixes(
             Stage::Committed,
+            origin,
             &[
                 &self.unsafe_edits,
                 &self.leftovers,
@@ -224,9 +234,11 @@ impl NoteCollector {
                 &self.storage,
             ],
         ));
-        notes.extend(self.sequence_advice(|bucket, id| {
-            sequence_fix_after_commit(target, mount_point, bucket, id)
-        }));
+        notes.extend(
+            self.sequence_advice(|bucket, id| {
+                sequence_fix_after_commit(target, origin, bucket, id)
+            }),
+        );
         CommitNotes {
             notes,
             has_unsafe_edit: self.unsafe_count() > 0,
@@ -287,12 +299,12 @@ fn sequence_fix_before_commit(
 /// Says how to raise the sequence of `bucket` to `id` after the commit.
 fn sequence_fix_after_commit(
     target: &Path,
-    mount_point: Option<&str>,
+    origin: EditOrigin<'_>,
     bucket: &str,
     id: u64,
 ) -> Vec<Note> {
     let mut hints = vec![Note::hint(RAISE).run(sequence_command(target, bucket, id))];
-    if let Some(point) = mount_point {
+    if let EditOrigin::LiveMount(point) = origin {
         hints.push(Note::hint("or, while mounted").run(setfattr_command(point, bucket, id)));
     }
     hints

@@ -59,7 +59,8 @@ impl Store {
     fn survey(&self, staged: &StagedSnapshot) -> CommitNotes {
         let inspection = self.inspect(staged);
         let collected = inspection.all.with_unsafe(&self.known_unsafe.lock());
-        let mut commit_notes = collected.finish(self.target(), self.live_mount_point());
+        let origin = self.edit_origin(self.live_mount_point());
+        let mut commit_notes = collected.finish(self.target(), origin);
         match &inspection.outcome {
             Ok(stats) => commit_notes.stats_since_last_commit = *stats,
             Err(why) => commit_notes.notes.extend(inspection_failed(why).notes),

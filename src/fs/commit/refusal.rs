@@ -97,13 +97,17 @@ impl Store {
     }
 
     fn unsafe_list(&self, collected: &NoteCollector, mount_point: Option<&str>) -> Vec<Note> {
-        let origin = match (&self.role, mount_point) {
+        collected.unsafe_list(self.target(), self.edit_origin(mount_point))
+    }
+
+    /// Returns the origin of the staged edits. `mount_point` is given if a mount continues.
+    pub(super) fn edit_origin<'a>(&self, mount_point: Option<&'a str>) -> EditOrigin<'a> {
+        match (&self.role, mount_point) {
             (StoreRole::Mount(_), Some(point)) => EditOrigin::LiveMount(point),
             (StoreRole::Mount(_), None) => EditOrigin::EndingMount,
             (StoreRole::Load, _) => EditOrigin::Load,
             (StoreRole::Command | StoreRole::ExportBase, _) => EditOrigin::Command,
-        };
-        collected.unsafe_list(self.target(), origin)
+        }
     }
 
     fn refusal_without_force(&self, staged: &StagedSnapshot) -> Option<Failure> {
@@ -147,10 +151,14 @@ impl Store {
         } else {
             "fix them, or store them anyway with --force"
         };
+        // Some reasons advise writing the value without that option.
+        let new_mount = (self.is_mount() && self.vfs.options().view.shows_json())
+            .then(|| Note::fact("only a new mount can do without --values"));
         Some(
             Failure::of("the application could not use these edits")
                 .with_all(self.unsafe_list(collected, self.live_mount_point()))
-                .with(Note::hint(hint)),
+                .with(Note::hint(hint))
+                .with_all(new_mount),
         )
     }
 

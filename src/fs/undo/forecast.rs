@@ -27,10 +27,9 @@ pub fn missing_record(store: &Store, staged: &StagedSnapshot) -> Option<Message>
             (format!("this commit is too large for an undo record (over {})", size(limit)), None)
         }
         Err(_) if !store.may_have_changes() => return None,
-        Err(e) => (
-            format!("this commit will get no undo record: {e}"),
-            Some(Note::hint("to get records, set XDG_STATE_HOME to a writable directory")),
-        ),
+        Err(e) => {
+            (format!("this commit will get no undo record: {e}"), Some(advice_on_directory(store)))
+        }
     };
     if store.vfs.edits_key_space(staged) {
         return None;
@@ -46,6 +45,12 @@ pub fn missing_record(store: &Store, staged: &StagedSnapshot) -> Option<Message>
             .with_all(other_place)
             .with(Note::hint(backup)),
     )
+}
+
+fn advice_on_directory(store: &Store) -> Note {
+    // The mount daemon keeps the environment that it has started with.
+    let and_mount = if store.is_mount() { ", and mount again" } else { "" };
+    Note::hint(format!("to get records, set XDG_STATE_HOME to a writable directory{and_mount}"))
 }
 
 /// Estimates the size of the record in bytes. Stops counting above `limit`.
