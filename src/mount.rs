@@ -11,6 +11,7 @@ pub(crate) mod control;
 mod control_handler;
 mod decision;
 pub mod fuse;
+mod greeting;
 pub(crate) mod ready;
 pub(crate) mod serve;
 mod session;

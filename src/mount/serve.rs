@@ -13,6 +13,7 @@ use super::control::server::{Server, Socket, Waiters};
 use super::control_handler::{CommitDiscardHandler, ControlHandler};
 use super::decision::{Decision, Facts, Reason, decide};
 use super::fuse::{ConnectionEnd, EditActivity};
+use super::greeting::{Greeting, mounted_message};
 use super::session::{self, Session, UnmountOnError};
 use super::watch::{Event, MountEnd, SessionEnd, Watch};
 use super::{fuse, ready};
@@ -20,7 +21,7 @@ use crate::fs::commit::finish::{self, FinalAction};
 use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::CommitPolicy;
 use crate::fs::damage;
-use crate::fs::store::{Route, Store};
+use crate::fs::store::Store;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::invocation::Reader;
@@ -33,7 +34,7 @@ use crate::host::process::signals::{self, Arrivals};
 use crate::host::process::timeout::{self, SlowNotice};
 use crate::host::terminal::logging::{self};
 use crate::host::terminal::message::{Message, Note};
-use crate::host::terminal::printer::{say, say_note};
+use crate::host::terminal::printer::say;
 use crate::host::terminal::progress::Listener;
 use crate::host::terminal::prompt;
 use crate::host::text::quote::Quotable;
@@ -162,18 +163,18 @@ fn announce_and_start(
         no_prefetch,
         events: events.clone(),
     };
-    let greeting = greeting(mode, plan, store);
+    let greeting = match mode {
+        ServeMode::Background => Greeting::in_background(plan, store),
+        ServeMode::Foreground => Greeting::in_foreground(plan, store),
+        ServeMode::Command(_) => Greeting::default(),
+    };
     let server =
         listen(plan, socket, handler).map_err(cleanup.on_error("cannot serve the mount"))?;
     connection_end.set_action(hand_over(mode, store, server.as_ref()));
     forward_signals(signals, mode, events.clone())
         .map_err(cleanup.on_error("cannot start a thread"))?;
 
-    greeting.into_iter().for_each(say);
-    if matches!(store.route(), Route::DataDir(_)) && command_pid.is_none() {
-        let unmount = CommandLine::new("umount").path(plan.point.path());
-        say_note(&Note::hint("a plain umount returns before the commit, so end with").run(unmount));
-    }
+    greeting.say();
     let command = match mode {
         ServeMode::Background => {
             // The user's next command can cause a message as soon as the parent has the report.
@@ -240,32 +241,6 @@ fn start_command(
     Running::start(command, plan.point.path(), move |status| {
         let _ = events.send(Event::Command(status));
     })
-}
-
-/// Returns the lines that a terminal gets when the mount is ready.
-fn greeting(mode: &ServeMode, plan: &MountPlan, store: &Store) -> Vec<String> {
-    if !io::stderr().is_terminal() || matches!(mode, ServeMode::Command(_)) {
-        return Vec::new();
-    }
-    let mut lines = Vec::new();
-    if matches!(mode, ServeMode::Foreground) {
-        lines.push(format!("{}; Ctrl-C unmounts and commits", mounted_message(plan)));
-    }
-    if let Some(summary) = store.vfs().key_tree_summary() {
-        let keys = summary.keys.map_or(String::new(), |keys| format!(", {keys} keys"));
-        lines.push(format!(
-            "etcd's keys are in {} (revision {}{keys})",
-            plan.point.path().join(summary.name).join("").maybe_quote(),
-            summary.revision
-        ));
-    }
-    lines
-}
-
-fn mounted_message(plan: &MountPlan) -> String {
-    let source = plan.source.maybe_quote();
-    let point = plan.point.path().maybe_quote();
-    format!("{source} is mounted on {point}")
 }
 
 /// Starts the control server. A mount can run without one, unless the cause is a lack of file

@@ -8,6 +8,7 @@ mod edit_warnings;
 mod etcd_snapshot;
 mod fixtures;
 mod fstab;
+mod greeting;
 mod identity;
 mod kernel_cache;
 // Quick tier: needs bbolt, fuse.

@@ -1,0 +1,128 @@
+//! The lines that the user gets when a mount is ready: where the keys are, and how the mount ends.
+
+use std::collections::VecDeque;
+use std::io::{self, IsTerminal};
+
+use crate::bolt::Snapshot;
+use crate::fs::store::{Route, Store};
+use crate::host::command_line::CommandLine;
+use crate::host::mount::syscall::MountPlan;
+use crate::host::terminal::message::Note;
+use crate::host::terminal::printer::{say, say_note};
+use crate::host::text::quote::Quotable;
+use crate::value::int;
+
+/// The lines for a new mount.
+#[derive(Default)]
+pub struct Greeting {
+    facts: Vec<String>,
+    hints: Vec<Note>,
+}
+
+impl Greeting {
+    /// Returns the greeting of a mount whose daemon detaches. Its user has to end the mount, and only
+    /// `boltfs umount` tells whether the commit has succeeded.
+    pub fn in_background(plan: &MountPlan, store: &Store) -> Greeting {
+        let mut greeting = Greeting::default();
+        if io::stderr().is_terminal() {
+            greeting.facts.extend(place_of_keys(plan, store));
+            greeting.hints.extend(hint_on_unmount(plan, store));
+            greeting.hints.extend(hint_on_int(store));
+        }
+        greeting.hints.extend(hint_on_data_dir(plan, store));
+        greeting
+    }
+
+    /// Returns the greeting of a mount with `-f`.
+    pub fn in_foreground(plan: &MountPlan, store: &Store) -> Greeting {
+        let mut greeting = Greeting::default();
+        if io::stderr().is_terminal() {
+            greeting.facts.push(format!("{}; Ctrl-C unmounts and commits", mounted_message(plan)));
+            greeting.facts.extend(place_of_keys(plan, store));
+        }
+        greeting.hints.extend(hint_on_data_dir(plan, store));
+        greeting
+    }
+
+    /// Prints the lines.
+    pub fn say(self) {
+        self.facts.into_iter().for_each(say);
+        self.hints.iter().for_each(say_note);
+    }
+}
+
+/// Returns the sentence that names the database and the mount point.
+pub fn mounted_message(plan: &MountPlan) -> String {
+    let source = plan.source.maybe_quote();
+    let point = plan.point.path().maybe_quote();
+    format!("{source} is mounted on {point}")
+}
+
+/// Names the directory with etcd's keys, which no listing shows.
+fn place_of_keys(plan: &MountPlan, store: &Store) -> Option<String> {
+    let summary = store.vfs().key_tree_summary()?;
+    let keys = summary.keys.map_or(String::new(), |keys| format!(", {keys} keys"));
+    Some(format!(
+        "etcd's keys are in {} (revision {}{keys})",
+        plan.point.path().join(summary.name).join("").maybe_quote(),
+        summary.revision
+    ))
+}
+
+fn umount_command(plan: &MountPlan) -> CommandLine {
+    CommandLine::new("umount").path(plan.point.path())
+}
+
+fn hint_on_unmount(plan: &MountPlan, store: &Store) -> Option<Note> {
+    let purpose = match store.route() {
+        Route::InPlace | Route::ReplaceSnapshot | Route::Output(_) => "to commit and unmount",
+        Route::DryRun { .. } => "to unmount",
+        Route::DataDir(_) => return None,
+    };
+    Some(Note::hint(purpose).run(umount_command(plan)))
+}
+
+/// Returns the hint for a data directory. A script gets it too, because no lease can make its next
+/// command wait for the commit.
+fn hint_on_data_dir(plan: &MountPlan, store: &Store) -> Option<Note> {
+    if !matches!(store.route(), Route::DataDir(_)) {
+        return None;
+    }
+    let text = "a plain umount returns before the commit, so end with";
+    Some(Note::hint(text).run(umount_command(plan)))
+}
+
+fn hint_on_int(store: &Store) -> Option<Note> {
+    let vfs = store.vfs();
+    let state = vfs.snapshot();
+    if !vfs.options().view.lacks_int() || !state.map().steady(|| has_binary_ids(state)) {
+        return None;
+    }
+    Some(Note::hint("some keys are binary IDs; a mount with --int shows them in decimal"))
+}
+
+/// Returns true if one of the first buckets starts with a key that `--int` shows as a number. Such
+/// keys start with a zero byte, so they sort before all text. Damage hides a bucket from this search.
+///
+/// The key `00 00 00 00 00 00 00 2a` is the ID 42. The key `00 01 00 00 00 00 00 00` does not count:
+/// it is more likely 256 in little-endian order, which `--int` would show as 281474976710656.
+fn has_binary_ids(state: &Snapshot) -> bool {
+    /// The mount waits for this search, so the search reads only the first leaves of a few buckets.
+    const MAX_BUCKETS: usize = 16;
+    let mut queue = VecDeque::from([state.root()]);
+    let mut buckets_left = MAX_BUCKETS;
+    while let Some(bucket) = queue.pop_front() {
+        for element in bucket.iter().take(MAX_BUCKETS).map_while(Result::ok) {
+            if int::read(element.key).is_some() && !int::seems_otherwise_encoded(element.key) {
+                return true;
+            }
+            // Only nested buckets are worth reading on for.
+            if !element.is_bucket() || buckets_left == 0 {
+                break;
+            }
+            buckets_left -= 1;
+            queue.extend(bucket.sub_bucket(&element));
+        }
+    }
+    false
+}

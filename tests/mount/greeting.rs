@@ -1,0 +1,66 @@
+//! The lines that a mount prints when it is ready.
+
+use crate::common::case::Case;
+
+/// Returns the lines that `boltfs ARGUMENTS db mnt` prints at a terminal, and leaves `db` mounted.
+fn greeting(case: &Case, arguments: &str) -> Vec<String> {
+    let line = format!("script -qec 'NO_COLOR=1 boltfs {arguments} db mnt' /dev/null");
+    case.sh_ok(&line).text().lines().map(|line| line.trim_end().to_owned()).collect()
+}
+
+/// Returns a case whose database has only the key `path`.
+fn with_key(path: &str) -> Case {
+    let case = Case::new();
+    case.sh_ok(&format!(r#"rm db; boltfs load db <<<'{{"path":"{path}","text":"v"}}'"#));
+    case
+}
+
+// Proves T175.
+#[test]
+fn a_terminal_gets_the_command_that_commits() {
+    let case = Case::new();
+    let lines = greeting(&case, "");
+    let [line] = &lines[..] else { panic!("not one line: {lines:?}") };
+    let command = line.strip_prefix("hint: to commit and unmount: ").unwrap();
+    case.sh_ok(&format!("printf new >mnt/b/k; {command}"));
+    assert_eq!(case.value("b", "k").as_deref(), Some("new"));
+}
+
+// Proves T175.
+#[test]
+fn a_mount_that_writes_nothing_promises_no_commit() {
+    let case = Case::new();
+    for option in ["-r", "--dry-run"] {
+        assert_eq!(greeting(&case, option), ["hint: to unmount: boltfs umount mnt"]);
+        case.sh_ok("boltfs umount mnt");
+    }
+}
+
+// Proves T175.
+#[test]
+fn a_script_and_a_mount_with_a_command_get_no_hint() {
+    let case = with_key("posts/0x0000000000000001");
+    assert_eq!(case.sh_ok("boltfs db mnt 2>&1; boltfs umount mnt 2>/dev/null").text(), "");
+    let with_command = case.sh_ok("script -qec 'boltfs db mnt -- ls mnt' /dev/null").text();
+    assert!(!with_command.contains("hint"), "{with_command}");
+}
+
+// Proves T175.
+#[test]
+fn only_binary_ids_get_the_hint_on_int() {
+    for (path, options, has_hint) in [
+        ("posts/0x000000000000002a", "", true),
+        ("tenants/acme/posts/0x0000000000000001", "", true),
+        ("users/0x0000000000000001/name", "", true),
+        ("posts/0x000000000000002a", "--int", false),
+        ("posts/42", "", false),
+        ("little-endian/0x0001000000000000", "", false),
+        ("nanoseconds/0x17f0000000000001", "", false),
+    ] {
+        let case = with_key(path);
+        let lines = greeting(&case, options);
+        let hints = lines.iter().filter(|line| line.contains("--int")).count();
+        assert_eq!(hints, usize::from(has_hint), "{path} {options}: {lines:?}");
+        case.sh_ok("boltfs umount mnt");
+    }
+}
