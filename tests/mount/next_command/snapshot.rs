@@ -175,3 +175,17 @@ fn a_backup_that_is_copied_over_the_snapshot_stays() {
     case.sh_ok(&format!("{commit}; not finish_commit; cmp old db; grep 'NOT COMMITTED' report"));
     assert_edits_are_recovered(&case);
 }
+
+// Proves T172.
+#[test]
+fn without_a_lease_an_earlier_reader_gets_an_invalid_file() {
+    let case = snapshot_case();
+    let bbolt = oracle::program().display();
+    // The open file keeps the kernel from granting a lease.
+    let lines = format!(
+        r#"finish_commit; wait $daemon; cat <&9 >copy; test -e {KEPT}; "{bbolt}" compact copy out"#
+    );
+    let refusal = during_commit(&case, "exec 9<db", &lines).expect_failure();
+    assert!(refusal.stderr.contains("invalid database"), "{refusal}");
+    assert!(has_edit(&case.db()));
+}
