@@ -156,6 +156,20 @@ fn no_key_is_listed_that_only_its_indentation_keeps_from_matching() {
     );
 }
 
+// Proves U344.
+#[test]
+fn a_quiet_search_finds_a_value_that_only_its_indentation_keeps_from_matching() {
+    Case::new().sh_ok(
+        r#"printf '{"role":"admin","on":true}' | boltfs put -p db users/ann
+           printf '{"role":"user","on":false}' | boltfs put db users/bob
+           for pattern in '"on":true' '"admin","on"'; do
+               boltfs grep -q db "$pattern" users/ann 2>msgs; boltfs grep -q db "$pattern" users 2>>msgs
+               not boltfs grep -q db "$pattern" users/bob 2>>msgs; test ! -s msgs
+               not boltfs grep -q --force db "$pattern" users/ann
+           done"#,
+    );
+}
+
 // Proves U322.
 #[test]
 fn a_match_that_an_escape_of_go_hides_gets_a_hint() {

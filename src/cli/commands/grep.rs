@@ -176,10 +176,10 @@ impl GrepArgs {
         self.matching.invert_match || self.output.report() == Report::PathUnlessSelected
     }
 
-    /// Returns true if `-L` must not list a value that only its indentation keeps from matching.
-    /// Such a list often feeds `rm`, which a warning does not stop.
+    /// Returns true if `-L` and `-q` must not count a value as a miss that only its indentation keeps
+    /// from matching. Their answer often leads to `rm`, which a warning does not stop.
     fn guards_against_indentation(&self) -> bool {
-        self.output.report() == Report::PathUnlessSelected
+        matches!(self.output.report(), Report::PathUnlessSelected | Report::Nothing)
             && !self.matching.invert_match
             && !self.matching.force
             && !self.read.is_raw()
@@ -260,6 +260,7 @@ impl Search<'_> {
         let vfs = store.vfs();
         let Search { args, regex, misses, .. } = *self;
         let wants_all = args.matching.invert_match
+            || (args.guards_against_indentation() && misses.may_span_tokens())
             || matches!(args.output.report(), Report::Count | Report::PathUnlessSelected);
         // Encrypted values are counted. Their first byte rules out most others without a call.
         let prefix = vfs.options().view.keyring.as_ref().map(|keys| keys.ciphertext_prefix());
@@ -279,7 +280,11 @@ impl Search<'_> {
                     misses.meet(value);
                 }
                 if args.guards_against_indentation() && misses.is_hidden_by_spaces(value) {
-                    self.hidden_match.get_or_insert_with(|| path.to_owned());
+                    if args.output.report() == Report::Nothing {
+                        self.printer.has_selected = true;
+                    } else {
+                        self.hidden_match.get_or_insert_with(|| path.to_owned());
+                    }
                     return self.flow();
                 }
                 self.write_result = self.printer.search(path, value);

@@ -79,6 +79,11 @@ impl<'a> Misses<'a> {
         }
     }
 
+    /// Returns true if white space can keep the pattern from matching JSON.
+    pub fn may_span_tokens(&self) -> bool {
+        self.may_span_tokens
+    }
+
     /// Returns true if `value` is JSON that the pattern misses only because of its white space.
     pub fn is_hidden_by_spaces(&self, value: &[u8]) -> bool {
         const COMPACT: JsonStyle = JsonStyle { separators: Separators::Compact, newline: false };
