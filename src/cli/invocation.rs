@@ -11,7 +11,7 @@ use crate::host::file::resolve;
 use crate::host::invocation::{self, Invocation, NamedDatabase, OpeningOption, Reader, Word};
 
 /// The options that decide how a database is opened and shown: the ID of each, and its flag.
-const OPENING_OPTIONS: [(&str, &str); 12] = [
+const OPENING_OPTIONS: [(&str, &str); 13] = [
     ("wal_dir", "--wal-dir"),
     ("include_uncommitted", "--include-uncommitted"),
     ("keep_later", "--keep-later"),
@@ -20,6 +20,7 @@ const OPENING_OPTIONS: [(&str, &str); 12] = [
     ("key_files", "--encryption-config"),
     ("raw", "--raw"),
     ("int", "--int"),
+    ("exact", "--exact"),
     ("values", "--values"),
     ("names", "--names"),
     ("name_style", "--names"),

@@ -12,6 +12,7 @@ pub mod compare;
 pub mod edit;
 pub mod editor;
 pub mod etcd_key;
+pub mod exact;
 pub mod finder;
 pub mod missing;
 pub mod operand;

@@ -84,7 +84,7 @@ pub fn select(store: &Store, paths: &[OsString]) -> Result<Selected> {
                     format!(
                         "a dump has only stored buckets and keys, and {shown} is a view of them"
                     ),
-                    Note::hint("print it as JSON Lines").run(ls.arg(&entry.path)),
+                    Note::hint("print it as JSON Lines").run(ls.arg(entry.operand(store))),
                 )
             })?);
         }

@@ -60,6 +60,8 @@ pub struct Load {
     pub wal: WalOptions,
     /// The encryption configuration files of the target cluster.
     pub key_files: Vec<PathBuf>,
+    /// `--exact`.
+    pub exact: bool,
     /// Opens an existing database.
     pub opener: Opener,
 }
@@ -91,6 +93,7 @@ impl Load {
             database: self.database.clone(),
             view: ViewOptions {
                 raw: true,
+                exact: self.exact,
                 key_files: self.key_files.clone(),
                 encrypts_raw: !self.key_files.is_empty(),
                 wal: self.wal.clone(),
@@ -123,7 +126,9 @@ impl Load {
                 "check the path; or, to create the database, leave out --output and --backup",
             ));
         }
-        if let Some(low) = &spool.summary.low_sequence {
+        let summary = &spool.summary;
+        let low = if self.exact { &summary.low_given_sequence } else { &summary.low_sequence };
+        if let Some(low) = low {
             let (what, next) = describe_low_sequence(low);
             if self.policy.strict {
                 let refusal = Note::fact("--strict: nothing was written");

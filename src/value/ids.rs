@@ -238,6 +238,12 @@ fn check_width(
     Some(Warning::UnlikeIds { width, intended })
 }
 
+/// Returns a warning if the new `key` is a big-endian ID of 8 bytes that the nonzero `sequence` of its
+/// bucket has yet to reach. Only other keys could show that another form of key is an ID.
+pub fn check_sequence_alone(key: &[u8], sequence: u64) -> Option<Warning> {
+    check_sequence(key, &[], sequence)
+}
+
 fn check_sequence(key: &[u8], sample: &[Vec<u8>], sequence: u64) -> Option<Warning> {
     if sequence == 0 {
         return None; // the application has never used it

@@ -8,7 +8,7 @@
 
 use std::io::Write;
 
-use super::binary_number::{ByteOrder, NumberLayout};
+use super::binary_number::{ByteOrder, NumberLayout, timestamp_unit};
 use super::encoding::to_plain_utf8;
 
 /// The highest number.
@@ -73,6 +73,19 @@ pub fn seems_otherwise_encoded(bytes: &[u8]) -> bool {
         return false;
     };
     layout.is_float || ByteOrder::LittleEndian.read(bytes) < ByteOrder::BigEndian.read(bytes)
+}
+
+/// Returns true if the bytes of `number` make sense in little-endian order: as a smaller number, an
+/// everyday float, or a recent time.
+///
+/// Quotas of 8, 16 and 100 GiB all read smaller in reverse, so their bucket seems little-endian. But the
+/// quota 1000 among them would be 16,718,206,241,729,413,120 in reverse, and is therefore big-endian.
+/// That is wrong for a little-endian hash whose low byte is zero.
+fn is_plausible_in_reverse(number: u64) -> bool {
+    let reversed = number.swap_bytes();
+    reversed < number
+        || ByteOrder::LittleEndian.read_float(&number.to_be_bytes()).is_some()
+        || timestamp_unit(reversed).is_some()
 }
 
 /// A tally of some keys or values of one bucket.
@@ -144,7 +157,7 @@ impl Siblings {
         }
         if self.ordered >= MIN_WITNESSES {
             // Big-endian floats and nanoseconds do not count: none of them starts with a zero byte.
-            if self.little_endian * 2 > self.ordered {
+            if self.little_endian * 2 > self.ordered && is_plausible_in_reverse(number) {
                 return true;
             }
             // A round number such as 2^32 reads smaller in reverse.

@@ -254,6 +254,11 @@ fn compact_original(content: &[u8]) -> Option<Vec<u8>> {
     (*shown(&value) == *content).then_some(value)
 }
 
+/// Returns true if `text` has exactly one newline, as the output of `echo` has.
+pub fn is_one_line(text: &[u8]) -> bool {
+    text.iter().filter(|&&byte| byte == b'\n').count() == 1
+}
+
 /// Returns true if `previous` has no final newline, and `content` is `previous` plus one.
 fn is_one_newline_longer(content: &[u8], previous: &[u8]) -> bool {
     let Some(added) = content.strip_prefix(previous) else {

@@ -113,6 +113,8 @@ pub enum Warning {
     KeyOutOfRange,
     /// A new key is the text of a UUID, among keys of 16 bytes. The UUID has this name.
     UuidAsText(String),
+    /// A new key is binary, and its name in hex is the text of another key. That key has this name.
+    TextTwin(String),
     /// With `--int`, a decimal may be meant otherwise than it is stored.
     NumberInDoubt(int::Doubt),
     /// The value is text where its model is binary, or the reverse.
@@ -283,6 +285,7 @@ impl Warning {
             | Warning::NumberAmongOthers { .. }
             | Warning::KeyOutOfRange
             | Warning::UuidAsText(_)
+            | Warning::TextTwin(_)
             | Warning::NumberInDoubt(_)
             | Warning::UnlikeModel(_)
             | Warning::RespelledCopy { .. }
@@ -349,6 +352,7 @@ impl Warning {
             }
             Warning::NumberAmongOthers { .. } => "a number, unlike the other keys".into(),
             Warning::KeyOutOfRange => "a text key, out of the range of --int".into(),
+            Warning::TextTwin(_) => "binary, but a text key reads the same".into(),
             Warning::UuidAsText(_) => "other keys are binary UUIDs".into(),
             Warning::NumberInDoubt(int::Doubt::ByteOrder) => "may need another encoding".into(),
             Warning::NumberInDoubt(int::Doubt::CopyOfNumber) => "text, but may be a number".into(),
@@ -470,6 +474,7 @@ impl Warning {
             Warning::KeyOutOfRange => {
                 format!("is a text key: --int takes numbers from 0 to {}", int::MAX).into()
             }
+            Warning::TextTwin(_) => "is a new binary key, but a text key reads the same".into(),
             Warning::UuidAsText(_) => "is text, but the other keys are binary UUIDs".into(),
             Warning::NumberInDoubt(doubt) => doubt.problem().into(),
             Warning::UnlikeModel(unlike) => unlike.problem().into(),
@@ -569,6 +574,7 @@ impl Warning {
             Warning::KeyOutOfRange => {
                 "for a binary key, give its name from `boltfs name --int`; for text, leave --int out"
             }
+            Warning::TextTwin(name) => &format!("for the text key, give the name {name}"),
             Warning::UuidAsText(name) => {
                 return Some(message::Note::hint(format!("for the binary UUID, name it {name}")));
             }

@@ -6,6 +6,8 @@ mod check_json;
 mod containers;
 #[cfg(feature = "mount")]
 mod doubts;
+mod exact;
+mod false_alarms;
 mod fast_paths;
 #[cfg(feature = "mount")]
 mod grep;

@@ -3,6 +3,7 @@
 mod client_equivalence;
 mod conflicts;
 pub mod edit;
+mod exact;
 mod key_and_prefix;
 mod keys_only_mount;
 mod raw_edits;

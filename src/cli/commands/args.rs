@@ -323,6 +323,26 @@ impl SourceArgs {
     }
 }
 
+// For the commands that a script calls with keys from its variables.
+#[derive(Debug, Clone, Copy, Args)]
+pub struct ExactArgs {
+    /// For scripts: take each path literally, and let no other key change the result
+    ///
+    /// Names are read as by boltfs load, without wildcards and without other spellings. Bounds compare
+    /// bytes. A new value is compared only with the old value of its key, and a new ID only with the
+    /// sequence of its bucket. Give an etcd key as .etcd/KEY, and a prefix with a final slash.
+    #[arg(long)]
+    pub exact: bool,
+}
+
+impl ExactArgs {
+    /// Returns `source` with this option.
+    pub fn applied_to(self, mut source: DatabaseSource) -> DatabaseSource {
+        source.view.exact = self.exact;
+        source
+    }
+}
+
 /// The help of `--force` for a copy of a database in use.
 pub const RESERVE_HELP: &str =
     "Let the copy use the disk space that is reserved for the application";
@@ -441,9 +461,12 @@ impl EditArgs {
     ///
     /// # Errors
     /// The database cannot be opened, or `stage` fails.
-    pub fn run(&self, source: &SourceArgs, stage: impl FnOnce(&Store) -> Result<()>) -> Result<u8> {
-        let (source, destination) = (source.source(), self.destination());
-        edit_and_commit(&source, &destination, &StoreRole::Command, self.policy(), |opened| {
+    pub fn run(
+        &self,
+        source: &DatabaseSource,
+        stage: impl FnOnce(&Store) -> Result<()>,
+    ) -> Result<u8> {
+        edit_and_commit(source, &self.destination(), &StoreRole::Command, self.policy(), |opened| {
             stage(&opened.store)
         })
         .map(reported)

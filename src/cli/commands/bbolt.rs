@@ -92,6 +92,8 @@ impl KeysArgs {
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs get db settings title")]
 #[command(mut_arg("paths", |arg| arg.value_name("KEY").help(OPERANDS_HELP)))]
+// `get` tries each operand as a stored key, and then as a name.
+#[command(mut_arg("exact", |arg| arg.hide(true).conflicts_with("paths")))]
 pub struct GetArgs {
     #[command(flatten)]
     cat: CatArgs,

@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 
 use clap::Args;
 
-use super::args::{RESERVE_HELP, SnapshotFlag, SourceArgs};
+use super::args::{ExactArgs, RESERVE_HELP, SnapshotFlag, SourceArgs};
 use crate::bolt::live::Below;
 use crate::cli::exit::{FAILURE, SUCCESS};
 use crate::fs::store::Store;
@@ -62,6 +62,9 @@ pub struct ReadArgs {
     #[command(flatten)]
     snapshot: SnapshotFlag,
 
+    #[command(flatten)]
+    exact: ExactArgs,
+
     /// Decode binary keys and values (a best guess): time, number, protobuf, MessagePack, gzip, …
     #[arg(long, conflicts_with = "raw")]
     pub decoded: bool,
@@ -89,8 +92,8 @@ impl ReadArgs {
         below: Below,
         force: bool,
     ) -> Result<(Store, PathEntry)> {
-        let store =
-            self.snapshot.with_force(force).source_of(&self.source, paths, below).open_to_read()?;
+        let source = self.snapshot.with_force(force).source_of(&self.source, paths, below);
+        let store = self.exact.applied_to(source).open_to_read()?;
         let root = if self.decoded { decoded_root(&store)? } else { root(&store)? };
         Ok((store, root))
     }

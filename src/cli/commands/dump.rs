@@ -5,11 +5,12 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::args::{LockArgs, SnapshotArgs, WalArgs};
+use super::args::{ExactArgs, LockArgs, SnapshotArgs, WalArgs};
 use crate::cli::exit::SUCCESS;
 use crate::cli::programs::program_of;
 use crate::etcd::open::{self, Access, WalMode};
 use crate::fs::database::doubt::Doubt;
+use crate::fs::overlay::ViewOptions;
 use crate::fs::recovery::warn_of_edits;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -33,6 +34,9 @@ pub struct DumpArgs {
     /// Only these buckets and keys, with the buckets around them; '*', '?' and '[…]' are wildcards
     #[arg(value_name = "PATH")]
     paths: Vec<OsString>,
+
+    #[command(flatten)]
+    exact: ExactArgs,
 
     #[command(flatten)]
     snapshot: SnapshotArgs,
@@ -61,7 +65,8 @@ impl DumpArgs {
             // The empty path is the root.
             [Vec::new()].into()
         } else {
-            select(&opened.store_for_paths(program)?, &self.paths)?
+            let view = ViewOptions { program, exact: self.exact.exact, ..ViewOptions::default() };
+            select(&opened.store_with_view(view)?, &self.paths)?
         };
         let mut out = queued_stdout(Backlog::Values);
         match dump(&opened.snapshot, &selected, &mut out) {

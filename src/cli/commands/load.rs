@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use super::args::{EditArgs, KeyFileArgs, LockArgs, WalArgs};
+use super::args::{EditArgs, ExactArgs, KeyFileArgs, LockArgs, WalArgs};
 use crate::cli::exit::{SUCCESS, reported};
 use crate::cli::programs::open_store;
 use crate::fs::commit::destination::Destination;
@@ -50,6 +50,9 @@ pub struct LoadArgs {
     file: Option<PathBuf>,
 
     #[command(flatten)]
+    exact: ExactArgs,
+
+    #[command(flatten)]
     edit: EditArgs,
 
     #[command(flatten)]
@@ -79,6 +82,7 @@ impl LoadArgs {
             wait: self.lock.wait,
             wal: self.wal.options(),
             key_files: self.keys.key_files,
+            exact: self.exact.exact,
             opener: open_store,
         };
         match load.run(spool)? {

@@ -11,7 +11,7 @@ use clap::builder::Resettable;
 use clap::{ArgAction, Args};
 use serde_json::json;
 
-use super::args::{RANGE_HEADING, RESERVE_HELP, SnapshotFlag, SourceArgs};
+use super::args::{ExactArgs, RANGE_HEADING, RESERVE_HELP, SnapshotFlag, SourceArgs};
 use crate::bolt::live::{Below, KeyRange};
 use crate::cli::exit::{FAILURE, SUCCESS};
 use crate::fs::store::Store;
@@ -48,6 +48,9 @@ use crate::value::name::NameStyle;
 pub struct LsArgs {
     #[command(flatten)]
     list: ListArgs,
+
+    #[command(flatten)]
+    exact: ExactArgs,
 
     /// List buckets themselves, not their contents
     #[arg(short, long = "directory", conflicts_with = "recursive")]
@@ -143,7 +146,15 @@ impl ListArgs {
 impl LsArgs {
     /// Returns the arguments of `ls -R`.
     pub fn recursive(list: ListArgs) -> LsArgs {
-        LsArgs { list, directory: false, recursive: true, from: None, to: None, reverse: false }
+        LsArgs {
+            list,
+            exact: ExactArgs { exact: false },
+            directory: false,
+            recursive: true,
+            from: None,
+            to: None,
+            reverse: false,
+        }
     }
 
     /// Prints the path of each entry. Returns the exit status: 1 if a path does not exist or cannot
@@ -208,7 +219,7 @@ impl LsArgs {
         }
         // JSON output is made from the stored bytes.
         source.view.raw |= self.list.json;
-        source
+        self.exact.applied_to(source)
     }
 
     /// Returns the direction and the limit for each bucket, unless it is listed from its start.
@@ -220,19 +231,23 @@ impl LsArgs {
 
     /// Returns the lower and the upper bound.
     fn bounds(&self, listing: &Listing<'_>) -> Result<[Option<ListBound>; 2]> {
+        let compares_bytes = self.list.force || self.exact.exact;
         let bound = |typed: &Option<OsString>, end| -> Result<_> {
             let Some(typed) = typed else {
                 return Ok(None);
             };
             let bound = listing.bound(typed, end, self.list.force)?;
-            if self.list.limit.is_none() && !self.list.force {
+            if self.list.limit.is_none() && !compares_bytes {
                 listing.verify_one_meaning(typed, &bound)?;
             }
             Ok(Some(bound))
         };
         let bounds = [bound(&self.from, RangeEnd::Lower)?, bound(&self.to, RangeEnd::Upper)?];
-        if self.list.limit.is_none() && !self.list.force {
-            listing.verify_decimal_range(&bounds)?;
+        if !compares_bytes {
+            match self.list.limit {
+                Some(limit) => listing.verify_decimal_page(&bounds, self.reverse, limit)?,
+                None => listing.verify_decimal_range(&bounds, self.reverse)?,
+            }
         }
         if matches!(&bounds, [Some(from), Some(to)] if from.is_above(to)) {
             logging::warn("no key is in the range: --from is the lower bound, also with --reverse");

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::Args;
 
-use super::args::{EditArgs, SourceArgs};
+use super::args::{EditArgs, ExactArgs, SourceArgs};
 use crate::host::failure::Result;
 use crate::ops::direct::edit::{MissingBucket, make_buckets};
 use crate::ops::direct::target::{path_to_create, spells_key_with_final_slash};
@@ -27,6 +27,9 @@ pub struct MkdirArgs {
     parents: bool,
 
     #[command(flatten)]
+    exact: ExactArgs,
+
+    #[command(flatten)]
     edit: EditArgs,
 }
 
@@ -38,7 +41,8 @@ impl MkdirArgs {
     pub fn run(self) -> Result<u8> {
         let missing =
             if self.parents { MissingBucket::Create } else { MissingBucket::SuggestParents };
-        self.edit.run(&self.source, |store| {
+        let source = self.exact.applied_to(self.source.source());
+        self.edit.run(&source, |store| {
             for typed in &self.paths {
                 let path = if spells_key_with_final_slash(store, typed) {
                     typed.clone()

@@ -4,9 +4,10 @@ use std::ffi::OsString;
 
 use clap::Args;
 
-use super::args::{EditArgs, SourceArgs};
+use super::args::{EditArgs, ExactArgs, SourceArgs};
 use crate::host::failure::Result;
 use crate::ops::direct::edit::rename;
+use crate::value::editable::Values;
 
 /// Rename or move a key or bucket
 ///
@@ -30,6 +31,9 @@ pub struct MvArgs {
     rest: Vec<OsString>,
 
     #[command(flatten)]
+    exact: ExactArgs,
+
+    #[command(flatten)]
     edit: EditArgs,
 }
 
@@ -41,6 +45,11 @@ impl MvArgs {
     pub fn run(self) -> Result<u8> {
         let mut sources = [vec![self.from], self.rest].concat();
         let to = sources.pop().unwrap_or_default();
-        self.edit.run(&self.source, |store| rename(store, &sources, &to, self.edit.force))
+        let mut source = self.exact.applied_to(self.source.source());
+        if self.exact.exact {
+            // A move between etcd's keys and a bucket is a copy, which other values would encode.
+            source.view.values = Values::Binary;
+        }
+        self.edit.run(&source, |store| rename(store, &sources, &to, self.edit.force))
     }
 }

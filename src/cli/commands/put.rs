@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use rustix::fs::OFlags;
 
-use super::args::{EditArgs, SourceArgs};
+use super::args::{EditArgs, ExactArgs, SourceArgs};
 use crate::bolt::limits::MAX_VALUE;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -17,9 +17,8 @@ use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::say;
 use crate::host::terminal::prompt;
 use crate::host::text::quote::Quotable;
-use crate::ops::direct::edit::{MissingBucket, put};
+use crate::ops::direct::edit::{MissingBucket, put_operand};
 use crate::ops::direct::steps::read_all;
-use crate::ops::direct::target::path_to_create;
 
 /// Store a value
 ///
@@ -30,6 +29,7 @@ use crate::ops::direct::target::path_to_create;
 /// loop in one mount: `boltfs DB -- COMMAND`.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs put db settings/note note.txt")]
+#[command(mut_arg("exact", |arg| arg.conflicts_with("values")))]
 pub struct PutArgs {
     #[command(flatten)]
     source: SourceArgs,
@@ -48,6 +48,9 @@ pub struct PutArgs {
     parents: bool,
 
     #[command(flatten)]
+    exact: ExactArgs,
+
+    #[command(flatten)]
     edit: EditArgs,
 }
 
@@ -61,10 +64,9 @@ impl PutArgs {
         let value = self.source.lock.read_input(&self.source.database, self.edit.force, read)?;
         let missing =
             if self.parents { MissingBucket::Create } else { MissingBucket::SuggestParents };
-        self.edit.run(&self.source, |store| {
-            let path = path_to_create(store, &self.path, self.parents, self.edit.force)?;
-            put(store, &path, value, missing)
-        })
+        let source = self.exact.applied_to(self.source.source());
+        self.edit
+            .run(&source, |store| put_operand(store, &self.path, value, missing, self.edit.force))
     }
 }
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use super::args::{EditArgs, SourceArgs};
+use super::args::{EditArgs, ExactArgs, SourceArgs};
 use super::put::is_closed;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::printer::say;
@@ -51,6 +51,9 @@ pub struct RmArgs {
     missing: bool,
 
     #[command(flatten)]
+    exact: ExactArgs,
+
+    #[command(flatten)]
     edit: EditArgs,
 }
 
@@ -71,7 +74,8 @@ impl RmArgs {
             None => Vec::new(),
         };
         let listed = path_list::parse(&list, if self.null { 0 } else { b'\n' })?;
-        self.edit.run(&self.source, |store| remove(store, &self.paths, &listed, options))
+        let source = self.exact.applied_to(self.source.source());
+        self.edit.run(&source, |store| remove(store, &self.paths, &listed, options))
     }
 }
 

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::Args;
 
-use super::args::{EditArgs, SnapshotFlag, SourceArgs, force_long_help};
+use super::args::{EditArgs, ExactArgs, SnapshotFlag, SourceArgs, force_long_help};
 use crate::bolt::live::Below;
 use crate::cli::exit::SUCCESS;
 use crate::fs::commit::destination::Destination;
@@ -44,6 +44,9 @@ pub struct SequenceArgs {
     snapshot: SnapshotFlag,
 
     #[command(flatten)]
+    exact: ExactArgs,
+
+    #[command(flatten)]
     edit: EditArgs,
 }
 
@@ -55,16 +58,15 @@ impl SequenceArgs {
     pub fn run(self) -> Result<u8> {
         let Some(number) = self.number else {
             let paths = std::slice::from_ref(&self.bucket);
-            let store = self
-                .snapshot
-                .with_force(self.edit.force)
-                .source_of(&self.source, paths, Below::Nothing)
-                .open_to_read()?;
+            let snapshot = self.snapshot.with_force(self.edit.force);
+            let source = snapshot.source_of(&self.source, paths, Below::Nothing);
+            let store = self.exact.applied_to(source).open_to_read()?;
             let current = sequence::get(&store, &Finder::new(&store, &self.bucket).one()?)?;
             print(&format!("{current}\n"))?;
             return Ok(SUCCESS);
         };
-        let status = self.edit.run(&self.source, |store| {
+        let source = self.exact.applied_to(self.source.source());
+        let status = self.edit.run(&source, |store| {
             let bucket = Finder::new(store, &self.bucket).one()?;
             target::report_spelling(store, &self.bucket, &bucket);
             sequence::set(store, &bucket, number, self.edit.force)

@@ -63,7 +63,15 @@ impl Opened {
     /// # Errors
     /// As [`Opened::into_store`].
     pub fn store_for_paths(&self, program: Option<&'static dyn Program>) -> Result<Store> {
-        let view = ViewOptions { program, read_only: true, ..ViewOptions::default() };
+        self.store_with_view(ViewOptions { program, ..ViewOptions::default() })
+    }
+
+    /// Like [`Self::store_for_paths`], for paths that are read as `view` says.
+    ///
+    /// # Errors
+    /// As [`Opened::into_store`].
+    pub fn store_with_view(&self, view: ViewOptions) -> Result<Store> {
+        let view = ViewOptions { read_only: true, ..view };
         let alone = Opened::alone(self.file.clone(), self.snapshot.clone());
         alone.into_store(view, Destination::DryRun, StoreRole::Command)
     }

@@ -311,7 +311,8 @@ fn sequence_fix_after_commit(
 }
 
 fn sequence_command(target: &Path, bucket: &str, id: u64) -> CommandLine {
-    CommandLine::on("sequence", target).arg(bucket).arg(id.to_string())
+    // `bucket` has the names without `--int`, in which `7` is text.
+    CommandLine::on("sequence", target).without("--int").arg(bucket).arg(id.to_string())
 }
 
 fn setfattr_command(point: &str, bucket: &str, id: u64) -> String {

@@ -336,7 +336,9 @@ impl Store {
         };
         let before = self.vfs.snapshot();
         let is_empty = |snapshot: &Snapshot| snapshot.root().iter().next().is_none();
-        if self.route.writes_database() && is_empty(&now) && !is_empty(before) {
+        // With `--exact`, no wildcard has selected more than the user has named.
+        let may_be_mistake = self.route.writes_database() && !self.vfs.options().view.exact;
+        if may_be_mistake && is_empty(&now) && !is_empty(before) {
             outcome.notes.push(Note::warning("the database is now empty"));
             outcome.offers_undo = true;
         } else if let Some(program) = self.vfs.program() {

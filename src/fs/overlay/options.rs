@@ -20,6 +20,8 @@ pub struct ViewOptions {
     pub program: Option<&'static dyn Program>,
     /// Show and store values without translation.
     pub raw: bool,
+    /// `--exact`: an operand is a plain path, and no result depends on an entry that it does not name.
+    pub exact: bool,
     /// The form of binary values. `raw` overrides it.
     pub values: Values,
     /// The format of the objects in a key tree.

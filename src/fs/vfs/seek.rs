@@ -8,7 +8,7 @@ use super::{Result, Vfs};
 use crate::fs::overlay::Ino;
 use crate::fs::overlay::commit::last_commit::find_bucket;
 use crate::fs::overlay::commit::templates::siblings;
-use crate::value::int::{self, Reach};
+use crate::value::int::{self, Reach, Siblings};
 use crate::value::name::Parent;
 
 /// Consecutive entries of a bucket. The cookie of a stored entry is the offset of its element.
@@ -70,6 +70,9 @@ impl Vfs {
     pub fn has_doubtful_order(&self, ino: Ino) -> bool {
         let doubt = || {
             let number = self.stored_number(ino)?;
+            if self.options.view.exact {
+                return Some(Siblings::default().doubt_order_of(number));
+            }
             let staged = self.read_staged();
             let path = self.merged(&staged).path(ino)?;
             let (key, parents) = path.split_last()?;

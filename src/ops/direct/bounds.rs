@@ -18,7 +18,7 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use super::operand::Operand;
 use super::path::{
-    PathEntry, find_exact, path_components, requires_bucket, resolve_etcd_key, tree_name,
+    PathEntry, find_exact, is_exact, path_components, requires_bucket, resolve_etcd_key, tree_name,
 };
 use super::range::{sample_keys, sample_ranges, sort_key};
 use super::spelling::{Reading, SpelledAs, is_spelling};
@@ -65,6 +65,8 @@ pub struct ListBound {
     key: Vec<u8>,
     /// `key` limits these parts. Otherwise they are listed in full.
     is_inside: bool,
+    /// The bound is a path of the listing, and not only a name.
+    is_path: bool,
     /// The bound has the mark of only one of etcd's key `a%` and the directory `a/` after it, and
     /// the other one is outside of the range.
     has_namesake_outside: bool,
@@ -108,13 +110,16 @@ impl<'a> Listing<'a> {
     /// Returns the meaning of the bound `typed`.
     ///
     /// # Errors
-    /// The bound names no key. Without `force`, also if it has another form than the listed keys.
+    /// The bound names no key. Without `force` or `--exact`, also if it has another form than the
+    /// listed keys.
     pub fn bound(&self, typed: &OsStr, end: RangeEnd, force: bool) -> Result<ListBound> {
         let typed = &*self.with_encoded_names(typed, force)?;
         let all = 0..self.parts.len();
         let as_name = || (typed.as_encoded_bytes(), Position::Inside(all.clone()));
+        let consults_keys = !force && !is_exact(self.store);
         let located = self.locate(typed);
-        if located.is_some() && !force {
+        let is_path = located.is_some();
+        if is_path && consults_keys {
             self.verify_missing_bucket(typed, end)?;
         }
         let (name, position) = located.unwrap_or_else(as_name);
@@ -131,19 +136,19 @@ impl<'a> Listing<'a> {
         let mut key = key_of_name(name, is_segment, self.style).map_err(|next| {
             Failure::new(format!("{} is not the name of a key", typed.maybe_quote()), next)
         })?;
-        if let Some(uuid) = ids::uuid(name).filter(|_| !force && !is_segment)
+        if !force && is_segment && is_etcd_path(name) {
+            return Err(Failure::new(
+                format!("{} {} is not a path of this listing", flag(end), typed.maybe_quote()),
+                "give a path that this command prints, or only its last name",
+            ));
+        }
+        if let Some(uuid) = ids::uuid(name).filter(|_| consults_keys && !is_segment)
             && self.samples(compared, &key).all(|sample| takes_binary_uuid(&sample))
         {
             key = uuid;
-        } else if !force && !is_segment && self.has_own_escapes(compared, name) {
+        } else if consults_keys && !is_segment && self.has_own_escapes(compared, name) {
             key = name.to_vec();
-        } else if !force {
-            if is_segment && is_etcd_path(name) {
-                return Err(Failure::new(
-                    format!("{} {} is not a path of this listing", flag(end), typed.maybe_quote()),
-                    "give a path that this command prints, or only its last name",
-                ));
-            }
+        } else if consults_keys {
             for sample in self.samples(compared, &key) {
                 self.verify_form(typed, name, &key, end, &sample)?;
             }
@@ -153,12 +158,13 @@ impl<'a> Listing<'a> {
             && match end {
                 RangeEnd::Lower => requires_bucket(typed),
                 RangeEnd::Upper => {
-                    !requires_bucket(typed) && name.len() > 1 && name.ends_with(b"%")
+                    let is_marked = name.len() > 1 && name.ends_with(b"%");
+                    !requires_bucket(typed) && (is_marked || is_exact(self.store))
                 }
             };
         let is_inside = matches!(position, Position::Inside(_));
         let (Position::Inside(parts) | Position::At(parts)) = position;
-        Ok(ListBound { end, parts, key, is_inside, has_namesake_outside })
+        Ok(ListBound { end, parts, key, is_inside, is_path, has_namesake_outside })
     }
 
     /// Returns the bound `typed` with names in place of spellings, if that is a path of this listing.
@@ -395,7 +401,9 @@ impl<'a> Listing<'a> {
             _ => false,
         };
         let is_match = patterns.iter().zip(names).zip(keys).all(|((pattern, name), key)| {
-            let glob = || KeyGlob::new(pattern, self.style).ok().flatten();
+            let glob = || {
+                KeyGlob::new(pattern, self.style).ok().flatten().filter(|_| !is_exact(self.store))
+            };
             pattern == name || glob().is_some_and(|glob| glob.matches(name, || Some(key.clone())))
         });
         (has_depth && is_match).then(|| {

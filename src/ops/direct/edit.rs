@@ -7,11 +7,12 @@ use std::sync::Arc;
 
 use super::ambiguity;
 use super::etcd_key::{self, Takes};
+use super::exact::ExactPath;
 use super::finder::{Finder, find_spelled, meaning_of_missed_glob, not_found_failure};
 use super::missing::{creation_failure, encoded_name_advice, find_existing, list_advice};
 use super::operand::{Operand, shown_paths};
 use super::path::{
-    PathEntry, ends_in_dot, find_exact, foreign_bucket, lookup_child, path_components,
+    PathEntry, ends_in_dot, find_exact, foreign_bucket, is_exact, lookup_child, path_components,
     requires_bucket, resolve_etcd_key, root, tree_name,
 };
 use super::spelling::is_spelling;
@@ -26,6 +27,7 @@ use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
+use crate::value::name::Parent;
 use crate::value::path_list::BYTE_ORDER_MARK;
 
 /// The treatment of a missing bucket on the way to a new key.
@@ -48,6 +50,29 @@ pub struct RemoveOptions {
     pub ignore_missing: bool,
     /// Take an ambiguous operand as a path.
     pub force: bool,
+}
+
+/// Stages `value` under the operand `typed`. `force` is the option of the command.
+///
+/// # Errors
+/// As [`target::path_to_create`] and [`put`].
+pub fn put_operand(
+    store: &Store,
+    typed: &OsStr,
+    value: Vec<u8>,
+    if_missing: MissingBucket,
+    force: bool,
+) -> Result<()> {
+    // The path of an etcd key depends on the keys above and below it.
+    if is_exact(store)
+        && let ExactPath::EtcdKey { tree, key } = ExactPath::parse(store, typed)?
+        && tree == TREE
+    {
+        let stored = etcd_key::store(&store.vfs(), &key, Arc::new(value.into()));
+        return stored.map_err(|e| vfs_failure(store, &typed.to_string_lossy(), &e));
+    }
+    let path = target::path_to_create(store, typed, if_missing == MissingBucket::Create, force)?;
+    put(store, &path, value, if_missing)
 }
 
 /// Stages `value` under exactly `path`. [`target::path_to_create`] returns the path for an operand.
@@ -244,6 +269,9 @@ pub fn rename(store: &Store, from: &[OsString], to: &OsStr, force: bool) -> Resu
         )?);
         check_source(store, typed, force)?;
     }
+    if is_exact(store) {
+        return rename_exactly(store, from, &sources, to);
+    }
     if let ([from], [source]) = (from, &sources[..]) {
         ambiguity::report_respelled_move(from, source, &Operand::new(store, to));
     }
@@ -262,6 +290,76 @@ pub fn rename(store: &Store, from: &[OsString], to: &OsStr, force: bool) -> Resu
         move_entry(store, entry, &bucket, &name, &to)?;
     }
     Ok(())
+}
+
+/// Like [`rename`], with `--exact`. Each operand of `from` has selected one of the `sources`.
+fn rename_exactly(
+    store: &Store,
+    from: &[OsString],
+    sources: &[PathEntry],
+    typed: &OsStr,
+) -> Result<()> {
+    let (vfs, to) = (store.vfs(), ExactPath::parse(store, typed)?);
+    refuse_conflicts(sources)?;
+    for operand in from {
+        let source = ExactPath::parse(store, operand)?;
+        let Some(last_key) = source.last_key() else {
+            let what = format!("{} cannot be moved", operand.maybe_quote());
+            return Err(Failure::new(what, "give its entries as the sources"));
+        };
+        let kind = Finder::new(store, operand).one()?.attr.kind;
+        let (bucket, name) = match etcd_destination(store, &to, last_key, sources)? {
+            Some(key) => {
+                let path = etcd_key::make_room(&vfs, &key, kind)
+                    .map_err(|e| vfs_failure(store, &typed.to_string_lossy(), &e))?;
+                let mut names = path_components(&path);
+                let name = names.pop().unwrap_or_default().to_vec();
+                (walk_to_bucket(store, &names, MissingBucket::Create)?, name)
+            }
+            None => {
+                let (bucket, new_name) = find_destination(store, &to.printed(&vfs), sources)?;
+                let parent = Parent::root_if(bucket.name.is_empty());
+                let name =
+                    new_name.unwrap_or_else(|| vfs.options().view.names.encode(last_key, parent));
+                (bucket, name)
+            }
+        };
+        // A source that has become a prefix of its destination has its other name now.
+        let entry = Finder::new(store, operand).one()?;
+        move_entry(store, entry, &bucket, &name, typed)?;
+    }
+    Ok(())
+}
+
+/// Returns the etcd key that one of the `sources` is moved to, if `to` is in `.etcd/`. That source ends
+/// in `last_key`. For a bucket or a prefix, the result is the new prefix without its final slash.
+fn etcd_destination(
+    store: &Store,
+    to: &ExactPath,
+    last_key: &[u8],
+    sources: &[PathEntry],
+) -> Result<Option<Vec<u8>>> {
+    match (to, sources) {
+        (ExactPath::EtcdKey { tree, key }, [source]) if tree == TREE && !source.is_bucket() => {
+            Ok(Some(key.clone()))
+        }
+        (ExactPath::EtcdKey { tree, .. }, _) if tree == TREE => {
+            let what = format!("{} names one key", to.printed(&store.vfs()).maybe_quote());
+            Err(Failure::new(what, "for a prefix, add a final slash"))
+        }
+        (ExactPath::EtcdPrefix { tree, prefix }, _) if tree == TREE => {
+            // As in mv(1), a single directory takes a name that is not in use.
+            if let [source] = sources
+                && source.is_bucket()
+                && let Some(key) = prefix.strip_suffix(b"/")
+                && to.find(store, &root(store)?)?.is_none()
+            {
+                return Ok(Some(key.to_vec()));
+            }
+            Ok(Some([prefix, last_key].concat()))
+        }
+        _ => Ok(None),
+    }
 }
 
 /// Returns the path for `typed`, the destination of `sources`.
@@ -397,7 +495,7 @@ fn without_byte_order_mark<'p>(store: &Store, path: &'p str) -> &'p str {
 fn skipped_spelling(store: &Store, typed: &OsStr) -> Option<Note> {
     let operand = Operand::new(store, typed);
     // The deleted etcd key `/auth` is no other spelling of the raw bucket `auth`.
-    if operand.is_etcd_key() {
+    if operand.is_etcd_key() || is_exact(store) {
         return None;
     }
     let path = find_existing(&store.vfs(), typed.as_bytes()).or_else(|| {

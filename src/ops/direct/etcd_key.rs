@@ -11,8 +11,8 @@ use std::os::unix::ffi::OsStringExt;
 use std::sync::Arc;
 
 use super::path::{
-    PathEntry, for_each_child, lookup, path_components, requires_bucket, resolve_etcd_key,
-    tree_name,
+    PathEntry, for_each_child, is_exact, lookup, path_components, requires_bucket,
+    resolve_etcd_key, tree_name,
 };
 use crate::fs::overlay::{Content, Ino, NodeKind};
 use crate::fs::program::names::{self, Beside, KeyKind};
@@ -140,9 +140,10 @@ pub fn has_empty_segment(key: &[u8]) -> bool {
     key.starts_with(b"/") && key.windows(2).any(|two| two == b"//")
 }
 
-/// Returns false if `typed` leads to a raw bucket, to the key tree by its name, or to `.boltfs`.
+/// Returns false if `typed` leads to a raw bucket, to the key tree by its name, or to `.boltfs`, and
+/// with `--exact`.
 fn may_be_key(store: &Store, typed: &OsStr) -> bool {
-    if tree_name(store).is_none() {
+    if tree_name(store).is_none() || is_exact(store) {
         return false;
     }
     let bytes = typed.as_encoded_bytes();
@@ -156,13 +157,18 @@ fn may_be_key(store: &Store, typed: &OsStr) -> bool {
 
 /// Returns the path that `key` has, or would have.
 pub fn path_of(vfs: &Vfs, key: &[u8], kind: KeyKind) -> OsString {
-    let style = vfs.options().view.names;
-    let steps = step::to_key(key, kind, style);
-    let below = step::path(steps.iter().map(Vec::as_slice), style);
+    let below = path_below_tree(vfs, key, kind);
     if vfs.options().view.keys_only {
         return OsString::from_vec(below);
     }
     OsString::from_vec([TREE.as_bytes(), b"/", &below].concat())
+}
+
+/// Like [`path_of`], without the name of the key tree.
+pub fn path_below_tree(vfs: &Vfs, key: &[u8], kind: KeyKind) -> Vec<u8> {
+    let style = vfs.options().view.names;
+    let steps = step::to_key(key, kind, style);
+    step::path(steps.iter().map(Vec::as_slice), style)
 }
 
 /// Returns the file of `key`, if the key is live.
@@ -240,16 +246,48 @@ fn make_directories(vfs: &Vfs, key: &[u8], kind: KeyKind) -> vfs::Result<(Ino, V
     for step in steps {
         let mut name = Vec::new();
         step::name_into(&mut name, &step, level, style);
-        if vfs.lookup(dir, &name).is_ok_and(|attr| attr.kind == NodeKind::File) {
-            let Beside::Sibling(beside) = names::beside(&name) else {
-                return Err(Error::NotDirectory);
-            };
-            vfs.rename(dir, &name, dir, &beside, RenameMode::NoReplace)?;
-        }
+        free_name_for_directory(vfs, dir, &name)?;
         dir = vfs.bucket_by_key(dir, &step)?;
         level = level.after(&step);
     }
     Ok((dir, last))
+}
+
+/// Gives the key at `name` in `dir`, if there is one, the name that it has beside a directory.
+fn free_name_for_directory(vfs: &Vfs, dir: Ino, name: &[u8]) -> vfs::Result<()> {
+    if !vfs.lookup(dir, name).is_ok_and(|attr| attr.kind == NodeKind::File) {
+        return Ok(());
+    }
+    let Beside::Sibling(beside) = names::beside(name) else {
+        return Err(Error::NotDirectory);
+    };
+    vfs.rename(dir, name, dir, &beside, RenameMode::NoReplace)
+}
+
+/// Returns the kind that `key` has, or would have, among the staged keys.
+fn kind_of(vfs: &Vfs, key: &[u8]) -> vfs::Result<KeyKind> {
+    let leaf = lookup(vfs, &path_of(vfs, key, KeyKind::Leaf))?;
+    Ok(KeyKind::prefix_if(leaf.is_some_and(|entry| entry.is_bucket())))
+}
+
+/// Prepares a move of a `node` to `key`, whichever keys are above or below `key`. A directory gets
+/// the prefix of `key` and a slash. Returns the path of the destination.
+///
+/// # Errors
+/// The key tree cannot be edited.
+pub fn make_room(vfs: &Vfs, key: &[u8], node: NodeKind) -> vfs::Result<OsString> {
+    let kind = match node {
+        NodeKind::File => kind_of(vfs, key)?,
+        NodeKind::Directory => KeyKind::Leaf,
+    };
+    let (dir, _) = make_directories(vfs, key, kind)?;
+    let path = path_of(vfs, key, kind);
+    if node == NodeKind::Directory
+        && let Some(name) = path_components(&path).pop()
+    {
+        free_name_for_directory(vfs, dir, name)?;
+    }
+    Ok(path)
 }
 
 /// Creates the directories for the new `key`, and returns the path that its file will have.
@@ -266,9 +304,7 @@ pub fn make_path(vfs: &Vfs, key: &[u8]) -> vfs::Result<OsString> {
 /// # Errors
 /// The key tree cannot be edited.
 pub fn store(vfs: &Vfs, key: &[u8], value: Arc<Content>) -> vfs::Result<()> {
-    let leaf = lookup(vfs, &path_of(vfs, key, KeyKind::Leaf))?;
-    let kind = KeyKind::prefix_if(leaf.is_some_and(|entry| entry.is_bucket()));
-    let (dir, step) = make_directories(vfs, key, kind)?;
+    let (dir, step) = make_directories(vfs, key, kind_of(vfs, key)?)?;
     vfs.put_key(dir, &step, value)
 }
 

@@ -7,10 +7,11 @@ use std::ops::ControlFlow;
 use std::os::unix::ffi::OsStrExt;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use super::exact::ExactPath;
 use super::missing::{encoded_name_advice, list_advice, nearest_bucket, with_encoded_slashes};
 use super::operand::Operand;
 use super::path::{
-    PathEntry, find_exact, has_dot_dot, lookup_child, path_components, requires_bucket,
+    PathEntry, find_exact, has_dot_dot, is_exact, lookup_child, path_components, requires_bucket,
     resolve_etcd_key, root, tree_name,
 };
 use super::spelling::{self, Reading, from_first_name};
@@ -29,7 +30,7 @@ use crate::value::glob::{KeyGlob, MatchedBy, WILDCARDS};
 
 /// Finds the entries of one operand. `*`, `?` and `[…]` are wildcards, unless an entry has exactly
 /// that name. They match names, and the bytes of keys. An operand that matches nothing as a path may
-/// spell a key.
+/// spell a key. With `--exact`, an operand selects only the entry of its [`ExactPath`].
 pub struct Finder<'a> {
     /// The operand.
     pub operand: Operand<'a>,
@@ -48,8 +49,12 @@ impl<'a> Finder<'a> {
     /// # Errors
     /// The path has `..`, or a bucket on it is damaged.
     pub fn literal(&self) -> Result<Option<PathEntry>> {
+        let Operand { store, typed, .. } = self.operand;
+        if is_exact(store) {
+            return ExactPath::parse(store, typed)?.find(store, &root(store)?);
+        }
         self.refuse_dot_dot()?;
-        find_exact(self.operand.store, &self.operand.path)
+        find_exact(store, &self.operand.path)
     }
 
     /// Returns the selected entries.
@@ -208,6 +213,9 @@ impl<'a> Finder<'a> {
         &self,
         mut search: impl FnMut(&Finder<'_>, Option<&Reading>) -> Result<bool>,
     ) -> Result<()> {
+        if is_exact(self.operand.store) {
+            return search(self, None).map(drop);
+        }
         // `..` is refused only in a path, not in a key's own text.
         if !has_dot_dot(self.operand.typed) && search(self, None)? {
             return Ok(());
@@ -228,6 +236,13 @@ impl<'a> Finder<'a> {
         on_wildcard: OnWildcard<'_>,
         each: OnEntry<'_>,
     ) -> Result<()> {
+        let Operand { store, typed, .. } = self.operand;
+        if is_exact(store) {
+            if let Some(entry) = ExactPath::parse(store, typed)?.find(store, &root)? {
+                let _ = each(entry);
+            }
+            return Ok(());
+        }
         self.refuse_dot_dot()?;
         let names = path_components(&self.operand.path);
         if names.is_empty() {
@@ -508,6 +523,12 @@ pub fn not_found_failure(store: &Store, typed: &OsStr) -> Failure {
     let database = store.path().maybe_quote();
     let shown = path.maybe_quote();
     let what = format!("{database} has no {shown}");
+    if is_exact(store) {
+        return match advice_on_exact_path(store, typed) {
+            Ok(next) => Failure::new(what, next),
+            Err(failure) => failure,
+        };
+    }
     let relative_path = path.trim_start_matches('/');
     let exists = |path: &str| matches!(find_exact(store, path.as_ref()), Ok(Some(_)));
     if exists(resolve_etcd_key(store, typed).to_string_lossy().trim_end_matches('/')) {
@@ -542,4 +563,25 @@ pub fn not_found_failure(store: &Store, typed: &OsStr) -> Failure {
         },
     };
     Failure::new(what, next)
+}
+
+/// Returns the advice for an operand of `--exact` that names nothing.
+fn advice_on_exact_path(store: &Store, typed: &OsStr) -> Result<Note> {
+    let exists =
+        |path: &[u8]| matches!(Finder::new(store, OsStr::from_bytes(path)).literal(), Ok(Some(_)));
+    let bytes = typed.as_bytes();
+    if bytes.strip_suffix(b"/").is_some_and(exists) {
+        return Ok(Note::hint("leave out the final slash, which means a bucket"));
+    }
+    if exists(&[bytes, b"/"].concat()) {
+        return Ok(Note::hint("for the keys with this prefix, add a final slash"));
+    }
+    if has_wildcard(bytes) {
+        return Ok(Note::hint("to expand wildcards, leave --exact out"));
+    }
+    if let Some(advice) = encoded_name_advice(store, typed) {
+        return Ok(advice);
+    }
+    let printed = ExactPath::parse(store, typed)?.printed(&store.vfs());
+    Ok(list_advice(store, &nearest_bucket(store, &printed)?.0))
 }

@@ -60,7 +60,7 @@ pub fn list_advice(store: &Store, bucket: &PathEntry) -> Note {
         return Note::hint("list the database").run(ls);
     }
     let text = if bucket.attr.ino.is_in_key_tree() { "list the keys" } else { "list the bucket" };
-    Note::hint(text).run(ls.arg(&bucket.path))
+    Note::hint(text).run(ls.arg(bucket.operand(store)))
 }
 
 /// Returns the quoted paths of the existing entries that the missing path `typed` may mean, for the

@@ -8,7 +8,7 @@ use std::cell::OnceCell;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 
-use super::path::resolve_etcd_key;
+use super::path::{is_exact, resolve_etcd_key};
 use super::spelling::{self, Reading, Readings, Spellings};
 use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
@@ -39,7 +39,7 @@ impl<'a> Operand<'a> {
 
     fn readings(&self) -> &Readings {
         self.readings.get_or_init(|| {
-            if self.is_etcd_key() {
+            if self.is_etcd_key() || is_exact(self.store) {
                 return Readings::default();
             }
             spelling::read(&self.store.vfs(), self.typed.as_bytes(), Spellings::Usual)

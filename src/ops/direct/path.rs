@@ -45,6 +45,12 @@ impl PathEntry {
         format!("{}{slash}", self.path)
     }
 
+    /// Returns the path for an advised command. With `--exact`, only a final slash names a prefix of
+    /// etcd's keys.
+    pub fn operand(&self, store: &Store) -> String {
+        if is_exact(store) { self.display_path() } else { self.path.clone() }
+    }
+
     /// Returns the path of the child `name`.
     pub fn path_of(&self, name: &[u8]) -> String {
         let name = String::from_utf8_lossy(name);
@@ -140,6 +146,11 @@ pub fn tree_name(store: &Store) -> Option<&'static str> {
     store.vfs().program().map(|_| TREE)
 }
 
+/// Returns true with `--exact`. Operands are then read by [`exact`](super::exact).
+pub fn is_exact(store: &Store) -> bool {
+    store.vfs().options().view.exact
+}
+
 /// Returns `typed`, prefixed with the key tree if it is an etcd key such as `/registry/…`.
 ///
 /// A leading slash leads to a bucket, as in `/members/…`, only if etcd has no key at or below that
@@ -155,7 +166,7 @@ pub fn resolve_etcd_key<'a>(store: &Store, typed: &'a OsStr) -> Cow<'a, OsStr> {
     };
     let has_slash = typed.as_encoded_bytes().starts_with(b"/");
     match (path_components(typed).first(), tree_name(store)) {
-        (Some(first), Some(tree)) if has_slash && is_key(first, tree) => {
+        (Some(first), Some(tree)) if has_slash && !is_exact(store) && is_key(first, tree) => {
             let mut path = OsString::from(tree);
             path.push(typed);
             Cow::Owned(path)
@@ -203,7 +214,15 @@ pub fn stored_keys(vfs: &Vfs, entry: &PathEntry) -> Option<Vec<Vec<u8>>> {
 /// # Errors
 /// A bucket on the path is damaged.
 pub fn lookup(vfs: &Vfs, path: &OsStr) -> vfs::Result<Option<PathEntry>> {
-    let mut entry = PathEntry::root(vfs, Ino::ROOT)?;
+    lookup_below(vfs, PathEntry::root(vfs, Ino::ROOT)?, path)
+}
+
+/// Like [`lookup`], in the tree of `root`.
+///
+/// # Errors
+/// A bucket on the path is damaged.
+pub fn lookup_below(vfs: &Vfs, root: PathEntry, path: &OsStr) -> vfs::Result<Option<PathEntry>> {
+    let mut entry = root;
     for name in path_components(path) {
         if !entry.is_bucket() {
             return Ok(None);

@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use super::path::path_components;
 use super::spelling::{self, Spellings, from_first_name, texts_at_start};
 use crate::bolt::live::{Below, KeyRange, Selection, Step};
-use crate::value::dump::path::printed_key;
+use crate::value::dump::path::{decode_name, printed_key};
 use crate::value::glob::KeyGlob;
 use crate::value::name::{Decoded, NameStyle, Parent};
 
@@ -85,6 +85,10 @@ fn step(name: &[u8], depth: usize, style: NameStyle) -> Step {
         Ok(Decoded::Hashed { .. }) => step.prefixes.push(Vec::new()),
         Err(_) => {}
     }
+    // The key that the name stands for with `--exact`.
+    if let Some(key) = str::from_utf8(name).ok().and_then(|name| decode_name(name, parent).ok()) {
+        add_key(&mut step, key, style);
+    }
     add_spelled_keys(&mut step, name, style);
     if let Ok(Some(glob)) = KeyGlob::new(name, style) {
         step.prefixes.extend(glob.key_prefixes().unwrap_or(vec![Vec::new()]));
@@ -95,10 +99,14 @@ fn step(name: &[u8], depth: usize, style: NameStyle) -> Step {
 /// Adds the keys that `text` may spell, for an operand or for the hint about a missing one.
 fn add_spelled_keys(step: &mut Step, text: &[u8], style: NameStyle) {
     for key in spelling::keys(text, Spellings::Guessed, style) {
-        // A shortened name is looked up in an index of the whole bucket.
-        if style.is_cut(&key) {
-            step.prefixes.push(Vec::new());
-        }
-        step.keys.push(key);
+        add_key(step, key, style);
     }
+}
+
+fn add_key(step: &mut Step, key: Vec<u8>, style: NameStyle) {
+    // A shortened name is looked up in an index of the whole bucket.
+    if style.is_cut(&key) {
+        step.prefixes.push(Vec::new());
+    }
+    step.keys.push(key);
 }

@@ -6,11 +6,13 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use super::ambiguity;
 use super::etcd_key::{self, Takes};
+use super::exact::ExactPath;
 use super::finder::{Finder, find_spelled, glob_match_of_new_name};
 use super::missing::nearest_bucket;
 use super::operand::Operand;
 use super::path::{
-    PathEntry, find_exact, foreign_bucket, path_components, requires_bucket, resolve_etcd_key,
+    PathEntry, find_exact, foreign_bucket, is_exact, path_components, requires_bucket,
+    resolve_etcd_key,
 };
 use super::spelling::Reading;
 use crate::fs::store::Store;
@@ -200,6 +202,9 @@ pub fn path_to_create(
     parents: bool,
     force: bool,
 ) -> Result<OsString> {
+    if is_exact(store) {
+        return Ok(ExactPath::parse(store, typed)?.printed(&store.vfs()));
+    }
     let path = path_to_store(store, typed, force)?;
     if !force {
         warn_of_glob_as_new_name(store, &path, &[]);

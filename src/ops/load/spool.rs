@@ -105,6 +105,8 @@ pub struct InputSummary {
     pub keys: u64,
     /// The first bucket whose sequence seems to be missing or too low.
     pub low_sequence: Option<LowSequence>,
+    /// The first bucket for which the input gives a sequence that seems too low.
+    pub low_given_sequence: Option<LowSequence>,
 }
 
 /// A key of etcd in the input.
@@ -346,19 +348,27 @@ impl SpoolWriter {
         Ok(())
     }
 
+    /// Records that the bucket which has just ended has IDs up to `highest_id`, above its `sequence`.
+    fn note_low_sequence(&mut self, highest_id: u64, sequence: Option<u64>) {
+        let is_first_given = sequence.is_some() && self.summary.low_given_sequence.is_none();
+        if self.summary.low_sequence.is_some() && !is_first_given {
+            return;
+        }
+        let path = self.last_path_prefix(self.open_buckets.len() + 1);
+        let low = LowSequence { path, highest_id, sequence };
+        if is_first_given {
+            self.summary.low_given_sequence = Some(low.clone());
+        }
+        self.summary.low_sequence.get_or_insert(low);
+    }
+
     /// Ends all open buckets but the first `depth`, and fills in their lengths.
     fn close_below(&mut self, depth: usize) -> Result<()> {
         while self.open_buckets.len() > depth
             && let Some(bucket) = self.open_buckets.pop()
         {
-            if self.summary.low_sequence.is_none()
-                && let Some(highest_id) = bucket.ids.and_then(|ids| ids.highest_unreached())
-            {
-                self.summary.low_sequence = Some(LowSequence {
-                    path: self.last_path_prefix(self.open_buckets.len() + 1),
-                    highest_id,
-                    sequence: bucket.kind.sequence(),
-                });
+            if let Some(highest_id) = bucket.ids.and_then(|ids| ids.highest_unreached()) {
+                self.note_low_sequence(highest_id, bucket.kind.sequence());
             }
             let len = (self.len() - bucket.body_offset).to_le_bytes();
             let offset = bucket.record_offset + BODY_LEN_OFFSET as u64;

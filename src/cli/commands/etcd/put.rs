@@ -91,7 +91,7 @@ impl PutArgs {
             names: NameStyleArgs::default(),
             lock: self.file.lock,
         };
-        self.edit.run(&source, |store| put_objects(store, manifests, &target, &keys))
+        self.edit.run(&source.source(), |store| put_objects(store, manifests, &target, &keys))
     }
 
     /// Refuses the operands of `etcdctl put KEY [VALUE]`: none is a file, or is named like one.

@@ -346,6 +346,9 @@ impl Search for SearchAt<'_> {
 
     fn siblings(&self, reach: Reach) -> Siblings {
         let base = self.tree.base;
+        if base.view().exact {
+            return Siblings::default();
+        }
         let bucket = self.path().and_then(|path| self.last_commit.bucket_at(base, &path));
         bucket
             .map(|at| siblings(self.last_commit.snapshot(base), at, self.key, reach))

@@ -30,7 +30,7 @@ use crate::fs::overlay::key_tree::object_cache::ObjectCache;
 use crate::fs::overlay::merged::Merged;
 use crate::fs::overlay::staged::content::Content;
 use crate::fs::overlay::staged::{Entry, NodeKind};
-use crate::value::text::{Note, Stored};
+use crate::value::text::{Note, Stored, is_one_line};
 
 /// The inputs to the decision, other than the content itself.
 #[derive(Clone, Copy)]
@@ -147,7 +147,7 @@ impl<'a> StagedDir<'a> {
         let last_commit = self.rules.last_commit;
         match last_commit.has_newlines_near(self.tree.base, self.dir, key) {
             Some(has_newlines) => !has_newlines,
-            None => new.iter().filter(|&&byte| byte == b'\n').count() == 1,
+            None => is_one_line(new),
         }
     }
 

@@ -120,8 +120,14 @@ impl NewValue<'_, '_> {
     fn model_of_bucket(&self) -> Option<Model> {
         let model = (*self.models.of_bucket.get_or_init(|| {
             let first: Vec<_> = self.sources.old_values(self.dir, MAX_VALUES_PER_BUCKET).collect();
-            let values = first.iter().map(|value| &**value).filter(|value| !value.is_empty());
-            Model::of_bucket(&values.collect::<Vec<_>>())
+            let values: Vec<_> =
+                first.iter().map(|value| &**value).filter(|value| !value.is_empty()).collect();
+            // Two settings, such as a schema and a time, are numbers by chance. That is too little
+            // against bytes that were given as bytes, such as the version `1.4.2` from a backup.
+            if self.new_tree.base.view().raw && values.len() < 3 {
+                return None;
+            }
+            Model::of_bucket(&values)
         }))?;
         // Only a model that can stop the commit is worth reading the whole bucket.
         if let Model::Binary { len, .. } = model

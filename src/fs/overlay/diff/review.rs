@@ -1,7 +1,8 @@
 //! Adds the warnings to the differences between two states of the tree.
 //!
 //! A changed value is compared with its old one. A new key has none, so it is compared with its
-//! neighbors, and with the value or bucket that it was probably copied from.
+//! neighbors, and with the value or bucket that it was probably copied from. With `--exact`, a new key
+//! is compared only with the sequence of its bucket.
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -20,8 +21,10 @@ use crate::fs::overlay::form::warnings;
 use crate::fs::overlay::ino::Ino;
 use crate::fs::overlay::merged::Merged;
 use crate::fs::overlay::staged::{Entry, NodeKind};
+use crate::value::codec::hex;
 use crate::value::format::Format;
-use crate::value::text::{Note, Stored, is_text};
+use crate::value::name::Parent;
+use crate::value::text::{Note, Stored, is_one_line, is_text};
 use crate::value::warning::{IntendedKey, Library, Misfit, Warning, on_new_object};
 use crate::value::{ids, int, json, leftover};
 
@@ -95,6 +98,10 @@ impl KnownIds {
 impl<'a> Reviewer<'a> {
     /// Returns the library whose indexes a change at `key` of `dir` leaves stale.
     fn stale_library(&self, facts: &DirFacts<'a>, dir: Ino, key: &[u8]) -> Option<Library> {
+        // Other keys show which library uses a bucket.
+        if self.new.base.view().exact {
+            return None;
+        }
         facts.usage.get_or_init(|| LibraryUse::of(self.new.base, dir)).affected_by(key)
     }
 }
@@ -166,6 +173,10 @@ impl<'a> KeyReview<'a, '_> {
         self.key.dirs.new.tree
     }
 
+    fn is_exact(&self) -> bool {
+        self.new_tree().base.view().exact
+    }
+
     /// Returns true if the name needs a check: the old tree lacks it, here and in the bucket that
     /// was copied, and it is not inside a tool's leftover.
     fn is_named_by_user(&self) -> bool {
@@ -179,9 +190,15 @@ impl<'a> KeyReview<'a, '_> {
             return None;
         }
         let (key, dir) = (self.key.key(), self.key.dirs.dir);
+        if self.is_exact() {
+            return ids::check_sequence_alone(key, sequence(self.new_tree(), dir).ok()?);
+        }
         let names = self.new_tree().base.view().names;
         if let Some(leftover) = leftover::check(key, names) {
             return Some(leftover);
+        }
+        if let Some(twin) = self.text_twin() {
+            return Some(Warning::TextTwin(twin));
         }
         let known =
             self.facts.ids.get_or_init(|| KnownIds::read(self.old_tree(), self.new_tree(), dir));
@@ -205,6 +222,22 @@ impl<'a> KeyReview<'a, '_> {
             return Some(Warning::AboveSequence { id, sequence: known.sequence });
         }
         ids::check_new_key(key, known.sample.keys(node), known.sequence, names, locate)
+    }
+
+    /// Returns the name of the key whose text is the hex name of this new key, if the bucket has such a
+    /// key and keeps it. Ethereum addresses are text of that form.
+    fn text_twin(&self) -> Option<String> {
+        let (key, dir) = (self.key.key(), self.key.dirs.dir);
+        let names = self.new_tree().base.view().names;
+        if !names.is_hex(key) {
+            return None;
+        }
+        let text = format!("0x{}", hex::encode(key)).into_bytes();
+        let has_twin = |tree: Merged<'_>| matches!(tree.find(dir, &text), Ok(Some(_)));
+        if !has_twin(self.old_tree()) || !has_twin(self.new_tree()) {
+            return None;
+        }
+        Some(String::from_utf8_lossy(&names.encode(&text, Parent::Other)).into_owned())
     }
 
     /// Describes the binary key of `id` beside this key.
@@ -231,6 +264,13 @@ impl<'a> KeyReview<'a, '_> {
         if let Some(old) = old {
             let mut warnings = warnings(Some(old), new);
             numbers::review_changed(self.new_tree().base.view(), old, new, &mut warnings);
+            return warnings;
+        }
+        if self.is_exact() {
+            let mut warnings =
+                [Vec::from_iter(self.on_name(NodeKind::File)), warnings(None, new)].concat();
+            warnings
+                .retain(|warning| *warning != Warning::EndsInNewline || is_one_line(&new.bytes));
             return warnings;
         }
         let (key, tree) = (self.key.key(), self.new_tree());
@@ -359,7 +399,7 @@ impl<'a> KeyReview<'a, '_> {
             return Ok(DirFacts { is_leftover: true, ..DirFacts::default() });
         }
         let mut original = None;
-        if pending.kind == ChangeKind::Added {
+        if pending.kind == ChangeKind::Added && !self.is_exact() {
             original =
                 self.find_original().or_else(|| self.sources.buckets.with_same_keys(new, ino));
             pending.warnings.extend(sequence::check_new_bucket(old, new, ino, original));

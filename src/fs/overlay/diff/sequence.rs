@@ -7,6 +7,7 @@ use std::ops::Bound;
 
 use super::source::OriginalBucket;
 use crate::bolt::Result;
+use crate::fs::overlay::base::key_sample::sibling_buckets;
 use crate::fs::overlay::commit::changes::new_sequence;
 use crate::fs::overlay::ino::Ino;
 use crate::fs::overlay::merged::{Merged, Position};
@@ -48,6 +49,7 @@ pub(super) fn check_new_bucket(
         {
             Some(Warning::SequenceLost(lost_sequence))
         }
+        _ if highest_id.is_some() && has_ids_from_elsewhere(old, new, ino) => None,
         _ => highest_id.map(Warning::SequenceMissing),
     }
 }
@@ -67,7 +69,45 @@ pub(super) fn highest_id_in_unused(old: Merged<'_>, new: Merged<'_>, ino: Ino) -
     if current_sequence == 0 && (!existed || is_sequence_set(new, ino)) {
         return None;
     }
-    highest_staged_id(new, ino, current_sequence)
+    let highest_id = highest_staged_id(new, ino, current_sequence)?;
+    if current_sequence == 0 && has_ids_from_elsewhere(old, new, ino) {
+        return None;
+    }
+    Some(highest_id)
+}
+
+/// Returns true if the IDs in the bucket `ino`, which has the sequence 0, seem to be assigned by
+/// another bucket.
+///
+/// The job 1 is moved from `pending` to the empty bucket `done`: the application takes its IDs from
+/// `pending`. Or `users/carol/posts` gets the post 9, and the buckets beside it have such IDs without a
+/// sequence. Both are wrong for an application that starts to use the sequence of this bucket later.
+fn has_ids_from_elsewhere(old: Merged<'_>, new: Merged<'_>, ino: Ino) -> bool {
+    let created = new.staged.entries(ino, Bound::Unbounded).filter(|(_, entry)| match *entry {
+        Entry::Node { ino, .. } => !is_moved_from_remaining_bucket(old, new, ino),
+        Entry::Whiteout => false,
+    });
+    if ids::highest_unreached(INITIAL_SEQUENCE, created.map(|(key, _)| key)).is_none() {
+        return true;
+    }
+    let mut siblings = sibling_buckets(old, new, ino);
+    siblings.retain(|&sibling| !is_empty(old, sibling));
+    siblings.len() >= 2 && siblings.iter().all(|&sibling| has_ids_without_sequence(old, sibling))
+}
+
+/// Returns true if the tree `old` has the node `ino` in a bucket that `new` still has. If that bucket is
+/// gone, its sequence is lost.
+fn is_moved_from_remaining_bucket(old: Merged<'_>, new: Merged<'_>, ino: Ino) -> bool {
+    let existed = matches!(old.kind(ino), Ok(Some(_))) && old.is_linked(ino);
+    existed && old.place(ino).is_some_and(|(dir, _)| new.is_linked(dir))
+}
+
+/// Returns true if the first keys of the bucket `ino` are IDs, and its sequence is 0.
+fn has_ids_without_sequence(tree: Merged<'_>, ino: Ino) -> bool {
+    const SAMPLE_LEN: usize = 16;
+    let entries = tree.list(ino, Position::Start).into_iter().flatten().take(SAMPLE_LEN).flatten();
+    matches!(sequence(tree, ino), Ok(INITIAL_SEQUENCE))
+        && ids::highest_unreached(INITIAL_SEQUENCE, entries.map(|entry| entry.key)).is_some()
 }
 
 /// Returns a warning if the sequence of the bucket `ino` is lowered, as by `cp -a` onto an existing
