@@ -60,7 +60,7 @@ impl RawEdits for EtcdRawEdits<'_> {
         match (bucket, key) {
             // A stray entry is no revision of any key, and its removal is a repair.
             (KEY_BUCKET, _) if key.is_none_or(|key| RecordKey::from_bytes(key).is_ok()) => {
-                Some("rewrites history; edit the key in .etcd/ instead")
+                Some("rewrites history; discard it, and edit the key in .etcd/ instead")
             }
             (LEASE_BUCKET, _) if self.is_lease_used(key) => {
                 Some("changes whether and when etcd's keys expire")

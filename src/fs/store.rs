@@ -81,6 +81,8 @@ pub enum StoreRole {
     Mount(PathBuf),
     /// `boltfs load`. Advice on an edit refers to the lines of its input.
     Load,
+    /// `boltfs apply`. Advice on an edit refers to the exported directory.
+    Apply,
     /// Any other command without a mount.
     Command,
     /// The copy of a database in an exported directory. Its commits get no undo records, and delay

@@ -119,16 +119,11 @@ impl DatabaseSource {
         Ok(opened)
     }
 
-    /// Opens the database for edits that go to `destination`.
+    /// Opens `state` of the database, for edits that go to `destination`.
     ///
     /// # Errors
     /// As [`Self::open_to_read`]. Also if a killed mount has left uncommitted edits, which would
     /// no longer apply after a commit.
-    pub fn open_to_edit(&self, destination: &Destination) -> Result<Store> {
-        Ok(self.open_editable(destination, &StoreRole::Command, State::Current)?.store)
-    }
-
-    /// Like [`Self::open_to_edit`], for any `role` and `state`.
     pub fn open_editable(
         &self,
         destination: &Destination,

@@ -201,11 +201,13 @@ pub enum Stage {
 }
 
 /// The way in which an edit was made. A command can be repeated with other options, whereas a mount
-/// keeps the options that it has started with.
+/// and an exported directory keep the options that they have started with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MadeBy {
     /// A program in a mount.
     Mount,
+    /// A program in an exported directory.
+    Export,
     /// A command without a mount.
     Command,
 }
@@ -215,6 +217,7 @@ impl MadeBy {
     fn place_of_option(self) -> &'static str {
         match self {
             MadeBy::Mount => "in a new mount ",
+            MadeBy::Export => "in a new export ",
             MadeBy::Command => "",
         }
     }
@@ -227,6 +230,7 @@ fn advice_on_int(stage: Stage, made_by: MadeBy) -> &'static str {
         (Stage::Pending, MadeBy::Command) => "add --int to type numbers in decimal, or ",
         (Stage::Committed, MadeBy::Command) => "next time, add --int; now ",
         (_, MadeBy::Mount) => "next time, mount with --int; now ",
+        (_, MadeBy::Export) => "next time, export with --int; now ",
     }
 }
 
@@ -439,7 +443,9 @@ impl Warning {
                 "its final newline is not stored, since the previous value had none".into()
             }
             Warning::EndsInNewline => "ends in a newline".into(),
-            Warning::StoredCompact => "indented JSON under a new key is stored compact".into(),
+            Warning::StoredCompact => {
+                "indented JSON under a new or empty key is stored compact".into()
+            }
             Warning::EncodedAlike => "is stored in the binary format of similar values".into(),
             Warning::EmptyJsonTrimmed => "empty JSON is stored without its final newline".into(),
             Warning::LeaseLeftOff => "is stored without its lease, so it does not expire".into(),
@@ -554,7 +560,10 @@ impl Warning {
             Warning::EndsInNewline => {
                 "if you did not mean the newline, write the value with printf"
             }
-            Warning::LeaseLeftOff => "`cp -a` keeps the lease",
+            // A commit never changes the lease of an existing key.
+            Warning::LeaseLeftOff => {
+                "for the lease, delete the key, commit, and copy it again with `cp -a`"
+            }
             Warning::OnlyLineEnds | Warning::BinaryLineEnds | Warning::OnlyEscapes => {
                 "restore the old value if you changed nothing else"
             }
@@ -568,12 +577,9 @@ impl Warning {
             Warning::NumberAmongOthers { are_text: false, .. } => {
                 "give the key the form of the others"
             }
-            Warning::KeyOutOfRange if made_by == MadeBy::Mount => {
-                "for a binary key, give its name from `boltfs name --int`; for text, mount again without --int"
-            }
-            Warning::KeyOutOfRange => {
-                "for a binary key, give its name from `boltfs name --int`; for text, leave --int out"
-            }
+            Warning::KeyOutOfRange => &format!(
+                "for a binary key, give its name from `boltfs name --int`; for text, write it {place}without --int"
+            ),
             Warning::TextTwin(name) => &format!("for the text key, give the name {name}"),
             Warning::UuidAsText(name) => {
                 return Some(message::Note::hint(format!("for the binary UUID, name it {name}")));
@@ -628,10 +634,10 @@ impl IntendedKey {
         let id = self.id;
         let path = self.path.maybe_quote();
         if self.exists {
-            let int = match made_by {
-                _ if !self.needs_int => "",
-                MadeBy::Mount => "; a new mount with --int takes IDs in decimal",
-                MadeBy::Command => "; --int takes IDs in decimal",
+            let int = if self.needs_int {
+                format!("; {}with --int, IDs are decimal", made_by.place_of_option())
+            } else {
+                String::new()
             };
             return message::Note::hint(format!(
                 "ID {id} exists already as {path}: delete the new key, or give it an unused ID{int}"

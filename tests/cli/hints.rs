@@ -34,7 +34,7 @@ fn the_hints_for_an_export_commit_its_edits() {
          ask boltfs apply out; follow 'set it' s/NUMBER/7/; boltfs apply out
          test $(boltfs sequence db b) = 7",
         "put_new; add_ids; boltfs export db out; echo x >out/ids/$(boltfs name --int 9)
-         ask boltfs apply out --strict; follow 'exported directory' 's, ids, out/ids,'
+         ask boltfs apply out --strict; follow 'raise the sequence' 's, ids, out/ids,'
          boltfs apply out --strict; test $(boltfs sequence db ids) = 9",
     ]);
 }
@@ -262,4 +262,25 @@ fn the_hints_of_an_unmount_work_in_this_mount_or_ask_for_a_new_one() {
          boltfs umount --strict mnt"
     ));
     assert_eq!(case.value("settings", "schema").as_deref(), Some("\0\0\0\0\0\0\0\t"));
+}
+
+#[test]
+fn the_hints_of_apply_ask_for_a_new_export_with_their_option() {
+    let case = Case::copy_of("examples/app.db".as_ref());
+    case.sh_ok("boltfs export db out; echo 8 >out/settings/schema; echo x >out/settings/smtp");
+    let refusal = case.refuses(&["apply", "--strict", "out"]);
+    for words in ["export with --int", "in a new export with --values all"] {
+        assert!(refusal.stderr.contains(words), "{refusal}");
+    }
+}
+
+#[cfg(feature = "mount")]
+#[test]
+fn the_hint_on_a_sequence_works_after_a_commit_that_keeps_the_mount() {
+    let case = Case::new();
+    case.sh_ok(&format!(
+        "{FUNCTIONS}add_ids; boltfs --int db mnt; echo x >mnt/ids/9
+         ask boltfs commit mnt; follow 'raise the sequence'; boltfs umount --strict mnt"
+    ));
+    assert_eq!(case.content().bucket(&[b"ids".to_vec()]).unwrap().seq, 9);
 }

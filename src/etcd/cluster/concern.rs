@@ -93,11 +93,11 @@ impl fmt::Display for Concern {
         match self {
             Concern::EncryptedElsewhere => f.write_str(
                 "the ciphertext was never at this key, and may be unreadable: copy with \
-                 --encryption-config FILE",
+                 --encryption-config FILE, in a command or a new mount",
             ),
             Concern::NotEncrypted => f.write_str(
                 "not encrypted, but all others here are, so it may be unreadable: add \
-                 --encryption-config FILE",
+                 --encryption-config FILE to the command, or to a new mount",
             ),
             Concern::Undecryptable(error) => error.fmt(f),
             Concern::Unreadable(why) => f.write_str(why),

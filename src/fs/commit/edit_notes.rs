@@ -23,6 +23,8 @@ pub enum EditOrigin<'a> {
     LiveMount(&'a str),
     /// A mount that is ending.
     EndingMount,
+    /// An exported directory.
+    Export,
     /// The input of `boltfs load`.
     Load,
     /// Any other command without a mount.
@@ -33,6 +35,7 @@ impl EditOrigin<'_> {
     fn made_by(self) -> MadeBy {
         match self {
             EditOrigin::LiveMount(_) | EditOrigin::EndingMount => MadeBy::Mount,
+            EditOrigin::Export => MadeBy::Export,
             EditOrigin::Load | EditOrigin::Command => MadeBy::Command,
         }
     }
@@ -255,11 +258,11 @@ impl NoteCollector {
         lines
     }
 
-    /// Returns the hints of `fix` for each bucket whose sequence is too low.
-    fn sequence_advice(&self, fix: impl Fn(&str, u64) -> Vec<Note>) -> Vec<Note> {
+    /// Returns the hint of `fix` for each bucket whose sequence is too low.
+    fn sequence_advice(&self, fix: impl Fn(&str, u64) -> Note) -> Vec<Note> {
         let mut hints = Vec::new();
         for (bucket, &id) in self.sequences.iter().take(MAX_SHOWN) {
-            hints.extend(fix(&name::path(bucket.iter().map(Vec::as_slice)), id));
+            hints.push(fix(&name::path(bucket.iter().map(Vec::as_slice)), id));
         }
         if self.sequences.len() > MAX_SHOWN {
             let more = plural::count((self.sequences.len() - MAX_SHOWN) as u64, "more bucket");
@@ -279,35 +282,30 @@ fn sequence_fix_before_commit(
     origin: EditOrigin<'_>,
     bucket: &str,
     id: u64,
-) -> Vec<Note> {
+) -> Note {
     let setfattr = |point: &str| setfattr_command(point, bucket, id);
     match origin {
-        EditOrigin::LiveMount(point) => vec![Note::hint(RAISE).run(setfattr(point))],
+        EditOrigin::LiveMount(point) => Note::hint(RAISE).run(setfattr(point)),
         EditOrigin::EndingMount => {
-            vec![Note::hint(format!("in the mount of --recover, {RAISE}")).run(setfattr(""))]
+            Note::hint(format!("in the mount of --recover, {RAISE}")).run(setfattr(""))
         }
         EditOrigin::Load => {
-            vec![Note::hint(format!("{RAISE}: {}", dump::write::sequence_advice(bucket, id)))]
+            Note::hint(format!("{RAISE}: {}", dump::write::sequence_advice(bucket, id)))
         }
-        EditOrigin::Command => vec![
-            Note::hint(RAISE).run(sequence_command(target, bucket, id)),
-            Note::hint("or, in an exported directory").run(setfattr("")),
-        ],
+        EditOrigin::Export => {
+            Note::hint(format!("in the exported directory, {RAISE}")).run(setfattr(""))
+        }
+        EditOrigin::Command => Note::hint(RAISE).run(sequence_command(target, bucket, id)),
     }
 }
 
 /// Says how to raise the sequence of `bucket` to `id` after the commit.
-fn sequence_fix_after_commit(
-    target: &Path,
-    origin: EditOrigin<'_>,
-    bucket: &str,
-    id: u64,
-) -> Vec<Note> {
-    let mut hints = vec![Note::hint(RAISE).run(sequence_command(target, bucket, id))];
-    if let EditOrigin::LiveMount(point) = origin {
-        hints.push(Note::hint("or, while mounted").run(setfattr_command(point, bucket, id)));
+fn sequence_fix_after_commit(target: &Path, origin: EditOrigin<'_>, bucket: &str, id: u64) -> Note {
+    // A mount holds the lock that `boltfs sequence` needs.
+    match origin {
+        EditOrigin::LiveMount(point) => Note::hint(RAISE).run(setfattr_command(point, bucket, id)),
+        _ => Note::hint(RAISE).run(sequence_command(target, bucket, id)),
     }
-    hints
 }
 
 fn sequence_command(target: &Path, bucket: &str, id: u64) -> CommandLine {

@@ -106,7 +106,8 @@ impl Store {
             (StoreRole::Mount(_), Some(point)) => EditOrigin::LiveMount(point),
             (StoreRole::Mount(_), None) => EditOrigin::EndingMount,
             (StoreRole::Load, _) => EditOrigin::Load,
-            (StoreRole::Command | StoreRole::ExportBase, _) => EditOrigin::Command,
+            (StoreRole::Apply | StoreRole::ExportBase, _) => EditOrigin::Export,
+            (StoreRole::Command, _) => EditOrigin::Command,
         }
     }
 

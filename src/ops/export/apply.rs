@@ -14,15 +14,15 @@ use crate::fs::commit::destination::Destination;
 use crate::fs::commit::request::CommitPolicy;
 use crate::fs::database::OpenMode;
 use crate::fs::program::wal::WalOptions;
-use crate::fs::store::Store;
+use crate::fs::store::{Store, StoreRole};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::say;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
-use crate::ops::direct::Opener;
 use crate::ops::direct::commit::{self, commit};
+use crate::ops::direct::{Opener, State};
 
 /// The options of `boltfs apply`.
 #[derive(Debug, Clone)]
@@ -68,7 +68,8 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
     let mut source = exported.origin.source(request.opener, request.wait);
     source.view.wal = request.wal.clone();
     source.force = request.policy.force;
-    let store = source.open_to_edit(&request.destination)?;
+    let store =
+        source.open_editable(&request.destination, &StoreRole::Apply, State::Current)?.store;
     let exported = recover_interrupted_apply(exported, &store, mode, request.wait)?;
     let staged = exported.stage()?;
     let changes = changes::list(&exported, &staged)?;

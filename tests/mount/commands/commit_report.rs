@@ -30,7 +30,6 @@ fn normalized(case: &Case, message: &str) -> String {
     let message: String = deterministic(message)
         .split_inclusive('\n')
         .filter(|line| !line.contains("to undo this") && !line.contains("raise the sequence"))
-        .filter(|line| !line.starts_with("hint: or, while mounted"))
         .collect();
     let report = message.strip_prefix("boltfs: ").unwrap_or(&message);
     report.replace(&case.db().display().to_string(), "DB")
