@@ -151,6 +151,16 @@ pub enum Misfit {
     Other,
 }
 
+impl Misfit {
+    fn describe(self) -> &'static str {
+        match self {
+            Misfit::Empty => "is empty",
+            Misfit::TextAmongBinary => "is text",
+            Misfit::Other => "has another format",
+        }
+    }
+}
+
 /// A library that stores records in bbolt, and keeps its own data about them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Library {
@@ -403,11 +413,7 @@ impl Warning {
                 format!("is no longer valid {format}: the error is at {place}").into()
             }
             Warning::OtherFormat { format, found } => {
-                let found = match found {
-                    Misfit::Empty => "is empty",
-                    Misfit::TextAmongBinary => "is text",
-                    Misfit::Other => "has another format",
-                };
+                let found = found.describe();
                 format!("{found}, but the other values of its bucket are {format}").into()
             }
             Warning::LeftAsText => {
@@ -426,7 +432,6 @@ impl Warning {
                 library.name()
             )
             .into(),
-            Warning::Unencodable(why) => why.clone().into(),
             Warning::Emptied(len) => format!(
                 "had {}, and is empty now, as after a failed command before > or |",
                 byte_count(*len)
@@ -489,9 +494,10 @@ impl Warning {
             }
             Warning::RespelledCopy { was_number: true } => "is text, copied from a number".into(),
             Warning::RespelledCopy { was_number: false } => "is a number, copied from text".into(),
-            Warning::Refused(why) | Warning::Misread(why) | Warning::Doubtful(why) => {
-                why.clone().into()
-            }
+            Warning::Unencodable(why)
+            | Warning::Refused(why)
+            | Warning::Misread(why)
+            | Warning::Doubtful(why) => why.clone().into(),
         }
     }
 

@@ -267,11 +267,14 @@ fn the_hints_of_an_unmount_work_in_this_mount_or_ask_for_a_new_one() {
 #[test]
 fn the_hints_of_apply_ask_for_a_new_export_with_their_option() {
     let case = Case::copy_of("examples/app.db".as_ref());
-    case.sh_ok("boltfs export db out; echo 8 >out/settings/schema; echo x >out/settings/smtp");
+    case.sh_ok("boltfs export db out; echo 8 >out/settings/schema");
     let refusal = case.refuses(&["apply", "--strict", "out"]);
-    for words in ["export with --int", "in a new export with --values all"] {
-        assert!(refusal.stderr.contains(words), "{refusal}");
-    }
+    assert!(refusal.stderr.contains("next time, export with --int"), "{refusal}");
+    case.sh_ok(
+        "boltfs export --int db again; echo 8 >again/settings/schema; boltfs apply --strict again",
+    );
+    let stored = case.content();
+    assert_eq!(stored.value(&[b"settings".to_vec()], b"schema"), Some(&8_u64.to_be_bytes()[..]));
 }
 
 #[cfg(feature = "mount")]

@@ -303,7 +303,9 @@ fn sequence_fix_before_commit(
 fn sequence_fix_after_commit(target: &Path, origin: EditOrigin<'_>, bucket: &str, id: u64) -> Note {
     // A mount holds the lock that `boltfs sequence` needs.
     match origin {
-        EditOrigin::LiveMount(point) => Note::hint(RAISE).run(setfattr_command(point, bucket, id)),
+        EditOrigin::LiveMount(point) => {
+            Note::hint(format!("while mounted, {RAISE}")).run(setfattr_command(point, bucket, id))
+        }
         _ => Note::hint(RAISE).run(sequence_command(target, bucket, id)),
     }
 }
