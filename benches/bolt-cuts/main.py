@@ -1,6 +1,7 @@
 """Measures `boltfs check` and its advice on bbolt files after simulated accidents.
 
-Exits with 1 if an advised command produces a wrong state and exits with 0.
+Exits with 1 if an advised command produces a wrong state and exits with 0, or if the advice for a
+file does not end.
 """
 
 import argparse
@@ -15,18 +16,21 @@ import sys
 import tempfile
 from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import Optional
+from typing import Optional, Union
 
+import blocks
 import copies
 from history import History, Verdict
 
 # The workloads of workload.go.
-SHAPES = ["nested", "nested-nofl", "raft", "queue-nofl", "wallet"]
+SHAPES = ["nested", "nested-nofl", "raft", "queue-nofl", "wallet", "tenants", "tenants-nofl"]
 # The number of transactions whose writes are at risk, and the percentage of those that is kept.
 WINDOWS = [1, 2, 3, 10, 50]
 KEPT = [50, 90, 99]
 TRANSACTIONS = 400
-ACCIDENTS = ["power", *copies.SIZES]
+ACCIDENTS = ["power", *copies.SIZES, "zeroed"]
+# The number of advised commands after which the advice for a file must have ended.
+MAX_ROUNDS = 6
 
 
 @dataclass
@@ -49,16 +53,18 @@ class Result:
     advised: Optional[Run]
     before: Verdict
     after: Verdict
+    advice_ends: bool
 
 
 @dataclass
 class CopyResult:
-    """The outcome for one truncated file or torn copy."""
+    """The outcome for one truncated file, torn copy or zeroed page."""
 
     name: str
     check: Run
     advised: Optional[Run]
-    score: copies.Score
+    score: Union[copies.Score, blocks.Score]
+    advice_ends: bool
 
 
 def run_boltfs(program, directory, words):
@@ -76,8 +82,12 @@ def run_boltfs(program, directory, words):
 
 
 def advice(check):
-    """Returns the arguments of the `repair` or `salvage` that ends the output of `check`."""
+    """Returns the arguments of the `repair` or `salvage` that ends the output of `check`.
+
+    For a damaged value, returns those of the `rm`, because the right value is not at hand.
+    """
     found = re.search(r": boltfs ((?:repair|salvage) .*)\n\Z", check.output)
+    found = found or re.search(r": boltfs (rm .*)\n", check.output)
     return found[1].split() if found else None
 
 
@@ -91,6 +101,18 @@ def follow_advice(args, db):
     return check, run_boltfs(args.boltfs, db.parent, words), result
 
 
+def advice_ends(args, result):
+    """Returns true if `check` stops advising commands for `result`, once all of them are run."""
+    for _ in range(MAX_ROUNDS - 1):
+        if not result.exists():
+            return False
+        directory = Path(tempfile.mkdtemp(dir=result.parent))
+        _, advised, result = follow_advice(args, Path(shutil.copy(result, directory / "db")))
+        if not advised:
+            return True
+    return False
+
+
 def measure(args, history, shape, name, cut):
     with tempfile.TemporaryDirectory(dir=args.work) as directory:
         db = Path(directory, "db")
@@ -98,21 +120,34 @@ def measure(args, history, shape, name, cut):
         before = history.judge(db, cut)
         check, advised, result = follow_advice(args, db)
         after = history.judge(result, cut) if advised else before
-    return Result(name, shape, cut.has_complete_tree, check, advised, before, after)
+        ends = not advised or advice_ends(args, result)
+    return Result(name, shape, cut.has_complete_tree, check, advised, before, after, ends)
+
+
+def measure_copy(args, history, name, cut, score):
+    if args.keep:
+        (args.work / f"{name}.db").write_bytes(cut.data)
+    with tempfile.TemporaryDirectory(dir=args.work) as directory:
+        db = Path(directory, "db")
+        db.write_bytes(cut.data)
+        check, advised, result = follow_advice(args, db)
+        entries, _ = history.read(result)
+        ends = not advised or advice_ends(args, result)
+    return CopyResult(name, check, advised, score(history, cut, entries), ends)
 
 
 def measure_copies(args, history, shape, seed, kind):
     for size, number in itertools.product(copies.SIZES[kind], range(args.repeat)):
         name = f"{shape}_s{seed}_{kind}{size}_{number}"
         cut = copies.make(history, random.Random(name), kind, size)
-        if args.keep:
-            (args.work / f"{name}.db").write_bytes(cut.data)
-        with tempfile.TemporaryDirectory(dir=args.work) as directory:
-            db = Path(directory, "db")
-            db.write_bytes(cut.data)
-            check, advised, result = follow_advice(args, db)
-            entries, _ = history.read(result)
-        yield CopyResult(name, check, advised, copies.score(history, cut, entries))
+        yield measure_copy(args, history, name, cut, copies.score)
+
+
+def measure_zeroed_pages(args, history, shape, seed):
+    for number in range(blocks.FILES_PER_REPEAT * args.repeat):
+        name = f"{shape}_s{seed}_zeroed_{number}"
+        cut = blocks.make(history, random.Random(name))
+        yield measure_copy(args, history, name, cut, blocks.score)
 
 
 def measure_power_failures(args, history, shape, seed):
@@ -210,18 +245,25 @@ def main():
             for kind, files in results.items():
                 if kind == "power":
                     measured = measure_power_failures(args, history, shape, seed)
+                elif kind == "zeroed":
+                    measured = measure_zeroed_pages(args, history, shape, seed)
                 else:
                     measured = measure_copies(args, history, shape, seed, kind)
                 for result in measured:
                     files.append(result)
                     print(json.dumps(asdict(result)), file=log, flush=True)
-    power_failures = results.pop("power", [])
+    endless = [r.name for files in results.values() for r in files if not r.advice_ends]
+    power_failures, zeroed = results.pop("power", []), results.pop("zeroed", [])
     if power_failures:
         print_tables(power_failures)
     if results:
         copies.print_table(results)
+    if zeroed:
+        of_shape = {it: [r for r in zeroed if r.name.startswith(f"{it}_")] for it in args.shapes}
+        blocks.print_table({it: [r.score for r in files] for it, files in of_shape.items()})
+    print(f"\nFiles for which the advice of `check` does not end: {len(endless)}", *endless[:10])
     print(f"\nThe result for each file is in {log.name}", file=sys.stderr)
-    return 1 if any(map(is_misleading, power_failures)) else 0
+    return 1 if endless or any(map(is_misleading, power_failures)) else 0
 
 
 if __name__ == "__main__":

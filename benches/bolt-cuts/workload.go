@@ -150,16 +150,51 @@ func wallet(tx *bolt.Tx) {
 	put(bucket(tx, "meta"), "balance", number(rng.Uint64()))
 }
 
+// tenants has nested buckets that are created and deleted. The pages of a deleted tenant keep links to
+// pages that bbolt reuses. A transaction writes only one bucket that is not inline, for the same reason
+// as in wallet.
+func tenants(tx *bolt.Tx) {
+	put(bucket(tx, "meta"), "schema", []byte("7"))
+	document := func(longest int) []byte { return []byte(fmt.Sprintf(`{"text":"%s"}`, text(16, longest))) }
+	all, dice := keys(bucket(tx, "tenants")), rng.Intn(40)
+	if dice == 0 || len(all) < 12 {
+		name := "tenant-" + string(text(4, 4))
+		put(bucket(tx, "tenants", name, "settings"), "plan", document(16))
+		orders := bucket(tx, "tenants", name, "orders")
+		for n := 5 + rng.Intn(200); n > 0; n-- {
+			must(orders.Put(number(next(orders)), document(240)))
+		}
+		return
+	}
+	name := all[rng.Intn(len(all))]
+	orders := bucket(tx, "tenants", name, "orders")
+	switch {
+	case dice == 1:
+		must(bucket(tx, "tenants").DeleteBucket([]byte(name)))
+	case dice < 20:
+		must(orders.Put(number(next(orders)), document(240)))
+	case dice < 32:
+		must(orders.Put(number(1+uint64(rng.Intn(int(orders.Sequence())))), document(240)))
+	default:
+		users := bucket(tx, "tenants", name, "users")
+		for n := 1 + rng.Intn(20); n > 0; n-- {
+			put(users, "user-"+string(text(5, 5)), document(100))
+		}
+	}
+}
+
 var shapes = map[string]struct {
 	step    func(*bolt.Tx)
 	options bolt.Options
 	readers bool // Read transactions stay open across commits, which delays the reuse of pages.
 }{
-	"nested":      {step: nested},
-	"nested-nofl": {step: nested, options: bolt.Options{NoFreelistSync: true}},
-	"raft":        {step: raft},
-	"queue-nofl":  {step: queue, options: bolt.Options{NoFreelistSync: true}},
-	"wallet":      {step: wallet, readers: true},
+	"nested":       {step: nested},
+	"nested-nofl":  {step: nested, options: bolt.Options{NoFreelistSync: true}},
+	"raft":         {step: raft},
+	"queue-nofl":   {step: queue, options: bolt.Options{NoFreelistSync: true}},
+	"wallet":       {step: wallet, readers: true},
+	"tenants":      {step: tenants},
+	"tenants-nofl": {step: tenants, options: bolt.Options{NoFreelistSync: true}},
 }
 
 // dump returns a sorted line for each entry: the path in hex, then the sequence or a checksum.
