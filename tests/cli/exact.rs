@@ -130,3 +130,10 @@ fn decoded_values_can_be_read() {
     let case = case_with(&[("b/n", r#""base64":"AAAAAAAAAAc=""#)]);
     assert!(case.sh_ok("boltfs cat --exact --decoded db b/%6E").text().contains("big-endian: 7"));
 }
+
+#[test]
+fn the_refusal_to_delete_the_root_advises_no_wildcard() {
+    let case = case_with(&[("b/k", r#""value":"v""#)]);
+    let refusal = case.sh("boltfs rm --exact -rf db /").expect_failure();
+    assert!(refusal.stderr.contains("name each bucket"), "{refusal}");
+}

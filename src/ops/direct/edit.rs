@@ -565,10 +565,12 @@ pub fn remove(
         let shown = entry.display_path();
         let shown = line(&shown);
         if entry.name.is_empty() {
-            return Err(Failure::new(
-                "the root cannot be deleted",
-                "name the buckets: '*' matches all of them",
-            ));
+            let next = if is_exact(store) {
+                "name each bucket; `boltfs ls` lists them"
+            } else {
+                "name the buckets: '*' matches all of them"
+            };
+            return Err(Failure::new("the root cannot be deleted", next));
         }
         if entry.is_bucket() && !options.recursive {
             let kind =
