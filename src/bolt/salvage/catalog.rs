@@ -60,6 +60,8 @@ pub(super) struct Subtree<'a> {
     pub elements: u64,
     /// True if every link leads to a page that fits it. Pages may still be used twice.
     pub is_faultless: bool,
+    /// True if a link leads to a page that neither fits it nor is [blank](Pages::is_blank).
+    pub has_misfit: bool,
     /// True if the bucket itself has no plain key here.
     pub has_only_buckets: bool,
     /// Levels of branch pages.
@@ -75,6 +77,8 @@ pub(super) struct Catalog<'a> {
     subtrees: Vec<Option<Subtree<'a>>>,
     /// The pages that some branch page refers to by their first key.
     pub children: PageSet,
+    /// The pages below `pages.end` that have no summary, and are blank.
+    blank: PageSet,
 }
 
 /// A page whose links are being added to its summary.
@@ -87,7 +91,12 @@ struct Frame<'a> {
 impl<'a> Catalog<'a> {
     /// Reads all pages. `tick` is called for each.
     pub fn of(pages: Pages<'a>, tick: &dyn Fn()) -> Catalog<'a> {
-        let mut catalog = Catalog { pages, subtrees: Vec::new(), children: PageSet::new() };
+        let mut catalog = Catalog {
+            pages,
+            subtrees: Vec::new(),
+            children: PageSet::new(),
+            blank: PageSet::new(),
+        };
         let mut entered = PageSet::new();
         let mut stack = Vec::new();
         let mut scan = Scan::new(pages.pager());
@@ -124,17 +133,21 @@ impl<'a> Catalog<'a> {
     }
 
     /// Pushes page `pgid`, and returns true, if the page is intact and was not entered before.
-    fn enter(&self, pgid: u64, entered: &mut PageSet, stack: &mut Vec<Frame<'a>>) -> bool {
+    fn enter(&mut self, pgid: u64, entered: &mut PageSet, stack: &mut Vec<Frame<'a>>) -> bool {
         if pgid >= self.pages.end || !entered.insert(pgid) {
             return false;
         }
         let Some(page) = self.pages.well_formed_page(pgid) else {
+            if self.pages.is_blank(pgid) {
+                self.blank.insert(pgid);
+            }
             return false;
         };
         let subtree = Subtree {
             pages: Fingerprint::of_run(pgid, pgid + 1 + u64::from(page.overflow())),
             elements: 0,
             is_faultless: true,
+            has_misfit: false,
             has_only_buckets: true,
             height: 0,
             first_key: page.key(0).unwrap_or_default(),
@@ -167,7 +180,17 @@ impl<'a> Catalog<'a> {
         } else {
             Link::of(page, index).and_then(|link| self.add_child(&mut frame.subtree, &link))
         };
-        frame.subtree.is_faultless &= added.is_some();
+        if added.is_none() {
+            frame.subtree.is_faultless = false;
+            frame.subtree.has_misfit |= !self.leads_to_blank(&page, index);
+        }
+    }
+
+    /// Returns true if element `index` of `page` is a link to zeros, or past the end of the file.
+    fn leads_to_blank(&self, page: &Page<'_>, index: usize) -> bool {
+        let pages_in_file = (self.pages.map.len() / self.pages.page_size) as u64;
+        link_target(page, index)
+            .is_some_and(|pgid| pgid >= pages_in_file || self.blank.contains(pgid))
     }
 
     /// Adds an element of a leaf. Returns `None` for a bucket whose content cannot be read.
@@ -214,6 +237,7 @@ impl Subtree<'_> {
         self.pages.add(below.pages);
         self.elements = self.elements.saturating_add(below.elements);
         self.is_faultless &= below.is_faultless;
+        self.has_misfit |= below.has_misfit;
     }
 }
 

@@ -176,6 +176,25 @@ impl<'a> Pages<'a> {
         (is_valid && self.lost_overflow(&page).is_none()).then_some(page)
     }
 
+    /// Returns true if the run at `pgid` passes the end of the file, or has a page of zeros. A bad block
+    /// or a truncation leaves such a run, and no other content that could mislead.
+    pub fn is_blank(&self, pgid: u64) -> bool {
+        let file = self.pager().bytes();
+        let pages_in_file = (file.len() / self.page_size) as u64;
+        if pgid >= pages_in_file {
+            return true;
+        }
+        let rest = &file[pgid as usize * self.page_size..];
+        let header = Header::read(rest).filter(|header| is_header_of(header, pgid));
+        let len = 1 + header.map_or(0, |header| u64::from(header.overflow));
+        if len > pages_in_file - pgid {
+            return true;
+        }
+        let run = &rest[..len as usize * self.page_size];
+        let is_zeroed = |page: &[u8]| page.iter().all(|&byte| byte == 0);
+        self.first_overwritten(pgid, run).is_none() && run.chunks(self.page_size).any(is_zeroed)
+    }
+
     /// Returns true if `page` lies in the value of an inline bucket, and has no page of its own.
     pub fn is_inline(&self, page: &Page<'_>) -> bool {
         page.offset() != page.pgid() * self.page_size as u64
@@ -288,8 +307,13 @@ impl IntactElements {
         }
         let extents: Vec<_> = (0..page.count()).map(|index| extent(page, index)).collect();
         let are_all_intact = is_tiled(&extents);
-        let is_intact =
-            |index: usize| are_all_intact || is_confirmed_by_neighbours(page, &extents, index);
+        // A key of zeros sorts first. After any other key, it lies on a zeroed overflow page.
+        let is_zeros = |index| page.key(index).is_ok_and(|key| key.iter().all(|&byte| byte == 0));
+        let leading_zeros = (0..page.count()).take_while(|&index| is_zeros(index)).count();
+        let is_intact = |index: usize| {
+            let is_erased = index > leading_zeros && is_zeros(index);
+            !is_erased && (are_all_intact || is_confirmed_by_neighbours(page, &extents, index))
+        };
         let mut intact: Vec<u16> =
             (0..page.count()).filter(|&index| is_intact(index)).map(|index| index as u16).collect();
         let key = |index: u16| page.key(usize::from(index)).unwrap_or_default();

@@ -3,7 +3,8 @@
 //! A root page holds only buckets, but so do the pages of many nested buckets. And a page that
 //! another one refers to may still be a root, because an old page keeps its links when their
 //! targets are reused. So the candidates are grouped by the names that they hold, and the group
-//! that stands above the others has the top-level names.
+//! that stands above the others has the top-level names. There is no such vote if a root is
+//! [trusted](trusted_root).
 //!
 //! In a committed state with a stored freelist and no leak, each data page below the high-water
 //! mark is in exactly one of three sets: the tree, the freelist's IDs, and the freelist's own run.
@@ -18,6 +19,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::catalog::{Catalog, Fingerprint, Subtree, link_target};
+use super::survey::Survey;
 use crate::bolt::meta::Meta;
 use crate::bolt::page::FIRST_DATA_PAGE;
 use crate::bolt::readahead::Scan;
@@ -65,7 +67,8 @@ pub(in crate::bolt) struct Root {
 /// then those of the meta pages, then the largest others.
 ///
 /// A root that both a meta page and a freelist confirm is exempt from the vote on top-level names.
-pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta]) -> Vec<Root> {
+/// `trusted` is the result of [`trusted_root`].
+pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta], trusted: Option<u64>) -> Vec<Root> {
     let freelists = Freelists::of(catalog);
     let candidates = catalog.iter().filter(|(_, tree)| tree.has_only_buckets);
     let candidates = candidates.map(|(page, tree)| {
@@ -99,7 +102,10 @@ pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta]) -> Vec<Root> {
         voters += 1;
         voters <= MAX_VOTERS
     });
-    let top_level = top_level_names(catalog, &roots);
+    let top_level = match trusted {
+        Some(root) => names(catalog, root),
+        None => top_level_names(catalog, &roots),
+    };
     roots.retain(|root| {
         // The last transaction may have renamed every top-level bucket.
         let is_confirmed = root.txid.is_some() && root.freelist.is_some();
@@ -111,6 +117,31 @@ pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta]) -> Vec<Root> {
     roots.sort_by_cached_key(|root| root.txid.is_none() && contains_itself(catalog, root.page));
     roots.truncate(MAX_ROOTS);
     roots
+}
+
+/// Returns the root of the newer meta page if blank pages explain all damage below it. Nothing then
+/// suggests a stale page, and the free pages have no say.
+///
+/// Both meta pages lead to the buckets `meta` and `tenants`, and one of 900 leaves is zeroed. Three free
+/// pages are old versions of `tenants`, and a link in each now leads to the root page, because bbolt has
+/// reused its target. These three would win the vote, and no key would keep its path. The rule is wrong
+/// if a power failure has also left a stale page that fits all of its links.
+pub(super) fn trusted_root(catalog: &Catalog<'_>, metas: &[Meta]) -> Option<u64> {
+    let [a, b] = metas else {
+        return None;
+    };
+    let (newer, older) = if a.txid >= b.txid { (a, b) } else { (b, a) };
+    let tree = catalog.get(newer.root)?;
+    if !tree.has_only_buckets || !have_similar_names(catalog, newer.root, older.root) {
+        return None;
+    }
+    // Without a broken link, the damage is another one: both roots can be stale pages of one bucket.
+    if tree.is_faultless || tree.has_misfit {
+        return None;
+    }
+    let is_page_reached_twice =
+        !Survey::of(catalog.pages, newer.root, None, &|| ()).disputed.is_empty();
+    if is_page_reached_twice { None } else { Some(newer.root) }
 }
 
 /// Returns the largest trees that can be a top level, whatever the vote says, the largest first.

@@ -6,6 +6,9 @@
 //! themselves suggest ([`roots`]), and is replaced only if it is not among them and lacks the
 //! names of the best one. A replacement always sets [`Doubt::NoRoot`].
 //!
+//! If zeros or the end of the file explain every broken link, the root of the meta page is
+//! [trusted](roots::trusted_root), and so are all intact pages below it.
+//!
 //! A truncated file is different. Its newest pages are gone, and the top-level names with them, so
 //! the best remaining root is usually a nested bucket. There a root needs evidence.
 
@@ -32,7 +35,8 @@ pub(in crate::bolt) fn all_roots(state: &Snapshot, tick: &dyn Fn()) -> Vec<Root>
     let hwm = metas.iter().map(|meta| meta.hwm).max().unwrap_or(0);
     let mut pages = Pages::of(state);
     pages.end = pages.end.min(hwm.saturating_add(PAST_THE_END));
-    roots::find(&Catalog::of(pages, tick), &metas)
+    let catalog = Catalog::of(pages, tick);
+    roots::find(&catalog, &metas, roots::trusted_root(&catalog, &metas))
 }
 
 /// The content that a page gives as the root of a salvage.
@@ -83,6 +87,8 @@ pub struct Search<'a> {
     catalog: Catalog<'a>,
     roots: Vec<Root>,
     metas: Vec<Meta>,
+    /// The root below which no page is suspected of being stale.
+    trusted_root: Option<u64>,
 }
 
 impl<'a> Search<'a> {
@@ -93,8 +99,9 @@ impl<'a> Search<'a> {
             Err(_) => Vec::new(),
         };
         let catalog = Catalog::of(start.pages(map), tick);
-        let roots = roots::find(&catalog, &metas);
-        Search { catalog, roots, metas }
+        let trusted_root = roots::trusted_root(&catalog, &metas);
+        let roots = roots::find(&catalog, &metas, trusted_root);
+        Search { catalog, roots, metas, trusted_root }
     }
 
     /// Returns true if a freelist page accounts for the faultless tree below `root`.
@@ -111,6 +118,9 @@ impl<'a> Search<'a> {
     /// a confirmed one or none, unless the caller `may_guess`.
     pub fn choose_root(&mut self, start: &mut Start, may_guess: bool) {
         let (pages, own_root) = (self.catalog.pages, start.root);
+        if self.trusted_root == Some(own_root) {
+            return;
+        }
         let has_only_buckets = self.catalog.get(own_root).is_some_and(|it| it.has_only_buckets);
         // A root page that survives with plain keys is stale, which no truncation explains.
         let is_truncated =
@@ -159,12 +169,24 @@ impl<'a> Search<'a> {
         tick: &dyn Fn(),
         then: impl FnOnce(Salvage<'_>) -> T,
     ) -> T {
-        // The meta pages name the newest roots.
+        let is_trusted = self.trusted_root == Some(start.root);
+        // A truncated file lacks pages of both meta pages' states, and needs older ones.
+        let is_truncated = self.metas.iter().any(|meta| meta.hwm > self.catalog.pages.end);
+        let avoids_guesses = is_trusted && !is_truncated;
+
         let mut roots = self.roots.clone();
+        if avoids_guesses {
+            // A link of an older root may lead to a page that another bucket has used since.
+            roots.retain(|root| root.txid.is_some());
+        }
+        // The meta pages name the newest roots.
         roots.sort_by_key(|root| std::cmp::Reverse(root.txid));
         let others: Vec<_> =
             roots.iter().map(|root| root.page).filter(|&page| page != start.root).collect();
-        let versions = Versions::from_roots(&self.catalog, &others, is_accounted);
+        let mut versions = Versions::from_roots(&self.catalog, &others, is_accounted || is_trusted);
+        if !avoids_guesses {
+            versions.add_loose_pages();
+        }
         let map = self.catalog.pages.map;
         then(map.steady(|| Salvage::plan_mixture(map, start, &versions, tick)))
     }

@@ -199,7 +199,7 @@ impl Start {
                 start.switch_root(root);
                 start.doubt = None;
             }
-            None if options.meta.is_none() && readable.is_none() => start.search_root(map)?,
+            None if options.meta.is_none() && readable.is_none() => start.search_root(map),
             _ => {}
         }
         Ok(start)
@@ -207,23 +207,15 @@ impl Start {
 
     /// Scans the file for root pages, and switches to the best one. If there is none, all pages are
     /// orphaned.
-    ///
-    /// # Errors
-    /// The file has neither a meta page nor a root page.
-    fn search_root(&mut self, map: &Map) -> Result<()> {
+    fn search_root(&mut self, map: &Map) {
         self.candidates = find_candidates(&self.pages(map));
-        let has_meta = self.doubt != Some(Doubt::NoMeta);
-        match self.candidates.first() {
-            Some(best) => {
-                self.switch_root(best.page);
-                if has_meta {
-                    self.doubt = Some(Doubt::NoRoot);
-                }
-            }
-            None if !has_meta => return Err(diagnose(map).into()),
-            None => {}
+        let Some(best) = self.candidates.first() else {
+            return;
+        };
+        self.switch_root(best.page);
+        if self.doubt != Some(Doubt::NoMeta) {
+            self.doubt = Some(Doubt::NoRoot);
         }
-        Ok(())
     }
 
     /// Switches to the state with this root page.
@@ -377,7 +369,7 @@ fn count_pages_with_own_id(map: &Map, page_size: u32) -> usize {
 pub(super) fn find_candidates(pages: &Pages<'_>) -> Vec<Candidate> {
     let no_progress = || ();
     let no_metas = [];
-    let roots = roots::find(&Catalog::of(*pages, &no_progress), &no_metas);
+    let roots = roots::find(&Catalog::of(*pages, &no_progress), &no_metas, None);
     let candidates = roots.iter().take(MAX_CANDIDATES).map(|root| {
         let survey = Survey::of(*pages, root.page, None, &no_progress);
         Candidate { page: root.page, elements: survey.elements, holes: survey.holes.len() }

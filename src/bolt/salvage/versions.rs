@@ -22,9 +22,10 @@ pub(super) struct Versions<'a> {
     catalog: &'a Catalog<'a>,
     /// Their root pages, best first.
     pub roots: Vec<Page<'a>>,
-    /// The intact pages by their first key.
+    /// The intact pages by their first key; empty without [`Self::add_loose_pages`].
     starting_with: HashMap<&'a [u8], Vec<u64>>,
-    /// True if the freelist agrees with the tree, so that no bucket is suspected of being stale.
+    /// True if no bucket is suspected of being stale: the freelist agrees with the tree, or the root is
+    /// trusted.
     pub is_accounted: bool,
 }
 
@@ -38,17 +39,21 @@ pub(super) struct Older<'a> {
 
 impl<'a> Versions<'a> {
     pub fn from_roots(catalog: &'a Catalog<'a>, roots: &[u64], is_accounted: bool) -> Versions<'a> {
-        let pages = catalog.pages;
-        let mut starting_with: HashMap<_, Vec<u64>> = HashMap::new();
+        let roots = roots.iter().filter_map(|&root| catalog.pages.page(root).ok());
+        Versions { catalog, roots: roots.collect(), starting_with: HashMap::new(), is_accounted }
+    }
+
+    /// Also fills a hole from any page that starts with the right key. That is a guess: sibling buckets
+    /// with sequential IDs have such pages too.
+    pub fn add_loose_pages(&mut self) {
+        let (catalog, pages) = (self.catalog, self.catalog.pages);
         let mut scan = Scan::new(pages.pager());
         for (pgid, _) in catalog.iter() {
             scan.advance(pgid, |pgid| catalog.get(pgid).is_some());
             if let Ok(key) = pages.page(pgid).and_then(|page| page.key(0)) {
-                starting_with.entry(key).or_default().push(pgid);
+                self.starting_with.entry(key).or_default().push(pgid);
             }
         }
-        let roots = roots.iter().filter_map(|&root| pages.page(root).ok());
-        Versions { catalog, roots: roots.collect(), starting_with, is_accounted }
     }
 
     /// Returns the top pages that a bucket has in the versions `parents` of its parent. `names` are
