@@ -20,7 +20,7 @@ mod leak;
 mod pages;
 mod vanished;
 
-pub use cure::{Cure, Evidence, Rollback, cure};
+pub use cure::{Cure, Evidence, Rollback, cure, lacks_only_freelist};
 pub use examine::{Examination, examine};
 pub(crate) use hints::HintKind;
 pub use hints::id_gaps;

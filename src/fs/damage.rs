@@ -26,6 +26,7 @@ use super::database::{doubt, lost_writes};
 use super::store::Store;
 use super::vfs::Vfs;
 use crate::bolt::check::{self, Finding, Kind, Report, Severity, check};
+use crate::bolt::lost_writes::Cure;
 use crate::bolt::repair::Plan;
 use crate::bolt::{Disk, OpenOptions, Snapshot};
 use crate::host::command_line::CommandLine;
@@ -213,7 +214,15 @@ fn log_damage(vfs: &Vfs, path: &Path, verdict: &Verdict, first: &Finding) {
     };
     let base = vfs.snapshot();
     let can_repair = Plan::of(base, report).is_some_and(|plan| !plan.is_empty());
-    let next = if let Some(rollback) = rollback {
+    if let Cure::ReplaceValues = verdict.cure {
+        let warning = Message::warning(format!("{} is damaged", path.maybe_quote()))
+            .with(Note::detail(format!("{}: {}{more}", first.place, first.text)))
+            .with(Note::hint("replace that value, or delete its key"));
+        return logging::warn(warning.with(full_list(vfs, path)));
+    }
+    let next = if rollback.is_some_and(|rollback| rollback.keeps_tree) {
+        Note::hint("to repair the file").run(CommandLine::on("repair", path))
+    } else if let Some(rollback) = rollback {
         let state = lost_writes::describe_state(rollback);
         Note::hint(format!("to roll back to {state}")).run(CommandLine::on("repair", path))
     } else if can_repair && base.newer().is_none() {

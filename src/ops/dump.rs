@@ -6,6 +6,7 @@ use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::Path;
 
+use super::notes::quote_finding;
 use crate::bolt::{self, Bucket, Element, Snapshot};
 use crate::fs::database::verdict::{Effort, Verdict};
 use crate::fs::store::Store;
@@ -43,6 +44,15 @@ pub fn examine(path: &Path, database: &LockedDatabase) -> Result<()> {
     let state = &database.snapshot;
     let report = database.doubts.check(state, &progress);
     let examination = Verdict::of(database.subject(), report, Effort::File, &progress).examination;
+    // All keys can be read, and a salvage would give the same dump.
+    if examination.has_only_zeroed_values() {
+        let zeroed = quote_finding(examination.report.findings.iter().next());
+        logging::warn(
+            Message::warning(format!("{} is damaged", path.maybe_quote())).with_all(zeroed),
+        );
+        database.doubts.add_damaged_tree();
+        return Ok(());
+    }
     if examination.is_tree_damaged() {
         let first = examination.report.findings.iter().next();
         let first = first.map(|first| format!("{}: {}", first.place, first.text));

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use super::job::{Job, LockedDatabase, Start, TransactionRequest, has_all_keys};
 use super::notes::{cost_of, nothing_written, quote_finding, split_overlong_page};
 use crate::bolt::check::{Finding, Kind, Severity};
-use crate::bolt::lost_writes::{Cure, Evidence, Examination, Rollback};
+use crate::bolt::lost_writes::{Cure, Evidence, Examination, Rollback, lacks_only_freelist};
 use crate::bolt::repair::Plan;
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::fs::commit::destination::Destination;
@@ -38,8 +38,8 @@ pub struct RepairedFile {
     pub trust: Trust,
     /// The reason why the values cannot be trusted, although the B+tree can.
     pub doubt: Option<Doubt>,
-    /// True if the check of the state to keep has warnings, none of which affects bbolt.
-    pub has_warnings: bool,
+    /// The warnings of the check of the state to keep, if none of them affects bbolt.
+    pub warnings: Vec<Finding>,
     /// True if the file had no freelist and is not etcd's, which is known to need none.
     pub may_need_freelist: bool,
     /// True if the database is that of a known application, which is etcd.
@@ -54,6 +54,8 @@ pub struct RepairCommit {
     pub plan: Plan,
     /// The rollback to another state of the file, if there is one.
     pub rollback: Option<Box<Rollback>>,
+    /// True if the file has lacked only free pages or its freelist, and keeps its last commit.
+    pub has_whole_tree: bool,
     /// The transaction whose content is kept.
     pub old_txid: u64,
     /// The transaction of the repair.
@@ -106,6 +108,10 @@ pub fn repair(
         logging::warn(Message::warning(what).with_all(cause).with(cure));
     }
     let lacks_freelist = findings.iter().any(|found| found.kind == Kind::NoFreelist);
+    let mut warnings = Vec::new();
+    if findings.first_overlong_page().is_none() {
+        warnings.extend(findings.iter().filter(|it| it.severity() == Severity::Warning).cloned());
+    }
     let output = job.destination.output().or(request.output.as_deref());
     let mut repaired = RepairedFile {
         database,
@@ -113,8 +119,7 @@ pub fn repair(
         is_dry_run: request.dry_run,
         trust: repair.trust,
         doubt: job.source.doubts.of_exact_copy(),
-        has_warnings: findings.count(Severity::Warning) > 0
-            && findings.first_overlong_page().is_none(),
+        warnings,
         may_need_freelist: lacks_freelist && job.source.program.is_none(),
         has_program: job.source.program.is_some(),
         commit: None,
@@ -156,6 +161,8 @@ pub(super) struct FileRepair {
     plan: Plan,
     /// The rollback to another state of the file, if there is one.
     rollback: Option<Box<Rollback>>,
+    /// See [`RepairCommit::has_whole_tree`].
+    has_whole_tree: bool,
     /// How far the result can be trusted.
     pub(super) trust: Trust,
     /// True if the file has errors or warnings, so that a copy of it must be kept.
@@ -184,6 +191,8 @@ pub(super) enum Refusal {
         /// True if every key can be read, so that `--force` can repair the structure.
         can_be_forced: bool,
     },
+    /// Only values are damaged, and no other state passes the tests.
+    ZeroedValues(Box<Examination>),
     /// The rollback would lose far more than the damage did.
     Excessive(Box<Rollback>),
 }
@@ -205,13 +214,21 @@ impl FileRepair {
         let structure_plan = Plan::of(base, &job.report);
         let mut trust = trust_in(&examination);
         let mut rollback = None;
+        let has_whole_tree = match &cure {
+            Cure::Keep => lacks_only_freelist(base, &examination),
+            Cure::RollBack(other) => other.keeps_tree,
+            Cure::ReplaceValues | Cure::Salvage(_) => false,
+        };
         match cure {
             Cure::Keep => {}
             Cure::RollBack(other) | Cure::Salvage(Some(other)) => {
                 trust = Trust::Unverified;
                 rollback = Some(other);
             }
-            Cure::Salvage(None) if force && structure_plan.is_some() => trust = Trust::Stale,
+            Cure::ReplaceValues | Cure::Salvage(None) if force && structure_plan.is_some() => {
+                trust = Trust::Stale;
+            }
+            Cure::ReplaceValues => return Err(Refusal::ZeroedValues(Box::new(examination))),
             Cure::Salvage(None) => {
                 return Err(damage_refusal(&examination, structure_plan.is_some()));
             }
@@ -244,6 +261,7 @@ impl FileRepair {
             plan: Plan::of(job.base(), &job.report).unwrap_or_default(),
             job,
             rollback,
+            has_whole_tree,
             trust,
             is_damaged,
         })
@@ -298,6 +316,7 @@ impl FileRepair {
         Ok(RepairCommit {
             plan: self.plan,
             rollback: self.rollback,
+            has_whole_tree: self.has_whole_tree,
             old_txid: base.meta().txid,
             new_txid: result.value.meta.txid,
             keys,
@@ -371,6 +390,12 @@ fn explain_refusal(path: &Path, refusal: &Refusal, salvage: &CommandLine) -> Fai
                 quote_finding(first.as_ref()),
                 can_be_forced.then_some("--force keeps the stale content"),
             )
+        }
+        Refusal::ZeroedValues(examination) => {
+            return Failure::of(format!("{shown} is damaged, and a repair changes no value"))
+                .with_all(quote_finding(examination.report.findings.iter().next()))
+                .with(nothing_written())
+                .with_all(lost_writes::advise_replacing(path, examination));
         }
         Refusal::Excessive(rollback) => {
             let state = lost_writes::describe_state(rollback);

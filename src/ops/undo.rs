@@ -96,7 +96,7 @@ pub fn undo(
             }
             return Ok(Undone { commit, is_verified });
         }
-        Ok(_) | Err(Refusal::Excessive(_)) => true,
+        Ok(_) | Err(Refusal::Excessive(_) | Refusal::ZeroedValues(_)) => true,
         Err(Refusal::Damaged { can_be_forced, .. }) => can_be_forced,
     };
     let shown = request.database.maybe_quote();

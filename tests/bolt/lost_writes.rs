@@ -1,5 +1,6 @@
 //! Lost writes: stale pages, the rollback to a true state, and the mixture that `salvage` makes.
 
+mod bad_blocks;
 mod commits;
 // Quick tier: needs bbolt.
 mod detection;

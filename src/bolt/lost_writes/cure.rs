@@ -8,11 +8,13 @@
 //!   error. Hints are tolerated only if a freelist accounts for the tree.
 //! - If the current tree is readable, the state has keys that the current one lacks.
 //!   Otherwise a rollback would only discard committed transactions.
+//! - The current state lacks more than its freelist. Otherwise a rollback would undo an intact commit.
 
 use super::compare::Difference;
 use super::examine::Examination;
 use crate::bolt::check::{self, Report, Severity};
 use crate::bolt::meta::{Meta, NO_FREELIST, other_slot};
+use crate::bolt::salvage::pages::Pages;
 use crate::bolt::salvage::search::{Root, all_roots};
 use crate::bolt::snapshot::Snapshot;
 
@@ -30,6 +32,9 @@ pub enum Cure {
     Keep,
     /// Another state of the file passes all tests.
     RollBack(Box<Rollback>),
+    /// Only [some values](Examination::zeroed_values) are damaged, and no state has them intact. The
+    /// user must replace or delete them; a salvage would copy them.
+    ReplaceValues,
     /// Only a salvage keeps the readable data. The file may have a state that passes all tests,
     /// and costs more than the damage did.
     Salvage(Option<Box<Rollback>>),
@@ -64,6 +69,9 @@ pub struct Rollback {
     pub keys_now: u64,
     /// True if the current state is damaged, and the rollback loses far more than the damage did.
     pub is_excessive: bool,
+    /// True if the state has the current tree, so that no commit is undone. The file lacks only free
+    /// pages, or its freelist.
+    pub keeps_tree: bool,
 }
 
 impl Rollback {
@@ -79,6 +87,7 @@ impl Rollback {
         let mut metas = current.metas().slots.into_iter().flatten();
         let stored_meta = metas.find(|stored| (stored.root, stored.txid) == (meta.root, meta.txid));
         let is_accounted = meta.freelist != NO_FREELIST && examination.is_verified();
+        let keeps_tree = meta.root == current.meta().root;
         let counts = &now.report.counts;
         let errors = now.count(Severity::Error);
         // Each error stands for at least one leaf.
@@ -100,7 +109,8 @@ impl Rollback {
         Rollback {
             txid: stored_meta.map(|stored| stored.txid),
             evidence: if is_accounted { Evidence::Freelist } else { Evidence::Structure },
-            has_uncounted_changes: !now.is_verified() && meta.root != current.meta().root,
+            has_uncounted_changes: !now.is_verified() && !keeps_tree,
+            keeps_tree,
             keys_now,
             is_excessive,
             cost,
@@ -125,6 +135,12 @@ pub fn cure(current: &Snapshot, now: &Examination, tick: &dyn Fn(), examine: &Ex
     let mut roots = all_roots(current, tick);
     roots.retain(|root| root.is_faultless && (root.freelist.is_some() || root.txid.is_some()));
     let is_readable = !now.is_tree_damaged();
+    let mut without_freelist = keep_without_freelist(current, now, &roots, examine);
+    if is_freelist_in_old_pages(current)
+        && let Some(cure) = without_freelist.take()
+    {
+        return cure;
+    }
     // The best state that passes only with hints, and the best one that loses too many keys.
     let mut hinted = None;
     let mut excessive = None;
@@ -142,8 +158,13 @@ pub fn cure(current: &Snapshot, now: &Examination, tick: &dyn Fn(), examine: &Ex
         };
         // If only the freelist is lost, a stale page shows as keys that an earlier state has and
         // this one lacks. Without such keys, a rollback only loses committed transactions.
-        if is_readable && rollback.cost.added == 0 {
-            return Cure::Keep;
+        if rollback.cost.added == 0 {
+            if is_readable {
+                return Cure::Keep;
+            }
+            if let Some(cure) = without_freelist.take() {
+                return cure;
+            }
         }
         if rollback.is_excessive {
             excessive.get_or_insert(rollback);
@@ -156,8 +177,57 @@ pub fn cure(current: &Snapshot, now: &Examination, tick: &dyn Fn(), examine: &Ex
     match hinted {
         Some(rollback) => Cure::RollBack(rollback),
         None if is_readable => Cure::Keep,
+        None if now.has_only_zeroed_values() => Cure::ReplaceValues,
         None => Cure::Salvage(excessive),
     }
+}
+
+/// Returns true if `state`, whose examination is `now`, has lost its freelist to a bad block, and shows
+/// no other sign of damage.
+pub fn lacks_only_freelist(state: &Snapshot, now: &Examination) -> bool {
+    let is_tree_sound = !now.is_tree_damaged() && now.hints.is_empty();
+    is_tree_sound
+        && now.is_freelist_lost()
+        && is_freelist_blank(state)
+        && is_freelist_in_old_pages(state)
+}
+
+/// Returns the cure that keeps the tree of `current`, if that tree is faultless, and its freelist is
+/// zeroed or cut off. A freelist with other content is a stale page, and may not be the only one.
+fn keep_without_freelist(
+    current: &Snapshot,
+    now: &Examination,
+    roots: &[Root],
+    examine: &Examine<'_>,
+) -> Option<Cure> {
+    if !is_freelist_blank(current) {
+        return None;
+    }
+    let root = roots.iter().find(|root| root.page == current.meta().root)?;
+    if !now.is_tree_damaged() {
+        return now.hints.is_empty().then_some(Cure::Keep);
+    }
+    if current.is_cut() {
+        let rollback = rollback_to(current, now, root, examine)?;
+        return Some(Cure::RollBack(Box::new(rollback)));
+    }
+    None
+}
+
+fn is_freelist_blank(state: &Snapshot) -> bool {
+    let freelist = state.meta().freelist;
+    freelist != NO_FREELIST && Pages::of(state).is_blank(freelist)
+}
+
+/// Returns true if the freelist of `state` lies below the high-water mark of the older meta page.
+///
+/// A lost write leaves zeros only where the file has grown. If the older state ends at page 40, zeros
+/// in the freelist at page 12 come from a bad block, and the commit is complete. At page 41, they may
+/// come from a power failure, which has lost other writes of that commit too. The rule is wrong if the
+/// failure has also lost the writes of the commits that had grown the file.
+fn is_freelist_in_old_pages(state: &Snapshot) -> bool {
+    let older = state.metas().get(other_slot(state.slot()));
+    older.is_some_and(|older| older.txid < state.meta().txid && state.meta().freelist < older.hwm)
 }
 
 /// Returns the rollback to `root` if its state passes the tests that the current one has failed.

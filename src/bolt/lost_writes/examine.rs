@@ -7,7 +7,7 @@
 use super::hints::{self, Hint, HintKind};
 use super::leak::{self, Leak};
 use super::pages::{self, PageSign};
-use crate::bolt::check::{Finding, Kind, Place, Report, Severity, places_of};
+use crate::bolt::check::{Finding, Kind, Place, Report, Severity, places_of, show_key};
 use crate::bolt::meta::{NO_FREELIST, other_slot};
 use crate::bolt::page::Element;
 use crate::bolt::salvage::search::all_roots;
@@ -23,9 +23,27 @@ pub struct Examination {
     pub hints: Vec<Hint>,
     /// True if pages are leaked, and the cause is unknown. They may hold content of this state.
     pub has_unexplained_leak: bool,
+    /// The paths of the JSON values that have a page of zeros. Each is an error in `report` too.
+    pub zeroed_values: Vec<Vec<Vec<u8>>>,
 }
 
 impl Examination {
+    /// Returns an examination that has found nothing beyond `report`.
+    pub fn of(report: Report) -> Examination {
+        Examination {
+            report,
+            hints: Vec::new(),
+            has_unexplained_leak: false,
+            zeroed_values: Vec::new(),
+        }
+    }
+
+    /// Returns true if there are errors, and each of them is one of the `zeroed_values`.
+    pub fn has_only_zeroed_values(&self) -> bool {
+        !self.zeroed_values.is_empty()
+            && self.count(Severity::Error) == self.zeroed_values.len() as u64
+    }
+
     /// Returns true if keys are unreadable, or a page of the tree is proved to be stale.
     pub fn is_tree_damaged(&self) -> bool {
         self.report.free.is_none()
@@ -184,15 +202,24 @@ impl Examination {
         if signs.is_empty() {
             return;
         }
-        let mut places = places_of(state, signs.iter().map(|(pgid, _)| *pgid));
+        let places = places_of(state, signs.iter().map(|(pgid, _)| *pgid));
         for (pgid, sign) in signs {
-            let place = places.remove(&pgid).flatten().unwrap_or(Place::File);
+            let place = places.get(&pgid).cloned().flatten().unwrap_or(Place::File);
             let (kind, text) = match sign {
                 PageSign::LostOverflow(lost) => {
                     let text = format!(
                         "page {lost}, which continues page {pgid}, is stale: it has the content of \
                          another page, and a value on it is wrong"
                     );
+                    self.add_proof(place, Some(pgid), text);
+                    continue;
+                }
+                PageSign::ZeroedJson { key, page } => {
+                    let text =
+                        format!("page {page} is all zeros, inside the JSON of {}", show_key(&key));
+                    if let Place::Bucket(bucket) = &place {
+                        self.zeroed_values.push([&bucket[..], &[key]].concat());
+                    }
                     self.add_proof(place, Some(pgid), text);
                     continue;
                 }
@@ -212,7 +239,7 @@ impl Examination {
 
 /// Examines `state`, whose check gave `report`.
 pub fn examine(state: &Snapshot, report: Report) -> Examination {
-    let mut examination = Examination { report, hints: Vec::new(), has_unexplained_leak: false };
+    let mut examination = Examination::of(report);
     let other = other_state(state);
     let previous = if state.newer().is_none() { other.clone() } else { None };
     if let Some(older) = state.metas().get(other_slot(state.slot()))

@@ -13,12 +13,14 @@ const MIN_TEXT_LEN: usize = 128;
 const MIN_ZEROS: usize = 16;
 
 /// A sign of a lost write on one page.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum PageSign {
     /// This overflow page of the run has the content of another run.
     LostOverflow(u64),
     /// A text value has zeros at the end of this overflow page.
     ZeroedText(u64),
+    /// The overflow page `page` is all zeros, and interrupts the JSON value of `key`.
+    ZeroedJson { key: Vec<u8>, page: u64 },
     /// The page is not the root page, and lists exactly the top-level buckets.
     RepeatsRoot,
 }
@@ -56,11 +58,7 @@ pub(super) fn find_signs(state: &Snapshot, report: &Report) -> Vec<(u64, PageSig
             signs.push((pgid, PageSign::RepeatsRoot));
         }
         if page.overflow() > 0 {
-            let elements = (0..page.count()).flat_map(|index| page.leaf(index));
-            let mut zeroed_pages = elements.filter_map(|element| find_zeroed_text(state, &element));
-            if let Some(zeroed) = zeroed_pages.find(|&zeroed| zeroed != pgid) {
-                signs.push((pgid, PageSign::ZeroedText(zeroed)));
-            }
+            signs.extend(find_zeroed_values(state, &page).into_iter().map(|sign| (pgid, sign)));
         }
     }
     signs
@@ -105,6 +103,64 @@ fn repeats_root(root: &Page<'_>, page: &Page<'_>) -> bool {
         && page.count() == root.count()
         && page.count() > 0
         && (0..page.count()).all(is_same)
+}
+
+/// Returns a sign for each JSON value of the leaf `page` that has a page of zeros, or else for the first
+/// text that runs into zeros.
+fn find_zeroed_values(state: &Snapshot, page: &Page<'_>) -> Vec<PageSign> {
+    let elements = || (0..page.count()).flat_map(|index| page.leaf(index));
+    let mut signs = Vec::new();
+    for element in elements() {
+        if let Some(zeroed) = find_zeroed_json(state, &element) {
+            signs.push(PageSign::ZeroedJson { key: element.key.to_vec(), page: zeroed });
+        }
+    }
+    if signs.is_empty() {
+        let mut zeroed_pages = elements().filter_map(|element| find_zeroed_text(state, &element));
+        signs.extend(zeroed_pages.find(|&zeroed| zeroed != page.pgid()).map(PageSign::ZeroedText));
+    }
+    signs
+}
+
+/// Returns the page of zeros that interrupts the JSON value of `element`.
+///
+/// A value starts with `{"images":["a","b` at the end of page 7, and page 8 is all zeros. JSON has no
+/// zero bytes, and an application pads only a complete document. The rule is wrong if the application
+/// has itself cut a document off, at the one of 4,096 lengths that ends with the page.
+fn find_zeroed_json(state: &Snapshot, element: &Element<'_>) -> Option<u64> {
+    /// A shorter value can be binary, such as the little-endian number 123, which starts with `{`.
+    const MIN_LEN: usize = 32;
+    let (value, size) = (element.value, state.page_size());
+    if element.is_bucket() || value.len() < MIN_LEN || !matches!(value[0], b'{' | b'[') {
+        return None;
+    }
+    let text_len = value.iter().position(|&byte| byte < b'\t')?;
+    let offset = element.value_offset as usize + text_len;
+    if !offset.is_multiple_of(size) {
+        return None;
+    }
+    let is_zeroed = state.map().get(offset..offset + size)?.iter().all(|&byte| byte == 0);
+    (is_zeroed && is_unfinished(&value[..text_len])).then(|| state.pgid_at(offset as u64))
+}
+
+/// Returns true if `json`, which starts with a bracket, ends before that bracket is closed.
+fn is_unfinished(json: &[u8]) -> bool {
+    let mut depth = 0_u64;
+    let (mut is_in_string, mut is_escaped) = (false, false);
+    for &byte in json {
+        match byte {
+            _ if is_escaped => is_escaped = false,
+            b'\\' => is_escaped = true,
+            b'"' => is_in_string = !is_in_string,
+            b'{' | b'[' if !is_in_string => depth += 1,
+            b'}' | b']' if !is_in_string => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        if depth == 0 {
+            return false;
+        }
+    }
+    true
 }
 
 /// Returns the first page on which the text value of `element` ends in zeros.

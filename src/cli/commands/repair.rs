@@ -193,6 +193,7 @@ pub fn describe_file_repair(repaired: &RepairedFile) -> Message {
         format!("repaired {path}")
     };
     let (result, mut notes) = match &commit.rollback {
+        _ if commit.has_whole_tree => (describe_whole_tree(commit), describe_steps(commit)),
         Some(rollback) => (describe_rollback(rollback), cost_of(rollback)),
         None => (describe_content(commit, repaired.trust), describe_steps(commit)),
     };
@@ -202,7 +203,7 @@ pub fn describe_file_repair(repaired: &RepairedFile) -> Message {
     }
     if repaired.trust != Trust::Verified {
         notes.extend(describe_doubt(commit, repaired.trust));
-        if !repaired.has_program {
+        if !repaired.has_program && !commit.has_whole_tree {
             notes.push(lost_writes::back_up_data_directory());
         }
     }
@@ -222,8 +223,12 @@ fn describe_unchanged(repaired: &RepairedFile) -> Message {
     } else if repaired.trust != Trust::Verified {
         message.text.push_str(", but its content is not verified");
         message.notes.push(Note::hint("see why").run(check));
-    } else if repaired.has_warnings {
-        message.notes.push(Note::hint("its warnings do not affect bbolt; to see them").run(check));
+    } else if let [first, others @ ..] = &repaired.warnings[..] {
+        // `check` has no step for such warnings.
+        let more =
+            if others.is_empty() { String::new() } else { format!(" (and {} more)", others.len()) };
+        message.notes.push(Note::warning(format!("{}: {}{more}", first.place, first.text)));
+        message.notes.push(Note::fact("bbolt can use the file as it is"));
     }
     // A compaction drops the keys that a stale page hides, and not every stale page shows.
     if repaired.may_need_freelist && repaired.trust == Trust::Verified {
@@ -259,6 +264,12 @@ fn describe_rollback(rollback: &Rollback) -> String {
         line.push_str(", and more may be missing");
     }
     line
+}
+
+/// Describes the repair of a file that has lacked only free pages or its freelist.
+fn describe_whole_tree(commit: &RepairCommit) -> String {
+    let keys = count(commit.keys, "key");
+    format!("transaction {} has the {keys} of transaction {}", commit.new_txid, commit.old_txid)
 }
 
 /// Describes the result of a repair that changes no content.
@@ -299,6 +310,10 @@ fn describe_steps(commit: &RepairCommit) -> Vec<Note> {
 fn describe_doubt(commit: &RepairCommit, trust: Trust) -> Vec<Note> {
     match (&commit.rollback, trust) {
         (_, Trust::Stale) => vec![Note::warning("the result has stale content")],
+        _ if commit.has_whole_tree => vec![
+            Note::warning("the content is not verified, although no page of the tree is missing"),
+            Note::detail("pages have no checksums, so an outdated one can go unnoticed"),
+        ],
         (Some(rollback), _) => vec![
             Note::warning("the result is not proved, because the file had lost writes"),
             Note::detail(format!("this state {}", lost_writes::describe_evidence(rollback))),

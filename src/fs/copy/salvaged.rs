@@ -49,7 +49,7 @@ pub struct SalvageLosses {
     pub damaged_buckets: Vec<salvage::Path>,
     /// The missing parts, each with its replacement if one was found.
     pub missing: Vec<Missing>,
-    /// One sentence for each part that may have outdated values.
+    /// One sentence for each part that may have outdated or damaged values.
     pub older: Vec<String>,
     /// The orphaned parts, which are in the `lost+found` bucket.
     pub strays: Vec<Stray>,
@@ -193,7 +193,7 @@ pub fn salvage(
 
     // The search below may fill gaps with older values. That guess is never made for etcd.
     let has_sound_tree =
-        examination.as_ref().is_some_and(|examination| !examination.is_tree_damaged());
+        examination.as_ref().is_some_and(|it| !it.is_tree_damaged() || it.has_only_zeroed_values());
     let written = if owner.is_some() || has_sound_tree {
         // Read errors here are not lost: the next pass meets them again.
         job.write(map.steady(|| Salvage::plan(&map, &start, None, &tick)), &start)
@@ -283,6 +283,10 @@ impl Job<'_> {
                 to show it"
                     .to_owned(),
             );
+        }
+        for key in self.examination.iter().flat_map(|it| &it.zeroed_values) {
+            let key = check::show_path(key);
+            older.push(format!("the JSON of {key} has a page of zeros: replace or delete it"));
         }
         let damaged_buckets = self.damaged_buckets(&salvage);
         if !self.is_verified {

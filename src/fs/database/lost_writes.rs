@@ -9,9 +9,12 @@ use crate::bolt::lost_writes::{self, Evidence, Examination, Rollback};
 use crate::bolt::salvage::search::{RootSummary, far_larger_root};
 use crate::bolt::{Map, Metas, Snapshot, salvage};
 use crate::fs::program::Program;
+use crate::host::command_line::CommandLine;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::text::plural::count;
+use crate::value::dump::path::push_name;
+use crate::value::name::Parent;
 
 /// Returns the warning before an application starts on a database that lacks some of its records.
 /// containerd and Docker delete the data that their database does not mention.
@@ -73,6 +76,38 @@ pub(super) fn find_stale_pages(
 pub fn describe_suspicion(examination: &Examination, scope: &str) -> String {
     let keys = count(examination.report.counts.keys, "key");
     format!("{keys}{scope} can be read, but some may be stale or missing")
+}
+
+/// Returns the steps that replace or delete the first of the zeroed values of the database at `path`.
+pub fn advise_replacing(path: &Path, examination: &Examination) -> Vec<Note> {
+    let Some(keys) = examination.zeroed_values.first() else {
+        return Vec::new();
+    };
+    let mut key = Vec::new();
+    for (depth, name) in keys.iter().enumerate() {
+        if depth > 0 {
+            key.push(b'/');
+        }
+        push_name(&mut key, name, Parent::at_depth(depth));
+    }
+    let key = String::from_utf8_lossy(&key);
+    // The path has the names without `--int`, and `put --exact` takes no `--values`.
+    let on_key = |name| {
+        CommandLine::on(name, path).without("--int").without("--values").flag("--exact").arg(&*key)
+    };
+    let values = count(examination.zeroed_values.len() as u64, "value");
+    let mut notes = vec![
+        Note::fact(format!(
+            "no rollback restores the zeroed part of {values}; all other keys can be read"
+        )),
+        Note::hint("to see what is left of the value").run(on_key("cat")),
+        Note::hint("to delete the key").run(on_key("rm")),
+        Note::hint("to store the right value").run(on_key("put").placeholder("FILE")),
+    ];
+    if examination.zeroed_values.len() > 1 {
+        notes.push(Note::hint("then, for the next key").run(CommandLine::on("check", path)));
+    }
+    notes
 }
 
 /// Names the state of `rollback`: "transaction 7".

@@ -63,9 +63,7 @@ impl Verdict {
     ) -> Verdict {
         let Subject { state, program, .. } = subject;
         if effort == Effort::Minimal && !doubt::is_small(state) && !shows_damage(state, &report) {
-            let examination =
-                Examination { report, hints: Vec::new(), has_unexplained_leak: false };
-            return Verdict { examination, cure: Cure::Keep };
+            return Verdict { examination: Examination::of(report), cure: Cure::Keep };
         }
         let mut examination = find_stale_pages(state, program, report);
         // The search can find the second sign that makes the first one a proof.
@@ -94,7 +92,7 @@ impl Verdict {
     pub fn rollback(&self) -> Option<&Rollback> {
         match &self.cure {
             Cure::RollBack(rollback) => Some(rollback),
-            Cure::Keep | Cure::Salvage(_) => None,
+            Cure::Keep | Cure::ReplaceValues | Cure::Salvage(_) => None,
         }
     }
 }
@@ -112,6 +110,9 @@ fn shows_damage(state: &Snapshot, report: &Report) -> bool {
 /// Returns the way from the examined `subject` to a usable database.
 pub fn choose_cure(subject: Subject<'_>, examination: &Examination, progress: &Progress) -> Cure {
     let Subject { state, program, is_chosen } = subject;
+    if is_chosen && examination.has_only_zeroed_values() {
+        return Cure::ReplaceValues;
+    }
     if is_chosen {
         return if examination.is_tree_damaged() { Cure::Salvage(None) } else { Cure::Keep };
     }

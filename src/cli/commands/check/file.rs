@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::bolt::Snapshot;
 use crate::bolt::check::{Finding, Findings, Kind, Place, Severity};
-use crate::bolt::lost_writes::{Cure, Examination, HintKind, Rollback};
+use crate::bolt::lost_writes::{Cure, Examination, HintKind, Rollback, lacks_only_freelist};
 use crate::bolt::repair::Plan;
 use crate::cli::commands::etcd::check::{EtcdFindingKind, EtcdReport};
 use crate::cli::programs::program_of;
@@ -179,13 +179,20 @@ impl FileCheck {
         let buckets = count(counts.buckets + counts.inline_buckets, "bucket");
         let keys = match &self.cure {
             Cure::RollBack(rollback) => count(rollback.keys_now, "key"),
-            Cure::Keep | Cure::Salvage(_) => count(counts.keys, "key"),
+            Cure::Keep | Cure::ReplaceValues | Cure::Salvage(_) => count(counts.keys, "key"),
         };
         let content = format!("{buckets}, {keys}, transaction {}", self.state.meta().txid);
         if self.error_count() == 0 {
             return format!("{shown}: {verdict} ({content})");
         }
-        let is_in_doubt = !matches!(self.cure, Cure::Keep) || self.examination.is_freelist_lost();
+        let is_in_doubt = match &self.cure {
+            Cure::Keep => {
+                self.examination.is_freelist_lost()
+                    && !lacks_only_freelist(&self.state, &self.examination)
+            }
+            Cure::RollBack(rollback) => !rollback.keeps_tree,
+            Cure::ReplaceValues | Cure::Salvage(_) => true,
+        };
         // The alteration of a file in transit can be undone.
         let has_loss = is_in_doubt && !self.is_corrupted_in_transit();
         let loss = if has_loss {
@@ -280,6 +287,11 @@ pub(super) fn severity_of(finding: &Finding, findings: &Findings) -> Severity {
 
 // The next steps that `boltfs check` prints for a database file. The last line has the command.
 
+const REPAIR_AS_IT_IS: &str = "repair it, with no change of content";
+
+/// The state of a file that has every page of its last commit's tree.
+const ONLY_UNUSED_PAGES: &str = "all keys can be read; only free pages or the freelist are missing";
+
 /// The facts that the advice rests on.
 pub(super) struct Situation<'a> {
     /// The database, as the user gave it.
@@ -301,7 +313,14 @@ impl Situation<'_> {
         notes.extend(self.larger_root(cure));
         match cure {
             Cure::Keep => self.advise_keeping(&mut notes),
+            Cure::RollBack(rollback) if rollback.keeps_tree => {
+                notes.push(Note::fact(ONLY_UNUSED_PAGES));
+                notes.push(Note::hint(REPAIR_AS_IT_IS).run(self.repair_command()));
+            }
             Cure::RollBack(rollback) => self.advise_rollback(rollback, &mut notes),
+            Cure::ReplaceValues => {
+                notes.extend(lost_writes::advise_replacing(self.path, self.examination))
+            }
             Cure::Salvage(excessive_rollback) => {
                 self.advise_salvage(excessive_rollback.as_deref(), &mut notes)
             }
@@ -352,7 +371,7 @@ impl Situation<'_> {
                 Some(newer) => {
                     format!("to give up the newer transaction {} for this state", newer.txid)
                 }
-                None => "repair it, with no change of content".to_owned(),
+                None => REPAIR_AS_IT_IS.to_owned(),
             };
             if let Some(slot) = damaged_newer_meta(self.state) {
                 notes.extend([
@@ -395,7 +414,9 @@ impl Situation<'_> {
         } else {
             String::new()
         };
-        let content = if !examination.is_verified() {
+        let content = if lacks_only_freelist(self.state, examination) {
+            Note::fact(ONLY_UNUSED_PAGES)
+        } else if !examination.is_verified() {
             Note::warning(lost_writes::describe_suspicion(examination, &scope))
         } else if examination.has(Kind::Gaps) {
             Note::fact(format!(

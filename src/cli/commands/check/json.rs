@@ -32,7 +32,7 @@ pub(super) fn file_json(path: &Path, check: &FileCheck) -> Value {
     result["warnings"] = check.warning_count().into();
     result["rollback"] = match &check.cure {
         Cure::RollBack(rollback) | Cure::Salvage(Some(rollback)) => rollback_json(rollback),
-        Cure::Keep | Cure::Salvage(None) => Value::Null,
+        Cure::Keep | Cure::ReplaceValues | Cure::Salvage(None) => Value::Null,
     };
     result
 }

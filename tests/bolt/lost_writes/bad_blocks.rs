@@ -1,0 +1,343 @@
+//! A bad block: one page of zeros in a file whose other pages are intact.
+
+use std::fs;
+
+use super::{
+    Database, PAGE, advised_command, assert_output, boltfs, bucket, put, split_path, users,
+};
+use crate::common::process::Output;
+use crate::common::rng::{Floor, assert_floor, seeded};
+use crate::common::{Edit, Node, Oracle, Rng, Tree};
+
+impl Database {
+    fn zero(&self, pgid: u64) {
+        self.change_page(pgid, |page| page.fill(0));
+    }
+
+    fn truncate(&self, pages: u64) {
+        fs::write(self.directory.join("db"), &self.bytes()[..pages as usize * PAGE]).unwrap();
+    }
+
+    /// Runs the command that `check` advises. Returns its output, and the content of its result.
+    fn follow_advice(&self) -> (Output, Tree) {
+        let checked = self.boltfs("check db");
+        let command = advised_command(&checked).unwrap_or_else(|| panic!("no advice: {checked}"));
+        let output = boltfs(&self.directory, &command);
+        (output, self.content(if command[0] == "salvage" { "OUT" } else { "db" }))
+    }
+}
+
+fn delete(path: &str, key: &str) -> Edit {
+    Edit::Delete { path: split_path(path), key: key.into() }
+}
+
+/// Returns each key of `tree` with its path and value.
+fn keys_of(tree: &Tree) -> Vec<(Vec<Vec<u8>>, &[u8], &[u8])> {
+    let mut keys = Vec::new();
+    for path in tree.bucket_paths() {
+        for (key, node) in &tree.bucket(&path).unwrap().nodes {
+            if let Node::Value(value) = node {
+                keys.push((path.clone(), &key[..], &value[..]));
+            }
+        }
+    }
+    keys
+}
+
+fn new_tenant(name: &str, orders: usize) -> Vec<Edit> {
+    let path = format!("tenants/{name}/orders");
+    let order = |n| put(&path, &format!("{n:04}"), &format!("{name} {n:200}"));
+    let buckets = [bucket(&format!("tenants/{name}")), bucket(&path)];
+    buckets.into_iter().chain((0..orders).map(order)).collect()
+}
+
+// Proves R183.
+#[test]
+fn free_pages_with_stale_links_do_not_outvote_the_meta_pages() {
+    let db = Database::new();
+    let tenants = ["a", "b", "c", "d", "e", "f", "g"].map(|name| new_tenant(name, 60));
+    db.commit([vec![bucket("meta"), bucket("tenants")], tenants.concat()].concat());
+    let old_tenants = db.bytes()[db.root_of("tenants") as usize * PAGE..][..PAGE].to_vec();
+    db.commit(vec![Edit::DeleteBucket { path: split_path("tenants/g") }]);
+    db.commit(vec![put("meta", "schema", "7")]);
+    db.commit(vec![put("meta", "schema", "8")]);
+    let state = db.state();
+    // Old versions of the page of `tenants`, whose first link leads to a page that is now the root.
+    for pgid in state.freelist().unwrap().unwrap().collect::<Vec<_>>().into_iter().rev().take(3) {
+        db.change_page(pgid, |page| {
+            page[8..].copy_from_slice(&old_tenants[8..]);
+            let key_offset = 16 + u32::from_le_bytes(page[20..24].try_into().unwrap()) as usize;
+            page[key_offset + 1..][..8].copy_from_slice(&state.meta().root.to_le_bytes());
+        });
+    }
+    let intact = db.content("db");
+    let last_order = format!("f {:200}", 59);
+    let offset = db.bytes().windows(last_order.len()).position(|it| it == last_order.as_bytes());
+    db.zero((offset.unwrap() / PAGE) as u64);
+
+    let (_, saved) = db.follow_advice();
+    let (saved, intact) = (keys_of(&saved), keys_of(&intact));
+    assert!(saved.iter().all(|key| intact.contains(key)));
+    assert!(saved.len() + 20 > intact.len(), "{} of {} keys", saved.len(), intact.len());
+    #[cfg(feature = "mount")]
+    {
+        let count = r#"find "$BOLTFS_MOUNT" -type f | wc -l"#;
+        let mounted = boltfs(&db.directory, &["-o", "salvage", "db", "--", "sh", "-c", count]);
+        assert_eq!(mounted.text().trim(), saved.len().to_string(), "{mounted}");
+    }
+}
+
+/// Returns transactions that create, change and delete tenants.
+fn tenant_history(rng: &mut Rng) -> Vec<Vec<Edit>> {
+    let mut history = vec![vec![bucket("meta"), bucket("tenants")]];
+    let mut names = Vec::new();
+    for step in 0..rng.range(40, 120) {
+        if names.len() < 8 || rng.one_in(20) {
+            names.push(format!("t{}-{step}", rng.below(1000)));
+            history.push(new_tenant(names.last().unwrap(), rng.range(5, 120)));
+        } else if rng.one_in(12) {
+            let name = names.swap_remove(rng.below(names.len()));
+            history.push(vec![Edit::DeleteBucket { path: split_path(&format!("tenants/{name}")) }]);
+        } else {
+            let (path, key) =
+                (format!("tenants/{}/orders", rng.pick(&names)), format!("{:04}", rng.below(130)));
+            history.push(vec![put(&path, &key, &format!("{step:200}"))]);
+        }
+    }
+    history
+}
+
+// Proves R183.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn one_zeroed_leaf_costs_at_most_its_own_keys() {
+    /// The number of orders that fit on a page.
+    const KEYS_PER_LEAF: usize = PAGE / 200;
+    let mut salvages = 0;
+    seeded(0xb10c_0000, 80, |_, rng| {
+        let db = if rng.one_in(2) { Database::new() } else { Database::without_freelist() };
+        let mut history = tenant_history(rng);
+        let last_edits = history.pop().unwrap();
+        Oracle::shared().edit(&db.directory.join("db"), &history, db.options).unwrap();
+        let previous = db.content("db");
+        db.commit(last_edits);
+        let last = db.content("db");
+        let (previous, last) = (keys_of(&previous), keys_of(&last));
+
+        let (path, key, _) = rng.pick(&last);
+        let state = db.state();
+        let orders =
+            path.iter().fold(state.root(), |parent, name| parent.bucket(name).unwrap().unwrap());
+        db.zero(state.pgid_at(orders.get(key).unwrap().unwrap().offset));
+
+        let (output, result) = db.follow_advice();
+        // A complete earlier state comes first, and has tests of its own.
+        if output.command.contains(" repair ") {
+            return;
+        }
+        salvages += 1;
+        let saved = keys_of(&result);
+        assert!(saved.iter().all(|key| last.contains(key) || previous.contains(key)), "{output}");
+        let lost = last.iter().filter(|key| !saved.contains(key)).count();
+        assert!(lost <= KEYS_PER_LEAF, "{lost} keys are lost: {output}");
+    });
+    assert_floor("salvaged files", salvages, Floor { quick: 3, full: 40 });
+}
+
+/// Returns a database whose last commit has deleted the token `leaked`.
+fn with_revoked_token() -> Database {
+    let db = Database::new();
+    db.commit([users(), vec![bucket("tokens")]].concat());
+    for token in ["a", "b", "c", "leaked"] {
+        db.commit(vec![put("tokens", token, "valid")]);
+    }
+    db.commit(vec![delete("tokens", "leaked")]);
+    db
+}
+
+/// Asserts that neither the first line of `check` nor its advice claims a loss, and that the advised
+/// repair keeps `content`.
+#[track_caller]
+fn assert_last_commit_is_kept(db: &Database, content: &Tree) {
+    let checked = db.boltfs("check db");
+    assert_output(&checked, 1, "only free pages or the freelist are missing");
+    assert!(!checked.text().contains(" lost"), "{checked}");
+    let (repaired, result) = db.follow_advice();
+    content.assert_same(&result, "after the repair");
+    assert!(
+        !repaired.stderr.contains("rolled back") && !repaired.stderr.contains("may be missing"),
+        "{repaired}"
+    );
+    assert_output(&db.boltfs("check db"), 0, "sound");
+}
+
+// Proves D361.
+#[test]
+fn a_zeroed_freelist_brings_no_deleted_key_back() {
+    let db = with_revoked_token();
+    let content = db.content("db");
+    db.zero(db.state().meta().freelist);
+    assert_last_commit_is_kept(&db, &content);
+}
+
+/// Returns a database whose last commit has written its freelist to the end of the file, together with
+/// `edit`.
+fn with_appended_freelist(edit: Edit) -> Database {
+    let db = Database::new();
+    db.commit([users(), vec![bucket("tokens"), put("tokens", "leaked", "valid")]].concat());
+    db.commit(vec![edit, put("users", "new", &"n".repeat(3 * PAGE))]);
+    let meta = *db.state().meta();
+    assert_eq!(meta.freelist + 1, meta.hwm);
+    db
+}
+
+// Proves D361.
+#[test]
+fn a_copy_that_lacks_only_its_freelist_is_not_rolled_back() {
+    let db = with_appended_freelist(put("tokens", "new", "valid"));
+    let content = db.content("db");
+    db.truncate(db.state().meta().freelist);
+    assert_last_commit_is_kept(&db, &content);
+}
+
+// Proves D361.
+#[test]
+fn a_copy_that_lacks_only_free_pages_is_not_rolled_back() {
+    let db = with_revoked_token();
+    db.commit(vec![put("tokens", "large", &"l".repeat(20 * PAGE))]);
+    db.commit(vec![delete("tokens", "large")]);
+    for round in 0..3 {
+        db.commit(vec![put("tokens", "a", &round.to_string())]);
+    }
+    let content = db.content("db");
+    db.truncate(db.state().meta().hwm - 5);
+    assert_last_commit_is_kept(&db, &content);
+}
+
+// Proves D361.
+#[test]
+fn zeros_where_the_file_has_grown_can_still_be_a_lost_write() {
+    let db = with_appended_freelist(delete("tokens", "leaked"));
+    db.zero(db.state().meta().freelist);
+    let (repaired, result) = db.follow_advice();
+    assert!(repaired.stderr.contains("rolled back"), "{repaired}");
+    assert!(result.value(&split_path("tokens"), b"leaked").is_some());
+}
+
+// Proves R13.
+#[test]
+fn without_any_root_the_keys_are_saved_in_lost_and_found() {
+    let db = Database::new();
+    db.commit(users());
+    for pgid in [0, 1, db.state().meta().root] {
+        db.zero(pgid);
+    }
+    assert_output(&db.boltfs("check db"), 2, "boltfs salvage db OUT");
+    assert_output(
+        &db.boltfs("salvage db OUT"),
+        1,
+        "the top level is lost: 0 keys are in place, and 300 in lost+found",
+    );
+    assert_eq!(Oracle::shared().dump(&db.directory.join("OUT")).unwrap().count().0, 300);
+}
+
+fn document(version: u32) -> String {
+    format!(r#"{{"version":{version},"images":[{}"]"]}}"#, r#""example/app","#.repeat(1200))
+}
+
+/// Zeroes the second page after the start of the document of `version`.
+fn zero_inside(db: &Database, version: u32) {
+    let start = format!(r#"{{"version":{version},"#);
+    let offset = db.bytes().windows(start.len()).position(|it| it == start.as_bytes()).unwrap();
+    db.zero((offset / PAGE + 2) as u64);
+}
+
+// Proves D362.
+#[test]
+fn a_rollback_cures_zeros_in_the_json_of_the_last_commit() {
+    let db = Database::new();
+    db.commit(vec![bucket("endpoints"), put("endpoints", "local", &document(1))]);
+    let before = db.content("db");
+    db.commit(vec![put("endpoints", "local", &document(2))]);
+    zero_inside(&db, 2);
+    assert_output(&db.boltfs("check db"), 1, r#"inside the JSON of "local""#);
+    before.assert_same(&db.follow_advice().1, "after the rollback");
+}
+
+// Proves D362.
+#[test]
+fn without_a_rollback_the_advised_put_or_rm_ends_the_damage() {
+    for (hint, value) in [("to store the right value: ", Some("{}")), ("to delete the key: ", None)]
+    {
+        let db = Database::new();
+        db.commit([users(), vec![bucket("a*"), put("a*", "https://x/*", &document(1))]].concat());
+        for round in 0..4 {
+            db.commit(vec![put("users", "100", &round.to_string())]);
+        }
+        let mut expected = db.content("db");
+        zero_inside(&db, 1);
+        for command in ["check db", "repair db", "dump db"] {
+            let output = db.boltfs(command);
+            assert_output(&output, 1, "inside the JSON");
+            assert!(!(output.text() + &output.stderr).contains("salvage"), "{output}");
+        }
+
+        let checked = db.boltfs("check db").text();
+        let (_, command) = checked.split_once(&format!("{hint}boltfs ")).unwrap();
+        fs::write(db.directory.join("FILE"), "{}").unwrap();
+        db.boltfs(&command.lines().next().unwrap().replace('\'', "")).expect_success();
+        let edit =
+            value.map_or(delete("a*", "https://x/*"), |value| put("a*", "https://x/*", value));
+        expected.apply(&edit).unwrap();
+        expected.assert_same(&db.content("db"), hint);
+        assert_output(&db.boltfs("check db"), 0, "sound");
+    }
+}
+
+// Proves D362.
+#[test]
+fn complete_json_that_is_padded_with_zeros_is_no_damage() {
+    let db = Database::new();
+    // The value starts after the headers of the page and of its element, and after the key.
+    let json = format!(r#"{{"text":"{}"}}"#, "[".repeat(PAGE - 16 - 16 - 1 - 11));
+    db.commit(vec![bucket("b"), put("b", "k", &format!("{json}{}", "\0".repeat(2 * PAGE)))]);
+    let state = db.state();
+    let element = state.root().bucket(b"b").unwrap().unwrap().get(b"k").unwrap().unwrap();
+    assert_eq!((element.value_offset as usize + json.len()) % PAGE, 0);
+    assert_eq!(db.boltfs("check db").code(), Some(0));
+}
+
+// Proves D15.
+#[test]
+fn repair_states_a_harmless_warning_instead_of_naming_check() {
+    let db = Database::new();
+    db.commit(users());
+    // An unknown flag of the first element of a leaf.
+    db.change_page(db.leaf_of("users", b"200"), |page| page[19] = 0x80);
+    let repaired = db.boltfs("repair db");
+    assert_output(&repaired, 0, "has flags");
+    assert!(!repaired.stderr.contains("boltfs check"), "{repaired}");
+}
+
+// Proves R183.
+#[test]
+fn salvage_invents_no_key_on_a_zeroed_overflow_page_and_names_the_broken_json() {
+    let db = Database::new();
+    db.commit(vec![
+        bucket("a"),
+        put("a", "alice", "1"),
+        put("a", "big", &document(1)),
+        put("a", "carol", "3"),
+    ]);
+    db.commit(users());
+    for round in 0..3 {
+        db.commit(vec![put("users", "100", &round.to_string())]);
+    }
+    let offset = db.bytes().windows(6).position(|it| it == b"carol3").unwrap();
+    db.zero((offset / PAGE) as u64);
+
+    let (salvaged, result) = db.follow_advice();
+    assert_output(&salvaged, 1, "the JSON of a/big has a page of zeros");
+    let keys: Vec<_> = result.bucket(&split_path("a")).unwrap().nodes.keys().collect();
+    assert_eq!(keys, [&b"alice"[..], b"big"]);
+}
