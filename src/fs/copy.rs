@@ -12,12 +12,13 @@ pub mod limits;
 mod mirror;
 mod original;
 mod remote;
+pub(super) mod replaced;
 pub mod salvaged;
 pub mod snapshot_hash;
 
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::commit::destination::NewFileOption;
@@ -26,18 +27,18 @@ use super::database::OpenDatabase;
 use super::database::advice::other_temp_dir;
 use super::database::doubt::Doubts;
 use crate::bolt::limits::MIN_FILE;
-use crate::bolt::page::HEADER;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Layered, Meta, Snapshot};
 use crate::host::failure::{self, Failure};
 use crate::host::file::new_file::{self, NewFile, PutError, Replace};
 use crate::host::file::space::{NoRoom, Room};
-use crate::host::file::{lease, xattr};
+use crate::host::file::xattr;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 use early::EarlyCopy;
+use replaced::invalidate_replaced;
 use snapshot_hash::SnapshotHash;
 
 /// Returns a function that turns an I/O error into "could not DOING, and nothing was committed".
@@ -279,17 +280,6 @@ impl NewDatabase {
         file.set_modified(modified.map_err(failed)?).map_err(failed)?;
         Ok(DbFile::from_file(file, source.path()))
     }
-}
-
-/// Erases the magic numbers of a replaced file, unless it has another hard link, or only readers
-/// wait for its lease. A reader such as `mv` would copy the invalid file, and delete the new one.
-pub(super) fn invalidate_replaced(old: &File, page_size: u32) -> io::Result<()> {
-    if old.metadata()?.nlink() == 0 && !lease::has_only_readers(old) {
-        for page in [0, u64::from(page_size)] {
-            old.write_all_at(&[0; 4], page + HEADER as u64)?;
-        }
-    }
-    Ok(())
 }
 
 /// Returns a note if the database `old` at `path`, which a new file replaces, has other hard links.

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use super::fill::fill;
 use crate::bolt::DbFile;
-use crate::fs::copy::invalidate_replaced;
+use crate::fs::copy::replaced::invalidate_replaced;
 use crate::host::file::lease::{Lease, has_only_readers};
 use crate::host::file::resolve::file_id;
 
