@@ -294,8 +294,8 @@ fn extent(page: &Page<'_>, index: usize) -> Option<Extent> {
 pub(super) enum IntactElements {
     /// All elements, in stored order.
     All,
-    /// These indexes.
-    Some(Vec<u16>),
+    /// The elements with these `indexes`.
+    Some { indexes: Vec<u16>, is_ordered: bool },
 }
 
 impl IntactElements {
@@ -307,19 +307,19 @@ impl IntactElements {
         }
         let extents: Vec<_> = (0..page.count()).map(|index| extent(page, index)).collect();
         let are_all_intact = is_tiled(&extents);
-        // A key of zeros sorts first. After any other key, it lies on a zeroed overflow page.
-        let is_zeros = |index| page.key(index).is_ok_and(|key| key.iter().all(|&byte| byte == 0));
-        let leading_zeros = (0..page.count()).take_while(|&index| is_zeros(index)).count();
-        let is_intact = |index: usize| {
-            let is_erased = index > leading_zeros && is_zeros(index);
-            !is_erased && (are_all_intact || is_confirmed_by_neighbours(page, &extents, index))
-        };
+        let is_intact =
+            |index: usize| are_all_intact || is_confirmed_by_neighbours(page, &extents, index);
         let mut intact: Vec<u16> =
             (0..page.count()).filter(|&index| is_intact(index)).map(|index| index as u16).collect();
         let key = |index: u16| page.key(usize::from(index)).unwrap_or_default();
         intact.sort_by_key(|&index| key(index));
         intact.dedup_by(|a, b| key(*a) == key(*b));
-        IntactElements::Some(intact)
+        let is_ordered = intact.is_sorted();
+        // A key of zeros sorts first. After any other key, it lies on a zeroed overflow page.
+        let is_zeros = |index: u16| key(index).iter().all(|&byte| byte == 0);
+        let first_other = intact.iter().copied().filter(|&index| !is_zeros(index)).min();
+        intact.retain(|&index| !is_zeros(index) || first_other.is_none_or(|first| index < first));
+        IntactElements::Some { indexes: intact, is_ordered }
     }
 
     /// Returns true if the elements are stored in key order. If they are not, more than a single
@@ -327,7 +327,7 @@ impl IntactElements {
     pub fn is_ordered(&self) -> bool {
         match self {
             IntactElements::All => true,
-            IntactElements::Some(intact) => intact.is_sorted(),
+            IntactElements::Some { is_ordered, .. } => *is_ordered,
         }
     }
 
@@ -335,7 +335,9 @@ impl IntactElements {
     pub fn index(&self, page: &Page<'_>, place: usize) -> Option<usize> {
         match self {
             IntactElements::All => (place < page.count()).then_some(place),
-            IntactElements::Some(intact) => intact.get(place).map(|&index| usize::from(index)),
+            IntactElements::Some { indexes, .. } => {
+                indexes.get(place).map(|&index| usize::from(index))
+            }
         }
     }
 }

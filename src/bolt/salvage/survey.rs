@@ -387,7 +387,7 @@ impl<'a> Follow<'a> for Survey<'a> {
     }
 
     fn enter_leaf(&mut self, page: &Page<'a>, intact: &IntactElements) {
-        let IntactElements::Some(indexes) = intact else {
+        let IntactElements::Some { indexes, .. } = intact else {
             return;
         };
         let mut indexes = indexes.clone();
