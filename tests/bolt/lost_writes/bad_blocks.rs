@@ -31,8 +31,10 @@ fn delete(path: &str, key: &str) -> Edit {
     Edit::Delete { path: split_path(path), key: key.into() }
 }
 
-/// Returns each key of `tree` with its path and value.
-fn keys_of(tree: &Tree) -> Vec<(Vec<Vec<u8>>, &[u8], &[u8])> {
+/// The path of a bucket, one of its keys, and the value.
+type Entry<'a> = (Vec<Vec<u8>>, &'a [u8], &'a [u8]);
+
+fn keys_of(tree: &Tree) -> Vec<Entry<'_>> {
     let mut keys = Vec::new();
     for path in tree.bucket_paths() {
         for (key, node) in &tree.bucket(&path).unwrap().nodes {
