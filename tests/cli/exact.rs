@@ -133,7 +133,31 @@ fn decoded_values_can_be_read() {
 
 #[test]
 fn the_refusal_to_delete_the_root_advises_no_wildcard() {
-    let case = case_with(&[("b/k", r#""value":"v""#)]);
+    let case = case_with(&[("b/k", TEXT)]);
     let refusal = case.sh("boltfs rm --exact -rf db /").expect_failure();
     assert!(refusal.stderr.contains("name each bucket"), "{refusal}");
+}
+
+#[test]
+fn the_guide_stops_a_script_whose_variable_is_empty() {
+    const LINE: &str = r#"name=$(boltfs name -- "$key") || exit"#;
+    assert!(include_str!("../../docs/guide.md").contains(LINE));
+    let case = case_with(&[("b/k", TEXT)]);
+    case.sh(&format!(r#"set +e; key=; {LINE}; boltfs rm --exact -rf db "b/$name""#))
+        .expect_failure();
+    assert_eq!(case.value("b", "k").as_deref(), Some("v"));
+}
+
+#[test]
+fn a_key_with_a_shortened_name_is_given_in_hex() {
+    let key = "a/".repeat(100);
+    let hex = format!("b/0x{}", "612f".repeat(100));
+    let case = case_with(&[("b/k", TEXT)]);
+    let shortened = case.sh(&format!("boltfs cat --exact db b/$(boltfs name {key})"));
+    assert!(shortened.stderr.contains("shortened name"), "{shortened}");
+    case.sh_ok(&format!(r#"echo '{{"path":"{hex}",{TEXT}}}' | boltfs load --exact db"#));
+    case.sh_ok(&format!("printf new | boltfs put --exact --strict db {hex}"));
+    assert_eq!(case.value("b", &key).as_deref(), Some("new"));
+    case.sh_ok(&format!("boltfs rm --exact --strict db {hex}"));
+    assert_eq!(case.value("b", &key), None);
 }

@@ -146,6 +146,51 @@ fn one_zeroed_leaf_costs_at_most_its_own_keys() {
     assert_floor("salvaged files", salvages, Floor { quick: 3, full: 40 });
 }
 
+// Proves R183.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn one_zeroed_page_among_large_values_gives_no_key_that_never_existed() {
+    let mut salvages = 0;
+    seeded(0xb10c_1000, 120, |_, rng| {
+        let db = if rng.one_in(2) { Database::new() } else { Database::without_freelist() };
+        // Each key has one byte. Zeros in a part of a key can leave a page that seems intact.
+        let keys: Vec<_> = ('a'..='z').take(rng.range(3, 16)).map(String::from).collect();
+        let mut history = vec![vec![bucket("large"), bucket("small")]];
+        for _ in 0..rng.range(10, 60) {
+            let len = if rng.one_in(2) { rng.range(PAGE, 3 * PAGE) } else { rng.range(1, 100) };
+            history.push(vec![put("large", rng.pick(&keys).as_str(), &"v".repeat(len))]);
+        }
+        // After a single commit, no older version of a leaf can fill its hole.
+        if rng.one_in(2) {
+            history = vec![history.concat()];
+        }
+        history.extend((0..3).map(|round| vec![put("small", "a", &round.to_string())]));
+        Oracle::shared().edit(&db.directory.join("db"), &history, db.options).unwrap();
+        let last = db.content("db");
+        let last = keys_of(&last);
+
+        let (path, key, _) = rng.pick(&last);
+        let state = db.state();
+        let element = state.root().bucket(&path[0]).unwrap().unwrap().get(key).unwrap().unwrap();
+        db.zero(state.pgid_at(element.value_offset - 1));
+
+        let (output, result) = db.follow_advice();
+        if output.command.contains(" salvage ") {
+            salvages += 1;
+            let with_lost_and_found = Oracle::shared().dump(&db.directory.join("OUT")).unwrap();
+            for (_, key, _) in keys_of(&with_lost_and_found) {
+                assert!(keys.iter().any(|it| it.as_bytes() == key), "{key:?} is new: {output}");
+            }
+        }
+        // The history deletes no key, so the last state has every key that has existed.
+        for (path, key, _) in keys_of(&result) {
+            let has_existed = last.iter().any(|it| (&it.0, it.1) == (&path, key));
+            assert!(has_existed, "{key:?} has never existed: {output}");
+        }
+    });
+    assert_floor("salvaged files", salvages, Floor { quick: 3, full: 40 });
+}
+
 /// Returns a database whose last commit has deleted the token `leaked`.
 fn with_revoked_token() -> Database {
     let db = Database::new();
@@ -293,6 +338,49 @@ fn without_a_rollback_the_advised_put_or_rm_ends_the_damage() {
         expected.apply(&edit).unwrap();
         expected.assert_same(&db.content("db"), hint);
         assert_output(&db.boltfs("check db"), 0, "sound");
+    }
+}
+
+/// Returns a database with zeros in the JSON of two keys, which no rollback cures.
+fn with_two_zeroed_documents() -> (Database, Tree) {
+    let db = Database::new();
+    db.commit([users(), vec![bucket("a"), bucket("b")]].concat());
+    db.commit(vec![put("a", "one", &document(1)), put("b", "two", &document(2))]);
+    for round in 0..4 {
+        db.commit(vec![put("users", "100", &round.to_string())]);
+    }
+    let intact = db.content("db");
+    zero_inside(&db, 1);
+    zero_inside(&db, 2);
+    (db, intact)
+}
+
+// Proves D362.
+#[test]
+fn the_advice_deletes_one_zeroed_value_after_the_other() {
+    let (db, mut expected) = with_two_zeroed_documents();
+    for (bucket, key) in [("a", "one"), ("b", "two")] {
+        let checked = db.boltfs("check db").text();
+        let (_, command) = checked.split_once("to delete the key: boltfs ").unwrap();
+        db.boltfs(command.lines().next().unwrap()).expect_success();
+        expected.apply(&delete(bucket, key)).unwrap();
+    }
+    expected.assert_same(&db.content("db"), "after the advice");
+    assert_output(&db.boltfs("check db"), 0, "sound");
+}
+
+// Proves D362.
+#[test]
+fn no_copy_of_zeroed_json_exits_with_0_or_advises_salvage() {
+    let (db, _) = with_two_zeroed_documents();
+    for command in ["dump db", "export db out", "snapshot db copy", "compact db compacted"] {
+        let output = db.boltfs(command);
+        assert_output(&output, 1, "boltfs check db");
+        assert!(!output.stderr.contains("salvage"), "{output}");
+    }
+    db.boltfs("compact db compacted --force");
+    for copy in ["copy", "compacted"] {
+        db.content("db").assert_same(&db.content(copy), copy);
     }
 }
 

@@ -121,3 +121,17 @@ fn a_leading_slash_and_a_prefix_without_its_slash_are_refused() {
     }
     case.refuses(&["mv", "--exact", "db", ".etcd/registry/", ".etcd/other"]);
 }
+
+// Proves U354.
+#[test]
+fn the_guide_names_an_etcd_key_from_a_variable() {
+    const NAME: &str = r#"boltfs name -- "${key#/}""#;
+    assert!(include_str!("../../../docs/guide.md").contains(NAME));
+    let case = Case::cluster();
+    let mut expected = live_values(&case.db());
+    for key in ["/a/b", "/a", "/a/*", "/50%/x y", "/0x12"] {
+        case.sh_ok(&format!(r#"key='{key}'; printf v | boltfs put --exact db ".etcd/$({NAME})""#));
+        expected.insert(key.to_owned(), b"v".to_vec());
+        assert_eq!(live_values(&case.db()), expected);
+    }
+}
