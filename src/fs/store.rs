@@ -100,8 +100,8 @@ impl StoreRole {
     }
 }
 
-/// What a commit does to the user's file. [`Store::new`] chooses the route, and the `match` in
-/// `commit/staged.rs` takes it.
+/// The route of a commit, which says what happens to the user's file. [`Store::new`] chooses the route,
+/// and `write_along_route` in `commit/staged.rs` takes it.
 pub enum Route {
     /// Writes the transaction into the database.
     InPlace,

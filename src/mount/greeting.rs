@@ -116,7 +116,7 @@ fn has_binary_ids(state: &Snapshot) -> bool {
             if int::read(element.key).is_some() && !int::seems_otherwise_encoded(element.key) {
                 return true;
             }
-            // Only nested buckets are worth reading on for.
+            // IDs sort first, so any other plain key ends the search in this bucket.
             if !element.is_bucket() || buckets_left == 0 {
                 break;
             }

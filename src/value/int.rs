@@ -80,7 +80,7 @@ pub fn seems_otherwise_encoded(bytes: &[u8]) -> bool {
 ///
 /// Quotas of 8, 16 and 100 GiB all read smaller in reverse, so their bucket seems little-endian. But the
 /// quota 1000 among them would be 16,718,206,241,729,413,120 in reverse, and is therefore big-endian.
-/// That is wrong for a little-endian hash whose low byte is zero.
+/// The rule is wrong for a little-endian hash whose low byte is zero.
 fn is_plausible_in_reverse(number: u64) -> bool {
     let reversed = number.swap_bytes();
     reversed < number

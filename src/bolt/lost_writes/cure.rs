@@ -135,9 +135,9 @@ pub fn cure(current: &Snapshot, now: &Examination, tick: &dyn Fn(), examine: &Ex
     let mut roots = all_roots(current, tick);
     roots.retain(|root| root.is_faultless && (root.freelist.is_some() || root.txid.is_some()));
     let is_readable = !now.is_tree_damaged();
-    let mut without_freelist = keep_without_freelist(current, now, &roots, examine);
+    let without_freelist = keep_without_freelist(current, now, &roots, examine);
     if is_freelist_in_old_pages(current)
-        && let Some(cure) = without_freelist.take()
+        && let Some(cure) = without_freelist
     {
         return cure;
     }
@@ -162,7 +162,7 @@ pub fn cure(current: &Snapshot, now: &Examination, tick: &dyn Fn(), examine: &Ex
             if is_readable {
                 return Cure::Keep;
             }
-            if let Some(cure) = without_freelist.take() {
+            if let Some(cure) = without_freelist {
                 return cure;
             }
         }

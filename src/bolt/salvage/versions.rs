@@ -26,7 +26,7 @@ pub(super) struct Versions<'a> {
     starting_with: HashMap<&'a [u8], Vec<u64>>,
     /// True if no bucket is suspected of being stale: the freelist agrees with the tree, or the root is
     /// trusted.
-    pub is_accounted: bool,
+    pub trusts_buckets: bool,
 }
 
 /// Older content for a range of keys.
@@ -38,9 +38,13 @@ pub(super) struct Older<'a> {
 }
 
 impl<'a> Versions<'a> {
-    pub fn from_roots(catalog: &'a Catalog<'a>, roots: &[u64], is_accounted: bool) -> Versions<'a> {
+    pub fn from_roots(
+        catalog: &'a Catalog<'a>,
+        roots: &[u64],
+        trusts_buckets: bool,
+    ) -> Versions<'a> {
         let roots = roots.iter().filter_map(|&root| catalog.pages.page(root).ok());
-        Versions { catalog, roots: roots.collect(), starting_with: HashMap::new(), is_accounted }
+        Versions { catalog, roots: roots.collect(), starting_with: HashMap::new(), trusts_buckets }
     }
 
     /// Also fills a hole from any page that starts with the right key. That is a guess: sibling buckets
@@ -78,7 +82,7 @@ impl<'a> Versions<'a> {
     /// Returns true if `own_top`, the top page of a bucket, probably belongs to another bucket or
     /// level. `names` are as for [`of_bucket`](Self::of_bucket), which returned `others`.
     pub fn is_stale(&self, own_top: Page<'a>, names: &[&[u8]], others: &[Page<'a>]) -> bool {
-        if self.is_accounted || self.is_inline(&own_top) {
+        if self.trusts_buckets || self.is_inline(&own_top) {
             return false;
         }
         let rivals = others.iter().filter(|top| top.offset() != own_top.offset());

@@ -340,7 +340,7 @@ pub fn level_of(dir: Ino) -> Parent {
 /// [`Error::NotFound`], or damage.
 pub fn lookup_printed(vfs: &Vfs, dir: Ino, name: &[u8]) -> vfs::Result<(Attr, Option<Vec<u8>>)> {
     match vfs.lookup(dir, name) {
-        // The names of an exact path have this style already. In another style, one can be another key's.
+        // An exact path is encoded in the view's style. In another style, `name` can mean another key.
         Err(Error::NotFound) if vfs.options().view.exact => return Err(Error::NotFound),
         Err(Error::NotFound | Error::NameTooLong) => {}
         found => return found.map(|attr| (attr, None)),

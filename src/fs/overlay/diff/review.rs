@@ -267,11 +267,13 @@ impl<'a> KeyReview<'a, '_> {
             return warnings;
         }
         if self.is_exact() {
-            let mut warnings =
-                [Vec::from_iter(self.on_name(NodeKind::File)), warnings(None, new)].concat();
-            warnings
-                .retain(|warning| *warning != Warning::EndsInNewline || is_one_line(&new.bytes));
-            return warnings;
+            let mut found = Vec::from_iter(self.on_name(NodeKind::File));
+            found.extend(warnings(None, new));
+            // A final newline is no mistake in a text of several lines.
+            if !is_one_line(&new.bytes) {
+                found.retain(|warning| *warning != Warning::EndsInNewline);
+            }
+            return found;
         }
         let (key, tree) = (self.key.key(), self.new_tree());
         let has_key = |key: &[u8]| matches!(tree.find(self.key.dirs.dir, key), Ok(Some(_)));

@@ -53,7 +53,7 @@ impl DecimalKeys {
     ///
     /// With the upper bound `50`, the key `100` is misplaced: its bytes are in the range, but its number
     /// is not. If `number_len` is 3, `50` may mean "up to the keys that start with 50", and `100` is not
-    /// misplaced. That is wrong for a user who has meant the number 50.
+    /// misplaced. The rule is wrong for a user who has meant the number 50.
     fn is_misplaced(&self, key: &[u8], range: &KeyRange, number_len: usize) -> bool {
         let number = &key[key.iter().take_while(|&&digit| digit == b'0').count()..];
         let number = if number.is_empty() { b"0" } else { number };
