@@ -6,6 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use super::datadir::notices::Inherited;
 use super::directory::DataDir;
 use super::meta::{AlarmKind, Cluster};
 use super::mvcc::compact::{CompactError, CompactionPlan, plan};
@@ -112,8 +113,12 @@ impl EtcdCompaction {
         let has_alarm = alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace);
         let defrag = Defragmentation { base, plan: &plan, disarm: has_alarm && !keeps_alarm };
         let size_before = file.file().metadata().map_or(0, |metadata| metadata.len());
-        let mut notes = alarm_notes(&defrag);
         let output = destination.output();
+        let mut notes = Vec::new();
+        if is_member_of_several(&path, base) {
+            notes.extend(peer_notes(&defrag, output));
+        }
+        notes.extend(alarm_notes(&defrag));
         let effect = if output.is_none() && gains_nothing(&defrag) {
             CompactionEffect::NothingToDo
         } else if destination == Destination::DryRun {
@@ -178,9 +183,43 @@ impl EtcdCompaction {
 /// Such a member keeps its alarm, which raft replicates: without it, this member would apply writes
 /// that the others refuse. Its WAL is left to etcd, which knows what the others have committed.
 fn stays_in_cluster(path: &Path, destination: &Destination, state: &Snapshot) -> bool {
-    destination.output().is_none()
-        && DataDir::of_database(path).is_some()
-        && Cluster::read(state).members.len() > 1
+    destination.output().is_none() && is_member_of_several(path, state)
+}
+
+/// Returns true if the database at `path` is in the data directory of a member that has peers.
+fn is_member_of_several(path: &Path, state: &Snapshot) -> bool {
+    DataDir::of_database(path).is_some() && Cluster::read(state).members.len() > 1
+}
+
+/// Returns the etcdctl command that compacts all members of a running cluster at `revision`.
+fn online_compaction(state: &Snapshot, revision: i64) -> String {
+    Inherited::of(state).etcdctl(&format!("compact {revision}"))
+}
+
+/// Says how a member of several keeps the same compact revision as its peers.
+///
+/// etcd's periodic corruption check raises CORRUPT if a follower has a later compact revision than
+/// the leader. Under that alarm etcd refuses compactions too, so the peers must be compacted first.
+fn peer_notes(defrag: &Defragmentation<'_>, output: Option<&Path>) -> Vec<Note> {
+    if let Some(output) = output {
+        return vec![Note::warning(format!(
+            "use {} only for a restore: as this member's database, it would differ from those of \
+             the other members",
+            output.maybe_quote()
+        ))];
+    }
+    vec![
+        Note::warning(
+            "if this member is compacted further than the others, etcd's periodic corruption \
+             check (--corrupt-check-time) stops the cluster",
+        ),
+        Note::hint("before this member starts, compact the running members")
+            .run(online_compaction(defrag.base, defrag.plan.revision)),
+        Note::hint(
+            "if all members are stopped, compact each with the same --revision instead, the \
+             lowest that --dry-run prints for any of them",
+        ),
+    ]
 }
 
 /// Returns true if `defrag` drops no record, clears no alarm, and frees no space.
@@ -215,12 +254,17 @@ fn write_result(
         let directory = DataDir::of_database(&job.path).map(|it| it.with_wal_dir(wal_dir));
         let spare_segments =
             directory.zip(job.target().parent()).map(|(it, full)| it.spare_segment_hints(full));
+        let next_step = if stays_in_cluster(&job.path, &job.destination, defrag.base) {
+            "make room, or compact a copy of the whole data directory on another disk"
+        } else {
+            "make room, or write the result to another disk: --output FILE"
+        };
         Failure::new(
             format!("the compacted database needs {needed} of free room, and the disk is full"),
             Note::fact(format!("{} is unchanged", job.path.maybe_quote())),
         )
         .with_all(spare_segments.unwrap_or_default())
-        .with(Note::hint("make room, or write the result to another disk: --output FILE"))
+        .with(Note::hint(next_step))
     })
 }
 

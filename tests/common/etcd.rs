@@ -235,7 +235,9 @@ impl Etcd {
 
     /// Returns true once etcd has joined its cluster and accepts client requests.
     pub fn is_ready(&self) -> bool {
-        self.log().contains("ready to serve client requests")
+        // With `--logger=zap`, etcd 3.4 logs only the second message.
+        let log = self.log();
+        log.contains("ready to serve client requests") || log.contains("serving client traffic")
     }
 
     /// The leader of a new cluster proposes the cluster version in the background, up to 4 s after

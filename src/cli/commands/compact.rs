@@ -7,7 +7,7 @@ use clap::Args;
 use super::args::{ForceArgs, LockArgs, SnapshotFlag, WalArgs};
 use crate::cli::exit::finish_copy;
 use crate::cli::programs::program_of;
-use crate::etcd::compact::remaining_values::{self, Scope};
+use crate::etcd::compact::remaining_values::{self, Cleanup};
 use crate::etcd::open::{self, Access, WalMode};
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::lost_commit::damaged_newer_meta;
@@ -91,10 +91,10 @@ impl CompactArgs {
         if let Some(output) = destination.output() {
             options.verify_room_for_output(&path, output)?;
         }
-        let (access, wal, scope) = if in_place {
-            (Access::Rewrite, WalMode::Leave, Scope::DataDir)
+        let (access, wal, cleanup) = if in_place {
+            (Access::Rewrite, WalMode::Leave, Cleanup::CompactInPlace)
         } else {
-            (Access::Copy, WalMode::Replay, Scope::Database)
+            (Access::Copy, WalMode::Replay, Cleanup::CompactCopy)
         };
         let opened = open::open(&path, access, wal, &options)?;
         let job = Job::start(&path, opened.locked(program_of(&opened.snapshot)), destination)?;
@@ -102,7 +102,7 @@ impl CompactArgs {
 
         // These notes read the old file, which a compaction in place overwrites or replaces.
         let remaining_notes =
-            remaining_values::notes(job.target(), job.base(), &options.wal, scope);
+            remaining_values::notes(job.target(), job.base(), &options.wal, cleanup);
         let Written { size, mut notes, .. } = compact::write(&job, self.fill)?;
         notes.extend(opened.note_on_copy());
         notes.extend(remaining_notes);

@@ -7,7 +7,7 @@ use clap::Args;
 use super::args::{ForceArgs, LockArgs, WalArgs};
 use crate::cli::exit::SUCCESS;
 use crate::cli::programs::program_of;
-use crate::etcd::compact::remaining_values::{self, Scope};
+use crate::etcd::compact::remaining_values::{self, Cleanup};
 use crate::etcd::open;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -69,7 +69,7 @@ impl WipeArgs {
             open::transaction(&request, wal.clone(), open::Coverage::Database)?;
         let job = Job::start(&path, opened.locked(program_of(&opened.snapshot)), destination)?;
         let mut wiped = wipe(&job, request.force)?;
-        wiped.notes.extend(remaining_values::notes(job.target(), job.base(), &wal, Scope::DataDir));
+        wiped.notes.extend(remaining_values::notes(job.target(), job.base(), &wal, Cleanup::Wipe));
         wiped.notes.extend(remaining_values::hint_to_clear_wal(job.target(), job.base(), &wal));
         // The progress line must be gone before the report.
         drop(job);

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::{is_member_of_several, online_compaction};
 use crate::bolt::Snapshot;
 use crate::etcd::datadir::notices::deleted_values_remain;
 use crate::etcd::directory::DataDir;
@@ -13,18 +14,20 @@ use crate::host::terminal::message::Note;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 
-/// The files that the notes cover.
-#[derive(Clone, Copy)]
-pub enum Scope {
-    /// The database alone.
-    Database,
-    /// The database, and the other files of its data directory.
-    DataDir,
+/// The operation that has removed the deleted data of the free pages.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Cleanup {
+    /// A defragmentation into a new file.
+    CompactCopy,
+    /// A defragmentation of the database itself.
+    CompactInPlace,
+    /// A wipe of the free pages.
+    Wipe,
 }
 
-/// Names the old MVCC records in the database at `path`, and the other files in `scope` that have
-/// deleted values. Returns nothing for a database that is not etcd's.
-pub fn notes(path: &Path, snapshot: &Snapshot, wal: &WalOptions, scope: Scope) -> Vec<Note> {
+/// Names the old MVCC records in the database at `path`, and the other files of its data directory
+/// that have deleted values. Returns nothing for a database that is not etcd's.
+pub fn notes(path: &Path, snapshot: &Snapshot, wal: &WalOptions, cleanup: Cleanup) -> Vec<Note> {
     let Ok(plan) = plan(snapshot, None) else {
         return Vec::new();
     };
@@ -32,15 +35,29 @@ pub fn notes(path: &Path, snapshot: &Snapshot, wal: &WalOptions, scope: Scope) -
     if plan.dropped > 0 {
         let records = plural::count(plan.dropped, "old record");
         let shown = path.maybe_quote();
-        let compact = CommandLine::on("etcd compact", path);
+        // An offline compaction would move the compact revision of this member alone.
+        let is_left_to_etcd = match cleanup {
+            Cleanup::CompactCopy => false,
+            Cleanup::CompactInPlace => DataDir::of_database(path).is_some(),
+            Cleanup::Wipe => is_member_of_several(path, snapshot),
+        };
+        let hint = if is_left_to_etcd {
+            Note::hint("to be rid of the old records, compact the running cluster")
+                .run(online_compaction(snapshot, plan.revision))
+        } else {
+            Note::hint("to be rid of the old records").run(CommandLine::on("etcd compact", path))
+        };
         notes.extend([
             Note::fact(format!(
                 "etcd keeps {records} of deleted keys and earlier values in {shown}"
             )),
-            Note::hint("to be rid of the old records").run(compact),
+            hint,
         ]);
+        if is_left_to_etcd && cleanup == Cleanup::Wipe {
+            notes.push(Note::hint("that leaves their values in free pages, so wipe again later"));
+        }
     }
-    if let Scope::DataDir = scope {
+    if cleanup != Cleanup::CompactCopy {
         notes.extend(data_dir_note(path, wal));
     }
     notes

@@ -244,7 +244,7 @@ impl Inherited {
     }
 
     /// Returns the etcdctl command with `arguments`, which need the role `root`.
-    fn etcdctl(self, arguments: &str) -> String {
+    pub fn etcdctl(self, arguments: &str) -> String {
         let user = if self.has_auth { " --user root" } else { "" };
         format!("etcdctl {arguments}{user}")
     }

@@ -1,5 +1,6 @@
 //! Clusters of three members, from the crash to the cluster that runs again.
 
+mod compaction;
 mod compare;
 mod follower;
 mod uncommitted;

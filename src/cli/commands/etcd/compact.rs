@@ -21,7 +21,12 @@ use crate::host::text::size::size;
 ///
 /// Drops old revisions, writes the rest to a new, smaller file, and clears the NOSPACE alarm. Live
 /// keys, the revision, the members and the WAL stay as they are. Needs disk space for the result
-/// only. Exit status: 0 compacted, or nothing to do; 1 refused or failed, or the result is that of a
+/// only.
+///
+/// A member of several keeps the alarm. Run the printed `etcdctl compact` before that member starts.
+/// If all members are stopped, give each the same --revision instead, the lowest of their revisions.
+///
+/// Exit status: 0 compacted, or nothing to do; 1 refused or failed, or the result is that of a
 /// damaged data directory, or of a snapshot with a wrong SHA-256.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs etcd compact db")]
