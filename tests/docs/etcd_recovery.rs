@@ -7,16 +7,16 @@ use super::transcript::transcripts;
 transcripts! {
     page: "docs/etcd-recovery.md",
     // talosctl needs a Talos cluster.
-    not_run: ["# On each control plane node"],
+    not_run: ["# This erases all of /var", "talosctl -n IP bootstrap"],
     #[test]
     #[ignore = "slow: scripts/test --all"]
     etcd_does_not_start: "1. etcd does not start",
     #[test]
     #[ignore = "slow: scripts/test --all"]
     lost_quorum: "2. Lost quorum",
-    // Quick tier: needs bbolt, etcd, fuse, jq.
     #[test]
-    a_member_is_removed_from_a_copy: "3. Remove a member from a copied database",
+    #[ignore = "slow: scripts/test --all"]
+    etcd_restores_the_repaired_copy_for_talos: "3. On Talos",
     #[test]
     #[ignore = "slow: scripts/test --all"]
     a_snapshot_is_restored: "4. Restore a snapshot",
@@ -35,6 +35,9 @@ transcripts! {
     #[test]
     #[ignore = "slow: scripts/test --all"]
     temporary_files_are_deleted: "9. Temporary files have filled the disk",
+    // Quick tier: needs bbolt, etcd, fuse, jq.
+    #[test]
+    a_member_is_deleted_in_a_mount: "10. A member was added by mistake",
     #[test]
     #[ignore = "slow: scripts/test --all"]
     a_repaired_copy_replaces_a_separate_wal: "Work on a copy",
@@ -47,7 +50,7 @@ transcripts! {
 fn the_repair_that_check_prints_is_the_next_command() {
     let page = super::read_page("docs/etcd-recovery.md");
     let advice: Vec<_> = page.match_indices(": boltfs repair ").collect();
-    assert_eq!(advice.len(), 2);
+    assert_eq!(advice.len(), 3);
     for (start, _) in advice {
         let rest = &page[start + ": ".len()..];
         let next_command = rest.lines().find_map(|line| line.strip_prefix("$ "));

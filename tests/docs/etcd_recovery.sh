@@ -155,15 +155,24 @@ member_with_temporary_files() {
     head -c 1M DIR/member/snap/db | tee DIR/member/snap/db.tmp.1 >DIR/member/snap/db.tmp.2
 }
 
-# Makes COPY, the directory of a member that has lost quorum. The key /last is only in its WAL.
-copy_without_quorum() {
-    boltfs etcd restore examples/cluster.db COPY
-    cp COPY/member/snap/db "$scratch/lagging.db"
-    start_etcd COPY
+# Makes DIR, whose member waits for the member $ID. The key /last is only in its WAL.
+member_without_quorum() {
+    boltfs etcd restore examples/cluster.db DIR
+    cp DIR/member/snap/db "$scratch/lagging.db"
+    start_etcd DIR
     etcdctl put /last 1
-    etcdctl member add mistake --peer-urls="$URL"
+    ID=$(etcdctl member add mistake --peer-urls="$URL" | awk '/^Member/ { print $2 }')
+    mask "0*$ID" ID
+    mask "$URL" https://10.0.0.12:2380
     kill_etcd
-    cp "$scratch/lagging.db" COPY/member/snap/db
+    cp "$scratch/lagging.db" DIR/member/snap/db
+}
+
+# Verifies and restores FILE with the two functions of etcd that Talos calls.
+# usage: restore_with_etcd FILE DIR
+restore_with_etcd() {
+    etcdctl snapshot status "$1"
+    etcdctl snapshot restore "$1" --data-dir "$2" --skip-hash-check
 }
 
 # A live cluster of cp1 to cp3. Member N has machineN/DIR and machineN/WAL if there is such a
