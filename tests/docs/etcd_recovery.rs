@@ -6,8 +6,8 @@ use super::transcript::transcripts;
 
 transcripts! {
     page: "docs/etcd-recovery.md",
-    // talosctl needs a Talos cluster.
-    not_run: ["# This erases all of /var", "talosctl -n IP bootstrap"],
+    // These blocks need a cluster of Talos or kubeadm.
+    not_run: ["# This erases all of /var", "talosctl -n IP bootstrap", "etcdctl --endpoints"],
     #[test]
     #[ignore = "slow: scripts/test --all"]
     etcd_does_not_start: "1. etcd does not start",
