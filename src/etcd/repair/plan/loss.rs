@@ -1,5 +1,5 @@
-//! The clauses with which the first line of a repair says what is missing. Runbook 1 has a row for
-//! each.
+//! The clauses with which the first line of a repair says what is missing. docs/etcd.md has a row
+//! for each.
 
 use crate::host::text::plural::{count, subject};
 
@@ -101,9 +101,9 @@ mod tests {
     }
 
     #[test]
-    fn runbook_1_has_a_row_for_each_clause() {
-        let runbook = include_str!("../../../../docs/etcd-recovery.md");
-        let table = runbook.lines().skip_while(|line| !line.starts_with("| the first line says"));
+    fn the_manual_has_a_row_for_each_clause() {
+        let page = include_str!("../../../../docs/etcd.md");
+        let table = page.lines().skip_while(|line| !line.starts_with("| the first line says"));
         let cells = table.map_while(|row| row.split('|').nth(1));
         let phrases: Vec<_> = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect();
         for clause in std::iter::successors(Some(Nothing), successor) {
