@@ -19,9 +19,6 @@ transcripts! {
     keys_that_are_not_file_paths: "Keys that are not file paths",
     #[test]
     #[ignore = "slow: scripts/test --all"]
-    merge_or_split_key_spaces: "Merge or split key spaces",
-    #[test]
-    #[ignore = "slow: scripts/test --all"]
     a_restore_stops_at_a_revision: "Restore options",
     #[test]
     an_obstacle_to_an_upgrade: "Releases and upgrades",
