@@ -11,6 +11,7 @@
 //! | `volumes` | the Kubernetes volumes whose claim a mixture lacks |
 //! | `plan` | the outcome as a value and as text, and the command that runs it |
 //! | `continuation`, `sides` | the repair that `check` advises for several members; how their sides differ |
+//! | `obstacle` | the next steps for an undamaged directory from which etcd cannot serve |
 //! | `state`, `report`, `full_disk` | writes and verifies the result; the messages |
 
 pub mod audit;
@@ -18,6 +19,7 @@ pub(crate) mod continuation;
 mod dropped;
 mod full_disk;
 pub(crate) mod input;
+mod obstacle;
 pub mod ownership;
 pub(crate) mod plan;
 pub(crate) mod planner;
@@ -41,7 +43,7 @@ use super::salvage::forecast::Forecast;
 use crate::etcd::datadir::exchange::{self, Replacement};
 use crate::fs::commit::destination::NewFileOption;
 use crate::fs::copy;
-use crate::fs::database::{OpenDatabase, OpenMode};
+use crate::fs::database::OpenMode;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::terminal::logging;
@@ -54,6 +56,7 @@ use crate::ops::job::TransactionRequest;
 use crate::ops::repair;
 pub use crate::ops::repair::{RepairCommit, RepairedFile, Trust};
 use input::Input;
+pub use obstacle::ServingObstacle;
 use ownership::Ownership;
 use plan::{
     Backup, Exactness, Invocation, MemberName, Overrides, Plan, Refusal, StateSource, not_repaired,
@@ -98,7 +101,7 @@ pub enum Repaired {
         /// `--dry-run`.
         corrected_access: bool,
         /// The reason why etcd cannot serve from that directory all the same.
-        obstacle: Option<String>,
+        obstacle: Option<ServingObstacle>,
     },
     /// The plan was not run, or its result was not put in place.
     Stopped {
@@ -151,7 +154,7 @@ impl Repaired {
 /// The outcome of the first step, which looks at a data directory as a whole.
 enum DirectoryOutcome {
     /// The directory needs no new `member`.
-    Sound { corrected_access: bool, obstacle: Option<String> },
+    Sound { corrected_access: bool, obstacle: Option<ServingObstacle> },
     /// The directory needs a new `member`, and has a plan for that.
     Planned(Repaired),
 }
@@ -221,9 +224,10 @@ impl Repair {
             self.refuse_unused_name()?;
             self.refuse_unused_inputs(&files, &diagnosis, &progress)?;
             let wal = files.read_wal()?;
-            let outlook = |db: &OpenDatabase| Outlook::of(&files.directory, &db.snapshot, &wal);
-            let obstacle =
-                diagnosis.database.as_ref().and_then(|db| outlook(db).describe_obstacles());
+            let obstacle = diagnosis.database.as_ref().and_then(|database| {
+                let outlook = Outlook::of(&files.directory, &database.snapshot, &wal);
+                ServingObstacle::of(&outlook, &self.arguments())
+            });
             let note = if self.output.is_some() {
                 None
             } else if self.dry_run {

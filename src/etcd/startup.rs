@@ -3,7 +3,7 @@
 //! One of etcd's messages can have several causes, so the diagnosis comes from the files. The
 //! message is quoted because users search for it. The texts are those of etcd 3.4 to 3.8.
 
-use super::membership::members::Membership;
+use super::membership::electorate::Electorate;
 use super::repair::rebuild::inspect::Defect;
 use super::wal::frame::FrameError;
 use super::wal::read::{IndexRange, Wal, WalDamage};
@@ -244,23 +244,21 @@ impl Fault {
     }
 
     /// Describes a cluster in which too few voting members have ever started, if that is so.
-    pub fn lost_quorum(members: &Membership) -> Option<Fault> {
-        let voters = members.iter().filter(|member| !member.is_learner);
-        let (started, unstarted): (Vec<_>, Vec<_>) =
-            voters.partition(|member| !member.name.is_empty());
-        let ids = unstarted
-            .iter()
-            .map(|member| format!("{:x}", member.id))
-            .collect::<Vec<_>>()
-            .join(", ");
-        let voter_count = started.len() + unstarted.len();
+    pub fn lost_quorum(electorate: &Electorate) -> Option<Fault> {
+        let unstarted = electorate.nameless().filter(|member| !member.is_learner);
+        let ids: Vec<_> = unstarted.map(|member| format!("{:x}", member.id)).collect();
+        let (voters, quorum) = (electorate.voters().count(), electorate.quorum());
+        let started = voters - ids.len();
+        // If not even this member has a name, the names show nothing.
+        if started == 0 || started >= quorum {
+            return None;
+        }
         let cause = format!(
-            "the quorum is {} of {voter_count} voting members, and {} never started: {ids}",
-            voter_count / 2 + 1,
-            unstarted.len()
+            "the quorum is {quorum} of {voters} voting members, and {} never started: {}",
+            ids.len(),
+            ids.join(", ")
         );
-        (!started.is_empty() && started.len() <= voter_count / 2)
-            .then(|| Fault::new(Symptom::NoQuorum, cause))
+        Some(Fault::new(Symptom::NoQuorum, cause))
     }
 }
 

@@ -176,7 +176,9 @@ fn assert_healthy(case: &Case, arguments: &str) {
     let is_alarm = |line: &str| {
         // An alarm of etcd itself is no damage.
         let is_warning = line.starts_with("warning") && !line.contains("an alarm is active");
-        line.starts_with("error") || is_warning || line.contains("boltfs repair")
+        // Each member of several has a note for the case that its peers are gone.
+        let is_repair = line.contains("boltfs repair") && !line.contains("gone for good");
+        line.starts_with("error") || is_warning || is_repair
     };
     assert!(!report.lines().any(is_alarm), "{arguments}:\n{report}");
     let report = exits(case, 0, &format!("repair --dry-run {arguments}"));

@@ -1,5 +1,6 @@
 //! `boltfs check DB`: checks a database for corruption, and prints the findings with advice.
 
+mod cluster;
 mod directory;
 mod discover;
 mod file;

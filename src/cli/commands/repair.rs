@@ -122,9 +122,8 @@ impl RepairArgs {
         match &result {
             Ok(Repaired::File { file, obstacle: Some(obstacle), .. }) => {
                 let mut message = describe_file_repair(file).with_all(warnings.take());
-                message.text.push_str(&format!(", but {obstacle}"));
-                let next = Note::hint("a repair does not change that; for the next step");
-                say(message.with(next.run(CommandLine::on("check", &repair.database))));
+                message.text.push_str(&format!(", but {}", obstacle.reason));
+                say(message.with_all(obstacle.hints.clone()));
             }
             Ok(Repaired::File { file, .. }) => {
                 say(describe_file_repair(file).with_all(warnings.take()))

@@ -4,7 +4,7 @@ use super::broken_segment::Discarded;
 use super::wal_files::WalFiles;
 use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
 use crate::etcd::directory::DataDir;
-use crate::etcd::membership::members::{self, Membership};
+use crate::etcd::membership::electorate::Electorate;
 use crate::etcd::membership::quorum::RaftLog;
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::append::last_revision;
@@ -55,8 +55,6 @@ pub struct Diagnosis {
     pub is_foreign: bool,
     /// There is a fault other than a lost quorum, or a WAL directory that may be elsewhere.
     pub has_damaged_data: bool,
-    /// The members at the committed index, if the database is undamaged.
-    pub members: Membership,
     /// The entries that etcd has removed from the WAL. They are among the faults.
     pub discarded: Option<Discarded>,
 }
@@ -183,10 +181,8 @@ impl DirectoryFiles {
         }
 
         if let Some(database) = &diagnosis.database {
-            let commit_index = wal.hard_state.commit.max(applied_index);
-            diagnosis.members =
-                members::raft_membership(&Cluster::read(&database.snapshot), wal, commit_index);
-            if let Some(fault) = Fault::lost_quorum(&diagnosis.members) {
+            let electorate = Electorate::of_directory(&Cluster::read(&database.snapshot), wal);
+            if let Some(fault) = Fault::lost_quorum(&electorate) {
                 diagnosis.faults.push(fault);
             }
         }

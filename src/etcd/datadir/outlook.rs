@@ -12,7 +12,8 @@ use rustix::fs::{Mode, OFlags, StatVfsMountFlags, openat, statvfs};
 use super::spare_segment::STAT_BLOCK;
 use crate::bolt::Snapshot;
 use crate::etcd::directory::{DEBIAN_NAME, DataDir};
-use crate::etcd::membership::members;
+use crate::etcd::membership::electorate::{Electorate, committed_members};
+use crate::etcd::membership::members::abandoned_members;
 use crate::etcd::membership::new_cluster::SEGMENT;
 use crate::etcd::membership::peers::Peers;
 use crate::etcd::meta::{Alarm, AlarmKind, Cluster};
@@ -96,8 +97,12 @@ pub struct Outlook {
     pub is_read_only: bool,
     /// The alarms that are active after the replay of the WAL.
     pub alarms: Vec<Alarm>,
-    /// The members at the committed index.
+    /// The members among which etcd must find a quorum.
+    pub electorate: Electorate,
+    /// The same members, as this one sees them.
     pub peers: Peers,
+    /// `etcd --force-new-cluster` has removed members in the WAL, and no client has written since.
+    pub is_forced: bool,
     /// The cluster has removed this member.
     pub is_removed: bool,
     /// The last record of the WAL is torn.
@@ -124,9 +129,8 @@ impl Outlook {
         if let Some(alarm) = self.alarms.first() {
             clauses.push(format!("etcd refuses writes (the alarm {} is active)", alarm.kind));
         }
-        let (needed, voters) = (self.peers.needed_for_quorum(), self.peers.voters().count());
-        // A member that has just joined does not know the others yet.
-        if needed > 0 && voters > 0 {
+        if self.needs_peers() {
+            let (needed, voters) = (self.peers.needed_for_quorum(), self.peers.voters().count());
             let share = if needed < voters { format!("{needed} of ") } else { String::new() };
             let others = plural::count(voters as u64, "other member");
             clauses.push(format!("etcd needs {share}{others} for quorum"));
@@ -134,13 +138,20 @@ impl Outlook {
         (!clauses.is_empty()).then(|| clauses.join(", and "))
     }
 
+    /// Returns true if this member serves only together with others.
+    pub fn needs_peers(&self) -> bool {
+        // A member that has just joined does not know the others yet.
+        let knows_voters = self.peers.voters().next().is_some();
+        !self.is_removed && knows_voters && self.peers.needed_for_quorum() > 0
+    }
+
     /// Examines `directory`, from whose `database` and `wal` etcd starts.
     pub fn of(directory: &DataDir, database: &Snapshot, wal: &Wal<'_>) -> Outlook {
         let cluster = Cluster::read(database);
         let applied_index = cluster.consistent_index.unwrap_or(0);
-        let commit_index = wal.hard_state.commit.max(applied_index);
-        let members = members::raft_membership(&cluster, wal, commit_index);
         let member_id = wal.metadata.member;
+        let is_removed = committed_members(&cluster, wal).has_removed(member_id);
+        let electorate = Electorate::of_directory(&cluster, wal);
         let version = Version::of_directory(Some(database), wal);
         let start = directory.starting_snapshot(Some(database), wal);
         Outlook {
@@ -150,8 +161,10 @@ impl Outlook {
             full_disk: FullDisk::find(directory, wal, applied_index),
             is_read_only: is_read_only(&directory.snap()) || is_read_only(directory.wal()),
             alarms: alarms_after_replay(cluster.alarms, wal, applied_index),
-            peers: Peers::of(members.iter(), member_id),
-            is_removed: members.has_removed(member_id),
+            peers: electorate.peers_of(member_id),
+            electorate,
+            is_forced: !abandoned_members(wal).is_empty(),
+            is_removed,
             has_torn_end: wal.has_torn_end(),
         }
     }

@@ -15,6 +15,7 @@
 use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeSet;
 
+use super::electorate::{Electorate, committed_members};
 use super::members;
 use super::quorum::{Position, Quorum, RaftLog, Reach, superseded};
 use crate::bolt::Snapshot;
@@ -624,8 +625,8 @@ impl<'a> MemberState<'a> {
     }
 
     /// Returns true if the member `id` is removed at the committed index.
-    fn has_removed(&self, id: u64) -> bool {
-        let in_raft = |wal| members::raft_membership(&self.cluster, wal, self.committed());
+    pub fn has_removed(&self, id: u64) -> bool {
+        let in_raft = |wal| committed_members(&self.cluster, wal);
         self.cluster.removed.contains(&id)
             || self.wal.as_ref().is_some_and(|wal| in_raft(wal).has_removed(id))
             || self.removed_by_force().any(|removed| removed == id)
@@ -665,11 +666,18 @@ impl<'a> MemberState<'a> {
     /// Returns the members of the cluster at the committed index.
     pub fn members(&self) -> Vec<Member> {
         match &self.wal {
-            Some(wal) => members::raft_membership(&self.cluster, wal, self.committed())
-                .iter()
-                .cloned()
-                .collect(),
+            Some(wal) => committed_members(&self.cluster, wal).iter().cloned().collect(),
             None => self.cluster.members.clone(),
+        }
+    }
+
+    /// Returns the members among which this one must find a quorum.
+    pub fn electorate(&self) -> Electorate {
+        match &self.wal {
+            Some(wal) if self.health == Health::Intact => {
+                Electorate::of_directory(&self.cluster, wal)
+            }
+            _ => Electorate::of_stored(self.members()),
         }
     }
 }

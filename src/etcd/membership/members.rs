@@ -346,6 +346,19 @@ fn removal<'a>(entry: &RaftEntry<'a>) -> Option<ConfChange<'a>> {
     Some(ConfChange::from_bytes_lossy(data)).filter(|change| change.kind == REMOVE)
 }
 
+/// Returns the members that the entries after `index` remove, up to and including `last_index`.
+/// Returns none if the WAL and its `.snap` file do not show the members at `index`.
+pub(super) fn removed_between(wal: &Wal<'_>, index: u64, last_index: u64) -> Vec<Member> {
+    let entries = wal.after(index).take_while(|entry| entry.index <= last_index);
+    let ids: Vec<u64> = entries.filter_map(|entry| Some(removal(&entry)?.member)).collect();
+    if ids.is_empty() {
+        return Vec::new();
+    }
+    let mut before = members_from_wal(wal, index, None).unwrap_or_default();
+    add_published_names(&mut before, wal);
+    ids.iter().filter_map(|id| before.members.remove(id)).collect()
+}
+
 /// Returns the members that `etcd --force-new-cluster` has removed, unless the new cluster has been
 /// used since. Until then the forced start is only an attempt, which may even have panicked, and
 /// those members may have the cluster's last writes.

@@ -33,14 +33,18 @@ impl Peers {
     /// With 0, every entry in its WAL is committed.
     pub fn needed_for_quorum(&self) -> usize {
         let own_vote = usize::from(self.own.as_ref().is_some_and(|own| !own.is_learner));
-        let quorum = (self.voters().count() + own_vote) / 2 + 1;
-        quorum - own_vote
+        quorum_size(self.voters().count() + own_vote) - own_vote
     }
 
     /// Iterates over the other members that may have later writes: voters that have started.
     pub fn possibly_ahead(&self) -> impl Iterator<Item = &Member> {
         self.others.iter().filter(|member| is_started_voter(member))
     }
+}
+
+/// Returns how many of a cluster's `voters` are a quorum.
+pub fn quorum_size(voters: usize) -> usize {
+    voters / 2 + 1
 }
 
 fn is_started_voter(member: &Member) -> bool {

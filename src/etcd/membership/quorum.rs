@@ -4,6 +4,7 @@
 //! it. So WALs can prove that an entry is committed. They never prove that it is not: a WAL that
 //! lacks the entry may be an older copy.
 
+use super::peers::quorum_size;
 use crate::etcd::meta::Member;
 use crate::etcd::repair::rebuild::report::Unproved;
 use crate::etcd::wal::entry::{Metadata, RaftEntry};
@@ -189,7 +190,7 @@ impl<'a> Quorum<'a> {
 
     /// Returns true if `count` voters are a quorum.
     fn is_reached_by(&self, count: usize) -> bool {
-        count > self.voters.len() / 2
+        count >= quorum_size(self.voters.len())
     }
 
     /// Iterates over the log of each voter that has one.
@@ -218,7 +219,7 @@ impl<'a> Quorum<'a> {
             .map(|shared| shared.index)
             .collect();
         stored.sort_unstable_by(|one, other| other.cmp(one));
-        let on_quorum = stored.get(self.voters.len() / 2).copied();
+        let on_quorum = stored.get(quorum_size(self.voters.len()) - 1).copied();
         recorded.chain(on_quorum).max().unwrap_or(0)
     }
 

@@ -20,7 +20,10 @@ use crate::etcd::meta::Member;
 use crate::etcd::startup::Fault;
 use crate::etcd::wal::continuity::Mismatch;
 use crate::host::text::visible::key;
-pub use next_step::{Backup, Invocation, MemberName, not_continued, not_repaired};
+pub use next_step::{
+    Backup, Invocation, MemberName, hint_to_compare_members, hint_to_replace_member, not_continued,
+    not_repaired,
+};
 
 /// The origin of a recovered state. Except for `Pages` and `Input`, the WAL is replayed on top.
 #[derive(Debug, Clone, PartialEq, Eq)]

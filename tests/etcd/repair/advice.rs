@@ -8,6 +8,7 @@ mod later_writes;
 mod members;
 mod new_member;
 mod outlook;
+mod quorum;
 mod report;
 
 use super::printed_command;

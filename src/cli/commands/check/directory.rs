@@ -5,6 +5,9 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
+use super::cluster::{
+    DISARM, NamelessMembers, alarm_kinds, alarms_json, describe_member, warning_of_alarms,
+};
 use super::json::advice_json;
 use crate::bolt::check::Severity;
 use crate::bolt::{OpenOptions, Snapshot};
@@ -15,11 +18,12 @@ use crate::etcd::datadir::outlook::{FullDisk, Inaccessible, Outlook};
 use crate::etcd::datadir::state::{ReplayOptions, committed_limit};
 use crate::etcd::datadir::unproved_end::UnprovedEnd;
 use crate::etcd::directory::DataDir;
-use crate::etcd::meta::{Alarm, AlarmKind, Member};
+use crate::etcd::membership::electorate::Electorate;
+use crate::etcd::meta::{Alarm, AlarmKind, Cluster, Member};
 use crate::etcd::open::{self, Options};
 use crate::etcd::repair::plan::{Invocation, Plan};
 use crate::etcd::repair::planner::{PlannerOptions, recover};
-use crate::etcd::startup::Fault;
+use crate::etcd::startup::{Fault, Symptom};
 use crate::etcd::upgrade::Blocker;
 use crate::etcd::wal::read::Wal;
 use crate::fs::copy::snapshot_hash;
@@ -51,6 +55,8 @@ pub struct DirectoryVerdict {
     pub next_step: Vec<Note>,
     /// The conditions under which etcd serves, if there is no fault.
     pub start: Option<StartOutlook>,
+    /// The members that have not started, if there is a fault.
+    nameless: Option<NamelessMembers>,
 }
 
 impl DirectoryVerdict {
@@ -104,7 +110,14 @@ impl DirectoryVerdict {
             plan = plan_with(&repair_wal_options)?;
         }
         let next_step = files.directory.steps_before_repair();
+        let electorate = match &database {
+            Some(database) if diagnosis.faults.iter().any(is_lost_quorum) => {
+                Electorate::of_directory(&Cluster::read(database), &wal)
+            }
+            _ => Electorate::of_stored(plan.members.clone()),
+        };
         Ok(DirectoryVerdict {
+            nameless: Some(NamelessMembers::of(&electorate, &[plan.member_id])),
             next_step: next_step
                 .unwrap_or_else(|| plan.next_step(&Invocation::new(path, &repair_wal_options))),
             plan: Some(plan),
@@ -166,12 +179,15 @@ impl DirectoryVerdict {
             plan.outcome()
         );
         let causes = self.faults.iter().map(|fault| Note::error(&fault.cause));
+        // The cause of a lost quorum names the members already.
+        let nameless = self.nameless.iter().filter(|_| !self.faults.iter().any(is_lost_quorum));
         Message::outcome(verdict)
             .with_all(self.prediction(path).map(Note::detail))
             .with_all(causes)
             .with_all(plan.losses())
             .with_all(plan.findings())
             .with_all(plan.unproved_end.iter().flat_map(UnprovedEnd::notes))
+            .with_all(nameless.flat_map(NamelessMembers::notes))
             .with_all(self.next_step.clone())
     }
 
@@ -196,10 +212,17 @@ impl DirectoryVerdict {
             "repair_is_exact": self.plan.as_ref().is_none_or(Plan::is_exact),
             "plan": self.plan.as_ref().map(Plan::json),
         });
+        if let Some(nameless) = &self.nameless {
+            result["data_directory"]["unstarted_members"] = nameless.json();
+        }
         if let Some(start) = &self.start {
             start.add_to(result);
         }
     }
+}
+
+fn is_lost_quorum(fault: &Fault) -> bool {
+    matches!(fault.symptom, Symptom::NoQuorum)
 }
 
 /// Returns true if `wal` ends with entries that are not known to be committed.
@@ -286,6 +309,7 @@ impl StartOutlook {
             if !has_bad_records {
                 advice.clear();
             }
+            advice.extend(self.nameless().notes());
             advice.extend(cures);
             advice.extend(self.describe_obstacle());
             return advice;
@@ -315,8 +339,11 @@ impl StartOutlook {
             let clauses: Vec<_> = std::iter::once(start).chain(releases).collect();
             advice.push(Note::fact(clauses.join("; ")));
         }
-        advice.extend(self.describe_quorum());
         advice.extend(cures);
+        advice.extend(self.describe_quorum());
+        let nameless = self.nameless();
+        advice.extend(nameless.notes());
+        advice.extend(nameless.removals());
         advice.extend(self.describe_alarms());
         advice
     }
@@ -324,18 +351,15 @@ impl StartOutlook {
     /// Adds the facts to the object `data_directory` of the JSON `result`.
     pub fn add_to(&self, result: &mut Value) {
         let Outlook { alarms, peers, .. } = &self.outlook;
-        let alarms = alarms.iter().map(|alarm| {
-            let member = format!("{:x}", alarm.member);
-            json!({"type": alarm.kind.to_string(), "member_id": member})
-        });
         let voters = peers.voters().map(|peer| {
             json!({"member_id": format!("{:x}", peer.id), "name": peer.name,
                 "peer_urls": peer.peer_urls})
         });
         let directory = &mut result["data_directory"];
-        directory["alarms"] = alarms.collect();
+        directory["alarms"] = alarms_json(alarms);
         directory["voting_peers"] = voters.collect();
         directory["peers_needed"] = json!(peers.needed_for_quorum());
+        directory["unstarted_members"] = self.nameless().json();
         let oldest = self.outlook.oldest_release;
         directory["oldest_release"] = json!(oldest.map(|version| version.to_string()));
         let newest = self.outlook.newest_release();
@@ -358,9 +382,15 @@ impl StartOutlook {
             && !disk.spare_segments.is_empty()
             && !self.outlook.is_removed
         {
-            let purpose = "etcd needs that space again, so use it to drop the old revisions";
+            let purpose = "etcd needs that space again, so use it to defragment the database";
+            let defragment = CommandLine::on("compact", &self.path).flag("--in-place");
             notes.extend_from_slice(&disk.spare_segments);
-            notes.push(Note::hint(purpose).run(CommandLine::on("etcd compact", &self.path)));
+            notes.push(Note::hint(purpose).run(defragment));
+            if self.outlook.peers.others.is_empty() {
+                // No other member needs the same compact revision.
+                let purpose = "if a defragmentation frees too little, this drops the old revisions";
+                notes.push(Note::fact(purpose).run(CommandLine::on("etcd compact", &self.path)));
+            }
         }
         notes
     }
@@ -453,25 +483,41 @@ impl StartOutlook {
     }
 
     fn describe_quorum(&self) -> Vec<Note> {
+        if !self.outlook.needs_peers() {
+            return Vec::new();
+        }
         let peers = &self.outlook.peers;
         let needed = peers.needed_for_quorum();
         let voters: Vec<_> = peers.voters().map(describe_member).collect();
-        // A member that has just joined does not know the others yet.
-        if needed == 0 || voters.is_empty() {
-            return Vec::new();
+        let mut notes = vec![
+            Note::fact(format!(
+                "etcd serves requests only with quorum, for which it needs {needed} of these peers:"
+            )),
+            Note::detail(voters.join(", ")),
+        ];
+        // Without --force-new-cluster, the command leaves a sound member as it is.
+        let steps = CommandLine::on("repair", &self.path);
+        if self.outlook.is_forced {
+            notes.extend([
+                Note::warning("`etcd --force-new-cluster` has ended before its first election"),
+                Note::hint("do not start this member as it is; for the steps").run(steps),
+            ]);
+        } else {
+            // The member is probably healthy, so this note is no hint.
+            notes.push(Note::fact("if they are gone for good, this prints the steps").run(steps));
         }
-        let quorum = format!(
-            "etcd serves requests only with quorum, for which it needs {needed} of these peers:"
-        );
-        vec![Note::fact(quorum), Note::detail(voters.join(", "))]
+        notes
+    }
+
+    fn nameless(&self) -> NamelessMembers {
+        // This member has a WAL, so it has started.
+        let own_id = self.outlook.peers.own.as_ref().map(|own| own.id);
+        NamelessMembers::of(&self.outlook.electorate, own_id.as_slice())
     }
 
     /// Returns the kinds of the active alarms, each once.
     pub fn alarms(&self) -> Vec<AlarmKind> {
-        let mut kinds: Vec<_> = self.outlook.alarms.iter().map(|alarm| alarm.kind).collect();
-        kinds.sort_by_key(ToString::to_string);
-        kinds.dedup();
-        kinds
+        alarm_kinds(&self.outlook.alarms)
     }
 
     /// Lists the active alarms, and gives advice on one of them. Any other alarm takes precedence
@@ -488,7 +534,6 @@ impl StartOutlook {
     }
 
     fn alarm_advice(&self, alarm: &Alarm) -> Vec<Note> {
-        const DISARM: &str = "etcdctl alarm disarm";
         let compact = CommandLine::on("etcd compact", &self.path);
         let is_alone = self.outlook.peers.others.is_empty();
         match alarm.kind {
@@ -496,7 +541,10 @@ impl StartOutlook {
                 vec![Note::hint("to free space and clear the alarm").run(compact)]
             }
             AlarmKind::NoSpace => vec![
-                Note::step("free space on each member; on this one").run(compact),
+                Note::step("find the lowest revision of all members; this one's is printed by")
+                    .run(compact.clone().flag("--dry-run")),
+                Note::step("free space on each member, with that revision; on this one")
+                    .run(compact.placeholder_option("--revision", "REV")),
                 Note::step("start the members, and run").run(DISARM),
             ],
             AlarmKind::Corrupt if !is_alone => vec![
@@ -511,22 +559,6 @@ impl StartOutlook {
             _ => vec![Note::hint("if the keys are right, start etcd and run").run(DISARM)],
         }
     }
-}
-
-/// Returns the warning that alarms of these `kinds` are active.
-pub fn warning_of_alarms(kinds: &[AlarmKind]) -> Note {
-    let kinds: Vec<_> = kinds.iter().map(ToString::to_string).collect();
-    Note::warning(format!("etcd refuses writes, because an alarm is active: {}", kinds.join(", ")))
-}
-
-/// Returns the name and the peer URLs of a member; its ID if it has never started.
-fn describe_member(member: &Member) -> String {
-    let urls = member.peer_urls.join(",");
-    let text = match &member.name[..] {
-        "" => format!("{:x} ({urls})", member.id),
-        name => format!("{name} ({urls})"),
-    };
-    line(&text).into_owned()
 }
 
 // The warnings of `boltfs check` about an upgrade of etcd, each with its cure.

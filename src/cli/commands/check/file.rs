@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::path::Path;
 use std::sync::Arc;
 
+use super::cluster::StoredCluster;
 use crate::bolt::Snapshot;
 use crate::bolt::check::{Finding, Findings, Kind, Place, Severity};
 use crate::bolt::lost_writes::{Cure, Examination, HintKind, Rollback, lacks_only_freelist};
@@ -34,6 +35,8 @@ pub(super) struct FileCheck {
     pub examination: Examination,
     pub cure: Cure,
     pub etcd: EtcdReport,
+    /// The alarms and members of an etcd database, unless its data directory reports them.
+    pub cluster: Option<StoredCluster>,
     /// The change that the file has suffered in transit.
     pub alteration: Option<Alteration>,
     /// The state of the content, and the next steps.
@@ -76,13 +79,16 @@ impl FileCheck {
             options,
             is_archived: file.is_contained(),
         };
-        // A salvage or a repair would work on the altered bytes.
-        let advice = match alteration {
-            Some(alteration) => vec![alteration.cure(path, state.map().len())],
-            None => situation.advice(&cure),
-        };
+        let cluster = if is_in_data_directory { None } else { StoredCluster::read(&state) };
+        let mut advice: Vec<_> = cluster.iter().flat_map(StoredCluster::notes).collect();
+        match alteration {
+            // A salvage or a repair would work on the altered bytes.
+            Some(alteration) => advice.push(alteration.cure(path, state.map().len())),
+            None => advice.extend(situation.advice(&cure)),
+        }
         Ok(FileCheck {
             advice,
+            cluster,
             outlook: String::new(),
             alteration,
             etcd: EtcdReport::check(&state, keys).unwrap_or_default(),

@@ -30,6 +30,9 @@ pub(super) fn file_json(path: &Path, check: &FileCheck) -> Value {
     }
     result["errors"] = check.error_count().into();
     result["warnings"] = check.warning_count().into();
+    if let Some(cluster) = &check.cluster {
+        result["etcd"] = cluster.json();
+    }
     result["rollback"] = match &check.cure {
         Cure::RollBack(rollback) | Cure::Salvage(Some(rollback)) => rollback_json(rollback),
         Cure::Keep | Cure::ReplaceValues | Cure::Salvage(None) => Value::Null,

@@ -280,7 +280,19 @@ fn report_message(report: &MembersReport<'_>) -> Message {
 
 /// Returns the verdict on the members, with the next steps.
 fn advice(report: &MembersReport<'_>) -> Message {
-    if report.repairs.len() > 1 { sides::describe(report) } else { report.advice() }
+    let advice = if report.repairs.len() > 1 { sides::describe(report) } else { report.advice() };
+    // Several sides can have the same members.
+    let mut nameless: Vec<_> =
+        report.sides().map(|(choice, _)| report.nameless(choice).notes()).collect();
+    nameless.dedup();
+    let advice = advice.with_all(nameless.concat());
+    match report.only_side() {
+        Some((choice, _)) if report.has_quorum(choice) => {
+            advice.with_all(report.nameless(choice).removals())
+        }
+        // A repair resets the members.
+        _ => advice,
+    }
 }
 
 fn format_cell(value: Option<impl Display>) -> String {
@@ -411,6 +423,7 @@ fn report_json(report: &MembersReport<'_>) -> Value {
                 "has_other_auth": data.has_other_auth,
             })),
             "missing_voters": missing_voters,
+            "unstarted_members": report.nameless(choice).json(),
             "last_requests": {
                 "committed": choice.tail.committed,
                 "undecided": choice.tail.undecided,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
+use super::cluster::StoredCluster;
 use super::discover::Discovered;
 use super::file::FileCheck;
 use super::json;
@@ -45,6 +46,8 @@ struct Row {
     /// The line after the path.
     text: String,
     json: Value,
+    /// The alarms and members, if the file is a database of etcd.
+    cluster: Option<StoredCluster>,
 }
 
 /// Checks each of `databases`. Returns the exit status: 1 if a file is damaged, otherwise 2 if one
@@ -71,11 +74,13 @@ pub(super) fn run(
     // Reversed, because `max_by_key` returns the last of equal rows, and the first is wanted.
     let worst =
         rows.iter().rev().max_by_key(|row| row.health).filter(|row| row.health != Health::Sound);
+    let summary = summary(&rows, worst);
     if as_json {
+        let advice = json::advice_json(&summary.notes);
         let files: Vec<_> = rows.iter().map(|row| &row.json).collect();
-        print(&format!("{:#}\n", json!({ "files": files })))?;
+        print(&format!("{:#}\n", json!({ "files": files, "advice": advice })))?;
     } else {
-        print_report(&summary(&rows, worst))?;
+        print_report(&summary)?;
     }
     Ok(Some(match worst.map(|row| row.health) {
         Some(Health::Damaged) => FAILURE,
@@ -94,9 +99,23 @@ fn summary(rows: &[Row], worst: Option<&Row>) -> Message {
         }
     }
     let counts = counts.join(", ");
-    let next =
-        worst.map(|row| Note::hint("see what to do").run(CommandLine::on("check", &row.path)));
-    Message::outcome(format!("{}: {counts}", count(rows.len() as u64, "path"))).with_all(next)
+    let next = worst
+        .or_else(|| rows.iter().find(|row| row.has_alarm()))
+        .map(|row| Note::hint("see what to do").run(CommandLine::on("check", &row.path)));
+    Message::outcome(format!("{}: {counts}", count(rows.len() as u64, "path")))
+        .with_all(offer_comparison(rows))
+        .with_all(next)
+}
+
+/// Says that etcd's files were not compared, as the data directories of members would be.
+fn offer_comparison(rows: &[Row]) -> Option<Note> {
+    let etcd_rows: Vec<_> = rows.iter().filter(|row| row.cluster.is_some()).collect();
+    let [first, second, ..] = etcd_rows[..] else {
+        return None;
+    };
+    let files = count(etcd_rows.len() as u64, "etcd file");
+    let diff = CommandLine::new("diff").path(&first.path).path(&second.path);
+    Some(Note::fact(format!("the {files} were not compared; to compare two")).run(diff))
 }
 
 impl Row {
@@ -105,7 +124,7 @@ impl Row {
         Some(match database {
             Discovered::Database(path) | Discovered::Archive(path) => {
                 match FileCheck::run(path, options, keys) {
-                    Ok(check) => Row::checked(path, &check),
+                    Ok(check) => Row::checked(path, check),
                     Err(e) if may_hold_none && e.kind() == FailureKind::NoDatabaseInArchive => {
                         return None;
                     }
@@ -126,9 +145,9 @@ impl Row {
         })
     }
 
-    fn checked(path: &Path, check: &FileCheck) -> Row {
+    fn checked(path: &Path, check: FileCheck) -> Row {
         let keys = check.examination.report.counts.keys;
-        let (health, text) = if check.error_count() > 0 {
+        let (health, mut text) = if check.error_count() > 0 {
             let keys = subject(keys, "key");
             let text = format!("damaged: {}; {keys} readable", check.verdict());
             (Health::Damaged, text)
@@ -139,9 +158,16 @@ impl Row {
             };
             (health, format!("{}; {}", check.verdict(), count(keys, "key")))
         };
-        let mut json = json::file_json(path, check);
+        for clause in check.cluster.iter().flat_map(StoredCluster::clauses) {
+            text.push_str(&format!("; {clause}"));
+        }
+        let mut json = json::file_json(path, &check);
         json["status"] = health.word().into();
-        Row { path: path.to_owned(), health, text, json }
+        Row { path: path.to_owned(), health, text, json, cluster: check.cluster }
+    }
+
+    fn has_alarm(&self) -> bool {
+        self.cluster.as_ref().is_some_and(StoredCluster::has_alarm)
     }
 
     fn failed(path: &Path, health: Health, why: &str) -> Row {
@@ -154,6 +180,7 @@ impl Row {
                 "status": health.word(),
                 "message": why,
             }),
+            cluster: None,
         }
     }
 }

@@ -99,6 +99,18 @@ pub(super) fn absolute(path: &Path) -> PathBuf {
     resolve::absolute(path).unwrap_or_else(|_| path.to_owned())
 }
 
+/// Returns the first hint for one member of several.
+pub fn hint_to_compare_members() -> Note {
+    let compare = CommandLine::new("check").placeholder("DIR1").placeholder("DIR2");
+    Note::hint("if quorum is lost, compare all members").run(compare)
+}
+
+/// Returns the last hint for one member of several that must not rejoin as it is.
+pub fn hint_to_replace_member() -> Note {
+    let how = notices::how_to_replace();
+    Note::hint(format!("if the others have quorum, replace this one: {how}"))
+}
+
 impl Plan {
     /// Returns the notes with the next step. The last hint is the ordinary one: the command, or for
     /// one member of several its replacement.
@@ -113,8 +125,7 @@ impl Plan {
         let mut notes = Vec::new();
         let may_have_quorum = self.may_have_quorum(invocation);
         if may_have_quorum {
-            let compare = CommandLine::new("check").placeholder("DIR1").placeholder("DIR2");
-            notes.push(Note::hint("if quorum is lost, compare all members").run(compare));
+            notes.push(hint_to_compare_members());
         }
         if invocation.member.is_none() {
             notes.extend(self.explain_placeholders(invocation.directory));
@@ -123,8 +134,7 @@ impl Plan {
         notes.extend(self.offer_of_whole_state(&database, invocation));
         notes.extend(self.own_step(invocation));
         if may_have_quorum {
-            let how = notices::how_to_replace();
-            notes.push(Note::hint(format!("if the others have quorum, replace this one: {how}")));
+            notes.push(hint_to_replace_member());
         }
         notes
     }

@@ -1,10 +1,13 @@
 //! Offline compactions in a cluster that runs etcd's periodic corruption check.
 
+use serde_json::json;
+
 use super::{Cluster, WAIT_LIMIT};
 use crate::common::Etcd;
 use crate::common::process::wait_until;
 use crate::etcd::datadir::put_keys;
 use crate::etcd::support::assert_contains;
+use crate::etcd::support::gateway::Gateway;
 
 /// Starts three members that have old revisions. The last revision is a deletion, because releases
 /// of etcd differ on whether a compaction keeps that tombstone.
@@ -88,4 +91,31 @@ fn stopped_members_that_are_compacted_at_the_lowest_revision_raise_no_alarm() {
          for member in m0 m1 m2; do boltfs etcd compact $member --revision $lowest; done",
     );
     assert_passes_corruption_check(&[0, 1, 2].map(|n| cluster.launch(n)));
+}
+
+// Proves K324.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_hints_of_check_under_nospace_compact_all_members_at_one_revision() {
+    let (cluster, [first, second, lagging]) = checked_cluster();
+    lagging.stop();
+    first.wait_until_healthy();
+    put_keys(&first, "/a", 3);
+    let alarm = json!({"action": "ACTIVATE", "memberID": 1, "alarm": "NOSPACE"});
+    Gateway::new(&first).call("maintenance/alarm", &alarm).unwrap().unwrap();
+    second.stop();
+    first.stop();
+    cluster.sh(r"commands() { boltfs check $@ | grep -oP '^hint: .*: \Kboltfs .*'; }
+         commands m0 m1 m2 >all
+         test $(wc -l <all) = 3
+         revision=$(grep -oP -- '--revision \K\d+' all | uniq)
+         test $(wc -w <<<$revision) = 1
+         commands m0 | sed s/REV/$revision/ >one
+         test $(wc -l <one) = 2
+         sh -e one
+         sh -e all");
+    let members = [0, 1, 2].map(|n| cluster.launch(n));
+    wait_until("the members have joined", WAIT_LIMIT, || members.iter().all(Etcd::is_ready));
+    members[0].ask(&["alarm", "disarm"]);
+    assert_passes_corruption_check(&members);
 }

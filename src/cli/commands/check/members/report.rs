@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::cli::commands::check::directory::warning_of_alarms;
+use crate::cli::commands::check::cluster::{DISARM, NamelessMembers, warning_of_alarms};
 use crate::etcd::datadir::notices::how_to_replace;
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::compare::{Choice, MemberComparison, MemberState};
+use crate::etcd::membership::electorate::Electorate;
 use crate::etcd::membership::quorum::Reach;
 use crate::etcd::meta::AlarmKind;
 use crate::etcd::mvcc::append::last_revision;
@@ -83,7 +84,13 @@ pub struct MemberDirectory<'a> {
     pub committed_index: u64,
     /// The revision of the database file, without the WAL.
     pub revision: Option<i64>,
+    /// The oldest revision that the database file can show.
+    compact_revision: i64,
     pub verdict: MemberVerdict,
+    /// The members among which this one must find a quorum.
+    electorate: Electorate,
+    /// The member knows that its cluster has removed it, and so casts no vote.
+    is_removed: bool,
 }
 
 impl<'a> MemberDirectory<'a> {
@@ -106,7 +113,10 @@ impl<'a> MemberDirectory<'a> {
             name: named_member.map(|member| member.name),
             committed_index: state.committed(),
             revision: state.database.and_then(|database| last_revision(database).ok()),
+            compact_revision: state.cluster.compaction.revision(),
             verdict,
+            electorate: state.electorate(),
+            is_removed: state.id().is_some_and(|id| state.has_removed(id)),
         }
     }
 }
@@ -152,12 +162,21 @@ impl MembersReport<'_> {
 
     /// Returns true if the healthy members can elect a leader, which may lack committed writes.
     fn has_healthy_majority(&self, choice: &Choice) -> bool {
-        let healthy_voters = (0..self.directories.len())
-            .filter(|&number| self.is_healthy(number))
+        let healthy_ids: BTreeSet<u64> = (0..self.directories.len())
+            .filter(|&number| self.is_healthy(number) && !self.directories[number].is_removed)
             .filter_map(|number| self.directories[number].id)
-            .filter(|id| choice.voters.contains(id))
-            .collect::<BTreeSet<_>>();
-        healthy_voters.len() > choice.voters.len() / 2
+            .collect();
+        self.directories[choice.member].electorate.is_quorum(&healthy_ids)
+    }
+
+    /// Returns the members on the side of `choice` that no directory shows to have started.
+    pub fn nameless(&self, choice: &Choice) -> NamelessMembers {
+        let mut started_ids = Vec::new();
+        for directory in &self.directories {
+            started_ids.extend(directory.id);
+            started_ids.extend(directory.electorate.named().map(|member| member.id));
+        }
+        NamelessMembers::of(&self.directories[choice.member].electorate, &started_ids)
     }
 
     /// Returns true if a member is sound, and does not differ from the majority.
@@ -230,18 +249,32 @@ impl MembersReport<'_> {
             return notes;
         }
         if alarms.contains(&AlarmKind::NoSpace) {
-            for &member in choice.side.iter().filter(|&&member| self.is_healthy(member)) {
-                let compact = CommandLine::on("etcd compact", self.directories[member].path);
-                notes.push(Note::hint("before the start, free space").run(compact));
-            }
+            notes.extend(self.hints_to_compact(choice));
         }
         notes
+    }
+
+    /// Returns the compaction of each healthy member, at the lowest revision of any. A member that
+    /// is compacted further than its leader fails etcd's periodic corruption check.
+    fn hints_to_compact(&self, choice: &Choice) -> Vec<Note> {
+        let healthy = choice.side.iter().filter(|&&member| self.is_healthy(member));
+        let directories: Vec<_> = healthy.map(|&member| &self.directories[member]).collect();
+        let lowest = directories.iter().filter_map(|directory| directory.revision).min();
+        let mut hints = Vec::new();
+        for directory in directories {
+            // The cluster may have been compacted beyond the revision of a member that lags.
+            let revision = directory.compact_revision.max(lowest.unwrap_or(0));
+            let compact =
+                CommandLine::on("etcd compact", directory.path).option("--revision", revision);
+            hints.push(Note::hint("before the start, free space").run(compact));
+        }
+        hints
     }
 
     /// Returns the last hint for members that can start: the one that clears their alarms.
     fn hint_to_disarm(&self, choice: &Choice) -> Option<Note> {
         let has_alarm = !self.directories[choice.member].verdict.alarms().is_empty();
-        has_alarm.then(|| Note::hint("when they run, clear the alarm").run("etcdctl alarm disarm"))
+        has_alarm.then(|| Note::hint("when they run, clear the alarm").run(DISARM))
     }
 
     /// Returns the verdict on members that form at most one side, with the next steps.
