@@ -6,6 +6,7 @@
 //! | `planner` | builds a candidate from each source, and chooses one |
 //! | `rebuild` | the source of last resort: the records of all pages, joined with the WAL |
 //! | `input`, `ownership` | backups and other members; whether a backup belongs to the cluster |
+//! | `age` | whether a backup or the database is older than the whole WAL |
 //! | `audit` | whether any input contradicts a candidate |
 //! | `dropped` | the writes that `etcd --force-new-cluster` has cut off, and the state lacks |
 //! | `volumes` | the Kubernetes volumes whose claim a mixture lacks |
@@ -14,6 +15,7 @@
 //! | `obstacle` | the next steps for an undamaged directory from which etcd cannot serve |
 //! | `state`, `report`, `full_disk` | writes and verifies the result; the messages |
 
+mod age;
 pub mod audit;
 pub(crate) mod continuation;
 mod dropped;

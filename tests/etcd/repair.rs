@@ -17,6 +17,7 @@ mod options;
 mod ownership;
 mod pages;
 mod power_cuts;
+mod repeated_values;
 mod sides;
 mod silent_corruption;
 mod trials;

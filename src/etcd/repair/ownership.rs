@@ -16,6 +16,7 @@ mod placement;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
+use super::age::has_most_puts;
 use super::audit::pages::visit_records;
 use super::audit::requests::{NO_LEASE, Write, request_of};
 use crate::bolt::{Map, Snapshot};
@@ -94,7 +95,7 @@ pub fn relation(backup: &Snapshot, pages: &[&Map], wal: &Wal<'_>) -> Relation {
             (Ownership::Own, Position::Continued(Continuity::SharesWrites))
         }
         Ok(continuity) => (by_records, Position::Continued(continuity)),
-        Err(mismatch) => comparison.place(by_records, mismatch, &wal),
+        Err(mismatch) => comparison.place(backup, by_records, mismatch, &wal),
     };
     Relation {
         ownership,
@@ -323,6 +324,7 @@ impl<'a> Comparison<'a> {
     /// than all of them.
     fn place(
         &self,
+        backup: &Snapshot,
         by_records: Ownership,
         mismatch: Mismatch,
         wal: &Wal<'_>,
@@ -338,15 +340,46 @@ impl<'a> Comparison<'a> {
             (true, false) => Order::Earlier,
             (false, false) => Order::Neither,
         };
+        let mut wal_puts = self.classify(&puts, order);
+        if order == Order::Either && self.has_only_repeated_values(backup, wal_puts, wal) {
+            wal_puts = WalPuts::Lacking;
+        }
         let evidence = Evidence {
             by_records,
             order,
-            puts: self.classify(&puts, order),
+            puts: wal_puts,
             is_compacted: self.compacted > 0,
             is_seen: is_passed || self.last_fitting_compare == self.revision,
             has_common_write: puts.found > 0 || !self.agreed.is_empty(),
         };
         evidence.place(mismatch)
+    }
+
+    /// Returns true if the `puts` that `backup` shares with `wal` would make it the later state, but
+    /// are too few to show that.
+    ///
+    /// Example: a cluster was restored from the backup, and its new WAL has 32 puts. The backup has
+    /// the values of the last 12, which are settings that the application has put again. The answer
+    /// is wrong for a later backup that has overwritten and compacted the other 20, if no page is
+    /// left to show that.
+    fn has_only_repeated_values(&self, backup: &Snapshot, puts: WalPuts, wal: &Wal<'_>) -> bool {
+        let counts_as_later = match puts {
+            WalPuts::Proved | WalPuts::Found => true,
+            WalPuts::Partly => self.compacted > 0,
+            WalPuts::Unknown | WalPuts::Lacking => false,
+        };
+        if !counts_as_later {
+            return false;
+        }
+        if wal.begins_with_cluster() {
+            // No backup is older than this WAL.
+            return false;
+        }
+        if (1..self.compacted).contains(&self.cluster_revision) {
+            // The backup has compacted every revision of the pages, and so may lack most puts.
+            return false;
+        }
+        !has_most_puts(backup, wal)
     }
 
     fn classify(&self, puts: &FoundPuts, order: Order) -> WalPuts {

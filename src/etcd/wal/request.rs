@@ -121,6 +121,32 @@ impl<'a> KeyRange<'a> {
     }
 }
 
+/// The condition under which a request executes a put.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PutCondition {
+    /// The put is unconditional.
+    None,
+    /// The put is an update under `mod = N`: its key must have this `mod_revision`.
+    ModRevision(i64),
+    /// Any other condition. A client may repeat such a put, a put-if-absent for example, and expect
+    /// it to fail.
+    Other,
+}
+
+impl PutCondition {
+    /// Returns false if the put cannot have created `revision`. An update under `mod = N` creates a
+    /// revision after N.
+    pub fn allows(self, revision: i64) -> bool {
+        match self {
+            PutCondition::ModRevision(read_revision) => read_revision < revision,
+            PutCondition::None | PutCondition::Other => true,
+        }
+    }
+}
+
+/// etcd's default `--max-txn-ops`. It limits the search for the compare of each put.
+const MAX_TXN_OPS: usize = 128;
+
 /// An `etcdserverpb.TxnRequest`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Txn<'a> {
@@ -147,6 +173,42 @@ impl<'a> Txn<'a> {
     pub(in crate::etcd) fn visit(&self, visitor: &mut impl FnMut(&Operation<'a>)) {
         Operation::visit(&self.success, visitor);
         Operation::visit(&self.failure, visitor);
+    }
+
+    /// Calls `visitor` for each put of both branches, including nested ones, with its condition.
+    pub(in crate::etcd) fn visit_puts(&self, visitor: &mut impl FnMut(Put<'a>, PutCondition)) {
+        for operation in &self.success {
+            if let Operation::Put(put) = *operation {
+                visitor(put, self.condition_of(put.key));
+            }
+        }
+        let mut visit_other = |operation: &Operation<'a>| {
+            if let Operation::Put(put) = *operation {
+                visitor(put, PutCondition::Other);
+            }
+        };
+        for operation in &self.success {
+            if let Operation::Transaction(nested) = operation {
+                nested.visit(&mut visit_other);
+            }
+        }
+        Operation::visit(&self.failure, &mut visit_other);
+    }
+
+    /// Returns the condition of a put of `key` in the success branch.
+    fn condition_of(&self, key: &[u8]) -> PutCondition {
+        if self.comparisons.is_empty() {
+            return PutCondition::None;
+        }
+        for compare in self.comparisons.iter().take(MAX_TXN_OPS) {
+            if compare.keys == KeyRange::one(key)
+                && compare.operator == CompareOperator::Equal
+                && let CompareTarget::Modified(revision @ 1..) = compare.with
+            {
+                return PutCondition::ModRevision(revision);
+            }
+        }
+        PutCondition::Other
     }
 
     /// Calls `visitor` for the keys of each compare, put and delete, including nested ones.

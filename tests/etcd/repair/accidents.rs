@@ -4,6 +4,7 @@
 mod attempts;
 mod hints;
 mod history;
+mod next_steps;
 mod operator;
 mod running;
 mod tasks;
@@ -116,6 +117,25 @@ impl Trial<'_> {
         Some(format!("{} keys, first {}", keys.len(), keys.keys().next()?))
     }
 
+    /// Finds events that the result of a repair lacks, although a member's intact WAL creates them.
+    /// Each event has a new key, so the outcome of its request is not in doubt.
+    fn below_wal(&self) -> Option<String> {
+        let has_last_wal = |fate: &Fate| {
+            matches!(fate, Fate::NoDatabase | Fate::Truncated { .. } | Fate::LostPages { .. })
+        };
+        let mut left = self.accident.fates.iter().filter(|&&fate| fate != Fate::Gone);
+        if self.recovery.report.is_none() || !left.all(has_last_wal) {
+            return None;
+        }
+        let state = self.recovery.state.as_ref()?;
+        let before_wal = self.ledger.state_at(self.ledger.wal_start);
+        let mut events = self.ledger.state_at(self.ledger.revisions["fresh.db"]);
+        let last = self.ledger.state_at(i64::MAX);
+        events.retain(|key, _| key.contains("/events/") && last.contains_key(key));
+        events.retain(|key, _| !before_wal.contains_key(key) && !state.contains_key(key));
+        Some(format!("{} keys, first {}", events.len(), events.keys().next()?))
+    }
+
     /// Returns the number of keys that `recovery` has wrong, by the inputs of this trial.
     fn wrong_keys(&self, recovery: &Recovery) -> usize {
         let truth = self.continuation().unwrap_or_else(|| self.ledger.state_at(i64::MAX));
@@ -176,7 +196,11 @@ struct Judge {
 
 impl Judge {
     fn new() -> Judge {
-        let recordings = unpack("histories");
+        Judge::of("histories")
+    }
+
+    fn of(archive: &str) -> Judge {
+        let recordings = unpack(archive);
         Judge { recordings, recoveries: BTreeMap::new(), counts: BTreeMap::new(), violations: 0 }
     }
 
@@ -206,6 +230,7 @@ impl Judge {
             ("5. the operator must choose without need", trial.needless_question()),
             ("6. old members can boot beside the new cluster", trial.second_cluster()),
             ("7. a warning is not printed", recovery.unprinted_doubts.first().cloned()),
+            ("8. writes of an intact WAL are dropped", trial.below_wal()),
         ];
         for (assertion, violation) in assertions {
             *self.counts.entry(assertion).or_default() += usize::from(violation.is_some());
@@ -232,6 +257,7 @@ impl Judge {
         ] {
             *self.counts.entry(outcome).or_default() += usize::from(applies);
         }
+        *self.counts.entry("wrong keys").or_default() += trial.wrong_keys(&recovery);
         recovery
     }
 
@@ -244,7 +270,17 @@ impl Judge {
 // Proves K310, K311, K322, K323.
 #[test]
 fn generated_recoveries_are_never_worse_than_their_inputs() {
-    let mut judge = Judge::new();
+    judge_generated_recoveries(Judge::new());
+}
+
+// Proves K452.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn generated_recoveries_with_repeated_values_are_never_worse_than_their_inputs() {
+    judge_generated_recoveries(Judge::of("repeats"));
+}
+
+fn judge_generated_recoveries(mut judge: Judge) {
     seeded(1, if Tier::current() == Tier::Quick { 50 } else { 100 }, |seed, rng| {
         let accident = Accident::random(rng);
         judge.judge(&format!("BOLTFS_SEED={seed}"), &accident, &accident.with_less_input());

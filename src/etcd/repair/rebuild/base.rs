@@ -19,6 +19,7 @@ use crate::bolt::Snapshot;
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::record::Record;
+use crate::etcd::repair::age::precedes_wal;
 use crate::etcd::wal::read::Wal;
 
 /// An undamaged, earlier state of the cluster.
@@ -32,11 +33,17 @@ pub struct BaseState<'a> {
     pub applied: u64,
     /// The state is from before the restore or the repair with which the raft log began.
     pub is_of_earlier_log: bool,
+    /// The state is older than the first entry of the WAL.
+    pub precedes_wal: bool,
 }
 
 impl<'a> BaseState<'a> {
     /// Reads `state`. Returns `None` if it is damaged.
-    pub fn read(state: &'a Snapshot, is_of_earlier_log: bool) -> Option<BaseState<'a>> {
+    pub fn read(
+        state: &'a Snapshot,
+        wal: &Wal<'_>,
+        is_of_earlier_log: bool,
+    ) -> Option<BaseState<'a>> {
         let Ok(Some(key_bucket)) = bucket(state, KEY_BUCKET) else {
             return None;
         };
@@ -53,6 +60,7 @@ impl<'a> BaseState<'a> {
             compacted: cluster.compaction.compact_revision().unwrap_or(0),
             applied: cluster.consistent_index.filter(|_| !is_of_earlier_log).unwrap_or(0),
             is_of_earlier_log,
+            precedes_wal: is_of_earlier_log || precedes_wal(state, wal),
             records,
         })
     }

@@ -16,7 +16,7 @@ use crate::bolt::raw::RawFile;
 use crate::etcd::mvcc::record::Record;
 use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::Wal;
-use crate::etcd::wal::request::{Operation, Put, Request};
+use crate::etcd::wal::request::{Operation, Put, PutCondition, Request};
 use crate::etcd::wal::verify::{AppliedState, Verifier};
 
 /// The reason why a database is not etcd's state.
@@ -115,16 +115,40 @@ fn compare_by_anchors<'a>(
         records.extend(leaf.records.iter().map(|stored| stored.record));
     });
     let steps = Steps::read(wal, u64::MAX);
-    let anchors = Anchors::find(&steps, records.iter().copied(), StartState::of(wal));
-    let contradicting_step = |&record| anchors.find_contradicting_step(record, &steps);
-    if is_split && let Some(step) = records.iter().find_map(contradicting_step) {
-        return steps.steps.get(step).map(|step| Defect::Write(step.index));
+    let start = StartState::of(wal);
+    if is_split {
+        let anchors = Anchors::find(&steps, records.iter().copied(), start);
+        let contradicting_step = |&record| anchors.find_contradicting_step(record, &steps);
+        if let Some(step) = records.iter().find_map(contradicting_step) {
+            return steps.steps.get(step).map(|step| Defect::Write(step.index));
+        }
     }
     // etcd skips no revision, but the stale version of a leaf lacks the records that were appended
     // later. A gap from before the WAL proves nothing: etcd may have started from an edited file.
+    if start != StartState::Empty {
+        records.retain(|record| is_written_by_wal(record, &steps, root.applied));
+    }
+    let anchors = Anchors::find(&steps, records.into_iter(), start);
     let first_anchor = anchors.anchors.first().filter(|_| !anchors.are_too_few)?;
     let gap = tree.gaps.iter().find(|gap| gap.first >= first_anchor.revision)?;
     Some(Defect::Revision(gap.first))
+}
+
+/// Returns true if the only put with the key and value of `record` must have left a record, in a
+/// database that has applied the entries up to `applied`.
+///
+/// Example: a user has removed revision 30 on purpose, and the WAL begins at revision 60. At its
+/// next start, the application repeats the put-if-absent requests of the revisions 2 to 9. They
+/// fail, so the equal values do not show that the WAL reaches back to revision 30. The price: if an
+/// application only creates keys, this test misses a lost revision.
+fn is_written_by_wal(record: &Record<'_>, steps: &Steps<'_>, applied: u64) -> bool {
+    let [attempt] = steps.puts_of(record.kv.key, Some(record.kv.value)) else {
+        return false;
+    };
+    if attempt.condition == PutCondition::Other {
+        return false;
+    }
+    steps.steps.get(attempt.step).is_some_and(|step| step.index <= applied)
 }
 
 /// Returns true if the top page of bucket `key` is from an earlier commit, although `tree` is

@@ -135,8 +135,9 @@ impl<'a> Rebuilder<'a> {
         }
         // A WAL that begins with the cluster has every write, so a graft would add nothing.
         let needs_graft = lacks_tree(report) && !wal.starts_from_empty();
-        let base =
-            options.base.and_then(|base| BaseState::read(base, options.is_base_of_earlier_log));
+        let base = options
+            .base
+            .and_then(|base| BaseState::read(base, wal, options.is_base_of_earlier_log));
         let base = base.filter(|base| self.can_start_from(base, wal, options.last));
         if needs_graft {
             pass.lost_branches =
@@ -179,8 +180,7 @@ impl<'a> Rebuilder<'a> {
         let root = self.survey.roots.first();
         let compacted = self.max_compacted(&steps, pass.base);
         let mut pages = self.read_records(wal, pass, &steps, compacted);
-        let records = pages.records.iter().map(|stored| stored.record);
-        let anchors = Anchors::find(&steps, records, start);
+        let anchors = self.find_anchors(&pages, pass.base, &steps, start);
         drop_corrupted(&mut pages, wal, &steps, &anchors);
 
         let mut report = RebuildReport::default();
@@ -260,6 +260,24 @@ impl<'a> Rebuilder<'a> {
                 has_base: pass.base.is_some(),
             },
         }
+    }
+
+    /// Finds the anchors among the records that are not known to be older than the WAL.
+    fn find_anchors(
+        &self,
+        pages: &PageRecords<'a>,
+        base: Option<&BaseState<'a>>,
+        steps: &Steps<'a>,
+        start: StartState,
+    ) -> Anchors<'a> {
+        let mut last_old_revision = self.outdated_revision.unwrap_or(0);
+        if let Some(base) = base
+            && base.precedes_wal
+        {
+            last_old_revision = last_old_revision.max(base.revision);
+        }
+        let later = pages.records.iter().filter(|stored| stored.revision() > last_old_revision);
+        Anchors::find(steps, later.map(|stored| stored.record), start)
     }
 
     /// Returns the highest revision up to which any compaction can have removed records.

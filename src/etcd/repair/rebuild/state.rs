@@ -28,6 +28,7 @@ use crate::etcd::buckets::{
 };
 use crate::etcd::meta::{CONSISTENT_INDEX, FINISHED, SCHEDULED};
 use crate::etcd::mvcc::record::{Record, RecordKey, Revision};
+use crate::etcd::repair::age::outdated_revision;
 use crate::etcd::wal::read::Wal;
 
 /// The number of roots, newest first, that are tried.
@@ -98,6 +99,8 @@ pub struct Rebuilder<'a> {
     skipped_root_index: Option<u64>,
     /// The pages are those of a database that etcd has created in place of the lost one.
     pub is_recreated: bool,
+    /// The revision of the database, if the file is a copy from before the first entry of the WAL.
+    pub(super) outdated_revision: Option<i64>,
 }
 
 impl<'a> Rebuilder<'a> {
@@ -129,7 +132,8 @@ impl<'a> Rebuilder<'a> {
             skipped_root_index = doubtful_root.map(|root| root.applied);
         }
         survey.roots.truncate(MAX_ROOTS);
-        Rebuilder { file, survey, skipped_root_index, is_recreated }
+        let outdated_revision = if is_recreated { None } else { outdated_revision(map, wal) };
+        Rebuilder { file, survey, skipped_root_index, is_recreated, outdated_revision }
     }
 
     /// Returns the reason why the chosen root may not be the newest.

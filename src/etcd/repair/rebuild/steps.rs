@@ -12,7 +12,7 @@ use crate::etcd::mvcc::record::Record;
 use crate::etcd::wal::apply::auth::Caller;
 use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::{ForcedCut, Wal};
-use crate::etcd::wal::request::{Operation, Put, Request};
+use crate::etcd::wal::request::{Operation, Put, PutCondition, Request};
 use crate::etcd::wal::timeline::EMPTY_REVISION;
 
 /// The state before the first step.
@@ -59,6 +59,7 @@ pub struct WalStep<'a> {
 #[derive(Clone, Copy)]
 pub struct AttemptedPut<'a> {
     pub put: Put<'a>,
+    pub condition: PutCondition,
     pub step: usize,
 }
 
@@ -179,9 +180,10 @@ impl<'a> Steps<'a> {
                 let step = self.steps.len();
                 txn.visit(&mut |operation| {
                     can_write |= !matches!(operation, Operation::Read(_));
-                    if let Operation::Put(put) = *operation {
-                        self.puts.entry(put.key).or_default().push(AttemptedPut { put, step });
-                    }
+                });
+                txn.visit_puts(&mut |put, condition| {
+                    let attempt = AttemptedPut { put, condition, step };
+                    self.puts.entry(put.key).or_default().push(attempt);
                 });
             }
         }
@@ -240,7 +242,8 @@ impl<'a> Steps<'a> {
 // request has put was created by that request: an *anchor*. The exception is a record from before
 // the WAL whose value a request repeats, if that request has failed or its own record is lost.
 // Such false anchors rarely fit the count of the steps, and come before all true ones. So the
-// first `DISTRUSTED` anchors are not used.
+// first `DISTRUSTED` anchors are not used. Nor are the records that are known to be older than the
+// WAL (see `repair::age`).
 
 /// The number of anchors at the start of a WAL that may be false.
 const DISTRUSTED: usize = 2;
@@ -278,6 +281,7 @@ impl<'a> Anchors<'a> {
             // A put with `ignore_value` could have copied the value to a later revision.
             if let [attempt] = steps.puts_of(record.kv.key, Some(record.kv.value))
                 && steps.puts_of(record.kv.key, None).is_empty()
+                && attempt.condition.allows(record.key.revision.main)
             {
                 let anchor = Anchor {
                     step: attempt.step,

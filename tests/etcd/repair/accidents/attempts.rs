@@ -57,7 +57,7 @@ fn accident_of(fates: [Fate; 3], is_purged: bool) -> Accident {
     Accident { is_purged, fates: fates.to_vec(), backup: Backup::None, is_moved: false }
 }
 
-fn random_accident(rng: &mut Rng) -> Accident {
+pub fn random_accident(rng: &mut Rng) -> Accident {
     let [first, mut second] = [(); 2].map(|()| {
         let lost_pages = Fate::LostPages { seed: rng.next() % 1000 };
         let damaged = *rng.pick(&[Fate::NoDatabase, Fate::NoWal, lost_pages]);
