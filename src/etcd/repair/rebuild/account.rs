@@ -122,6 +122,12 @@ impl<'a> ReportBuilder<'_, '_, 'a> {
 
     /// Returns the final state of a key, and the reason to doubt it. A key that is unknown only
     /// because revisions are missing gets no doubt of its own: that would list every key.
+    ///
+    /// For example, the last record of a key is a put of revision 300 on a free page, the last
+    /// compaction was at 500, and the WAL does not name the key. If a leaf has revisions 290 and
+    /// 310 but not 300, a compaction has removed the put, and the key counts as deleted. If no page
+    /// suggests a removal, the key is kept, with [`KeyDoubt::FreePage`]. That is wrong if the key
+    /// was deleted at revision 400, and the compaction has removed the tombstone.
     fn final_state(
         &self,
         name: &'a [u8],
@@ -130,21 +136,29 @@ impl<'a> ReportBuilder<'_, '_, 'a> {
         let kv = key.result(name);
         let is_proved = key.known.has_content();
         if key.is_from_wal {
-            return (kv, (!is_proved).then_some(KeyDoubt::Outcome));
+            // The state comes from a request, so only the outcome of requests can be in doubt.
+            let doubt = if is_proved { None } else { Some(KeyDoubt::Outcome) };
+            return (kv, doubt);
         }
+        // A request may have changed the key after its last record. This doubt takes precedence
+        // over all others, except that about a damaged value.
         let outcome_doubt = key.has_open_change().then_some(KeyDoubt::Outcome);
-        let last = key.last_record.filter(|last| !last.record.key.is_tombstone);
-        let Some(last) = last else {
-            return (kv, outcome_doubt);
+        let last = match key.last_record {
+            Some(last) if !last.record.key.is_tombstone => last,
+            // The remaining doubts are about a put that was found on a page or in a snapshot.
+            _ => return (kv, outcome_doubt),
         };
 
         if last.removal == Removal::ByLeaf {
-            let doubt = last.is_in_tree.then_some(KeyDoubt::LeftOut);
+            // A compaction removes a put only if a later change exists, which is taken to be a
+            // deletion. If the B+tree still has the put, the pages contradict each other.
+            let doubt = if last.is_in_tree { Some(KeyDoubt::LeftOut) } else { None };
             return (None, outcome_doubt.or(doubt));
         }
         if last.removal == Removal::ByBranch && !last.is_in_tree {
-            // The leaf that lacks the record could be an older version of itself.
-            let doubt = (!key.is_touched()).then_some(KeyDoubt::LeftOut);
+            // The leaf that lacks the record could be an older version of itself. So the removal
+            // is in doubt, unless a request of the WAL can explain it.
+            let doubt = if key.is_touched() { None } else { Some(KeyDoubt::LeftOut) };
             return (None, outcome_doubt.or(doubt));
         }
         if last.is_suspect {

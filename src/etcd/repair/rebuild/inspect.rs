@@ -4,11 +4,12 @@
 use std::collections::HashSet;
 
 use super::leaf::{LeafRecord, ValueTrust};
+use super::ranges::RevisionRange;
 use super::records::PageRecord;
 use super::recreated::is_recreated;
 use super::root::{EtcdRoot, RootBuckets};
 use super::scan::PageSurvey;
-use super::steps::{Anchors, AttemptedPut, StartState, Steps};
+use super::steps::{Anchors, StartState, Steps};
 use super::tree::{self, Tree};
 use crate::bolt::Map;
 use crate::bolt::bucket::BucketRef;
@@ -154,6 +155,13 @@ fn is_written_by_wal(record: &Record<'_>, steps: &Steps<'_>, applied: u64) -> bo
 /// Returns true if the top page of bucket `key` is from an earlier commit, although `tree` is
 /// well-formed. Other pages then have a record that the tree must have: one between the last
 /// compaction and the tree's first record, or one that an applied entry wrote after its last.
+///
+/// For example, the root has the `consistent_index` 900, and the tree ends at revision 500. A page
+/// outside the tree has a record of revision 520, whose key and value only entry 880 puts. etcd had
+/// applied that entry, so the tree must have the record, and its top page is stale.
+///
+/// The check misses a stale top page if the tree has its beginning and any of the [`last_puts`],
+/// for example if it lacks only the last 2 of 8 puts. The other pages are not searched then.
 fn has_stale_top<'a>(
     file: &RawFile<'a>,
     root: &EtcdRoot<'a>,
@@ -161,33 +169,61 @@ fn has_stale_top<'a>(
     tree: &Tree,
     verifier: &Verifier<'a>,
 ) -> bool {
-    let first_gap =
-        tree.gaps.first().filter(|gap| tree.first.is_some_and(|key| gap.last < key.revision.main));
-    // A search of all pages is slow, and a B+tree that has one of the last puts does not need it.
-    let is_stored = |put: &Put<'_>| verifier.values(put.key).any(|value| value == put.value);
-    let last_puts = last_puts(wal, root.applied);
-    if first_gap.is_none() && (last_puts.is_empty() || last_puts.iter().any(is_stored)) {
+    let leading_gap = gap_before_first_record(tree);
+    // A search of all pages is slow, so it needs a sign that the tree lacks its beginning or end.
+    if leading_gap.is_none() && !lacks_last_puts(wal, root.applied, verifier) {
         return false;
     }
     let pages = PageSurvey::read(file, &|| {}).records_without_tree(file);
     let steps = Steps::read(wal, u64::MAX);
-    let is_applied = |put: &AttemptedPut<'_>| {
-        let step = steps.steps.get(put.step);
-        step.is_some_and(|step| step.index <= root.applied)
-    };
-    let has_applied_entries = wal.last_entry().is_some_and(|last| last.index >= root.applied);
-    let is_in_first_gap =
-        |stored: &PageRecord<'_>| first_gap.is_some_and(|gap| gap.contains(stored.revision()));
-    let is_applied_after_end = |stored: &PageRecord<'a>| {
-        let kv = stored.record.kv;
-        let puts = steps.puts_of(kv.key, Some(kv.value));
-        has_applied_entries
-            && stored.revision() > tree.revision(root)
-            && stored.revision() == kv.mod_revision
-            && !puts.is_empty()
-            && puts.iter().all(is_applied)
-    };
-    pages.records.iter().any(|stored| is_in_first_gap(stored) || is_applied_after_end(stored))
+    let wal_reaches_root = wal.last_entry().is_some_and(|last| last.index >= root.applied);
+    for stored in &pages.records {
+        if let Some(gap) = leading_gap
+            && gap.contains(stored.revision())
+        {
+            // No compaction has reached this record, so the tree begins too late.
+            return true;
+        }
+        let is_after_tree = stored.revision() > tree.revision(root);
+        if wal_reaches_root && is_after_tree && is_from_applied_put(stored, &steps, root.applied) {
+            // The root counts this write as applied, so the tree ends too early.
+            return true;
+        }
+    }
+    false
+}
+
+/// Returns the revisions that are missing before the first record of `tree`.
+fn gap_before_first_record(tree: &Tree) -> Option<RevisionRange> {
+    let gap = *tree.gaps.first()?;
+    let first_record = tree.first?;
+    if gap.last < first_record.revision.main { Some(gap) } else { None }
+}
+
+/// Returns true if the WAL has [`last_puts`], and the records of `verifier` include none of them.
+fn lacks_last_puts<'a>(wal: &Wal<'a>, applied: u64, verifier: &Verifier<'a>) -> bool {
+    let puts = last_puts(wal, applied);
+    for put in &puts {
+        if verifier.values(put.key).any(|value| value == put.value) {
+            return false;
+        }
+    }
+    !puts.is_empty()
+}
+
+/// Returns true if the WAL puts the key and value of `stored`, and only up to the entry `applied`.
+fn is_from_applied_put(stored: &PageRecord<'_>, steps: &Steps<'_>, applied: u64) -> bool {
+    let kv = stored.record.kv;
+    if stored.revision() != kv.mod_revision {
+        // etcd stores each put under its `mod_revision`, so this record is not such a put.
+        return false;
+    }
+    let puts = steps.puts_of(kv.key, Some(kv.value));
+    if puts.is_empty() {
+        return false;
+    }
+    // If a later entry repeats the put, the record may belong to a later transaction.
+    puts.iter().all(|put| steps.steps.get(put.step).is_some_and(|step| step.index <= applied))
 }
 
 /// Returns the last few puts of any branch, up to the entry `applied`.
@@ -232,6 +268,11 @@ impl<'a> ZeroedValues<'a> {
 
 /// Returns the key of a value in `zeroed` whose zeros start exactly at a page, or that the WAL or
 /// another page has without the zeros. A value may really contain zeros.
+///
+/// For example, pages have 4,096 bytes, and a value of 10,000 bytes reaches its first overflow page
+/// at offset 4,000. Bytes 4,000 to 8,095 are zeros, and bytes 3,999 and 8,096 are not. Unless the
+/// WAL puts exactly this value, or the application pads its values, the page counts as zeroed. That
+/// is wrong if the application wrote those zeros, and they fill the page by chance.
 fn find_zeroed_value<'a>(
     file: &RawFile<'a>,
     wal: &Wal<'a>,
@@ -239,33 +280,47 @@ fn find_zeroed_value<'a>(
     verifier: &Verifier<'a>,
     zeroed: &ZeroedValues<'a>,
 ) -> Option<&'a [u8]> {
-    let is_aligned =
-        |stored: &LeafRecord<'a>| !zeroed.has_padding && stored.has_aligned_zeros(file.page_size());
-    let zeroed = &zeroed.values;
-    if zeroed.is_empty() {
+    if zeroed.values.is_empty() {
         return None;
     }
     let steps = Steps::read(wal, applied);
-    let keys: HashSet<_> = zeroed.iter().map(|stored| stored.record.key).collect();
+    let keys: HashSet<_> = zeroed.values.iter().map(|stored| stored.record.key).collect();
     let mut copies = PageSurvey::read(file, &|| {}).copies(file, &keys);
     copies.retain(|copy| copy.trust >= ValueTrust::Overflow);
     copies.sort_unstable_by_key(|copy| copy.record.key);
-    let is_damaged = |stored: &&LeafRecord<'a>| {
+    for stored in &zeroed.values {
         let Record { key, kv } = stored.record;
-        // The WAL has checksums, so a value that it puts is intact.
         if steps.values(kv.key).any(|value| value == kv.value) {
-            return false;
+            // The WAL has checksums, so a value that it puts is intact.
+            continue;
         }
-        let copy = copies
-            .binary_search_by_key(&key, |copy| copy.record.key)
-            .ok()
-            .and_then(|at| copies.get(at));
+        if !zeroed.has_padding && stored.has_aligned_zeros(file.page_size()) {
+            // Zeros that an application has written rarely start exactly at a page.
+            return Some(kv.key);
+        }
+        if has_original_in_wal(stored, &steps, verifier) {
+            return Some(kv.key);
+        }
+        if let Ok(position) = copies.binary_search_by_key(&key, |copy| copy.record.key)
+            && let Some(copy) = copies.get(position)
+            && stored.is_zeroed_copy_of(copy.record.kv.value)
+        {
+            // etcd never modifies a record, so its copies on other pages must be equal to it.
+            return Some(kv.key);
+        }
+    }
+    None
+}
+
+/// Returns true if the WAL puts the value that `stored` had before one of its pages was zeroed.
+fn has_original_in_wal<'a>(
+    stored: &LeafRecord<'a>,
+    steps: &Steps<'a>,
+    verifier: &Verifier<'a>,
+) -> bool {
+    let key = stored.record.kv.key;
+    steps.values(key).any(|put| {
         // A value that another record has belongs to a different revision.
-        let is_unexplained = |value| verifier.values(kv.key).all(|in_tree| in_tree != value);
-        let mut puts = steps.values(kv.key);
-        is_aligned(stored)
-            || puts.any(|put| stored.is_zeroed_copy_of(put) && is_unexplained(put))
-            || copy.is_some_and(|copy| stored.is_zeroed_copy_of(copy.record.kv.value))
-    };
-    zeroed.iter().find(is_damaged).map(|stored| stored.record.kv.key)
+        stored.is_zeroed_copy_of(put) && verifier.values(key).all(|in_tree| in_tree != put)
+    })
 }

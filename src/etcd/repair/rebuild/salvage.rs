@@ -64,17 +64,17 @@ pub fn salvage<'a>(
     let rebuilder = survey_etcd(map, tick)?;
     let Rebuilder { file, survey, .. } = &rebuilder;
     let root = survey.roots.first();
-    let tree = root.map_or_else(Tree::default, |root| tree::walk(file, root, &mut |_| {}));
-    // Without a root, any record may have been compacted.
-    let compacted = root.map_or(survey.last_revision, |root| root.compacted);
+    let (tree, compacted) = match root {
+        Some(root) => (tree::walk(file, root, &mut |_| {}), root.compacted),
+        // Without a root, any record may have been compacted.
+        None => (Tree::default(), survey.last_revision),
+    };
     let pages = survey.records(file, root, compacted);
     let verdicts = judge_records(&pages, compacted);
-    let judged = || pages.records.iter().zip(verdicts.iter().copied());
-    // A stale page can be well-formed. Then other pages have records that the B+tree must have.
-    let has_stale_page = judged().any(|(candidate, verdict)| {
-        !candidate.is_in_tree && verdict == Verdict::Restore && candidate.revision() > compacted
-    });
-    if root.is_some() && tree.damaged_pages.is_empty() && !has_stale_page {
+    if root.is_some()
+        && tree.damaged_pages.is_empty()
+        && !has_stale_page(&pages, &verdicts, compacted)
+    {
         return None;
     }
 
@@ -87,8 +87,13 @@ pub fn salvage<'a>(
     // The revisions of the restored records that the B+tree lacks, in order.
     let mut restored_revisions = Vec::new();
     let mut suspect = Vec::new();
-    for (candidate, verdict) in judged() {
-        if verdict == Verdict::Restore || verdict == Verdict::Probable && restore_probable {
+    for (candidate, verdict) in pages.records.iter().zip(&verdicts) {
+        let is_restored = match verdict {
+            Verdict::Restore => true,
+            Verdict::Probable => restore_probable,
+            Verdict::LeaveOut => false,
+        };
+        if is_restored {
             content.records.push(candidate.record);
             if !candidate.is_in_tree {
                 restored_revisions.push(candidate.revision());
@@ -101,26 +106,48 @@ pub fn salvage<'a>(
         }
     }
 
-    let count_restored = |RevisionRange { first, last }| {
-        restored_revisions.partition_point(|&at| at <= last)
-            - restored_revisions.partition_point(|&at| at < first)
-    };
-    // The scan counts the time after an undamaged last leaf as a gap, since that leaf may be stale.
-    let Ranges(gaps) = &pages.gaps;
-    let gaps = gaps
-        .iter()
-        .map(|&revisions| RevisionGap { revisions, restored: count_restored(revisions) });
-    let gaps =
-        gaps.filter(|gap| gap.revisions.last < i64::MAX || gap.restored > 0 || !tree.has_end);
     Some(SalvagedRecords {
-        gaps: gaps.collect(),
-        probable: judged().filter(|&(_, verdict)| verdict == Verdict::Probable).count(),
+        gaps: gaps_to_report(&pages.gaps, &tree, &restored_revisions),
+        probable: verdicts.iter().filter(|&&verdict| verdict == Verdict::Probable).count(),
         damaged_pages: tree.damaged_pages,
         has_lost_root: root.is_none(),
         content,
         suspect,
         report,
     })
+}
+
+/// Returns true if other pages have a record that the B+tree must have. This exposes a stale page
+/// that is well-formed. `verdicts` are those of the records of `pages`.
+///
+/// For example, the last compaction was at revision 100, the B+tree ends at revision 500, and
+/// another page has revision 501. No compaction can have removed that record, so the last leaf
+/// counts as stale. That is wrong if the other page is from a commit that did not finish.
+fn has_stale_page(pages: &PageRecords<'_>, verdicts: &[Verdict], compacted: i64) -> bool {
+    pages.records.iter().zip(verdicts).any(|(candidate, &verdict)| {
+        !candidate.is_in_tree && verdict == Verdict::Restore && candidate.revision() > compacted
+    })
+}
+
+/// Returns the `gaps` in which `tree` may have lost records, each with the number of the sorted
+/// `restored_revisions` that lie in it.
+fn gaps_to_report(
+    Ranges(gaps): &Ranges,
+    tree: &Tree,
+    restored_revisions: &[i64],
+) -> Vec<RevisionGap> {
+    let mut reported = Vec::new();
+    for &revisions in gaps {
+        let restored = restored_revisions.partition_point(|&at| at <= revisions.last)
+            - restored_revisions.partition_point(|&at| at < revisions.first);
+        if revisions.last == i64::MAX && tree.has_end && restored == 0 {
+            // The scan counts the time after an undamaged last leaf as a gap, since that leaf may
+            // be stale. No later record was restored, so nothing suggests that it is.
+            continue;
+        }
+        reported.push(RevisionGap { revisions, restored });
+    }
+    reported
 }
 
 /// Surveys `map`. Returns `None` if it is not etcd's.

@@ -70,12 +70,12 @@ impl Tree {
         let from = parse_key(part.from);
         let to = parse_key(part.to);
         records.clear();
-        let mut is_whole = part.leaf.is_some_and(|page| leaf::read(&page, page_size, records));
-        // Before the first record `self.last` is `None`, which compares below every key.
-        let is_in_place = |stored: &LeafRecord<'_>| {
-            self.last < Some(stored.record.key) && to.is_none_or(|to| stored.record.key < to)
+        let mut is_whole = match part.leaf {
+            Some(page) => leaf::read(&page, page_size, records),
+            None => false,
         };
-        if !records.iter().all(is_in_place) {
+        if !records.iter().all(|stored| self.is_in_place(stored.record.key, to)) {
+            // The leaf overlaps one of its neighbors, so it counts as lost.
             records.clear();
             is_whole = false;
         }
@@ -83,22 +83,52 @@ impl Tree {
             self.add(stored.record.key, compacted);
         }
         if !is_whole {
-            // The gap reaches from the last record that is known, up to the next part.
-            let last_read_key = records.last().map(|stored| stored.record.key);
-            let first = last_read_key
-                .or(from)
-                .or(self.last)
-                .map_or(FIRST_REVISION, |key| key.revision.main);
-            let last = match to {
-                Some(to) if to.revision.sub == 0 => to.revision.main - 1,
-                Some(to) => to.revision.main,
-                None => i64::MAX,
-            };
-            self.gaps.push(RevisionRange::new(first, last));
+            self.gaps.push(self.gap_of_part(records, from, to));
             self.damaged_pages.push(part.pgid);
         }
         self.has_end = is_whole;
         Leaf { pgid: part.pgid, records, next: if is_whole { to } else { None } }
+    }
+
+    /// Returns true if `key` lies after all records so far, and before `to`, the first key of the
+    /// next part.
+    fn is_in_place(&self, key: RecordKey, to: Option<RecordKey>) -> bool {
+        if let Some(last) = self.last
+            && key <= last
+        {
+            return false;
+        }
+        to.is_none_or(|to| key < to)
+    }
+
+    /// Returns the revisions that a damaged part may have lost. The part is for the keys from
+    /// `from` up to `to`, and `records` are its readable beginning.
+    ///
+    /// For example, a leaf is readable up to revision 120, and the next one begins at revision 150
+    /// with sub revision 0. The gap is 120 to 149. It includes 120, which may have more records.
+    fn gap_of_part(
+        &self,
+        records: &[LeafRecord<'_>],
+        from: Option<RecordKey>,
+        to: Option<RecordKey>,
+    ) -> RevisionRange {
+        let first = if let Some(last_read) = records.last() {
+            last_read.record.key.revision.main
+        } else if let Some(from) = from {
+            from.revision.main
+        } else if let Some(previous) = self.last {
+            // The part has no lower bound, so it may begin right after the previous record.
+            previous.revision.main
+        } else {
+            FIRST_REVISION
+        };
+        let last = match to {
+            Some(to) if to.revision.sub == 0 => to.revision.main - 1,
+            // The next part begins within a revision, whose earlier records may be in this part.
+            Some(to) => to.revision.main,
+            None => i64::MAX,
+        };
+        RevisionRange::new(first, last)
     }
 
     /// Notes the next record. After the last compaction every revision has its records.
@@ -166,6 +196,11 @@ struct Subtree {
 impl Subtree {
     fn leaf(first: RecordKey) -> Subtree {
         Subtree { first, last_branch_key: first, leaves: 1, lost_children: 0, has_lost_end: false }
+    }
+
+    /// Returns true if all keys of the branch pages are below the bound `to`, or if there is none.
+    fn ends_before(&self, to: Option<RecordKey>) -> bool {
+        to.is_none_or(|to| self.last_branch_key < to)
     }
 
     fn score(&self) -> i64 {
@@ -347,21 +382,31 @@ impl<'f, 'a> Grafts<'f, 'a> {
     }
 
     /// Takes the best page for the keys from `from` up to `to`.
+    ///
+    /// For example, a lost branch page was for the revisions from 1000 up to 5000. The last
+    /// compaction was at 800, and the WAL begins at 6000. Two free pages begin with the same key
+    /// and end before 5000. One has 40 leaves, and scores 40. The other has 50 leaves and 1 lost
+    /// child, and scores 50 - 16 = 34. The first is taken. That is the worse choice if the second
+    /// is the newer version, and has lost its child in the same power failure.
     fn take_best_page(&mut self, from: Option<&[u8]>, to: Option<&[u8]>) -> Option<u64> {
         let from = RecordKey::from_bytes(from?).ok()?;
         let to = to.and_then(|to| RecordKey::from_bytes(to).ok());
-        // Only a compaction rewrites a page of old revisions. The earlier version has puts whose
-        // tombstones the compaction has removed from the pages that follow.
-        let is_old = to.is_some_and(|to| to.revision.main <= self.compacted);
-        if is_old || !self.is_grafted && from.revision.main > self.revision_before_wal {
+        if let Some(to) = to
+            && to.revision.main <= self.compacted
+        {
+            // Only a compaction rewrites a page of old revisions. The earlier version has puts
+            // whose tombstones the compaction has removed from the pages that follow.
+            return None;
+        }
+        if !self.is_grafted && from.revision.main > self.revision_before_wal {
+            // The WAL has these revisions, and a first graft would make the state inexact.
             return None;
         }
         let candidates = self.by_first.get_mut(&from)?;
-        let fits = |pgid: &u64| {
-            let subtree = self.subtrees.get(pgid);
-            subtree.is_some_and(|subtree| to.is_none_or(|to| subtree.last_branch_key < to))
-        };
-        let best = candidates.iter().rposition(fits)?;
+        // The candidates are sorted with the best last.
+        let best = candidates.iter().rposition(|pgid| {
+            self.subtrees.get(pgid).is_some_and(|subtree| subtree.ends_before(to))
+        })?;
         Some(candidates.remove(best))
     }
 }
