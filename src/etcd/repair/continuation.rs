@@ -53,6 +53,30 @@ impl Trial {
     }
 }
 
+/// The rank of a trial; the lowest is the best. The fields are compared in their order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct TrialRank {
+    needs_backup: bool,
+    lost_keys: usize,
+    /// Nothing proves that the cluster ever had the resulting state.
+    is_unproved: bool,
+    guessed_keys: usize,
+    /// The repair only copies the state of another member, so this member adds nothing.
+    is_copy: bool,
+}
+
+impl TrialRank {
+    fn new(plan: &Plan, lost_keys: usize) -> TrialRank {
+        TrialRank {
+            needs_backup: plan.refusals.iter().any(needs_backup),
+            lost_keys,
+            is_unproved: !plan.is_true_state(),
+            guessed_keys: plan.report.guessed_keys().len(),
+            is_copy: matches!(plan.source, StateSource::Input(_)),
+        }
+    }
+}
+
 /// The directories of the members, in the order of the command line.
 pub struct RepairPlanner<'a> {
     pub paths: &'a [PathBuf],
@@ -65,55 +89,64 @@ impl RepairPlanner<'_> {
     /// Returns the member of the side of `choice` whose repair, with the others as inputs, loses
     /// least. All results are ranked by one audit, in which each of them is a witness. A member that
     /// the repair of one further ahead leaves out is neither a candidate nor a witness.
+    ///
+    /// For example, the chosen member A is intact and ends at raft index 900, and the damaged
+    /// member B ends at 950. The audit finds that the repair of A loses 12 keys, and that of B
+    /// loses 3, so B is returned. Keys are only counted: B is the worse choice if its 3 are
+    /// Secrets, and the 12 of A are Events.
     pub fn best_member(
         &self,
         comparison: &MemberComparison,
         members: &[MemberState<'_>],
         choice: &Choice,
     ) -> usize {
-        let position = |member: usize| comparison.positions[member];
-        let index = |member: usize| position(member).map(|position| position.index);
         let mut candidates = comparison.ranking(members, &choice.side);
         candidates.retain(|&n| n == choice.member || members[n].health == Health::Lossy);
-        let is_reached =
-            |&n: &usize| position(n) <= position(choice.member) && index(n) <= index(choice.member);
+        if candidates.len() == 1 {
+            return choice.member;
+        }
         let is_exact = members[choice.member].health != Health::Lossy;
-        if candidates.len() == 1 || is_exact && candidates.iter().all(is_reached) {
+        if is_exact && !candidates.iter().any(|&other| is_ahead(comparison, other, choice.member)) {
+            // The chosen member loses nothing, and no candidate has a later entry.
             return choice.member;
         }
 
-        let last_term = candidates.iter().filter_map(|&n| position(n)?.term).max();
+        let trials = self.try_candidates(&candidates, comparison, choice);
+        let states: Vec<_> = trials.iter().map(|(_, trial)| &trial.result).collect();
+        let audited = trials.iter().zip(count_losses(&states));
+        // A tie goes to the first trial, whose member is furthest ahead.
+        match audited.min_by_key(|((_, trial), losses)| TrialRank::new(&trial.result.plan, *losses))
+        {
+            Some(((member, _), _)) => *member,
+            // No repair could be planned.
+            None => choice.member,
+        }
+    }
+
+    /// Plans the repair of each of the `candidates`, which begin with the member furthest ahead.
+    /// Skips a member that an earlier trial leaves out, or whose repair cannot be planned.
+    fn try_candidates(
+        &self,
+        candidates: &[usize],
+        comparison: &MemberComparison,
+        choice: &Choice,
+    ) -> Vec<(usize, Trial)> {
+        let last_term = candidates.iter().filter_map(|&n| comparison.positions[n]?.term).max();
         let mut trials: Vec<(usize, Trial)> = Vec::new();
-        for &member in &candidates {
+        for &member in candidates {
             if trials.iter().any(|(_, ahead)| ahead.leaves_out(member)) {
                 continue;
             }
             let mut options = self.options.clone();
             // A later leader has overwritten the uncommitted entries of an earlier term.
-            let term = position(member).and_then(|position| position.term);
+            let term = comparison.positions[member].and_then(|position| position.term);
             options.wal.include_uncommitted = term.is_none() || term == last_term;
             let inputs = self.inputs_of(member, comparison, choice);
             if let Ok(Some(trial)) = self.try_repair(member, &inputs, &options) {
                 trials.push((member, trial));
             }
         }
-        let states: Vec<_> = trials.iter().map(|(_, trial)| &trial.result).collect();
-        let rank = |((_, trial), losses): &(&(usize, Trial), usize)| {
-            let plan = &trial.result.plan;
-            // A member whose repair only copies another's state adds nothing.
-            let is_copy = matches!(plan.source, StateSource::Input(_));
-            let needs_backup = plan.refusals.iter().any(needs_backup);
-            (
-                needs_backup,
-                *losses,
-                !plan.is_true_state(),
-                plan.report.guessed_keys().len(),
-                is_copy,
-            )
-        };
-        // A tie goes to the member that is furthest ahead.
-        let audited = trials.iter().zip(count_losses(&states));
-        audited.min_by_key(rank).map_or(choice.member, |((member, _), _)| *member)
+        trials
     }
 
     /// Returns the repair for each choice. `plans` are those of the damaged members, without inputs.
@@ -179,41 +212,61 @@ impl RepairPlanner<'_> {
         let Some(joint) = joint else {
             return Ok((self.repair_of_sound(choice.member, &agreeing_members, &options)?, None));
         };
-        let losses = |plan: &Plan| {
-            if comparison.choices.len() == 1 {
-                return plan.losses();
-            }
-            let has_loss = !plan.is_complete() || !plan.dropped_writes.is_empty();
-            let losses = format!("of its own history: {}", plan.loss_clauses().join("; "));
-            Vec::from_iter(has_loss.then(|| Note::warning(losses)))
-        };
-        let repair_from_trial = |member, Trial { result, from, left_out }: &Trial| {
-            let mut repair = self.build_command(member, from, &result.plan.refusals, &options);
-            repair.outcome = Some(result.plan.outcome());
-            repair.caveats.splice(0..0, losses(&result.plan));
-            repair.caveats.extend(left_out.iter().map(|(_, warning)| warning.clone()));
-            repair
-        };
         let plan = &joint.result.plan;
         if !plan.lacks_member_name() {
-            return Ok((repair_from_trial(choice.member, &joint), Some(joint.result)));
+            let repair = self.repair_from_trial(choice.member, &joint, comparison, &options);
+            return Ok((repair, Some(joint.result)));
         }
         // Only the WAL records the member ID, so a member that has its WAL takes over the state.
         for &host in &joint.from {
             let mut from = vec![choice.member];
             from.extend(agreeing_members.iter().filter(|&&other| other != host));
-            if let Some(hosted) = self.try_repair(host, &from, &options)?
-                && !hosted.result.plan.lacks_member_name()
-                && !hosted.leaves_out(choice.member)
-                && count_losses(&[&hosted.result, &joint.result]).is_sorted()
+            let Some(hosted) = self.try_repair(host, &from, &options)? else {
+                continue;
+            };
+            if hosted.result.plan.lacks_member_name() {
+                // This member has lost its identity too.
+                continue;
+            }
+            if hosted.leaves_out(choice.member) {
+                // The result would not use the data of the chosen member.
+                continue;
+            }
+            let losses = count_losses(&[&hosted.result, &joint.result]);
+            if let [hosted_losses, joint_losses] = losses[..]
+                && hosted_losses <= joint_losses
             {
-                return Ok((repair_from_trial(host, &hosted), Some(hosted.result)));
+                let repair = self.repair_from_trial(host, &hosted, comparison, &options);
+                return Ok((repair, Some(hosted.result)));
             }
         }
-        let mut repair = repair_from_trial(choice.member, &joint);
+        // No member can take over the state, so the user has to fill in the member's identity.
+        let mut repair = self.repair_from_trial(choice.member, &joint, comparison, &options);
         repair.command = plan.add_placeholders(repair.command);
         repair.caveats.extend(plan.explain_placeholders(&self.paths[choice.member]));
         Ok((repair, Some(joint.result)))
+    }
+
+    /// Returns the repair of `member` that `trial` has planned, with its outcome and its warnings.
+    fn repair_from_trial(
+        &self,
+        member: usize,
+        trial: &Trial,
+        comparison: &MemberComparison,
+        options: &Options,
+    ) -> RepairCommand {
+        let plan = &trial.result.plan;
+        let mut repair = self.build_command(member, &trial.from, &plan.refusals, options);
+        repair.outcome = Some(plan.outcome());
+        if comparison.choices.len() == 1 {
+            repair.caveats.splice(0..0, plan.losses());
+        } else if !plan.is_complete() || !plan.dropped_writes.is_empty() {
+            // There are several sides, and the plan knows only the losses of its own side.
+            let losses = format!("of its own history: {}", plan.loss_clauses().join("; "));
+            repair.caveats.insert(0, Note::warning(losses));
+        }
+        repair.caveats.extend(trial.left_out.iter().map(|(_, warning)| warning.clone()));
+        repair
     }
 
     /// Returns the repair of a sound member. Skips planning, which would read all directories
@@ -336,6 +389,16 @@ impl RepairPlanner<'_> {
             place: Some(&copy::temporary()),
         };
         recover(files, &diagnosis, recovery, &progress)
+    }
+}
+
+/// Returns true if the last entry of `member` has a higher term or a higher raft index than that of
+/// `other`. An unknown term or entry counts as the lowest.
+fn is_ahead(comparison: &MemberComparison, member: usize, other: usize) -> bool {
+    match (comparison.positions[member], comparison.positions[other]) {
+        (Some(end), Some(other_end)) => end.term > other_end.term || end.index > other_end.index,
+        (Some(_), None) => true,
+        (None, _) => false,
     }
 }
 

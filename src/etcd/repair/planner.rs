@@ -102,7 +102,8 @@ fn recover_from(
     let received = files.received.iter().map(|file| file.database.snapshot.map());
     let received: Vec<_> = received.collect();
     // The records of a foreign or recreated database say nothing about the history of the WAL.
-    let own_database = (!diagnosis.is_foreign && !rebuilder.is_recreated).then_some(&files.map);
+    let own_database =
+        if diagnosis.is_foreign || rebuilder.is_recreated { None } else { Some(&files.map) };
     let related = RelatedInputs::new(candidates, own_database, &received, &wal, goal);
     let usable = related.usable.iter().map(|usable| usable.input.clone());
     let inputs: Vec<_> = usable.collect();
@@ -118,10 +119,17 @@ fn recover_from(
     }
     let mut best = sources.candidate_for(goal, diagnosis)?;
     let own_log = files.raft_log(&wal, &best.report.unproved);
-    let chosen_input =
-        (goal == Goal::Best).then(|| prefer_inputs(&mut best, &sources, &related)).flatten();
-    let chosen_member = chosen_input.and_then(|input| input.member.as_ref());
-    let source_log = chosen_member.map_or(&own_log, |member| &member.log);
+    let mut source_log = &own_log;
+    // A replay was asked for one particular state, so no input may replace its result.
+    if goal == Goal::Best {
+        let chosen_input = prefer_inputs(&mut best, &sources, &related);
+        if let Some(input) = chosen_input
+            && let Some(member) = &input.member
+        {
+            // The state is now that of another member, so it has applied that member's WAL.
+            source_log = &member.log;
+        }
+    }
     if let Some(wal_files) = &files.wal {
         wal_files.verify()?;
     }
@@ -137,19 +145,7 @@ fn recover_from(
     let member_id = infer_member_id(&wal, &quorum.voters, &peers);
     let others = Peers::of(&members, member_id);
     let other_members = others.possibly_ahead().count();
-    let doubts = &mut best.report.unproved;
-    if quorum.has_every_write(source_log, index) {
-        doubts.retain(|doubt| !matches!(doubt, Unproved::LostWalEnd { .. }));
-    } else if other_members > 0 {
-        let ahead = others.possibly_ahead();
-        let ahead = ahead.filter(|other| !quorum.has_writes_of(other.id, source_log, index));
-        let members = match ahead.count() {
-            // The proof has failed on this member's own WAL, so no other member is ruled out.
-            0 => other_members,
-            count => count,
-        };
-        doubts.push(Unproved::OtherMembers { members: members as u64 });
-    }
+    update_quorum_doubts(&mut best.report.unproved, &quorum, &others, source_log, index);
 
     let served = files.directory.served_revision_after(best.revision);
     let served_revision = served.as_ref().map_or(0, |served| served.revision);
@@ -186,6 +182,34 @@ fn recover_from(
     }
     plan.refusals = collect_refusals(&plan, files, diagnosis, &related, &wal);
     Ok(Recovered { plan, file: best.file, snapshot: best.snapshot, checksum: best.checksum })
+}
+
+/// Updates the `doubts` about a state that has applied `source_log` up to `index`, according to
+/// what the WALs of `quorum` prove. `others` are the other members of the cluster.
+fn update_quorum_doubts(
+    doubts: &mut Vec<Unproved>,
+    quorum: &Quorum<'_>,
+    others: &Peers,
+    source_log: &RaftLog,
+    index: u64,
+) {
+    if quorum.has_every_write(source_log, index) {
+        // The state has every acknowledged write, even if this WAL has lost its end.
+        doubts.retain(|doubt| !matches!(doubt, Unproved::LostWalEnd { .. }));
+        return;
+    }
+    let other_members = others.possibly_ahead().count();
+    if other_members == 0 {
+        return;
+    }
+    let ahead =
+        others.possibly_ahead().filter(|other| !quorum.has_writes_of(other.id, source_log, index));
+    let members = match ahead.count() {
+        // The proof has failed on this member's own WAL, so no other member is ruled out.
+        0 => other_members,
+        count => count,
+    };
+    doubts.push(Unproved::OtherMembers { members: members as u64 });
 }
 
 fn compared_directories(files: &DirectoryFiles, inputs: &[Input]) -> Vec<PathBuf> {
