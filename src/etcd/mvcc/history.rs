@@ -32,6 +32,10 @@ pub struct Deleted {
 /// Finds the last deletions, up to `revision`, of the keys that `matches_key` selects. Returns
 /// `None` if there are none, or if one of the keys was put afterwards. `is_known` returns true if
 /// the value of a key at a revision is certain. Scans all of bucket `key`.
+///
+/// For example, a key is put at revision 10, marked at 20 and deleted at 25. The result has
+/// `revision` 25 and `before` 19. If the value is encrypted, the mark is not visible and counts as
+/// an ordinary put. `before` is then 24, at which the object is already terminating.
 pub fn deleted(
     snapshot: &Snapshot,
     matches_key: impl Fn(&[u8]) -> bool,
@@ -42,24 +46,14 @@ pub fn deleted(
     let mut changes: Vec<_> =
         keys.values().flatten().filter(|one| one.revision.main <= revision).collect();
     changes.sort_unstable_by_key(|change| change.revision);
-    // kube-apiserver first marks some objects, and deletes them once their finalizers have run.
-    let is_deletion = |change: &&KeyVersion<'_>| change.is_tombstone || is_marked(change.kv.value);
-    let last_put = changes.iter().rposition(|change| !is_deletion(change));
+    let last_put = changes.iter().rposition(|change| !is_part_of_deletion(change));
     let deletions = changes.get(last_put.map_or(0, |put| put + 1)..)?;
     let first = deletions.first()?;
     let last = deletions.last()?;
 
     let oldest_revision = CompactionState::read(snapshot).compact_revision().unwrap_or(0);
-    let shows_value = |&revision: &i64| {
-        keys.iter().any(|(key, versions)| {
-            let end = versions.partition_point(|version| version.revision.main <= revision);
-            let shown = versions[..end].last();
-            shown.is_some_and(|shown| !shown.is_tombstone && !shown.is_guess())
-                && is_known(key, revision)
-        })
-    };
     // The revision before the deletion may be uncertain, or have a value that is older than the
-    // WAL.
+    // WAL. So the revisions of the last put and of the marks are candidates too.
     let puts = changes
         .iter()
         .skip(last_put.unwrap_or(0))
@@ -70,12 +64,30 @@ pub fn deleted(
         .chain(puts)
         .take(MAX_CANDIDATES)
         .map(|revision| revision.max(oldest_revision));
+    let before =
+        candidates.filter(|&candidate| candidate < last.revision.main).find(|&candidate| {
+            keys.iter().any(|(key, versions)| {
+                has_value_at(versions, candidate) && is_known(key, candidate)
+            })
+        });
     Some(Deleted {
         revision: last.revision.main,
-        before: candidates.filter(|&before| before < last.revision.main).find(shows_value),
+        before,
         has_value: changes.iter().any(|change| !change.is_tombstone),
         is_guess: last.is_guess(),
     })
+}
+
+/// Returns true for a tombstone or a deletion mark. kube-apiserver first marks some objects, and
+/// deletes them once their finalizers have run.
+fn is_part_of_deletion(change: &KeyVersion<'_>) -> bool {
+    change.is_tombstone || is_marked(change.kv.value)
+}
+
+/// Returns true if the last of a key's `versions` up to `revision` is a put, and is not a guess.
+fn has_value_at(versions: &[KeyVersion<'_>], revision: i64) -> bool {
+    let end = versions.partition_point(|version| version.revision.main <= revision);
+    versions[..end].last().is_some_and(|last| !last.is_tombstone && !last.is_guess())
 }
 
 // The MVCC records of a database as a list of changes, each linked to the previous one of its key.

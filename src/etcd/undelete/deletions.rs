@@ -158,7 +158,33 @@ fn deletion_ranges(
     ranges
 }
 
+/// Returns true if Kubernetes deletes `key` for its own bookkeeping, or if the key has probably
+/// expired. `place` is the split key of a Kubernetes object, and `before` is the change before the
+/// deletion.
+///
+/// For example, `/locks/a` was put with lease 7 and deleted at revision 90, and lease 7 no longer
+/// exists. The key counts as expired. That is wrong if a user deleted it before the lease ended.
+fn is_bookkeeping(
+    history: &History<'_>,
+    key: &[u8],
+    place: Option<ObjectKey<'_>>,
+    before: Option<&PastChange<'_>>,
+) -> bool {
+    if let Some(place) = place {
+        return BOOKKEEPING.contains(&place.directory);
+    }
+    if let Some(split) = history.databases.roots.split(key)
+        && split.directory == "masterleases"
+    {
+        // Each kube-apiserver keeps its address there while it runs.
+        return true;
+    }
+    before.is_some_and(|before| history.has_lease_ended(before.kv.lease))
+}
+
 impl<'a> Deletion<'a> {
+    /// Describes the deletion that consists of the `range` of `changes`, which are those of one
+    /// key.
     fn new(
         history: &History<'a>,
         changes: &[PastChange<'a>],
@@ -169,58 +195,107 @@ impl<'a> Deletion<'a> {
         let before = changes[..*range.start()].last();
         let next = changes.get(range.end() + 1);
         let key = first.kv.key;
-        // The marked value, or else the one before the tombstone.
-        let value = [Some(&first), before]
-            .into_iter()
-            .flatten()
-            .find(|change| !change.is_tombstone)
-            .map(|put| put.kv.value);
-        let is_back = |next: &&PastChange<'_>| {
-            value.is_none_or(|value| history.is_same_object(key, value, next.kv.value))
-        };
         let place = history.place_in_cluster(key);
-        let is_bookkeeping = match place {
-            Some(place) => BOOKKEEPING.contains(&place.directory),
-            None => {
-                let split = history.databases.roots.split(key);
-                split.is_some_and(|split| split.directory == "masterleases")
-                    || before.is_some_and(|before| history.has_lease_ended(before.kv.lease))
+
+        let deleted_value = if !first.is_tombstone {
+            // The write that sets the deletion mark has the whole object.
+            Some(first.kv.value)
+        } else if let Some(before) = before
+            && !before.is_tombstone
+        {
+            Some(before.kv.value)
+        } else {
+            None
+        };
+        let end = if last.is_tombstone {
+            last.revision
+        } else if range.start() < range.end() && helm::is_record(key) {
+            // `helm uninstall --keep-history` ends with a second write of the record.
+            last.revision
+        } else if let Some(next) = next {
+            // The next write has removed the mark.
+            next.revision
+        } else {
+            // The object is still terminating.
+            NEVER
+        };
+        let undone_at = match (next, deleted_value) {
+            (Some(next), Some(value)) if history.is_same_object(key, value, next.kv.value) => {
+                Some(next.revision)
             }
+            // The deleted value is unknown, so any new value counts as its return.
+            (Some(next), None) => Some(next.revision),
+            // The key was not written again, or now has another object or value.
+            _ => None,
         };
 
-        let oldest = history.known_since(first.revision.main);
         let mut deletion = Deletion {
             place,
-            is_bookkeeping,
+            is_bookkeeping: is_bookkeeping(history, key, place, before),
             is_collateral: false,
             first,
             before: before.copied(),
             begin: first.revision,
-            end: next.map_or(NEVER, |next| next.revision),
-            undone_at: next.filter(is_back).map(|next| next.revision),
-            is_before_history: first.revision.main < oldest && !first.is_inferred,
+            end,
+            undone_at,
+            is_before_history: false,
             facts: None,
             cause: None,
             dependents: Vec::new(),
         };
-        // `helm uninstall --keep-history` ends with a second write of the record.
-        if last.is_tombstone || range.start() < range.end() && helm::is_record(key) {
-            deletion.end = last.revision;
+        if !deletion.is_bookkeeping
+            && let Some(place) = place
+            && let Some(value) = deleted_value
+            && let Some(object) = history.object(key, value)
+        {
+            deletion.facts = Some(Facts::of(&place, &object));
         }
-        if !is_bookkeeping && let Some(place) = place {
-            let object = value.and_then(|value| history.object(key, value));
-            deletion.facts = object.map(|object| Facts::of(&place, &object));
-        }
-        let follows_gap = before.is_none_or(|before| {
-            history.is_before_gap(before) && !history.reaches(before, first.revision)
-        });
-        if deletion.is_container() && follows_gap && !first.is_inferred {
-            let value = history.plaintext(key, first.kv.value);
-            // A namespace whose only record is its tombstone has lost its marks in a compaction.
-            deletion.is_before_history |= first.is_tombstone && oldest > 0
-                || value.is_some_and(|value| has_lost_content(&value));
-        }
+        deletion.is_before_history = deletion.may_begin_before_history(history);
         Some(deletion)
+    }
+
+    /// Returns true if a compaction may have removed earlier writes of this deletion.
+    ///
+    /// For example, the history that was rebuilt from the WAL begins at revision 1000, and the only
+    /// change of a namespace is its tombstone at revision 1040. kube-apiserver marks a namespace
+    /// before it deletes it, so the deletion is taken to have begun before the history. That is
+    /// wrong if `etcdctl del` has deleted the key, because that command writes no mark.
+    fn may_begin_before_history(&self, history: &History<'_>) -> bool {
+        let first = &self.first;
+        if first.is_inferred {
+            // The key has vanished between two sources, so no write of the deletion is known.
+            return false;
+        }
+        let oldest = history.known_since(first.revision.main);
+        if first.revision.main < oldest {
+            // The write is from a time of which only some changes are known.
+            return true;
+        }
+        if !self.is_container() {
+            // The remaining signs apply only to a namespace or a CRD.
+            return false;
+        }
+        if let Some(before) = &self.before
+            && (!history.is_before_gap(before) || history.reaches(before, first.revision))
+        {
+            // No change is missing between `before` and `first`, so `first` began the deletion.
+            return false;
+        }
+        if first.is_tombstone && oldest > 0 {
+            // A compaction has removed the marks, and left only the tombstone.
+            return true;
+        }
+        // A mark is not the first one if the namespace controller had begun to delete content.
+        history.plaintext(self.key(), first.kv.value).is_some_and(|value| has_lost_content(&value))
+    }
+
+    /// Returns the main revision of the first write, which identifies its request. Returns `None`
+    /// if that revision is guessed or inferred, because unrelated deletions can then share it.
+    fn request_revision(&self) -> Option<i64> {
+        if self.first.is_guess() || self.first.is_inferred {
+            return None;
+        }
+        Some(self.first.revision.main)
     }
 
     pub fn key(&self) -> &'a [u8] {
@@ -384,19 +459,34 @@ impl<'d, 'a> Candidates<'d, 'a> {
     }
 
     /// Returns the positions of the deletions for which [`Deletion::is_collateral`] holds.
+    ///
+    /// For example, `etcdctl del --prefix` deletes a Deployment and its Pod, both at revision 700.
+    /// The deletion of such a Pod is usually routine, but this one shares its request with the
+    /// Deployment, so it is collateral. An Event that expires while its namespace is terminating
+    /// counts as collateral too, although it would have been deleted anyway.
     fn collateral_deletions(&self) -> Vec<usize> {
         let all = &self.deletions.all;
-        let request = |deletion: &Deletion<'_>| {
-            let first = deletion.first;
-            (!first.is_guess() && !first.is_inferred).then_some(first.revision.main)
-        };
-        let mistakes: HashSet<_> =
-            all.iter().filter(|deletion| !deletion.is_routine()).filter_map(request).collect();
-        let is_collateral = |deletion: &Deletion<'a>| {
-            request(deletion).is_some_and(|revision| mistakes.contains(&revision))
-                || self.container_deletion(deletion).is_some()
-        };
-        (0..all.len()).filter(|&at| all[at].is_routine() && is_collateral(&all[at])).collect()
+        let non_routine_requests: HashSet<_> = all
+            .iter()
+            .filter(|deletion| !deletion.is_routine())
+            .filter_map(Deletion::request_revision)
+            .collect();
+        let mut collateral = Vec::new();
+        for (position, deletion) in all.iter().enumerate() {
+            if !deletion.is_routine() {
+                continue;
+            }
+            if let Some(revision) = deletion.request_revision()
+                && non_routine_requests.contains(&revision)
+            {
+                // The same request has made a deletion that may be a mistake.
+                collateral.push(position);
+            } else if self.container_deletion(deletion).is_some() {
+                // The key was deleted with its namespace or CRD.
+                collateral.push(position);
+            }
+        }
+        collateral
     }
 
     fn cause_of(&self, deletion: &'d Deletion<'a>) -> Option<usize> {

@@ -310,25 +310,48 @@ impl<'a> History<'a> {
 
     /// Returns the source of `change`, and a revision at which that source shows the value.
     pub(super) fn locate(&self, change: &PastChange<'_>) -> ValueLocation {
+        // A source cannot show a revision before its oldest one, even if the value is older.
+        let oldest = self.sources.get(change.source).map_or(0, DatabaseHistory::oldest);
+        let revision = change.revision.main.max(oldest);
+        ValueLocation {
+            origin: self.origin_of(change.source, revision),
+            revision: self.is_shown_at(change, revision).then_some(revision),
+        }
+    }
+
+    /// Returns the files from which the source at position `source` has `revision`.
+    fn origin_of(&self, source: usize, revision: i64) -> HistoryOrigin {
+        if source == EDITED_SOURCE {
+            return match CompactionState::read(self.databases.live).compact_revision() {
+                // The database has compacted the revision, so it was rebuilt from the WAL.
+                Some(compacted) if revision < compacted => HistoryOrigin::Wal,
+                _ => HistoryOrigin::Database,
+            };
+        }
+        if self.backup_end.is_some() && source + 1 == self.sources.len() {
+            // A backup is always the last source.
+            return HistoryOrigin::Backup;
+        }
+        HistoryOrigin::OldMember(source - 1)
+    }
+
+    /// Returns true if the source of `change` certainly shows its plaintext at `revision`.
+    fn is_shown_at(&self, change: &PastChange<'_>, revision: i64) -> bool {
         let key = change.kv.key;
-        let source = self.sources.get(change.source);
-        let revision = change.revision.main.max(source.map_or(0, DatabaseHistory::oldest));
-        let compacted = CompactionState::read(self.databases.live).compact_revision();
-        let is_compacted = compacted.is_some_and(|compacted| revision < compacted);
-        let is_backup = self.backup_end.is_some() && change.source + 1 == self.sources.len();
-        let origin = match change.source {
-            EDITED_SOURCE if is_compacted => HistoryOrigin::Wal,
-            EDITED_SOURCE => HistoryOrigin::Database,
-            _ if is_backup => HistoryOrigin::Backup,
-            position => HistoryOrigin::OldMember(position - 1),
-        };
-        let uncertainty = source.and_then(|source| source.uncertainty);
-        let is_shown = !change.is_guess()
-            && self.plaintext(key, change.kv.value).is_some()
-            && uncertainty.is_none_or(|uncertainty| {
+        if change.is_guess() {
+            // The request may have failed, or have created another revision.
+            return false;
+        }
+        if self.plaintext(key, change.kv.value).is_none() {
+            return false;
+        }
+        match self.sources.get(change.source).and_then(|source| source.uncertainty) {
+            // The WAL can leave the whole revision in doubt, or only this key.
+            Some(uncertainty) => {
                 uncertainty.around(revision).is_none() && !uncertainty.is_unknown(key, revision)
-            });
-        ValueLocation { origin, revision: is_shown.then_some(revision) }
+            }
+            None => true,
+        }
     }
 
     /// Returns true if one of the sources has `revision`, and is certain about it.
@@ -395,6 +418,12 @@ impl<'a> History<'a> {
     /// Returns true if the state of a key at `start` must be taken from the change after it,
     /// `next`, because a gap in the history follows the change before it, `last`. This applies if
     /// `last` deleted a key that exists again, or if `next` is a newer value with a deletion mark.
+    ///
+    /// For example, a backup ends at revision 500 and has a value from revision 400. The database
+    /// is compacted at revision 900, and has only a marked value from revision 850, which is
+    /// `start`. The marked value is taken, because it includes the updates in the gap. That value
+    /// is too new if the deletion really began at revision 800, and a controller has changed the
+    /// object since.
     fn outdates(
         &self,
         next: &PastChange<'_>,
@@ -402,15 +431,21 @@ impl<'a> History<'a> {
         start: &DeletionStart,
     ) -> bool {
         let has_gap = self.is_before_gap(last) && next.source < last.source;
-        let is_after_source = || {
-            let source = self.sources.get(last.source);
-            source.is_some_and(|source| source.latest() < start.revision())
-        };
-        let is_marked = || {
-            let value = self.plaintext(next.kv.key, next.kv.value);
-            value.is_some_and(|value| is_marked(&value))
-        };
-        has_gap && (last.is_tombstone || is_marked()) && is_after_source()
+        if !has_gap {
+            return false;
+        }
+        // After a tombstone, `next` shows that the key was created again. After a value, `next`
+        // needs a deletion mark: an ordinary update says nothing about the content at `start`.
+        if !last.is_tombstone {
+            let Some(value) = self.plaintext(next.kv.key, next.kv.value) else {
+                return false;
+            };
+            if !is_marked(&value) {
+                return false;
+            }
+        }
+        // If the source of `last` reaches `start`, it has the exact state, and the gap comes later.
+        self.sources.get(last.source).is_some_and(|source| source.latest() < start.revision())
     }
 }
 

@@ -123,6 +123,17 @@ impl<'a> Incidents<'a> {
         deletion.undone_at.is_none() && !matches!(state, State::Absent | State::Deleted)
     }
 
+    /// Returns true if one of the deletions at `positions` has its key in `namespace`.
+    fn is_any_in_namespace(
+        &self,
+        history: &History<'_>,
+        positions: &[usize],
+        namespace: &str,
+    ) -> bool {
+        let mut keys = positions.iter().map(|&position| self.deletions.all[position].key());
+        keys.any(|key| history.databases.roots.is_in_namespace(key, namespace))
+    }
+
     /// Returns the positions of all deletions of an incident.
     pub fn members(&self, incident: usize) -> Vec<usize> {
         self.all[incident].iter().flat_map(|&root| self.deletions.with_dependents(root)).collect()
@@ -249,11 +260,20 @@ fn is_new_work(history: &History<'_>, key: &[u8], revision: Revision) -> bool {
 }
 
 /// Returns true if the timestamps that `puts` have set prove a pause.
+///
+/// For example, the first timestamp among the puts between two deletions is 10:00:01, and the last
+/// is 10:00:09. These 8 seconds exceed [`MAX_PAUSE`], so the deletions belong to different bursts.
+/// That is wrong if the puts were simultaneous, and came from nodes whose clocks differ by 8
+/// seconds. A pause during which no put sets a timestamp is not found.
 fn has_pause(history: &History<'_>, puts: &[(Revision, &[u8])]) -> bool {
     let time = |&(revision, key): &(Revision, &[u8])| time_of_put(history, key, revision);
-    let first = puts.iter().take(MAX_SEARCHED_PUTS).find_map(time);
-    let last = || puts.iter().rev().take(MAX_SEARCHED_PUTS).find_map(time);
-    first.is_some_and(|first| last().is_some_and(|last| last.duration_since(first) > MAX_PAUSE))
+    let Some(first) = puts.iter().take(MAX_SEARCHED_PUTS).find_map(time) else {
+        return false;
+    };
+    let Some(last) = puts.iter().rev().take(MAX_SEARCHED_PUTS).find_map(time) else {
+        return false;
+    };
+    last.duration_since(first) > MAX_PAUSE
 }
 
 /// Returns the time of `deletion` if its first write has set one, or else that of an earlier write.
@@ -346,7 +366,6 @@ impl IncidentList {
     /// deleted something in it.
     pub fn new(history: &History<'_>, namespace: Option<&str>) -> IncidentList {
         let incidents = Incidents::find(history);
-        let deletions = &incidents.deletions.all;
         let uncertainty = history.oldest_uncertainty().into_iter();
         let ranges = uncertainty.flat_map(|uncertainty| uncertainty.incomplete_ranges(0));
         let mut listing = IncidentList {
@@ -359,13 +378,13 @@ impl IncidentList {
         for incident in incidents.undoable().rev() {
             let first = incidents.first(incident);
             let members = incidents.members(incident);
-            let is_selected = |&member: &usize| {
-                let roots = history.databases.roots;
-                let key = deletions[member].key();
-                namespace.is_none_or(|namespace| roots.is_in_namespace(key, namespace))
-            };
-            let is_still_deleted = |&member: &usize| incidents.is_still_deleted(history, member);
-            if !members.iter().any(is_selected) || !members.iter().any(is_still_deleted) {
+            if let Some(namespace) = namespace
+                && !incidents.is_any_in_namespace(history, &members, namespace)
+            {
+                continue;
+            }
+            if !members.iter().any(|&member| incidents.is_still_deleted(history, member)) {
+                // Nothing is left to undo.
                 continue;
             }
             listing.oldest = listing.oldest.min(history.known_since(first.begin.main));
@@ -376,8 +395,12 @@ impl IncidentList {
             }
             let time = time_of(history, first);
             newest_time = newest_time.or(time.time);
-            let age = newest_time.zip(time.time).map(|(a, b)| a.duration_since(b));
-            if listing.incidents.len() < MIN_LISTED || age.is_some_and(|age| age <= RECENT) {
+            let is_recent = match (newest_time, time.time) {
+                (Some(newest), Some(time)) => newest.duration_since(time) <= RECENT,
+                // An incident of unknown age is listed only among the first `MIN_LISTED`.
+                _ => false,
+            };
+            if listing.incidents.len() < MIN_LISTED || is_recent {
                 let summary = IncidentSummary::new(history, &incidents, &members, time);
                 listing.incidents.push(summary);
             } else {

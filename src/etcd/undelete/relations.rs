@@ -105,16 +105,7 @@ impl<'a> Planner<'_, 'a> {
         claim_uid: Option<&str>,
         start: &DeletionStart,
     ) -> Result<(), PlanError> {
-        let live = self.history.live_value(key);
-        let is_rebound = |volume: Node| {
-            let bound_uid = volume.text_at(&["spec", "claimRef", "uid"]);
-            claim_of(&volume) == Some(namespaced_name(claim))
-                && claim_uid.is_some_and(|uid| !bound_uid.is_empty() && uid != bound_uid)
-        };
-        let is_needed = live.is_none_or(|live| {
-            self.history.is_marked(key, live)
-                || self.history.object(key, live).is_some_and(is_rebound)
-        });
+        let is_needed = self.volume_needs_restore(key, claim, claim_uid);
         if let State::Value(change) | State::Later(change) = self.history.state(key, start)
             && is_needed
         {
@@ -128,12 +119,45 @@ impl<'a> Planner<'_, 'a> {
             return Ok(());
         };
         let was_released = is_needed || volume.text_at(&["status", "phase"]) != "Bound";
-        if claim_of(&volume).is_some_and(|bound| bound != namespaced_name(claim)) {
+        if let Some(bound_claim) = claim_of(&volume)
+            && bound_claim != namespaced_name(claim)
+        {
+            // The restored claim cannot bind a volume that belongs to another claim.
             self.plan.note(KeyFinding::VolumeTaken, key);
         } else if was_released && is_erased_on_release(&volume) {
+            // The objects come back, but the data on the volume may already be erased.
             self.plan.note(KeyFinding::StorageMayBeDeleted, key);
         }
         Ok(())
+    }
+
+    /// Returns true if the volume at `key` must get its earlier value back for the restored
+    /// `claim`. `claim_uid` is `None` if the claim cannot be read.
+    fn volume_needs_restore(
+        &self,
+        key: &[u8],
+        claim: &ObjectKey<'_>,
+        claim_uid: Option<&str>,
+    ) -> bool {
+        let Some(live) = self.history.live_value(key) else {
+            // The volume is deleted.
+            return true;
+        };
+        if self.history.is_marked(key, live) {
+            // The volume is terminating.
+            return true;
+        }
+        let (Some(volume), Some(claim_uid)) = (self.history.object(key, live), claim_uid) else {
+            // The UIDs cannot be compared, so the live volume stays as it is.
+            return false;
+        };
+        if claim_of(&volume) != Some(namespaced_name(claim)) {
+            // The volume is free, or belongs to a claim of another name, which keeps it.
+            return false;
+        }
+        // Another UID shows that the volume was bound to a new claim of the same name.
+        let bound_uid = volume.text_at(&["spec", "claimRef", "uid"]);
+        !bound_uid.is_empty() && bound_uid != claim_uid
     }
 
     /// Completes the plan with volumes and addresses, and checks it.
