@@ -189,36 +189,70 @@ impl Membership {
         let Some(requested) = Member::from_json(id, context) else {
             return ConfChangeResult::Unreadable;
         };
+        if kind == UPDATE {
+            return self.update_peer_urls(id, requested.peer_urls);
+        }
+        // The remaining types add a member. With `isPromote`, they make a learner a voter.
         let is_promotion =
             serde_json::from_slice(context).is_ok_and(|c: Value| c["isPromote"] == true);
-        let is_taken = |url| requested.peer_urls.contains(url);
-        let has_conflict =
-            self.iter().any(|other| other.id != id && other.peer_urls.iter().any(is_taken));
-        let learners: Vec<_> = self.iter().filter(|m| m.is_learner).map(|m| m.id).collect();
-        match (kind, self.members.get_mut(&id)) {
-            (UPDATE, Some(member)) if !has_conflict => {
-                member.peer_urls = requested.peer_urls;
-                if member.is_learner {
-                    self.updated_learners.insert(id);
-                }
-            }
-            (UPDATE, _) => return ConfChangeResult::Refused,
-            // The remaining types add a member. With `isPromote`, they make a learner a voter.
-            (_, Some(member)) if is_promotion && member.is_learner => member.is_learner = false,
-            (_, None) if !is_promotion && !has_conflict => {
-                if requested.is_learner && !learners.is_empty() {
-                    let is_counted = |id| !self.updated_learners.contains(id);
-                    if minor.is_some_and(|minor| minor < 6) && learners.iter().any(is_counted) {
-                        return ConfChangeResult::Refused;
-                    }
-                    self.extra_learners.insert(id, requested);
-                    return ConfChangeResult::RefusedByDefault;
-                }
-                self.members.insert(id, requested);
-            }
-            _ => return ConfChangeResult::Refused,
+        if is_promotion { self.promote_learner(id) } else { self.add_member(id, requested, minor) }
+    }
+
+    /// Replaces the peer URLs of the member `id`, unless another member has one of them.
+    fn update_peer_urls(&mut self, id: u64, peer_urls: Vec<String>) -> ConfChangeResult {
+        if self.has_url_conflict(id, &peer_urls) {
+            return ConfChangeResult::Refused;
+        }
+        let Some(member) = self.members.get_mut(&id) else {
+            return ConfChangeResult::Refused;
+        };
+        member.peer_urls = peer_urls;
+        if member.is_learner {
+            self.updated_learners.insert(id);
         }
         ConfChangeResult::Applied
+    }
+
+    /// Makes the member `id` a voter, if it is a learner.
+    fn promote_learner(&mut self, id: u64) -> ConfChangeResult {
+        match self.members.get_mut(&id) {
+            Some(member) if member.is_learner => {
+                member.is_learner = false;
+                ConfChangeResult::Applied
+            }
+            _ => ConfChangeResult::Refused,
+        }
+    }
+
+    /// Adds a member, unless its ID or a peer URL is taken, or it would be a second learner.
+    fn add_member(&mut self, id: u64, requested: Member, minor: Option<u32>) -> ConfChangeResult {
+        if self.members.contains_key(&id) || self.has_url_conflict(id, &requested.peer_urls) {
+            return ConfChangeResult::Refused;
+        }
+        if requested.is_learner && self.iter().any(|member| member.is_learner) {
+            // Before 3.6, the limit of one learner is fixed. But some patch releases do not count a
+            // learner whose peer URLs were updated.
+            let has_fixed_limit = minor.is_some_and(|minor| minor < 6);
+            let has_counted_learner = self
+                .iter()
+                .any(|member| member.is_learner && !self.updated_learners.contains(&member.id));
+            if has_fixed_limit && has_counted_learner {
+                return ConfChangeResult::Refused;
+            }
+            // etcd may have accepted the learner. A later entry that refers to it confirms that.
+            self.extra_learners.insert(id, requested);
+            return ConfChangeResult::RefusedByDefault;
+        }
+        self.members.insert(id, requested);
+        ConfChangeResult::Applied
+    }
+
+    /// Returns true if a member other than `id` has one of the `peer_urls`.
+    fn has_url_conflict(&self, id: u64, peer_urls: &[String]) -> bool {
+        self.iter()
+            .filter(|other| other.id != id)
+            .flat_map(|other| &other.peer_urls)
+            .any(|url| peer_urls.contains(url))
     }
 
     /// Accepts an extra learner that a later entry refers to.

@@ -394,27 +394,43 @@ impl<'a> Applier<'a> {
         if release.counts_nested_puts() && self.alarms.refuses_nested_put(request) {
             return Some(Cause::NestedPutWithoutSpace);
         }
-        let is_unchecked = !self.auth.is_enabled
-            || matches!(request, Request::Nothing | Request::V2 { .. })
-            || self.alarms.is_any_active() && !release.checks_permissions_under_alarm();
-        if is_unchecked {
+        if !self.auth.is_enabled || matches!(request, Request::Nothing | Request::V2 { .. }) {
+            // The request needs no permission.
+            return None;
+        }
+        if self.alarms.is_any_active() && !release.checks_permissions_under_alarm() {
             return None;
         }
         let caller = Caller::read(data);
-        let permits = |access| match access {
-            Access::LeaseKeys(lease) => {
-                let may_write = |range| self.auth.permits(&caller, Access::Write(range));
-                release.trusts_root_with_leases() && self.auth.is_admin(caller.user)
-                    // The root role permits every key or none, so one key decides.
-                    || self.auth.is_admin(caller.user) && may_write(KeyRange::default())
-                    || self.lease_keys(lease).all(may_write)
-            }
-            access => self.auth.permits(&caller, access),
-        };
         let scope = Scope { whole_transaction: release.checks_whole_transaction(), reads };
-        let is_permitted =
-            required_access(data, scope).is_ok_and(|needs| needs.into_iter().all(permits));
-        (!is_permitted).then_some(Cause::Permission)
+        let Ok(required) = required_access(data, scope) else {
+            // The required permissions cannot be read, so the request counts as denied.
+            return Some(Cause::Permission);
+        };
+        for access in required {
+            if !self.permits(&caller, access, release) {
+                return Some(Cause::Permission);
+            }
+        }
+        None
+    }
+
+    /// Returns true if `release` grants `access` to `caller`, given that authentication is enabled.
+    fn permits(&self, caller: &Caller<'_>, access: Access<'_>, release: ReleaseRules) -> bool {
+        let Access::LeaseKeys(lease) = access else {
+            return self.auth.permits(caller, access);
+        };
+        if self.auth.is_admin(caller.user) {
+            if release.trusts_root_with_leases() {
+                return true;
+            }
+            // The root role permits every key or, with an outdated auth revision, none. So if it
+            // permits one key, the keys of the lease need not be read.
+            if self.auth.permits(caller, Access::Write(KeyRange::default())) {
+                return true;
+            }
+        }
+        self.lease_keys(lease).all(|key| self.auth.permits(caller, Access::Write(key)))
     }
 
     fn reads_unavailable_revision(&self, request: &Request<'a>) -> bool {

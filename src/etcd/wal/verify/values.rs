@@ -91,6 +91,12 @@ impl Match<'_> {
 
 /// Returns the changed values of `records`, in revision order. `last_foreign_revision` belongs to
 /// the last put whose key the WAL does not name. `applied` is `None` if records may be missing.
+///
+/// The module's comment has the three rules. As an example of rule 2, the records of revisions 101,
+/// 102 and 103 are witnesses. The record of `k` at revision 110 has `abd`, and the only put of `k`
+/// has `abc`. The WAL reaches back to the witnesses, so it has the put of revision 110, and the
+/// value has changed. That is wrong if all four records are older than the WAL, and the puts that
+/// match the witnesses are failed repetitions of earlier requests.
 pub fn find_changed<'a>(
     wal: &Wal<'a>,
     records: &Records<'a>,
@@ -104,33 +110,31 @@ pub fn find_changed<'a>(
         return Vec::new();
     }
     matches.reverse();
-    let is_applied =
-        |attempt: &Attempt<'_>| applied.is_none_or(|state| attempt.index <= state.index);
-    let witnesses: Vec<_> = matches
-        .iter()
-        .filter(|matched| is_applied(&matched.attempt))
-        .filter(|matched| attempts.is_witness(matched))
-        .take(WITNESSES)
-        .collect();
-    let last_witness = witnesses.get(WITNESSES - 1);
+    let witnesses = attempts.first_witnesses(&matches, applied);
 
-    // The three rules of the module's comment, in their order.
-    let wal_has_every_record = attempts.starts_empty && has_matched_all;
-    let follows_witnesses = |matched: &Match<'a>| {
-        last_witness.is_some_and(|last| last.record.key.revision.main < matched.written_from())
-    };
-    let is_only_trace_of_put = |matched: &Match<'a>| {
-        applied.is_some_and(|state| attempts.has_succeeded(matched, state, &witnesses))
-            && attempts.is_value_missing(matched, records)
-    };
-    let is_written_by_wal = |matched: &&Match<'a>| {
-        wal_has_every_record || follows_witnesses(matched) || is_only_trace_of_put(matched)
-    };
-    let changed =
-        matches.iter().filter(|matched| !matched.is_equal()).filter(is_written_by_wal).map(
-            |matched| ChangedValue { record: matched.record.key, entry: matched.attempt.index },
-        );
-    changed.collect()
+    let mut changed = Vec::new();
+    for matched in matches.iter().filter(|matched| !matched.is_equal()) {
+        let is_written_by_wal = if attempts.starts_empty && has_matched_all {
+            // Rule 1: no record is older than the WAL.
+            true
+        } else if let Some(last_witness) = witnesses.get(WITNESSES - 1)
+            && last_witness.record.key.revision.main < matched.written_from()
+        {
+            // Rule 2: the value is newer than records that the WAL has created.
+            true
+        } else if let Some(applied) = applied {
+            // Rule 3: the put has created a record, and no record has its value.
+            attempts.has_succeeded(matched, applied, &witnesses)
+                && attempts.is_value_missing(matched, records)
+        } else {
+            // Rule 3 does not apply, because the record of the put may be among the missing ones.
+            false
+        };
+        if is_written_by_wal {
+            changed.push(ChangedValue { record: matched.record.key, entry: matched.attempt.index });
+        }
+    }
+    changed
 }
 
 impl<'a> Attempts<'a> {
@@ -275,6 +279,21 @@ impl<'a> Attempts<'a> {
             && records
                 .values(matched.record.kv.key)
                 .all(|value| self.try_visit() && value != matched.attempt.value)
+    }
+
+    /// Returns the first witnesses among `matches`, at most [`WITNESSES`].
+    fn first_witnesses<'m>(
+        &self,
+        matches: &'m [Match<'a>],
+        applied: Option<&AppliedState>,
+    ) -> Vec<&'m Match<'a>> {
+        matches
+            .iter()
+            // A put that the database has not applied cannot have created one of its records.
+            .filter(|matched| applied.is_none_or(|state| matched.attempt.index <= state.index))
+            .filter(|matched| self.is_witness(matched))
+            .take(WITNESSES)
+            .collect()
     }
 
     fn is_witness(&self, matched: &Match<'a>) -> bool {
