@@ -114,30 +114,35 @@ impl DirectoryFiles {
         wal: &Wal<'_>,
     ) -> Result<OpenDatabase, Fault> {
         let opened = Snapshot::open(self.map.clone(), OpenOptions::default());
-        let has_no_writes =
-            |state: &Snapshot| last_revision(state).is_ok_and(|revision| revision <= 1);
         let applied_index = opened.as_ref().map_or(0, applied_of);
         // etcd opens `db` before it looks for a database from the leader.
         let can_open = opened.is_ok() || self.map.is_empty();
-        let is_pending = |received: &&ReceivedDatabase| {
-            can_open && received.index == snapshot.index && applied_index < snapshot.index
-        };
-        if let Some(received) = self.received.iter().find(is_pending) {
+        if can_open
+            && applied_index < snapshot.index
+            && let Some(received) = self.received.iter().find(|file| file.index == snapshot.index)
+        {
+            // `db` is behind the raft snapshot, so etcd replaces it with the leader's database.
             return Ok(received.database.clone());
         }
 
-        match (&self.database, opened) {
-            // A failed start leaves a new, empty database in place of a missing one.
-            (Some(_), Ok(state))
-                if applied_index == 0 && wal.is_restored() && has_no_writes(&state) =>
-            {
-                Err(Fault::empty_database(snapshot, wal))
-            }
-            (Some(file), Ok(state)) => Ok(OpenDatabase { file: file.clone(), snapshot: state }),
-            (Some(_), Err(e)) if !self.map.is_empty() => Err(Fault::unopenable(&e)),
-            (Some(_), Err(_)) => Err(Fault::empty_database(snapshot, wal)),
-            (None, _) => Err(Fault::missing_database(snapshot, wal)),
+        let Some(file) = &self.database else {
+            return Err(Fault::missing_database(snapshot, wal));
+        };
+        let state = match opened {
+            Ok(state) => state,
+            Err(_) if self.map.is_empty() => return Err(Fault::empty_database(snapshot, wal)),
+            Err(e) => return Err(Fault::unopenable(&e)),
+        };
+        if applied_index == 0
+            && wal.is_restored()
+            && let Ok(revision) = last_revision(&state)
+            && revision <= 1
+        {
+            // The database has no writes, although the cluster was restored from a snapshot. A
+            // failed start leaves such a new, empty database in place of a missing one.
+            return Err(Fault::empty_database(snapshot, wal));
         }
+        Ok(OpenDatabase { file: file.clone(), snapshot: state })
     }
 
     /// Predicts etcd's start. `wal` is the result of [`read_wal`](Self::read_wal).

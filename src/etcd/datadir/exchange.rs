@@ -42,26 +42,39 @@ pub enum Replacement<'a> {
 pub fn verify(directory: &DataDir, work: Replacement<'_>) -> Result<()> {
     let member = directory.member();
     let wal = resolve::canonical_or_same(directory.wal());
-    let separate_wal = Some(wal.as_path()).filter(|wal| !wal.starts_with(member));
-    // The work itself explains every other error.
-    let lacks_exchange = |part: &&Path| {
-        fs::read_dir(part).is_ok_and(|mut entries| entries.next().is_some())
-            && matches!(rename::can_exchange(part), Ok(false))
-    };
-    let Some(part) = [member].into_iter().chain(separate_wal).find(lacks_exchange) else {
+    // A WAL inside `member` is exchanged together with it.
+    let separate_wal = if wal.starts_with(member) { None } else { Some(wal.as_path()) };
+    let part = if lacks_exchange(member) {
+        member
+    } else if let Some(wal) = separate_wal
+        && lacks_exchange(wal)
+    {
+        wal
+    } else {
         return Ok(());
     };
-    let failure = Failure::of(format!(
+    let mut failure = Failure::of(format!(
         "{} cannot be replaced in one step: like NFS, its file system cannot exchange directories",
         part.maybe_quote()
     ));
-    let is_mount = invocation::current().is_some_and(|typed| typed.mount_point.is_some());
-    let failure = failure.with_all(is_mount.then(|| Note::hint("to look only, add -r")));
+    if let Some(typed) = invocation::current()
+        && typed.mount_point.is_some()
+    {
+        // A read-only mount replaces nothing.
+        failure = failure.with(Note::hint("to look only, add -r"));
+    }
     let on_copy = "work on a copy on a local disk (cp -aL), and copy the result back";
     Err(match steps(member, separate_wal, work) {
         Some(steps) => failure.with_all(steps).with(Note::hint(format!("or {on_copy}"))),
         None => failure.with(Note::hint(format!("give new directories, or {on_copy}"))),
     })
+}
+
+/// Returns true if `directory` has content, and its file system cannot exchange directories.
+/// Returns false after any other error, which the work itself then explains.
+fn lacks_exchange(directory: &Path) -> bool {
+    let has_content = fs::read_dir(directory).is_ok_and(|mut entries| entries.next().is_some());
+    has_content && matches!(rename::can_exchange(directory), Ok(false))
 }
 
 /// Returns the steps that do the `work` in a new directory, and put the result in place. Returns

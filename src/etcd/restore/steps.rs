@@ -466,9 +466,9 @@ impl Restore {
     pub fn run(&self) -> Result<RestoreOutcome> {
         let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
         // The source is not read yet. This bump suffices whatever its revision.
-        let bump = || {
-            (self.bump == Bump::Automatic)
-                .then(|| ReplacedDirectory::read(&target).bump_after(0, 0))
+        let bump = || match self.bump {
+            Bump::Automatic => Some(ReplacedDirectory::read(&target).bump_after(0, 0)),
+            Bump::Keep | Bump::By(_) => None,
         };
         let work = Replacement::Restore { operand: &self.directory, bump: &bump };
         if let Err(refusal) = exchange::verify(&target, work) {
@@ -480,13 +480,9 @@ impl Restore {
         if let Some(Diagnosed { files, damage: Some(recovered) }) = self.diagnose_source(&target)? {
             let plan = &recovered.plan;
             let directory = &files.directory;
-            let is_own_wal = |old_wal: &Path| {
-                locate_wal(old_wal, &target)
-                    .is_ok_and(|old_wal| is_same_file(old_wal.member(), directory.member()))
-            };
-            let is_last_state =
-                self.revision.is_none() && self.old_wal.as_deref().is_none_or(is_own_wal);
+            let is_last_state = self.asks_for_last_state(directory, &target);
             if is_last_state && plan.source != plan::StateSource::Database {
+                // The last state needs a repair, so the recovered state is restored.
                 return self.run_on_damaged(&files, recovered);
             }
             if !plan.has_sound_database && !self.force {
@@ -498,6 +494,20 @@ impl Restore {
         let mut outcome = self.run_on_files()?;
         outcome.is_inexact |= is_inexact;
         Ok(outcome)
+    }
+
+    /// Returns true if the user asks for the last state of the data directory `source`: neither for
+    /// a particular revision, nor for the replay of another directory's WAL.
+    fn asks_for_last_state(&self, source: &DataDir, target: &DataDir) -> bool {
+        if self.revision.is_some() {
+            return false;
+        }
+        let Some(old_wal) = &self.old_wal else {
+            return true;
+        };
+        // `--wal` may name the WAL of the source itself.
+        locate_wal(old_wal, target)
+            .is_ok_and(|old_wal| is_same_file(old_wal.member(), source.member()))
     }
 
     /// Diagnoses the source, if that is in a data directory whose WAL is not ignored.
