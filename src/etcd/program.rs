@@ -76,14 +76,26 @@ impl Program for Etcd {
     }
 
     fn may_have_keys_at(&self, snapshot: &Snapshot, segment: &[u8]) -> bool {
-        let is_elsewhere = |element: Element<'_>| {
-            Record::read(&element).is_ok_and(|record| {
-                !record.kv.key.split(|&byte| byte == b'/').take(2).eq([&[][..], segment])
-            })
+        let records = match bucket(snapshot, KEY_BUCKET) {
+            Ok(Some(records)) => records,
+            Ok(None) => return false,
+            // A damaged bucket may hide any key. So may a damaged page or record, below.
+            Err(_) => return true,
         };
-        !bucket(snapshot, KEY_BUCKET).is_ok_and(|records| {
-            records.is_none_or(|records| records.iter().all(|e| e.is_ok_and(is_elsewhere)))
-        })
+        for element in records.iter() {
+            let Ok(element) = element else {
+                return true;
+            };
+            let Ok(record) = Record::read(&element) else {
+                return true;
+            };
+            if let Some(path) = record.kv.key.strip_prefix(b"/")
+                && path.split(|&byte| byte == b'/').next() == Some(segment)
+            {
+                return true;
+            }
+        }
+        false
     }
 
     fn open(

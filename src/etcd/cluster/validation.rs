@@ -286,6 +286,10 @@ impl Validator<'_> {
 
     /// Reports an apiVersion that the cluster does not know. A version that is already stored
     /// counts as known.
+    ///
+    /// For example, a manifest adds a CronJob as `batch/v1beta1` to a cluster that serves only
+    /// `batch/v1`. The version is reported, unless the first stored CronJob has it. The other
+    /// CronJobs are not read, so the version is also reported if only the second one has it.
     fn check_api_version(
         &mut self,
         key: &[u8],
@@ -297,29 +301,33 @@ impl Validator<'_> {
     ) -> Option<Concern> {
         let object_key = object_key(key, root);
         let root = root.or(object_key.map(|object_key| object_key.root))?;
-        if before
-            .and_then(object::kind_of)
-            .is_some_and(|(old_version, _)| old_version == api_version)
+        if let Some(before) = before
+            && has_api_version(before, api_version)
         {
+            // The edit does not change the version.
             return None;
         }
         let Siblings { snapshot, index, .. } = self.siblings;
-        let positions = object_key.map_or(0..0, |key| index.range(snapshot, key.resource));
+        let mut positions = object_key.map_or(0..0, |key| index.range(snapshot, key.resource));
         let is_first_of_resource = positions.is_empty();
-        let is_stored = positions
-            .into_iter()
-            .find_map(|at| index.read(snapshot, at))
-            .and_then(|kv| object::kind_of(kv.value))
-            .is_some_and(|(stored_version, _)| stored_version == api_version);
-        // A server may store a version that it does not serve, and does so with every CRD.
-        let may_be_stored = is_first_of_resource || api_version == "apiextensions.k8s.io/v1beta1";
-        let is_restored = || object::read(value).is_none_or(|node| !is_from_manifest(&node));
-        if is_stored {
+        if let Some(sibling) = positions.find_map(|at| index.read(snapshot, at))
+            && has_api_version(sibling.value, api_version)
+        {
+            // The cluster already stores this resource in this version.
             return None;
         }
-        // Only a manifest for a known cluster has to name a served version.
-        if may_be_stored && (!self.layout.is_cluster(root) || is_restored()) {
-            return None;
+        // A server may store a version that it does not serve, and does so with every CRD.
+        let may_be_stored = is_first_of_resource || api_version == "apiextensions.k8s.io/v1beta1";
+        if may_be_stored {
+            // Only a manifest for a known cluster has to name a served version.
+            if !self.layout.is_cluster(root) {
+                return None;
+            }
+            let node = object::read(value)?;
+            if !is_from_manifest(&node) {
+                // The object is restored, so a server has stored it before.
+                return None;
+            }
         }
         let api = self.layout.api(root);
         let (group, version) = split_api_version(api_version);
@@ -328,11 +336,19 @@ impl Validator<'_> {
             Some(crd) => crd.versions.iter().map(|defined| &*defined.name).collect(),
             None => api.served(group, kind)?,
         };
-        (!served.contains(&version)).then(|| Concern::OtherVersion {
+        if served.contains(&version) {
+            return None;
+        }
+        Some(Concern::OtherVersion {
             found: api_version.to_owned(),
             served: served.iter().map(|version| join_api_version(group, version)).collect(),
         })
     }
+}
+
+/// Returns true if `value` is an object with this apiVersion.
+fn has_api_version(value: &[u8], api_version: &str) -> bool {
+    object::kind_of(value).is_some_and(|(version, _)| version == api_version)
 }
 
 /// Returns the reason why kube-apiserver could not decode `value`, which replaces `before`.
@@ -383,30 +399,29 @@ fn restored_values<'a>(
 
 /// Checks the metadata of a changed object. `before` is the previous object.
 fn object_concerns(node: &Node, before: Option<&Node>) -> Vec<Concern> {
-    let text = |name| node.text_at(&["metadata", name]);
+    let has = |node: &Node, name| !node.text_at(&["metadata", name]).is_empty();
     let mut concerns = Vec::new();
-    let had = |name| before.is_some_and(|before| !before.text_at(&["metadata", name]).is_empty());
-    for (field, name) in [("metadata.name", "name"), ("metadata.uid", "uid")] {
-        if had(name) && text(name).is_empty() {
-            concerns.push(Concern::Lost(field));
-        }
-    }
-    let finalizers = |node: &Node| node.items_at(&["metadata", "finalizers"]).len();
-    match before {
-        Some(before) => {
-            let is_terminating = object::built_in_kind(node) == "Pod" && had("deletionTimestamp");
-            if is_terminating && finalizers(node) < finalizers(before) {
-                concerns.push(Concern::Finalizer);
+    if let Some(before) = before {
+        for (field, name) in [("metadata.name", "name"), ("metadata.uid", "uid")] {
+            if has(before, name) && !has(node, name) {
+                concerns.push(Concern::Lost(field));
             }
         }
-        None if text("name").is_empty() => {}
-        None => {
-            if text("uid").is_empty() {
-                concerns.push(Concern::NoUid);
-            }
-            if !text("deletionTimestamp").is_empty() {
-                concerns.push(Concern::Terminating);
-            }
+        let finalizers = |node: &Node| node.items_at(&["metadata", "finalizers"]).len();
+        let is_terminating_pod =
+            object::built_in_kind(node) == "Pod" && has(before, "deletionTimestamp");
+        if is_terminating_pod && finalizers(node) < finalizers(before) {
+            // The Pod may be removed while its containers still run.
+            concerns.push(Concern::Finalizer);
+        }
+    } else if has(node, "name") {
+        // The object is new. kube-apiserver would create it with a UID, and without a deletion
+        // mark.
+        if !has(node, "uid") {
+            concerns.push(Concern::NoUid);
+        }
+        if has(node, "deletionTimestamp") {
+            concerns.push(Concern::Terminating);
         }
     }
     concerns

@@ -62,6 +62,20 @@ impl EtcdTree {
             }
         }
     }
+
+    /// Returns the value of the first live object that has the same resource as `key`.
+    fn first_of_resource<'a>(&'a self, snapshot: &'a Snapshot, key: &[u8]) -> Option<&'a [u8]> {
+        let mut positions = self.index.range(snapshot, ObjectKey::of(key)?.resource);
+        Some(self.index.read(snapshot, positions.next()?)?.value)
+    }
+
+    /// Returns true if some revision of `key` has exactly the plaintext `value`.
+    fn has_stored(&self, snapshot: &Snapshot, key: &[u8], value: &[u8]) -> bool {
+        self.revisions
+            .values(snapshot, key)
+            .filter_map(|stored| self.index.keys().decrypt(key, stored).ok())
+            .any(|plaintext| *plaintext == *value)
+    }
 }
 
 impl Tree for EtcdTree {
@@ -309,23 +323,20 @@ impl Tree for EtcdTree {
         value: &[u8],
         before: Option<&[u8]>,
     ) -> Finished {
-        let find_neighbor = || {
-            let mut positions = self.index.range(snapshot, ObjectKey::of(key)?.resource);
-            Some(self.index.read(snapshot, positions.next()?)?.value)
-        };
         let Some(before) = before else {
-            return finish(key, value, None, find_neighbor());
+            let sibling = self.first_of_resource(snapshot, key);
+            return finish(key, value, None, sibling);
         };
         let layout = KeyLayout::new(snapshot, &self.index, Vec::new());
         if replaces_unreadable(&layout, key, value, before) {
             let former = self.revisions.last_readable(snapshot, &self.index, key);
-            return finish_replacement(key, value, before, former.as_deref(), find_neighbor());
+            let sibling = self.first_of_resource(snapshot, key);
+            return finish_replacement(key, value, before, former.as_deref(), sibling);
         }
-        // The template generation of an earlier revision belongs to the template of that revision.
         let is_daemon_set = object::metadata(value).is_some_and(|(kind, _)| kind == "DaemonSet");
-        let is_copy =
-            |stored| self.index.keys().decrypt(key, stored).is_ok_and(|old| *old == *value);
-        if is_daemon_set && self.revisions.values(snapshot, key).any(is_copy) {
+        if is_daemon_set && self.has_stored(snapshot, key, value) {
+            // The value is a copy of an earlier revision. Its template generation already belongs
+            // to its template, and must not be raised.
             return Finished::AsWritten;
         }
         finish(key, value, Some(before), None)
