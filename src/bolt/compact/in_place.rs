@@ -79,40 +79,69 @@ fn relocate(
     fill: u8,
     each: &mut dyn FnMut(),
 ) -> Result<Snapshot, CommitError> {
-    let size = || disk.size().map_err(|e| Error::io("read the length", e));
-    let old_len = size()?;
+    let old_len = file_len(disk)?;
+    let meta = match write_copy(disk, source, first_page, fill, each) {
+        Ok(meta) => meta,
+        Err(e) => {
+            remove_appended_pages(disk, source, old_len);
+            return Err(e);
+        }
+    };
+
+    // This write commits the copy. After an error, the meta page may or may not be on disk.
     let slot = other_slot(source.slot());
-    let mut write = || -> Result<Meta, CommitError> {
-        let shape =
-            Shape { page_size: source.metas().page_size, txid: next_transaction(source)?, fill };
-        let content = content(source.root());
-        let (meta, probes) = write_from(disk, shape, first_page, content, each)?;
-        let need = needed_len(&meta)?;
-        if size()? < need {
-            let grow_error = |e| Error::io(format!("grow the file to {need} bytes"), e);
-            disk.set_len(need).map_err(grow_error)?;
-        }
-        let sync_error = |e| Error::io("make the new pages durable (sync)", e);
-        disk.sync().map_err(sync_error)?;
-        verify_unchanged(disk, source, &probes)?;
-        Ok(meta)
-    };
-    let meta = write().inspect_err(|_| {
-        // Remove the appended pages. Nothing refers to them, so a failure only costs space.
-        let is_untruncated = source.map().cut().is_none();
-        if is_untruncated && disk.size().is_ok_and(|size| size > old_len) {
-            let _ = disk.set_len(old_len);
-        }
-    })?;
-    let unknown_outcome = |why| CommitError::Unknown { why, shows: None, txid: meta.txid };
-    write_meta(disk, meta, slot).map_err(unknown_outcome)?;
-    let renew = || -> Result<Snapshot> {
-        let older = Meta { txid: meta.txid - 1, ..meta };
-        write_meta(disk, older, other_slot(slot))?;
-        let map = disk.map().map_err(|e| Error::io("map the file", e))?;
-        Snapshot::open(map, OpenOptions::default())
-    };
-    renew().map_err(|e| CommitError::from(e).after_commit(meta.txid))
+    if let Err(why) = write_meta(disk, meta, slot) {
+        return Err(CommitError::Unknown { why, shows: None, txid: meta.txid });
+    }
+    replace_older_meta(disk, meta, slot).map_err(|e| CommitError::from(e).after_commit(meta.txid))
+}
+
+/// Writes and syncs a copy of `source` that starts at `first_page`. Returns the meta of the copy,
+/// which is not written yet.
+fn write_copy(
+    disk: &dyn Disk,
+    source: &Snapshot,
+    first_page: u64,
+    fill: u8,
+    each: &mut dyn FnMut(),
+) -> Result<Meta, CommitError> {
+    let shape =
+        Shape { page_size: source.metas().page_size, txid: next_transaction(source)?, fill };
+    let (meta, probes) = write_from(disk, shape, first_page, content(source.root()), each)?;
+    let need = needed_len(&meta)?;
+    if file_len(disk)? < need {
+        disk.set_len(need).map_err(|e| Error::io(format!("grow the file to {need} bytes"), e))?;
+    }
+    disk.sync().map_err(|e| Error::io("make the new pages durable (sync)", e))?;
+    verify_unchanged(disk, source, &probes)?;
+    Ok(meta)
+}
+
+/// Shrinks the file back to `old_len` bytes after a failed copy of `source`.
+fn remove_appended_pages(disk: &dyn Disk, source: &Snapshot, old_len: u64) {
+    if source.map().cut().is_some() {
+        // Another program has truncated the file, so `old_len` is outdated.
+        return;
+    }
+    if let Ok(len) = disk.size()
+        && len > old_len
+    {
+        // Nothing refers to the appended pages, so a failure only costs space.
+        let _ = disk.set_len(old_len);
+    }
+}
+
+/// Points the other meta page to the tree of `meta`, which is committed in `slot`. Nothing refers
+/// to the older pages afterwards. Returns the new state.
+fn replace_older_meta(disk: &dyn Disk, meta: Meta, slot: u8) -> Result<Snapshot> {
+    let older = Meta { txid: meta.txid - 1, ..meta };
+    write_meta(disk, older, other_slot(slot))?;
+    let map = disk.map().map_err(|e| Error::io("map the file", e))?;
+    Snapshot::open(map, OpenOptions::default())
+}
+
+fn file_len(disk: &dyn Disk) -> Result<u64> {
+    disk.size().map_err(|e| Error::io("read the length", e))
 }
 
 /// Returns the next transaction ID. Its parity selects the meta slot, which must differ from the
