@@ -256,12 +256,20 @@ impl<'s, 'a> Search<'s, 'a> {
 
     /// Returns the subtrees whose keys lie in `[low, high)`, in key order.
     fn orphans_between(&self, low: Option<&[u8]>, high: Option<&[u8]>) -> Vec<Orphan<'a>> {
-        let at = |key: &[u8]| self.orphans.partition_point(|orphan| orphan.first < key);
-        let start = low.map_or(0, at);
-        let end = high.map_or(self.orphans.len(), at).max(start);
-        let between = self.orphans.get(start..end).unwrap_or_default();
-        let is_below = |orphan: &&Orphan<'_>| high.is_none_or(|high| orphan.last < high);
-        between.iter().filter(is_below).copied().collect()
+        let start = match low {
+            Some(low) => self.orphans.partition_point(|orphan| orphan.first < low),
+            None => 0,
+        };
+        let Some(high) = high else {
+            return self.orphans[start..].to_vec();
+        };
+        let end = self.orphans.partition_point(|orphan| orphan.first < high);
+        if end < start {
+            // The bounds come from a damaged file, so `high` may be below `low`.
+            return Vec::new();
+        }
+        // These subtrees start in the range, but some may end after it.
+        self.orphans[start..end].iter().filter(|orphan| orphan.last < high).copied().collect()
     }
 
     /// Returns true if the missing page may have been a leaf with sub-buckets.

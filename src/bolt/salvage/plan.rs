@@ -1,7 +1,7 @@
 //! The salvage plan: the recovered data, the missing data, and where orphaned pages go.
 
 use super::element_set::ElementSet;
-use super::fill::{Rule, find_fillings};
+use super::fill::{Filling, Rule, find_fillings};
 use super::orphans::{Orphan, intact_pages, tree, trees};
 use super::pages::{IntactElements, Pages};
 use super::report::{Found, Kind, LOST_AND_FOUND, Missing, Stray};
@@ -137,18 +137,16 @@ impl<'a> Salvage<'a> {
         salvage
     }
 
-    /// Finds orphaned pages that were part of the state.
+    /// Finds orphaned pages that were part of the state. Reattaches those that fit a hole, and
+    /// assigns the others to `lost+found`.
     fn find_lost(&mut self, survey: &mut Survey<'a>, start: &'a Start, log: Option<&Log>) {
-        // Without holes nothing can be orphaned: an unreachable page was merely leaked.
-        // A freelist that lists a reachable page is wrong, and proves nothing.
-        let free = start
-            .free
-            .as_ref()
-            .filter(|free| !survey.holes.is_empty() && !free.intersects(&survey.reached));
+        let free = freelist_for_orphans(survey, start);
         let is_in_use = |pgid| free.is_some_and(|free| pgid < start.hwm && !free.contains(pgid));
 
         let mut reattached = HashMap::new();
-        if let Some((hole, root)) = log.and_then(|log| self.previous_root(survey, start, log)) {
+        if let Some(log) = log
+            && let Some((hole, root)) = self.previous_root(survey, start, log)
+        {
             survey.fill(survey.holes[hole].bucket, &[root]);
             reattached.insert(hole, Found { pages: vec![root], rule: Rule::Grown });
         }
@@ -157,16 +155,11 @@ impl<'a> Salvage<'a> {
         let previous_root =
             |bucket| start.previous_bucket(&survey.path(bucket)).map(|old| old.root);
         for filling in find_fillings(survey, &intact, &orphans, &previous_root) {
-            // These two rules trust the previous state, which may have the same stale page.
-            let bucket = survey.holes[filling.hole].bucket;
-            if matches!(filling.rule, Rule::Before | Rule::Other)
-                && survey.holes[filling.hole].link.parent.is_none()
-                && filling.pages.iter().any(|&top| survey.rejects_top_page(bucket, top))
-            {
+            if restores_stale_top(survey, &filling) {
                 continue;
             }
             if let Entry::Vacant(hole) = reattached.entry(filling.hole) {
-                survey.fill(bucket, &filling.pages);
+                survey.fill(survey.holes[filling.hole].bucket, &filling.pages);
                 hole.insert(Found { pages: filling.pages, rule: filling.rule });
             }
         }
@@ -190,10 +183,10 @@ impl<'a> Salvage<'a> {
         }
         self.add_strays(survey, &orphans, Kind::InUse);
 
-        let is_unread =
-            |&pgid: &u64| !survey.reached.contains(pgid) && !start.freelist_run.contains(&pgid);
-        let in_use = free.map(|free| free.absent_in(FIRST_DATA_PAGE, start.hwm));
-        self.unread_pages = in_use.map_or(0, |pages| pages.iter().filter(is_unread).count());
+        self.unread_pages = match free {
+            Some(free) => count_unread_pages(survey, start, free),
+            None => 0,
+        };
     }
 
     /// Collects the data on free pages and misplaced pages.
@@ -386,6 +379,48 @@ impl<'a> Salvage<'a> {
     pub fn write(&self, disk: &dyn Disk, each: &mut dyn FnMut()) -> Result<Meta> {
         write_whole(disk, self.shape, self.content(), each)
     }
+}
+
+/// Returns the freelist if it can identify orphaned pages, which are neither reachable nor free.
+///
+/// For example, branch page 7 is zeroed, and the leaves 8 and 9 are neither reachable nor free.
+/// Both leaves then count as content of the state. That is wrong for a leaf that was already leaked
+/// before page 7 was lost.
+fn freelist_for_orphans<'s>(survey: &Survey<'_>, start: &'s Start) -> Option<&'s PageSet> {
+    let free = start.free.as_ref()?;
+    if survey.holes.is_empty() {
+        // Without holes nothing can be orphaned: an unreachable page was merely leaked.
+        return None;
+    }
+    if free.intersects(&survey.reached) {
+        // A freelist that lists a reachable page is wrong, and proves nothing.
+        return None;
+    }
+    Some(free)
+}
+
+/// Returns true if `filling` relies on the previous state, and would give a bucket a top page that
+/// looks stale. The previous state may link to the same stale page as the current one.
+fn restores_stale_top(survey: &Survey<'_>, filling: &Filling) -> bool {
+    let hole = &survey.holes[filling.hole];
+    if !matches!(filling.rule, Rule::Before | Rule::Other) {
+        // Only these two rules trust the previous state.
+        return false;
+    }
+    if hole.link.parent.is_some() {
+        // The hole is below a branch page, so the bucket keeps its top page.
+        return false;
+    }
+    filling.pages.iter().any(|&top| survey.rejects_top_page(hole.bucket, top))
+}
+
+/// Counts the pages in use that `survey` has not reached, except those that store the freelist.
+fn count_unread_pages(survey: &Survey<'_>, start: &Start, free: &PageSet) -> usize {
+    let in_use = free.absent_in(FIRST_DATA_PAGE, start.hwm);
+    in_use
+        .iter()
+        .filter(|&pgid| !survey.reached.contains(pgid) && !start.freelist_run.contains(&pgid))
+        .count()
 }
 
 /// Walks the subtree, unless it was reattached or is part of an earlier subtree.

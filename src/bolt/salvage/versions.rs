@@ -148,12 +148,21 @@ impl<'a> Versions<'a> {
 
     /// Returns true if `top` is a root page, or holds a bucket with one of `names`, as a page of an
     /// ancestor does.
+    ///
+    /// For example, the bucket `tenants/acme` links to page 12, a leaf with only the buckets `acme`
+    /// and `globex`. Page 12 then counts as a version of `tenants`, and not as the content of
+    /// `acme`. That is wrong if the application really has a bucket `tenants/acme/acme`.
     pub fn is_ancestor(&self, top: &Page<'a>, names: &[&[u8]]) -> bool {
-        let is_bucket = |index| top.leaf(index).is_ok_and(|element| element.is_bucket());
-        let has_only_buckets = || (0..top.count()).all(is_bucket);
-        let has_bucket = |name: &&[u8]| matches!(top.search(name), Ok(Ok(_)));
-        self.roots.iter().any(|root| root.offset() == top.offset())
-            || (top.is_leaf() && has_only_buckets() && names.iter().any(has_bucket))
+        if self.roots.iter().any(|root| root.offset() == top.offset()) {
+            return true;
+        }
+        if !top.is_leaf() {
+            // A branch page does not show which of its keys are buckets.
+            return false;
+        }
+        let has_only_buckets =
+            (0..top.count()).all(|index| top.leaf(index).is_ok_and(|element| element.is_bucket()));
+        has_only_buckets && names.iter().any(|name| matches!(top.search(name), Ok(Ok(_))))
     }
 
     fn share_a_key(&self, a: Page<'a>, b: Page<'a>) -> bool {

@@ -170,58 +170,82 @@ pub fn salvage(
     let tick = progress.each(Phase::Searching, pages.saturating_mul(4));
     // Only a state that a meta page names can be examined for lost writes.
     let meta_state = start.slot.and_then(|slot| open_slot(&map, slot));
-    let owner = meta_state.as_ref().and_then(|state| program.owns(state).then_some(program));
     let doubts = Doubts::without_advice(path);
-    let examination = meta_state.as_ref().map(|state| {
-        doubts.add_from_metas(state);
-        lost_writes::examine(state, owner, doubts.check(state, progress), progress)
-    });
-    let has_lost_root = matches!(start.doubt, Some(Doubt::Older(_) | Doubt::NoRoot));
-    let examined = meta_state.as_ref().zip(examination.as_ref()).filter(|_| owner.is_none());
-    let mut job = Job {
-        place,
-        is_verified: !has_lost_root
-            && doubts.of_exact_copy().is_none()
-            && examination.as_ref().is_some_and(Examination::is_verified),
-        examination: examination.as_ref(),
-        map: &map,
-        max_in_place: examined
-            .and_then(|(state, examination)| keys_on_current_pages(state, examination, progress))
-            .unwrap_or(u64::MAX),
-        progress,
-    };
+    let mut owner = None;
+    let mut examination = None;
+    let mut is_verified = false;
+    let mut max_in_place = u64::MAX;
+    if let Some(meta_state) = &meta_state {
+        if program.owns(meta_state) {
+            owner = Some(program);
+        }
+        doubts.add_from_metas(meta_state);
+        let report = doubts.check(meta_state, progress);
+        let examined = lost_writes::examine(meta_state, owner, report, progress);
+        // An older state can pass every test, and still lacks the last transaction.
+        let has_lost_root = matches!(start.doubt, Some(Doubt::Older(_) | Doubt::NoRoot));
+        is_verified = !has_lost_root && doubts.of_exact_copy().is_none() && examined.is_verified();
+        if owner.is_none()
+            && let Some(keys) = keys_on_current_pages(meta_state, &examined, progress)
+        {
+            max_in_place = keys;
+        }
+        examination = Some(examined);
+    }
+    let examination = examination.as_ref();
+    let mut job = Job { place, examination, is_verified, map: &map, max_in_place, progress };
 
     // The search below may fill gaps with older values. That guess is never made for etcd.
-    let has_sound_tree =
-        examination.as_ref().is_some_and(|it| !it.is_tree_damaged() || it.has_only_zeroed_values());
-    let written = if owner.is_some() || has_sound_tree {
+    let written = if owner.is_some() || examination.is_some_and(has_sound_tree) {
         // Read errors here are not lost: the next pass meets them again.
         job.write(map.steady(|| Salvage::plan(&map, &start, None, &tick)), &start)
     } else {
         let mut search = map.steady(|| Search::new(&map, &start, &tick));
-        // Plain keys in the root bucket remain a warning only if they are the application's own.
-        let has_root_keys =
-            examination.as_ref().is_some_and(|examination| examination.has(check::Kind::RootKey));
-        if state.meta.is_none() && state.root.is_none() && !has_root_keys {
+        if may_choose_root(state, examination) {
             // The names of a known application's buckets are evidence too.
             let is_known = state_at(&map, start.root).is_some_and(|state| program.owns(&state));
             search.choose_root(&mut start, state.likely || is_known);
         }
         if !search.is_confirmed(start.root) {
+            // The root is a guess, and so is the place of every key below it.
             job.max_in_place = 0;
         } else if start.slot.is_none() {
+            // Any limit was counted for the examined state, and this root is another one.
             job.max_in_place = u64::MAX;
         }
-        let is_accounted = match &examination {
+        let is_accounted = match examination {
+            // The examination applies only if the search has kept the root of the meta page.
             Some(examination) => start.slot.is_some() && examination.is_accounted(),
             None => search.accounts_for(start.root),
         };
+        // An examined state gets here only with a damaged tree. So a result is verified only if
+        // the user has named its root, and a freelist accounts for the tree.
         job.is_verified = examination.is_none() && state.root.is_some() && is_accounted;
         search.mix(&start, is_accounted, &tick, |salvage| job.write(salvage, &start))
     };
 
     let Written { new, meta, lost } = written.map_err(|e| copy::failed(place, &e))?;
     Ok(Salvaged { source, new, meta, start, lost })
+}
+
+/// Returns true if the examined tree has no hole and no stale page. Zeros inside a value do not
+/// affect the structure of the tree.
+fn has_sound_tree(examination: &Examination) -> bool {
+    !examination.is_tree_damaged() || examination.has_only_zeroed_values()
+}
+
+/// Returns true if the search may replace the root page of the selected `state` with a better one.
+fn may_choose_root(state: Options, examination: Option<&Examination>) -> bool {
+    if state.meta.is_some() || state.root.is_some() {
+        // The user has chosen the state.
+        return false;
+    }
+    match examination {
+        // Plain keys in the root bucket keep this kind of finding only if they are the
+        // application's own. The search could take such a root page for a stale one.
+        Some(examination) => !examination.has(check::Kind::RootKey),
+        None => true,
+    }
 }
 
 /// Counts the keys of `state` without those on stale pages, if an earlier state reveals such a page.
