@@ -277,25 +277,21 @@ impl<'a> Cursor<'a> {
     #[cfg(feature = "cli")]
     #[inline]
     pub(crate) fn skip_shared(&mut self, other: &mut Cursor<'a>) {
-        let is_finished =
-            |page: &Page<'_>, next| next >= page.count() && page.verify_count().is_ok();
-        let child = |page: &Page<'_>, next| {
-            let has_child = !page.is_leaf() && next < page.count();
-            has_child.then(|| Some(page.child(next).ok()?.pgid))?
-        };
         while let (Some((page, next)), Some((other_page, other_next))) =
             (self.stack.last_mut(), other.stack.last_mut())
         {
             if page.offset() == other_page.offset() && next == other_next {
+                // Both cursors are at the same element, so the rest of the page is shared.
                 self.leave();
                 other.leave();
             } else if is_finished(page, *next) {
                 self.leave();
             } else if is_finished(other_page, *other_next) {
                 other.leave();
-            } else if child(page, *next)
-                .is_some_and(|id| child(other_page, *other_next) == Some(id))
+            } else if let Some(child) = child_id(page, *next)
+                && child_id(other_page, *other_next) == Some(child)
             {
+                // Both cursors would enter the same subtree.
                 *next += 1;
                 *other_next += 1;
             } else {
@@ -309,6 +305,24 @@ impl<'a> Cursor<'a> {
         let &(page, next) = self.stack.last()?;
         Some((page, next.checked_sub(1)?))
     }
+}
+
+/// Returns true if a cursor at index `next` has nothing more to return from `page`: neither an
+/// element, nor the error that the count of the page is too low.
+#[cfg(feature = "cli")]
+#[inline]
+fn is_finished(page: &Page<'_>, next: usize) -> bool {
+    next >= page.count() && page.verify_count().is_ok()
+}
+
+/// Returns the page ID of child `index`; `None` if `page` has no such child, or cannot be read.
+#[cfg(feature = "cli")]
+#[inline]
+fn child_id(page: &Page<'_>, index: usize) -> Option<u64> {
+    if page.is_leaf() || index >= page.count() {
+        return None;
+    }
+    Some(page.child(index).ok()?.pgid)
 }
 
 impl<'a> Iterator for Cursor<'a> {

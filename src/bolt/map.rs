@@ -379,23 +379,19 @@ unsafe fn replace_with_zeros(watch: &Watch, start: usize, address: usize) -> boo
         return false;
     };
     let fd = watch.file.load(Ordering::SeqCst);
-    // SAFETY: the interrupted code is reading from the map, so the map is alive and keeps its file
-    // open. `Map::close_file` needs the only reference to the map, and stores `NO_FILE` first.
-    let file = (fd != NO_FILE).then(|| unsafe { BorrowedFd::borrow_raw(fd) });
-    let file_len = file
-        .and_then(|file| rustix::fs::fstat(file).ok())
-        .map(|stat| usize::try_from(stat.st_size).unwrap_or(0));
-    let is_inside = file_len.is_some_and(|len| offset < len || !watch.is_truncated(len));
-    let in_file = offset..watch.min_file_len().min(offset + page_size());
-
-    // Record the loss before mapping the zeros. A hole is no loss.
-    let is_single_page = is_inside
-        && (file.is_some_and(|file| is_hole(file, in_file)) || watch.record_unreadable(offset));
-    let len = if is_single_page {
-        page_size()
+    let file = if fd == NO_FILE {
+        None
     } else {
-        watch.record_truncation(file_len.map_or(offset, |len| len.min(offset)));
-        end - page
+        // SAFETY: the interrupted code is reading from the map, so the map is alive and keeps its
+        // file open. `Map::close_file` needs the only reference to the map, and stores `NO_FILE`
+        // first.
+        Some(unsafe { BorrowedFd::borrow_raw(fd) })
+    };
+
+    // Record the loss before mapping the zeros.
+    let len = match record_fault(watch, file, offset) {
+        ZeroedExtent::OnePage => page_size(),
+        ZeroedExtent::RestOfMap => end - page,
     };
     // SAFETY: the range lies inside a live map, since the interrupted code was reading from it. The
     // protection is unchanged, so other readers can continue.
@@ -404,6 +400,44 @@ unsafe fn replace_with_zeros(watch: &Watch, start: usize, address: usize) -> boo
         rustix::mm::mmap_anonymous(page as *mut c_void, len, ProtFlags::READ, flags)
     };
     zeros.is_ok()
+}
+
+/// The part of a map that zeros replace, starting at the page that has raised SIGBUS.
+enum ZeroedExtent {
+    OnePage,
+    RestOfMap,
+}
+
+/// Finds out why the page at `offset` has raised SIGBUS, and records any loss in `watch`. `file` is
+/// `None` if it was closed. Is async-signal-safe.
+fn record_fault(watch: &Watch, file: Option<BorrowedFd<'_>>, offset: usize) -> ZeroedExtent {
+    let (Some(file), Some(file_len)) = (file, file.and_then(current_len)) else {
+        // The length of the file is unknown, so assume that the file ends before this page.
+        watch.record_truncation(offset);
+        return ZeroedExtent::RestOfMap;
+    };
+    // The page of a layer can lie past the end of a file that was not truncated.
+    if offset >= file_len && watch.is_truncated(file_len) {
+        watch.record_truncation(file_len);
+        return ZeroedExtent::RestOfMap;
+    }
+    let in_file = offset..watch.min_file_len().min(offset + page_size());
+    if is_hole(file, in_file) {
+        // Zeros are the real content of a hole, so nothing is lost.
+        return ZeroedExtent::OnePage;
+    }
+    if watch.record_unreadable(offset) {
+        return ZeroedExtent::OnePage;
+    }
+    // The list of unreadable pages is full, so the rest of the map counts as lost.
+    watch.record_truncation(file_len.min(offset));
+    ZeroedExtent::RestOfMap
+}
+
+/// Returns the length of `file` in bytes. Is async-signal-safe.
+fn current_len(file: BorrowedFd<'_>) -> Option<usize> {
+    let stat = rustix::fs::fstat(file).ok()?;
+    Some(usize::try_from(stat.st_size).unwrap_or(0))
 }
 
 /// Returns true if `file` is on a tmpfs and has only zeros in `range`, as a hole has. Is

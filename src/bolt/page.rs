@@ -232,15 +232,22 @@ impl<'a> Page<'a> {
     }
 
     /// Returns true if an uncounted element follows the last one, with both header and data.
+    ///
+    /// For example, a leaf has three elements of 10 bytes each, with headers at 16, 32 and 48, but
+    /// its count is 2. The counted data is at `64..84`, which leaves room for a header at 48. That
+    /// header points to `84..94`, so it belongs to an uncounted element. The test misses the
+    /// element if its header is damaged too.
     fn has_uncounted_element(&self) -> bool {
         let extra_at = self.headers_end();
         let Some(h) = self.bytes.get(extra_at..).and_then(|b| b.first_chunk()) else {
             return false;
         };
-        let is_within = |data: &Range<u64>| data.end <= self.bytes.len() as u64;
-        let Some(extra) = self.data_range(extra_at, h).filter(is_within) else {
+        let Some(extra) = self.data_range(extra_at, h) else {
             return false;
         };
+        if extra.end > self.bytes.len() as u64 {
+            return false;
+        }
         let Some(last) = self.count.checked_sub(1) else {
             // The data of a first element follows a whole number of headers.
             let distance = extra.start - extra_at as u64;
@@ -248,13 +255,21 @@ impl<'a> Page<'a> {
                 && distance.is_multiple_of(ELEMENT_SIZE as u64)
                 && !extra.is_empty();
         };
-        let data_of = |index| {
-            let (at, h) = self.element_header(index).ok()?;
-            self.data_range(at, h)
+        let Some(first_data) = self.data_range_of(0) else {
+            return false;
         };
-        // The counted data leaves space for the extra header, and ends where the extra data starts.
-        data_of(0).is_some_and(|first| first.start >= (extra_at + ELEMENT_SIZE) as u64)
-            && data_of(last).is_some_and(|last| last.end == extra.start)
+        if first_data.start < (extra_at + ELEMENT_SIZE) as u64 {
+            // The supposed header overlaps the data of the first element, as on any intact page.
+            return false;
+        }
+        // A writer leaves no gap between the data of two elements.
+        self.data_range_of(last).is_some_and(|last_data| last_data.end == extra.start)
+    }
+
+    /// Returns the [`data_range`](Self::data_range) of the counted element `index`.
+    fn data_range_of(&self, index: usize) -> Option<Range<u64>> {
+        let (at, h) = self.element_header(index).ok()?;
+        self.data_range(at, h)
     }
 
     /// Returns the range in `bytes` of the data of the element header `h` at `at`, or `None` if no

@@ -295,23 +295,41 @@ fn other_state(state: &Snapshot) -> Option<Snapshot> {
 }
 
 /// Returns true if nothing in the file contradicts the root page of `state`, which has plain keys.
+///
+/// For example, the root of transaction 9 has the plain key `version` and the bucket `users`. If
+/// the root of transaction 8 has `users` too, the key counts as the application's own. If that root
+/// has only `accounts`, the newer root page counts as stale. That is wrong if transaction 9 has
+/// really replaced every top-level name.
 fn is_plausible_root(state: &Snapshot, other: Option<&Snapshot>, tests: &Examination) -> bool {
     const MAX_COMPARED: usize = 1000;
-    let has_names = |other: &&Snapshot| other.root().iter().any(|element| element.is_ok());
     let meta = state.meta();
-    // A page that the last transaction has appended had no earlier content.
-    let is_appended = |other: &Snapshot| {
-        meta.txid.checked_sub(other.meta().txid) == Some(1) && meta.root >= other.meta().hwm
+    let Some(other) = other else {
+        // Only the freelist can confirm the root page.
+        return tests.is_accounted();
     };
-    let Some(other) = other.filter(has_names) else {
-        return tests.is_accounted() || other.is_some_and(is_appended);
-    };
+    if !other.root().iter().any(|element| element.is_ok()) {
+        // The other root has no names to compare. But a page that the last transaction has
+        // appended had no earlier content, and so cannot be stale.
+        let follows_other = meta.txid.checked_sub(other.meta().txid) == Some(1);
+        let is_appended = follows_other && meta.root >= other.meta().hwm;
+        return tests.is_accounted() || is_appended;
+    }
     let elements = state.root().iter().map_while(Result::ok).take(MAX_COMPARED);
     let common: Vec<_> =
         elements.filter(|element| matches!(other.root().get(element.key), Ok(Some(_)))).collect();
-    // Both root pages may be stale leaves of one bucket. A freelist would show the pages that they
-    // cut off; without one, an earlier root page does.
-    let is_only_root = || all_roots(state, &|| ()).is_empty();
-    let has_freelist = meta.freelist != NO_FREELIST && !tests.is_freelist_lost();
-    !common.is_empty() && (has_freelist || common.iter().any(Element::is_bucket) || is_only_root())
+    if common.is_empty() {
+        return false;
+    }
+
+    // The two root pages agree, but both may be stale leaves of one bucket.
+    if meta.freelist != NO_FREELIST && !tests.is_freelist_lost() {
+        // The pages that a stale root cuts off would show as a leak.
+        return true;
+    }
+    if common.iter().any(Element::is_bucket) {
+        // A bucket is the usual content of a root page.
+        return true;
+    }
+    // If both pages are stale, the file probably still has an earlier root page with only buckets.
+    all_roots(state, &|| ()).is_empty()
 }

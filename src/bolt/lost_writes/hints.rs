@@ -176,6 +176,10 @@ pub(super) fn keys_if_intact(previous: &Snapshot) -> Option<u64> {
 /// more if an `earlier` hint suspects a root page. Applies only to a state without a freelist, in
 /// which cut-off pages do not show as a leak. Searches the whole file if enough of it is free.
 /// `other` is the state of the other meta page.
+///
+/// For example, the tree has 100 keys and buckets, so the limit is 208. If the intact state of the
+/// other meta page has 5,000, a stale page has probably cut off the rest. The hint is wrong if the
+/// application has just deleted 4,900 keys.
 pub(super) fn find_shrinkage(
     state: &Snapshot,
     report: &Report,
@@ -183,30 +187,27 @@ pub(super) fn find_shrinkage(
     earlier: &[Hint],
     tick: &dyn Fn(),
 ) -> Option<Hint> {
-    /// Small databases double and halve all the time.
-    const SLACK: u64 = 8;
-    let has_hint = |kind| earlier.iter().any(|hint| hint.kind == kind);
-    let limit = |count: u64| {
-        let margin = if has_hint(HintKind::RepeatsRoot) { count / 4 } else { count };
-        count + SLACK + margin
-    };
-    if state.meta().freelist != NO_FREELIST || state.meta().hwm <= limit(report.reachable.len()) {
+    if state.meta().freelist != NO_FREELIST {
+        return None;
+    }
+    if state.meta().hwm <= shrinkage_limit(report.reachable.len(), earlier) {
+        // The file has too few pages for a far larger tree.
         return None;
     }
     let counts = &report.counts;
     let now = counts.keys + counts.buckets + counts.inline_buckets;
+    let limit = shrinkage_limit(now, earlier);
     let mut roots = all_roots(state, tick);
-    roots.retain(|root| root.elements > limit(now));
+    roots.retain(|root| root.elements > limit);
     roots.sort_by_key(|root| Reverse((root.txid, root.elements)));
     let current = LazyCell::new(|| CurrentTree::of(state));
-    let is_intact =
-        |root| other.is_some_and(|it| it.meta().root == root && keys_if_intact(it).is_some());
+    let has_lost_write = earlier.iter().any(|hint| hint.kind == HintKind::Gap);
     // Unless its state is intact, the count of a root can include a key several times. That is
     // enough for a hint only in a file that is known to have lost a write.
     let largest = roots.iter().find(|root| {
-        has_hint(HintKind::Gap)
-            || is_intact(root.page)
-            || current.lacks_more_than(limit(now) - now, root.page)
+        has_lost_write
+            || is_root_of_intact_state(root.page, other)
+            || current.lacks_more_than(limit - now, root.page)
     })?;
     Some(Hint {
         kind: HintKind::Vanished,
@@ -218,6 +219,24 @@ pub(super) fn find_shrinkage(
             largest.page, largest.elements
         ),
     })
+}
+
+/// Returns the largest size from which a tree can shrink to `count` pages or elements without
+/// causing a hint.
+fn shrinkage_limit(count: u64, earlier: &[Hint]) -> u64 {
+    /// Small databases double and halve all the time.
+    const SLACK: u64 = 8;
+    let suspects_root = earlier.iter().any(|hint| hint.kind == HintKind::RepeatsRoot);
+    let margin = if suspects_root { count / 4 } else { count };
+    count + SLACK + margin
+}
+
+/// Returns true if `pgid` is the root page of `state`, and a check of that state finds no damage.
+fn is_root_of_intact_state(pgid: u64, state: Option<&Snapshot>) -> bool {
+    let Some(state) = state else {
+        return false;
+    };
+    state.meta().root == pgid && keys_if_intact(state).is_some()
 }
 
 // Finds holes in buckets whose keys are consecutive IDs, such as the entries of a raft log.
