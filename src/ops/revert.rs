@@ -184,9 +184,32 @@ impl Revert {
             return Err(Failure::of(what).with_all(notes).with(nothing_written()));
         }
         let amount = format!("{} with later writes", count(conflicts, "conflict"));
-        let save = CommandLine::new("journal").path(path).placeholder_option("--save", "DIR");
-        let has_values = plan.conflicts().any(|it| matches!(it.change, SkippedChange::Entry));
-        let save = has_values.then(|| Note::hint("to save the old values as files").run(save));
+        let advice = self.advise_on_conflicts(store, path, plan);
+        if self.partial && plan.has_effect() {
+            notes.push(Note::warning(format!("not undone: {amount}")));
+            notes.extend(self.list(plan.conflicts()));
+            notes.extend(advice);
+            return Ok(notes);
+        }
+        let mut failure = Failure::of(format!("cannot undo transaction {txid}: {amount}"))
+            .with_all(self.list(plan.conflicts()))
+            .with(nothing_written())
+            .with_all(advice);
+        if plan.has_effect() {
+            let partial = CommandLine::again().flag("--partial");
+            failure = failure.with(Note::hint("to undo the rest").run(partial));
+        }
+        Err(failure)
+    }
+
+    /// Returns the next steps for the conflicts of `plan`, whose undo record is at `path`.
+    fn advise_on_conflicts(&self, store: &Store, path: &Path, plan: &UndoPlan) -> Vec<Note> {
+        let mut advice = Vec::new();
+        if plan.conflicts().any(|conflict| matches!(conflict.change, SkippedChange::Entry)) {
+            let save = CommandLine::new("journal").path(path).placeholder_option("--save", "DIR");
+            advice.push(Note::hint("to save the old values as files").run(save));
+        }
+
         // After a swap, the bucket that is in the way must itself go back, not away.
         let destinations: HashSet<_> = plan
             .conflicts()
@@ -199,23 +222,14 @@ impl Revert {
             .conflicts()
             .filter(|conflict| !destinations.contains(&conflict.path))
             .filter_map(|conflict| self.advise_on_move(store, &conflict));
-        let has_deleted_move = plan.conflicts().any(|it| it.reason == Reason::MovedValueDeleted);
-        let force = has_deleted_move.then(|| {
-            Note::hint("if the commit has moved no key").run(CommandLine::again().flag("--force"))
-        });
-        let advice = save.into_iter().chain(moves.take(self.list_limit())).chain(force);
-        if self.partial && plan.has_effect() {
-            notes.push(Note::warning(format!("not undone: {amount}")));
-            notes.extend(self.list(plan.conflicts()));
-            notes.extend(advice);
-            return Ok(notes);
+        advice.extend(moves.take(self.list_limit()));
+
+        if plan.conflicts().any(|conflict| conflict.reason == Reason::MovedValueDeleted) {
+            // The move of a key is only inferred, so the user may overrule this conflict.
+            let force = CommandLine::again().flag("--force");
+            advice.push(Note::hint("if the commit has moved no key").run(force));
         }
-        let rest = || Note::hint("to undo the rest").run(CommandLine::again().flag("--partial"));
-        Err(Failure::of(format!("cannot undo transaction {txid}: {amount}"))
-            .with_all(self.list(plan.conflicts()))
-            .with(nothing_written())
-            .with_all(advice)
-            .with_all(plan.has_effect().then(rest)))
+        advice
     }
 
     /// Returns the next step if `conflict` is about a moved bucket that still exists.

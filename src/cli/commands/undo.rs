@@ -141,15 +141,21 @@ impl UndoArgs {
         warn_of_edits(path);
         let (database, state) = (&self.source.database, &opened.snapshot);
         let (history, last) = (history_of(path), state.meta().txid);
-        let previous = state_before(database, state, last).map_err(|failure| {
-            let note = Note::fact("a copy that was made during commits lacks the older state, too");
-            failure.with_all(opened.original.is_some().then_some(note))
-        });
         let mut records = history.latest_per_txid(state);
-        // A rollback outranks a stale record of the same number.
-        records.retain(|(file, stale)| file.txid() != last || stale.is_none() || previous.is_err());
-        // The records do not need the older state.
-        let previous = if records.is_empty() { Some(previous?) } else { previous.ok() };
+        let previous = match state_before(database, state, last) {
+            Ok(previous) => {
+                // A rollback outranks a stale record of the same number.
+                records.retain(|(file, stale)| file.txid() != last || stale.is_none());
+                Some(previous)
+            }
+            // The records do not need the older state.
+            Err(_) if !records.is_empty() => None,
+            Err(failure) if opened.original.is_some() => {
+                let text = "a copy that was made during commits lacks the older state, too";
+                return Err(failure.with(Note::fact(text)));
+            }
+            Err(failure) => return Err(failure),
+        };
         let is_terminal = io::stdout().is_terminal();
         if !is_terminal {
             match previous.as_ref().map(|previous| self.print_last(&opened, previous.clone())) {
@@ -162,20 +168,25 @@ impl UndoArgs {
         let view = self.source.source().view;
         let is_recorded =
             records.iter().any(|(file, stale)| file.txid() == last && stale.is_none());
-        let unrecorded = previous.filter(|_| !is_recorded).map(|previous| {
+        let needs_rollback = previous.is_some() && !is_recorded;
+        let mut rollback_row = None;
+        if needs_rollback && let Some(previous) = previous {
             let changes = if is_terminal {
                 summary::of_states([&previous, state], program_of(state), &view)
             } else {
                 "the changes above".to_owned()
             };
-            (last, format!("{:19}  {changes}", "(no undo record)"))
-        });
-        let listed = records.iter().take(if is_terminal { MAX_LISTED } else { usize::MAX });
-        let listed =
-            listed.map(|&(file, staleness)| (file.txid(), describe_record(file, staleness, &view)));
+            rollback_row = Some((last, format!("{:19}  {changes}", "(no undo record)")));
+        }
+        let limit = if is_terminal { MAX_LISTED } else { usize::MAX };
+        let record_rows = records
+            .iter()
+            .take(limit)
+            .map(|&(file, staleness)| (file.txid(), describe_record(file, staleness, &view)));
         let width = last.to_string().len();
-        let rows = unrecorded.clone().into_iter().chain(listed);
+        let rows = rollback_row.into_iter().chain(record_rows);
         let lines = rows.map(|(txid, text)| format!("{txid:<width$}  {text}"));
+
         let mut message = Message::outcome(match records.len() as u64 {
             0 => "only the changes of the last transaction can be undone".to_owned(),
             commits => format!("{} can be undone", count(commits, "recorded commit")),
@@ -189,7 +200,7 @@ impl UndoArgs {
         } else {
             message = message.with_all(lines.map(|it| Note::detail(format!("transaction {it}"))));
         }
-        if unrecorded.is_some() {
+        if needs_rollback {
             message = message
                 .with(Note::warning(format!("transaction {last} may be the application's")))
                 .with(Note::detail("any commit, also an undo, ends the chance to roll it back"));
@@ -202,16 +213,11 @@ impl UndoArgs {
                 format!("if you have edited a copy, undo takes the path of its record in {shown}");
             message = message.with(Note::fact(text));
         }
-        let undo = |text| Note::hint(text).run(undo_command(database, last));
-        let hints = if records.is_empty() {
-            let diff = Note::hint("to see the changes").run(format!("{list} | more"));
-            [is_terminal.then_some(diff), Some(undo("to undo them"))]
+        if records.is_empty() {
+            say(message.with_all(hints_on_rollback(database, last, is_terminal)));
         } else {
-            let preview = list.placeholder("TRANSACTION").flag("--dry-run");
-            let preview = Note::hint("to see the effect of an undo").run(preview);
-            [Some(preview), is_recorded.then(|| undo("to undo the last commit"))]
-        };
-        say(message.with_all(hints.into_iter().flatten()));
+            say(message.with_all(hints_on_records(database, last, is_recorded)));
+        }
         Ok(())
     }
 
@@ -279,6 +285,30 @@ impl UndoArgs {
             .with_all((!is_verified).then_some(doubt)));
         Ok(failure_if(!is_verified))
     }
+}
+
+/// Returns the next steps if `database` has no undo records, so that only its `last` transaction
+/// can be undone.
+fn hints_on_rollback(database: &Path, last: u64, is_terminal: bool) -> Vec<Note> {
+    let mut hints = Vec::new();
+    // A pipe has received the changes already.
+    if is_terminal {
+        let list = CommandLine::on("undo", database);
+        hints.push(Note::hint("to see the changes").run(format!("{list} | more")));
+    }
+    hints.push(Note::hint("to undo them").run(undo_command(database, last)));
+    hints
+}
+
+/// Returns the next steps if `database` has undo records. `last` is its last transaction.
+fn hints_on_records(database: &Path, last: u64, is_last_recorded: bool) -> Vec<Note> {
+    let preview = CommandLine::on("undo", database).placeholder("TRANSACTION").flag("--dry-run");
+    let mut hints = vec![Note::hint("to see the effect of an undo").run(preview)];
+    // A transaction without a record may be the application's, so its undo is not suggested.
+    if is_last_recorded {
+        hints.push(Note::hint("to undo the last commit").run(undo_command(database, last)));
+    }
+    hints
 }
 
 fn commit_ref(operand: PathBuf) -> Result<CommitRef, &'static str> {

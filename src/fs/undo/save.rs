@@ -200,14 +200,29 @@ impl<'a> UndoRecorder<'a> {
         if draft.is_none() && !directory::is_own(&directory) {
             return Ok(UndoRecord::NotWanted);
         }
-        let identity = replaced.map_or_else(|| Identity::of(store.target()), Ok)?;
+        let identity = match replaced {
+            // The existing records are named after the file that the commit has replaced.
+            Some(identity) => identity,
+            None => Identity::of(store.target())?,
+        };
         let previous = previous_state(store, written)?;
-        let index = Index::open(&directory);
-        let latest = identity.file_hashes.map(|file| index.as_ref()?.latest(file));
+
+        // The index saves listing the directory, unless existing records must be renamed.
+        let mut index = Index::open(&directory);
+        let latest = match &index {
+            Some(index) => identity.file_hashes.map(|file| index.latest(file)),
+            None => [None, None],
+        };
         let mut is_first = latest == [None, None];
-        let must_rename = !is_first
-            && (replaced.is_some() || contradicts(&previous, latest.into_iter().flatten()));
-        let index = index.filter(|_| !must_rename);
+        if !is_first {
+            // Records are renamed if they pass to a new file, or if they have become stale because
+            // the history of the file went back.
+            let must_rename =
+                replaced.is_some() || contradicts(&previous, latest.into_iter().flatten());
+            if must_rename {
+                index = None;
+            }
+        }
         if index.is_none() {
             let records = directory::list(&directory).map_err(|e| with_path(&directory, &e))?;
             let mut history = History::from_records(records, identity);
@@ -218,21 +233,16 @@ impl<'a> UndoRecorder<'a> {
             }
         }
 
-        let record = draft.map(|draft| draft.publish(&directory)).transpose()?;
-        let is_indexed = index.is_some_and(|index| record.as_ref().is_none_or(|it| index.add(it)));
-        if !is_indexed && let Err(e) = sweep(&directory, record.as_ref().map(|it| it.name)) {
-            log::debug!("cannot prune {}: {e}", directory.maybe_quote());
-        }
-        if record.is_some()
-            && let Err(e) = File::open(&directory).and_then(|directory| directory.sync_all())
-        {
+        let Some(draft) = draft else {
+            update_index(&directory, index, None);
+            return Ok(UndoRecord::NotWanted);
+        };
+        let record = draft.publish(&directory)?;
+        update_index(&directory, index, Some(&record));
+        if let Err(e) = File::open(&directory).and_then(|directory| directory.sync_all()) {
             log::debug!("cannot sync {}: {e}", directory.maybe_quote());
         }
-        Ok(match record {
-            None => UndoRecord::NotWanted,
-            Some(_) if is_first => UndoRecord::FirstSaved { directory },
-            Some(_) => UndoRecord::Saved,
-        })
+        if is_first { Ok(UndoRecord::FirstSaved { directory }) } else { Ok(UndoRecord::Saved) }
     }
 }
 
@@ -276,6 +286,22 @@ fn previous_state(store: &Store, written: &CommitState) -> Result<Snapshot, Reco
         }
         None => store.vfs.snapshot().clone(),
     })
+}
+
+/// Adds the `new` record to `index`, and releases the lock of the index. Sweeps `directory` instead
+/// if it has no valid index, or if the record cannot be added. A failure is only logged.
+fn update_index(directory: &Path, index: Option<Index<'_>>, new: Option<&RecordFile>) {
+    if let Some(index) = index {
+        let Some(new) = new else {
+            return;
+        };
+        if index.add(new) {
+            return;
+        }
+    }
+    if let Err(e) = sweep(directory, new.map(|record| record.name)) {
+        log::debug!("cannot prune {}: {e}", directory.maybe_quote());
+    }
 }
 
 /// Lists the records, deletes old ones other than `new`, and indexes the rest.
