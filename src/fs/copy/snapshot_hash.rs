@@ -93,27 +93,51 @@ pub fn hash_of(content: &[u8], progress: &Progress) -> [u8; LEN] {
 /// Returns the content of an etcd snapshot, and its hash.
 fn split_trailer(snapshot: &Snapshot) -> Option<(&[u8], &[u8; LEN])> {
     let file: &[u8] = snapshot.map();
-    let in_use = in_use(snapshot)?;
-    let hash_at = |start: usize| file.get(start..)?.split_first_chunk::<LEN>();
-    let is_hash_before = |start: usize, is_rest: &dyn Fn(&[u8]) -> bool| {
-        hash_at(start).is_some_and(|(hash, rest)| looks_like_hash(hash) && is_rest(rest))
-    };
-    let is_padding = |rest: &[u8]| !rest.is_empty() && rest.iter().all(|&byte| byte == 0);
-    // A hash that was appended to a copy of `member/snap/db` follows unused pages.
+    let start = find_hash(file, in_use(snapshot)?)?;
+    let (content, trailer) = file.split_at_checked(start)?;
+    Some((content, trailer.first_chunk()?))
+}
+
+/// Returns the offset of the hash in `file`, whose pages in use end at the offset `in_use`.
+///
+/// For example, the pages end at 32,768, and are followed by 32 random bytes and 15 bytes of text.
+/// The hash is then at 32,768, although etcd would not find it. The result is wrong for a plain
+/// database to which exactly 32 bytes of text were appended: as in etcd, they count as a hash.
+fn find_hash(file: &[u8], in_use: usize) -> Option<usize> {
+    let after_hash = bytes_after_hash(file, in_use);
+    if let Some(rest) = after_hash
+        && (is_text(rest) || is_padding(rest))
+    {
+        // Text or zeros were appended to a snapshot.
+        return Some(in_use);
+    }
     let after_unused_pages = start_of_last_text(file, in_use);
-    let start = if is_hash_before(in_use, &|rest| is_text(rest) || is_padding(rest)) {
-        in_use
-    } else if is_hash_before(after_unused_pages, &is_text) {
-        after_unused_pages
-    } else if file.len() % ALIGNMENT == LEN {
-        file.len() - LEN
-    } else if is_hash_before(in_use, &|_| !file.len().is_multiple_of(ALIGNMENT)) {
+    if let Some(rest) = bytes_after_hash(file, after_unused_pages)
+        && is_text(rest)
+    {
+        // A hash that was appended to a copy of `member/snap/db` follows unused pages.
+        return Some(after_unused_pages);
+    }
+    if file.len() % ALIGNMENT == LEN {
+        // This is etcd's own rule. It comes after the cases above, because appended bytes can give
+        // the file such a length by chance.
+        return Some(file.len() - LEN);
+    }
+    if after_hash.is_some() && !file.len().is_multiple_of(ALIGNMENT) {
         // bbolt leaves no such length, so the bytes are not those of an interrupted commit.
-        in_use
-    } else {
-        return None;
-    };
-    Some((file.get(..start)?, hash_at(start)?.0))
+        return Some(in_use);
+    }
+    None
+}
+
+/// Returns the rest of `file` after a hash at `start`; `None` if nothing there looks like a hash.
+fn bytes_after_hash(file: &[u8], start: usize) -> Option<&[u8]> {
+    let (hash, rest) = file.get(start..)?.split_first_chunk::<LEN>()?;
+    if looks_like_hash(hash) { Some(rest) } else { None }
+}
+
+fn is_padding(bytes: &[u8]) -> bool {
+    !bytes.is_empty() && bytes.iter().all(|&byte| byte == 0)
 }
 
 /// Returns the number of bytes in use; `None` if the file is truncated. The state of a rollback can

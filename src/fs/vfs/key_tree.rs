@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{Error, Result, Vfs, control_nodes};
 use crate::fs::overlay::merged::ListEntry;
 use crate::fs::overlay::{FoundNode, Ino, Key, NodeKind, Position, Staged};
-use crate::fs::program::{self, HistorySource, ObjectFormat, OpenError, TREE, step};
+use crate::fs::program::{self, HistorySource, ObjectFormat, OpenError, Program, TREE, step};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::value::name::MAX_NAME;
@@ -106,16 +106,13 @@ impl Vfs {
         let staged = self.read_staged();
         let tree = self.merged(&staged);
         let bucket_name = program.names().members.as_bytes();
-        let bucket = tree.find(Ino::ROOT, bucket_name).ok().flatten();
-        let listing = bucket.and_then(|found| tree.list(found.ino, Position::Start).ok());
-        let has_started = |member: &ListEntry<'_>| {
-            let FoundNode { ino, element, .. } = member.found;
-            match staged.node(ino).and_then(|node| node.content.as_ref()) {
-                Some(content) => content.bytes().is_ok_and(|value| program.has_started(&value)),
-                None => element.is_some_and(|element| program.has_started(element.value)),
-            }
+        let Ok(Some(bucket)) = tree.find(Ino::ROOT, bucket_name) else {
+            return 0;
         };
-        listing.map_or(0, |members| members.flatten().filter(has_started).count())
+        let Ok(members) = tree.list(bucket.ino, Position::Start) else {
+            return 0;
+        };
+        members.flatten().filter(|member| has_started(program, &staged, member)).count()
     }
 
     /// Returns the name of the key tree in the root; empty if the tree is the root.
@@ -229,6 +226,18 @@ impl Vfs {
             }
         }
     }
+}
+
+/// Returns true if the value of `member` shows that this cluster member has started.
+fn has_started(program: &dyn Program, staged: &Staged, member: &ListEntry<'_>) -> bool {
+    let FoundNode { ino, element, .. } = member.found;
+    if let Some(node) = staged.node(ino)
+        && let Some(content) = &node.content
+    {
+        // A staged edit takes the place of the stored value.
+        return content.bytes().is_ok_and(|value| program.has_started(&value));
+    }
+    element.is_some_and(|element| program.has_started(element.value))
 }
 
 // The two file names of one key in a key tree: `p`, and `p%` next to a directory `p`.

@@ -25,20 +25,11 @@ pub(super) struct LibraryUse<'a> {
 impl<'a> LibraryUse<'a> {
     /// Examines the bucket `dir`. Damage only hides a library.
     pub fn of(base: &'a Base, dir: Ino) -> LibraryUse<'a> {
-        let open = |dir| Some(base.dir(dir).ok()??.bucket);
-        let Some(bucket) = open(dir) else {
+        let Some(bucket) = open_bucket(base, dir) else {
             return LibraryUse::default();
         };
         let with_indexes = has_bucket_with_prefix(bucket, BOLTHOLD_INDEX).then_some(bucket);
-        let owner = base.origin(dir).and_then(|(parent, name)| {
-            if has_bucket_with_prefix(bucket, STORM_METADATA) {
-                return Some(Library::Storm);
-            }
-            let is_indexed = open(parent).is_some_and(|parent| has_index(parent, name));
-            let has_records = !name.starts_with(BOLTHOLD_INDEX) && has_gob_keys(bucket);
-            (is_indexed || has_records).then_some(Library::Bolthold)
-        });
-        LibraryUse { owner, with_indexes }
+        LibraryUse { owner: find_owner(base, dir, bucket), with_indexes }
     }
 
     /// Returns the library whose data a change of the entry `key` leaves stale.
@@ -46,6 +37,31 @@ impl<'a> LibraryUse<'a> {
         let is_indexed_bucket = self.with_indexes.is_some_and(|bucket| has_index(bucket, key));
         self.owner.or(is_indexed_bucket.then_some(Library::Bolthold))
     }
+}
+
+fn open_bucket(base: &Base, dir: Ino) -> Option<Bucket<'_>> {
+    Some(base.dir(dir).ok()??.bucket)
+}
+
+/// Returns the library that keeps its records in `bucket`, which is the directory `dir`.
+///
+/// For example, the bucket `User` belongs to bolthold if `_index:User:Email` is next to it, or if
+/// its first 8 keys are gob. That is wrong for an application that encodes its keys as gob itself.
+fn find_owner(base: &Base, dir: Ino, bucket: Bucket<'_>) -> Option<Library> {
+    let (parent, name) = base.origin(dir)?;
+    if has_bucket_with_prefix(bucket, STORM_METADATA) {
+        return Some(Library::Storm);
+    }
+    if let Some(parent) = open_bucket(base, parent)
+        && has_index(parent, name)
+    {
+        return Some(Library::Bolthold);
+    }
+    if name.starts_with(BOLTHOLD_INDEX) {
+        // An index has gob keys too, but holds no records.
+        return None;
+    }
+    if has_gob_keys(bucket) { Some(Library::Bolthold) } else { None }
 }
 
 fn has_index(parent: Bucket<'_>, name: &[u8]) -> bool {

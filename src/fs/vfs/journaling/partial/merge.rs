@@ -394,16 +394,15 @@ impl<'m, 'a> Merge<'m, 'a> {
 
     /// Indexes the recovered changes that destroy a value, by each content that a copy of the value
     /// can have: the content in the base, and the user's edits of it.
+    ///
+    /// For example, the user has deleted `a`, whose value was `42`, and has written `42` to `b`. If
+    /// the write is skipped, the index leads from `42` to `a`, and the deletion is skipped too.
+    /// That is wrong if `b` is no copy and equals `a` by chance; `a` is then kept needlessly.
     fn index_originals(&self) -> HashMap<Fingerprint, Vec<SlotId>> {
         let net = self.net;
         let mut originals = HashMap::<_, Vec<_>>::new();
         for (at, slot) in net.slots.iter().enumerate() {
-            let is_edited = slot.before.is_some_and(|node| !net.nodes[node].edits.is_empty());
-            let survives = net.moved_to(at).is_some() && !is_edited;
-            if self.decisions[at] != MergeDecision::Recover
-                || survives
-                || self.is_ours(at) == Some(true)
-            {
+            if !self.destroys_value(at) {
                 continue;
             }
             let Some(value) = self.value_at(at) else {
@@ -417,10 +416,11 @@ impl<'m, 'a> Merge<'m, 'a> {
             };
             note(&shown);
             // A file that is still in the result needs no copy.
-            let is_removed = |node: &&NodeId| net.nodes[**node].place.is_none();
-            let removed_nodes: HashSet<_> = slot.history.iter().filter(is_removed).collect();
+            let removed_nodes: HashSet<_> =
+                slot.history.iter().filter(|&&node| net.nodes[node].place.is_none()).collect();
             for &node in removed_nodes {
-                let base = (slot.before == Some(node)).then_some(&*shown);
+                // Only the file that the base has here starts with the stored value.
+                let base = if slot.before == Some(node) { Some(&*shown) } else { None };
                 let final_content =
                     rebuild_content(self.vfs, dir, &net.nodes[node], base, &mut |_| {});
                 if let Some(final_content) = final_content {
@@ -429,6 +429,23 @@ impl<'m, 'a> Merge<'m, 'a> {
             }
         }
         originals
+    }
+
+    /// Returns true if the recovery would destroy a value that the database has at `at`.
+    fn destroys_value(&self, at: SlotId) -> bool {
+        let net = self.net;
+        if self.decisions[at] != MergeDecision::Recover {
+            return false;
+        }
+        if let Some(node) = net.slots[at].before
+            && net.nodes[node].edits.is_empty()
+            && net.moved_to(at).is_some()
+        {
+            // The value survives unchanged at another place.
+            return false;
+        }
+        // Nothing is lost if the database already has the user's final value.
+        self.is_ours(at) != Some(true)
     }
 }
 
