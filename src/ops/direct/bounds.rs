@@ -380,6 +380,9 @@ impl<'a> Listing<'a> {
     }
 
     /// Returns the position of a path that `operand`, which has selected `parts`, would print.
+    ///
+    /// For example, `users/a*` has selected the keys `users/al` and `users/ann`. The path
+    /// `users/amy` does not exist, but matches the operand, so its position is between the two.
     fn position_in_operand(
         &self,
         operand: &OsStr,
@@ -392,31 +395,64 @@ impl<'a> Listing<'a> {
         if names.split_last()?.1 == patterns
             && matches!(selected, [part] if self.shows_contents(part))
         {
+            // The operand names the bucket that contains the path.
             return Some(Position::Inside(parts.clone()));
         }
-        let has_depth = match names.len().checked_sub(patterns.len())? {
-            0 => self.is_flat || (names.len() > 1 && (patterns != names || selected.is_empty())),
-            // A directory of etcd's keys vanishes with its last key.
-            1 => !self.is_flat && is_tree(patterns.first()?),
-            _ => false,
-        };
-        let is_match = patterns.iter().zip(names).zip(keys).all(|((pattern, name), key)| {
-            let glob = || {
-                KeyGlob::new(pattern, self.style).ok().flatten().filter(|_| !is_exact(self.store))
-            };
-            pattern == name || glob().is_some_and(|glob| glob.matches(name, || Some(key.clone())))
+        if !self.has_printed_depth(&patterns, names, selected) {
+            return None;
+        }
+        for ((pattern, name), key) in patterns.iter().zip(names).zip(keys) {
+            if !self.matches_component(pattern, name, key) {
+                return None;
+            }
+        }
+
+        let is_directory = names.len() > patterns.len();
+        let wanted = listing_order(keys[..patterns.len()].to_vec(), is_directory);
+        let index = selected.partition_point(|part| {
+            listing_order(self.path_keys(part.path.as_ref()), part.is_bucket()) < wanted
         });
-        (has_depth && is_match).then(|| {
-            let is_directory = names.len() > patterns.len();
-            let wanted = listing_order(keys[..patterns.len()].to_vec(), is_directory);
-            let order = |part: &PathEntry| {
-                listing_order(self.path_keys(part.path.as_ref()), part.is_bucket())
-            };
-            let start = selected.partition_point(|part| order(part) < wanted);
-            let is_part =
-                selected.get(start).is_some_and(|part| self.path_keys(part.path.as_ref()) == keys);
-            Position::At(parts.start + start..parts.start + start + usize::from(is_part))
-        })
+        let start = parts.start + index;
+        if let Some(part) = selected.get(index)
+            && self.path_keys(part.path.as_ref()) == keys
+        {
+            return Some(Position::At(start..start + 1));
+        }
+        // No part has this path, so the position is empty.
+        Some(Position::At(start..start))
+    }
+
+    /// Returns true if the path `names` has a depth at which the operand `patterns` can print a
+    /// path. The operand has `selected` these parts.
+    fn has_printed_depth(
+        &self,
+        patterns: &[&[u8]],
+        names: &[&[u8]],
+        selected: &[PathEntry],
+    ) -> bool {
+        match names.len().checked_sub(patterns.len()) {
+            // Each match is printed itself.
+            Some(0) if self.is_flat => true,
+            // A top-level match is a bucket, of which only the contents are printed.
+            Some(0) if names.len() <= 1 => false,
+            // The path may be a deleted key, unless it is the operand itself and still exists.
+            Some(0) => patterns != names || selected.is_empty(),
+            // A directory of etcd's keys vanishes with its last key.
+            Some(1) if !self.is_flat => patterns.first().is_some_and(|first| is_tree(first)),
+            _ => false,
+        }
+    }
+
+    /// Returns true if `pattern`, a component of an operand, selects `key`, whose name is `name`.
+    fn matches_component(&self, pattern: &[u8], name: &[u8], key: &[u8]) -> bool {
+        if pattern == name {
+            return true;
+        }
+        let Ok(Some(glob)) = KeyGlob::new(pattern, self.style) else {
+            return false;
+        };
+        // `--exact` turns wildcards off.
+        !is_exact(self.store) && glob.matches(name, || Some(key.to_vec()))
     }
 }
 

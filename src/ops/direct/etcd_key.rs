@@ -210,21 +210,35 @@ pub fn new_key_without_path<'a>(store: &Store, typed: &'a OsStr) -> Option<&'a [
     let style = vfs.options().view.names;
     let path = resolve_etcd_key(store, typed);
     let found = lookup(&vfs, &path).ok()?;
-    if found.as_ref().is_some_and(|entry| !entry.is_bucket()) {
+    if let Some(entry) = &found
+        && !entry.is_bucket()
+    {
+        // The path leads to an existing key.
         return None;
     }
-    let numbered = || segments.iter().enumerate();
-    if numbered().any(|(depth, name)| step::of_name(name, level_at(depth), style).is_err()) {
+    for (depth, name) in segments.iter().enumerate() {
+        if step::of_name(name, level_at(depth), style).is_err() {
+            // The segment is not a valid file name.
+            return Some(key);
+        }
+    }
+    for (depth, name) in segments.iter().enumerate() {
+        if names::segment(name, depth == 0, style) != *name {
+            // With an escape, the operand is a path to another key than it spells.
+            return None;
+        }
+    }
+    if found.is_some() {
+        // The path leads to a directory, so the key is a prefix of others.
         return Some(key);
     }
-    // With an escape, the operand is a path to another key than it spells.
-    let is_literal =
-        numbered().all(|(depth, name)| names::segment(name, depth == 0, style) == *name);
-    let is_below_key = || {
-        let mut prefixes = (1..key.len()).filter(|&end| key[end] == b'/');
-        prefixes.any(|end| find_live(&vfs, &key[..end]).is_some())
-    };
-    (is_literal && (found.is_some() || is_below_key())).then_some(key)
+    if is_below_live_key(&vfs, key) { Some(key) } else { None }
+}
+
+/// Returns true if the part of `key` before one of its slashes is a live key, as `/a` in `/a/b`.
+fn is_below_live_key(vfs: &Vfs, key: &[u8]) -> bool {
+    let mut slashes = (1..key.len()).filter(|&end| key[end] == b'/');
+    slashes.any(|end| find_live(vfs, &key[..end]).is_some())
 }
 
 fn level_at(depth: usize) -> step::Level {

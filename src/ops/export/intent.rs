@@ -23,7 +23,7 @@ use crate::fs::commit::finish::is_outcome_unknown;
 use crate::fs::commit::request::CommitPolicy;
 use crate::fs::database::OpenMode;
 use crate::fs::store::Store;
-use crate::fs::vfs;
+use crate::fs::vfs::{self, Vfs};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
@@ -216,6 +216,10 @@ enum Outcome {
 
 /// Compares `store` with both states of the base copy.
 ///
+/// For example, the apply was to change `a` from 1 to 2, and `b` from 5 to 6. If the database has 2
+/// and 6, the apply has committed. With 2 and 7, the outcome is unknown. With 1 and 5, the apply
+/// counts as not committed, which is wrong if another program has since set both keys back.
+///
 /// # Errors
 /// The database or the base copy is damaged.
 fn determine_outcome(exported: &ExportedDir, store: &Store) -> Result<Outcome> {
@@ -231,35 +235,45 @@ fn determine_outcome(exported: &ExportedDir, store: &Store) -> Result<Outcome> {
     let newest_state = Snapshot::open(valid_state.map().clone(), OpenOptions::default())
         .map_err(|e| vfs_failure(&exported.base, "/", &e.into()))?;
     let new_base = exported.view_of(newest_state)?;
-    let mut has_all_changes = true;
-    let mut has_no_change = true;
-    let mut doubtful_paths = Vec::new();
-    let mut compare = || -> vfs::Result<()> {
-        // Without the second state, any difference may come from the apply or another program.
-        let new_tree = if is_behind { &database } else { &new_base };
-        let root = |vfs| lookup(vfs, "".as_ref());
-        let trees = [&old_base, new_tree];
-        let roots = [root(&old_base)?, root(new_tree)?];
-        for_each_difference(trees, roots, &mut |old, new| {
-            let path = old.or(new).map_or("", |entry| &entry.path);
-            // A key that has replaced a bucket is reported as two differences.
-            let find = |vfs| lookup(vfs, path.as_ref());
-            let old = find(&old_base)?;
-            let new = find(new_tree)?;
-            let current = find(&database)?;
-            let current = current.as_ref();
-            has_all_changes &= is_same_entry([new_tree, &database], [new.as_ref(), current])?;
-            has_no_change &= is_same_entry([&old_base, &database], [old.as_ref(), current])?;
-            doubtful_paths.push(path.to_owned());
-            Ok(ControlFlow::Continue(()))
-        })
-    };
-    compare().map_err(|e| vfs_failure(store, "/", &e))?;
-    Ok(if has_no_change {
-        Outcome::NotCommitted
-    } else if has_all_changes && !is_behind {
-        Outcome::Committed
-    } else {
-        Outcome::Unknown(doubtful_paths)
-    })
+    // Without the second state, any difference may come from the apply or another program.
+    let new_tree = if is_behind { &database } else { &new_base };
+    let changes =
+        find_changes(&old_base, new_tree, &database).map_err(|e| vfs_failure(store, "/", &e))?;
+    if changes.has_none {
+        return Ok(Outcome::NotCommitted);
+    }
+    // If the base copy is behind, the database was compared with itself, which proves nothing.
+    if changes.has_all && !is_behind {
+        return Ok(Outcome::Committed);
+    }
+    Ok(Outcome::Unknown(changes.paths))
+}
+
+/// The differences between an old and a new tree, and their presence in the database.
+struct ChangesInDatabase {
+    /// The paths at which the two trees differ.
+    paths: Vec<String>,
+    /// The database equals the new tree at each path.
+    has_all: bool,
+    /// The database equals the old tree at each path.
+    has_none: bool,
+}
+
+/// Compares `database` with both trees, at each path where the trees differ.
+fn find_changes(old_tree: &Vfs, new_tree: &Vfs, database: &Vfs) -> vfs::Result<ChangesInDatabase> {
+    let mut changes = ChangesInDatabase { paths: Vec::new(), has_all: true, has_none: true };
+    let roots = [lookup(old_tree, "".as_ref())?, lookup(new_tree, "".as_ref())?];
+    for_each_difference([old_tree, new_tree], roots, &mut |old, new| {
+        let path = old.or(new).map_or("", |entry| &entry.path);
+        // A key that has replaced a bucket is reported as two differences, each with one side. So
+        // both sides are looked up again.
+        let old = lookup(old_tree, path.as_ref())?;
+        let new = lookup(new_tree, path.as_ref())?;
+        let current = lookup(database, path.as_ref())?;
+        changes.has_all &= is_same_entry([new_tree, database], [new.as_ref(), current.as_ref()])?;
+        changes.has_none &= is_same_entry([old_tree, database], [old.as_ref(), current.as_ref()])?;
+        changes.paths.push(path.to_owned());
+        Ok(ControlFlow::Continue(()))
+    })?;
+    Ok(changes)
 }

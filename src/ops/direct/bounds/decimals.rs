@@ -232,6 +232,10 @@ impl Listing<'_> {
 
     /// Returns a key of `group` on which the two orders disagree. Every key that would be printed is
     /// tested. Of the others, a sample from both ends and around the bounds is.
+    ///
+    /// For example, the keys are `1` to `200`, and the range is from `10` to `20`. The key `100` is
+    /// in the range by its bytes but not by its number, so it is misplaced. The search misses a key
+    /// that the range wrongly leaves out, if that key is not in the sample.
     fn find_misplaced(&self, group: &[PathEntry], range: &KeyRange) -> Option<Misplaced> {
         let bounds = [&range.from, &range.to].into_iter().flatten().filter(|key| is_id(key));
         let mut places: Vec<_> = bounds.map(Vec::as_slice).collect();
@@ -240,21 +244,41 @@ impl Listing<'_> {
         }
         let sample = places.iter().flat_map(|key| self.samples(group, key)).flatten().collect();
         let decimals = DecimalKeys::of(sample)?;
-        let is_misplaced = |key: &Vec<u8>| decimals.is_misplaced(key, range, decimals.shortest);
-        let mut found = decimals.numbers.iter().find(|key| is_misplaced(key)).cloned();
-        if found.is_none() && self.shows_contents(&group[0]) {
-            let vfs = self.store.vfs();
-            // The listing reports damage.
-            let _ = for_each_in_range(self.store, &group[0], range, &mut |entry| {
-                found = Some(sort_key(&vfs, &entry)).filter(is_misplaced);
-                if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-            });
+        for key in &decimals.numbers {
+            if decimals.is_misplaced(key, range, decimals.shortest) {
+                return Some(Misplaced::Certainly(key.clone()));
+            }
         }
-        if let Some(key) = found {
+        // Entries that are listed themselves are all in the sample, but a bucket may have more.
+        if self.shows_contents(&group[0])
+            && let Some(key) = self.find_misplaced_in_bucket(&group[0], range, &decimals)
+        {
             return Some(Misplaced::Certainly(key));
         }
+        // So far, a bound shorter than every ID has counted as a prefix. Try it as a number.
         let key = decimals.numbers.iter().find(|key| decimals.is_misplaced(key, range, 0))?;
         Some(Misplaced::UnlessPrefix(key.clone()))
+    }
+
+    /// Returns the first key of `bucket` that is in `range` by its bytes, but not by its number.
+    fn find_misplaced_in_bucket(
+        &self,
+        bucket: &PathEntry,
+        range: &KeyRange,
+        decimals: &DecimalKeys,
+    ) -> Option<Vec<u8>> {
+        let vfs = self.store.vfs();
+        let mut found = None;
+        // The listing reports damage.
+        let _ = for_each_in_range(self.store, bucket, range, &mut |entry| {
+            let key = sort_key(&vfs, &entry);
+            if decimals.is_misplaced(&key, range, decimals.shortest) {
+                found = Some(key);
+                return ControlFlow::Break(());
+            }
+            ControlFlow::Continue(())
+        });
+        found
     }
 
     fn decimal_refusal(&self, part: &PathEntry, range: &KeyRange, misplaced: &[u8]) -> Failure {
