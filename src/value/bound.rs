@@ -45,6 +45,11 @@ pub struct Mismatch<'a> {
 }
 
 /// Compares the form of `bound` with `sample`, which has the bound if that is an existing key.
+///
+/// For example, the keys are the IDs 1 to 500 as 8-byte big-endian numbers, and the bound is the
+/// text `10`. Its bytes, `0x3130`, are above every ID, so the user probably means
+/// `0x000000000000000a`. That is wrong if the bucket also has a few text keys such as `10-old`, and
+/// the user means those.
 pub fn mismatch<'a>(
     bound: &[u8],
     spelling: Spelling,
@@ -54,48 +59,81 @@ pub fn mismatch<'a>(
     if sample.iter().any(|key| key == bound) {
         return None;
     }
-    let pad = |mut key: Vec<u8>, len| {
-        key.resize(len, if end == RangeEnd::Upper { 0xff } else { 0 });
-        key
-    };
     if spelling == Spelling::Text && are_hashes(sample) {
         let example = sample.last()?;
-        let intended = start_of_hash(bound).map(|key| pad(key, example.len()));
+        let intended = start_of_hash(bound).map(|key| pad(key, example.len(), end));
         return Some(Mismatch { example, intended, is_little_endian: false });
     }
-    // Among IDs and a few names, a bound that starts with a digit can only mean an ID.
-    let means_number = spelling == Spelling::Text
-        && starts_with_digit(bound)
-        && !sample.iter().any(|key| is_text(key) && starts_with_digit(key));
-    // The first bytes of a Unix time in 32 bits are letters.
-    let may_be_time = means_number || bound.starts_with(&[0]);
-    let means_time = str::from_utf8(bound).ok().and_then(unix_nanos).is_some()
-        && !sample.iter().any(|key| starts_with_digit(key));
-    let is_short_time = |key: &[u8]| match key.split_first_chunk::<4>() {
-        Some((_, [])) => may_be_time && !is_text(key),
-        Some((time, _)) => {
-            means_time
-                && !starts_with_text(key, 4)
-                && timestamp_unit(ByteOrder::BigEndian.read(time)).is_some()
-        }
-        None => false,
-    };
+    let meaning = BoundMeaning::of(bound, spelling, sample);
     let keys = sample.iter().map(Vec::as_slice);
-    let numbers: Vec<_> = keys.filter(|key| is_number(key) || is_short_time(key)).collect();
+    let numbers: Vec<_> = keys.filter(|key| is_number(key) || meaning.is_short_time(key)).collect();
     let example = *numbers.last()?;
     let is_wrong = match spelling {
-        Spelling::Text => means_number || numbers.len() * 2 > sample.len(),
+        Spelling::Text => meaning.is_number || numbers.len() * 2 > sample.len(),
         Spelling::Bytes => has_other_width(bound, &numbers, sample),
     };
-    let width = if is_short_time(example) && !is_number(example) { 4 } else { 8 };
-    let layout = NumberLayout::guess(example.get(..width).unwrap_or(example));
-    let layout = layout.filter(|_| gob::json::compact(example).is_none());
-    is_wrong.then(|| Mismatch {
-        example,
-        intended: respell(bound, spelling, &numbers, layout).map(|key| pad(key, example.len())),
-        is_little_endian: example.len() <= 8
-            && layout.is_some_and(|layout| layout.order == ByteOrder::LittleEndian),
-    })
+    if !is_wrong {
+        return None;
+    }
+
+    let layout = if gob::json::compact(example).is_some() {
+        // gob has its own encoding of numbers, without a fixed width.
+        None
+    } else {
+        let width = if meaning.is_short_time(example) && !is_number(example) { 4 } else { 8 };
+        NumberLayout::guess(example.get(..width).unwrap_or(example))
+    };
+    let intended =
+        respell(bound, spelling, &numbers, layout).map(|key| pad(key, example.len(), end));
+    let is_little_endian =
+        example.len() <= 8 && layout.is_some_and(|layout| layout.order == ByteOrder::LittleEndian);
+    Some(Mismatch { example, intended, is_little_endian })
+}
+
+/// Resizes `prefix` to `len` bytes, so that as this `end` of a range it includes all keys of that
+/// length that start with it.
+fn pad(mut prefix: Vec<u8>, len: usize, end: RangeEnd) -> Vec<u8> {
+    prefix.resize(len, if end == RangeEnd::Upper { 0xff } else { 0 });
+    prefix
+}
+
+/// The probable meaning of a bound, given a sample of the keys.
+struct BoundMeaning {
+    /// The bound is text that stands for a binary number.
+    is_number: bool,
+    /// The bound is a number in text or in binary, which could be a Unix time.
+    may_be_time: bool,
+    /// The bound is a date or a Unix time in text, and no key starts with a digit.
+    is_time: bool,
+}
+
+impl BoundMeaning {
+    fn of(bound: &[u8], spelling: Spelling, sample: &[Vec<u8>]) -> BoundMeaning {
+        // Among IDs and a few names, a bound that starts with a digit can only mean an ID.
+        let is_number = spelling == Spelling::Text
+            && starts_with_digit(bound)
+            && !sample.iter().any(|key| is_text(key) && starts_with_digit(key));
+        let may_be_time = is_number || bound.starts_with(&[0]);
+        let is_time = str::from_utf8(bound).ok().and_then(unix_nanos).is_some()
+            && !sample.iter().any(|key| starts_with_digit(key));
+        BoundMeaning { is_number, may_be_time, is_time }
+    }
+
+    /// Returns true if `key` counts as a Unix time in 32 bits, or starts with one. The first bytes
+    /// of such a time are often letters: 1,700,000,000 is `0x6553f100`, which starts with `eS`. So
+    /// the bound must suggest a time too.
+    fn is_short_time(&self, key: &[u8]) -> bool {
+        let Some((time, rest)) = key.split_first_chunk::<4>() else {
+            return false;
+        };
+        if rest.is_empty() {
+            return self.may_be_time && !is_text(key);
+        }
+        // The length of a longer key does not suggest a number, so more evidence is needed.
+        self.is_time
+            && !starts_with_text(key, 4)
+            && timestamp_unit(ByteOrder::BigEndian.read(time)).is_some()
+    }
 }
 
 /// Returns true if `sample` has hashes or random UUIDs. The keys around a text bound start with

@@ -668,14 +668,17 @@ pub fn on_emptied(old: Option<&[u8]>, new: &[u8]) -> Option<Warning> {
 /// Returns the warnings about a key whose value changes from `old` (`None` for a new key) to `new`.
 /// `note` is how `new` was derived from the saved content.
 pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
-    let is_resized = |old: &[u8]| old.len() != new.len() && binary_number::is_likely_number(old);
-    if let Some(old) = old.filter(|old| is_resized(old) || numeric_input(new).is_some())
+    if let Some(old) = old
+        && may_break_number(old, new)
         && let Some(model @ Model::Binary { .. }) = Model::of_value(old)
     {
         return vec![Warning::UnlikeModel(UnlikeModel::new(model, Place::OldValue, new))];
     }
     // One number replaces another: its bytes may look like a byte order mark or a newline.
-    if old.is_some_and(|old| old.len() == new.len() && NumberLayout::guess(old).is_some()) {
+    if let Some(old) = old
+        && old.len() == new.len()
+        && NumberLayout::guess(old).is_some()
+    {
         return Vec::new();
     }
     let mut warnings = Vec::new();
@@ -715,6 +718,19 @@ pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
         warnings.push(Warning::OnlyEscapes);
     }
     warnings
+}
+
+/// Returns true if an application that reads `old` as a binary number would probably misread `new`.
+///
+/// For example, `old` is the number 7 in 8 bytes, and `new` is the text `42`. The application
+/// probably expects 8 bytes again. That is wrong if it stores values of any type under this key.
+fn may_break_number(old: &[u8], new: &[u8]) -> bool {
+    if old.len() != new.len() && binary_number::is_likely_number(old) {
+        // A binary number has a fixed width.
+        return true;
+    }
+    // A number in text is misread even if it has the right length.
+    numeric_input(new).is_some()
 }
 
 /// Returns a warning if a number in `old` is rounded in `new`. `old` is JSON, or a bare number.

@@ -464,19 +464,21 @@ fn put_msgpack_item(
     at: Edited<'_>,
     dialect: Dialect,
 ) -> Result<()> {
-    if let Some(same) = template.filter(|template| template.is_same(at.node)) {
-        out.extend(same.raw);
+    if let Some(old) = template
+        && old.is_same(at.node)
+    {
+        out.extend(old.raw);
         return Ok(());
     }
-    // Nil stands for a missing value of any type.
     let value = &at.node.value;
-    let template = template.filter(|old| old.encoding != Encoding::Nil && *value != Value::Null);
-    let template = template.or_else(|| at.example_part());
-    let encoding = template.map_or_else(|| obvious_encoding(at.node), |old| old.encoding);
-    let mut stored = template.map_or(&[][..], |template| template.raw);
-    let encode_bytes = || match template.map(|template| &template.view) {
-        Some(View::Inner(inner)) => encode_string_content(inner, at),
-        _ => at.new_text().map(Vec::from),
+    let template = match template {
+        // Nil stands for a missing value of any type, so a change from or to nil keeps no encoding.
+        Some(old) if old.encoding != Encoding::Nil && *value != Value::Null => Some(old),
+        _ => at.example_part(),
+    };
+    let (encoding, mut stored) = match template {
+        Some(old) => (old.encoding, old.raw),
+        None => (obvious_encoding(at.node), &[][..]),
     };
     match (encoding, value) {
         (Encoding::Nil, _) => out.push(Marker::Null.to_u8()),
@@ -512,10 +514,21 @@ fn put_msgpack_item(
         }
         (Encoding::Array, _) => return Err(at.expected("an array")),
         (Encoding::Map, _) => put_msgpack_map(out, stored_entries(template), at, dialect)?,
-        (Encoding::Bin, _) => put_bin(out, &encode_bytes()?),
-        _ => put_string(out, &encode_bytes()?, dialect),
+        (Encoding::Bin, _) => put_bin(out, &msgpack_string_content(template, at)?),
+        _ => put_string(out, &msgpack_string_content(template, at)?, dialect),
     }
     Ok(())
+}
+
+/// Returns the content of a `str` or `bin` item: in the form of the template's content, or else as
+/// plain text.
+fn msgpack_string_content(template: Option<&Part<'_>>, at: Edited<'_>) -> Result<Vec<u8>> {
+    if let Some(template) = template
+        && let View::Inner(inner) = &template.view
+    {
+        return encode_string_content(inner, at);
+    }
+    at.new_text().map(Vec::from)
 }
 
 /// Appends a map of MessagePack. A new key is an integer if the stored keys are.

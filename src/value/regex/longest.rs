@@ -104,22 +104,35 @@ impl LongestMatcher {
 /// Returns true if the assertion `look` holds before the byte `at` of `line`.
 fn holds(look: Look, line: &[u8], at: usize) -> bool {
     let (left, right) = line.split_at(at);
-    // For `\b` and its kin, glibc takes an invalid byte for a character of Latin-1.
-    let after_word = || last_char(left).or(left.last().map(|&b| b.into())).is_some_and(is_word);
-    let before_word =
-        || first_char(right).or(right.first().map(|&b| b.into())).is_some_and(is_word);
     match look {
         Look::StartLF => left.is_empty(),
         Look::EndLF => right.is_empty(),
-        Look::WordUnicode => after_word() != before_word(),
-        Look::WordUnicodeNegate => after_word() == before_word(),
-        Look::WordStartUnicode => !after_word() && before_word(),
-        Look::WordEndUnicode => after_word() && !before_word(),
+        Look::WordUnicode => ends_in_word(left) != starts_with_word(right),
+        Look::WordUnicodeNegate => ends_in_word(left) == starts_with_word(right),
+        Look::WordStartUnicode => !ends_in_word(left) && starts_with_word(right),
+        Look::WordEndUnicode => ends_in_word(left) && !starts_with_word(right),
         // For `-w`, an invalid byte is never part of a word.
         Look::WordStartHalfUnicode => !last_char(left).is_some_and(is_word),
         Look::WordEndHalfUnicode => !first_char(right).is_some_and(is_word),
         // The translation has no other assertion.
         _ => false,
+    }
+}
+
+/// Returns true if `bytes` ends in a word character. For `\b`, `\B`, `\<` and `\>`, glibc takes an
+/// invalid byte for a character of Latin-1.
+fn ends_in_word(bytes: &[u8]) -> bool {
+    match last_char(bytes) {
+        Some(c) => is_word(c),
+        None => bytes.last().is_some_and(|&byte| is_word(char::from(byte))),
+    }
+}
+
+/// Returns true if `bytes` starts with a word character, by the rule of [`ends_in_word`].
+fn starts_with_word(bytes: &[u8]) -> bool {
+    match first_char(bytes) {
+        Some(c) => is_word(c),
+        None => bytes.first().is_some_and(|&byte| is_word(char::from(byte))),
     }
 }
 
