@@ -87,24 +87,35 @@ fn split_command<'a>(
 
 /// Returns true if the operand of `command` at `position`, from 0, is a path in its database.
 fn takes_path(command: &Command, args: &[OsString], position: usize) -> bool {
-    let is_named =
-        |arg: &Arg, name: &str| arg.get_value_names().is_some_and(|names| names == [name]);
     let operands: Vec<_> = command.get_positionals().filter(|arg| !arg.is_last_set()).collect();
-    let is_list = |arg: &&&Arg| matches!(arg.get_action(), ArgAction::Append);
-    let Some(operand) = operands.get(position).or_else(|| operands.iter().find(is_list)) else {
+    // An operand that is a list takes all further positions.
+    let list = operands.iter().find(|arg| matches!(arg.get_action(), ArgAction::Append));
+    let Some(operand) = operands.get(position).or(list) else {
         return false;
     };
-    if is_named(operand, "PATTERN") {
-        // An option can give the regex instead.
-        let lenient = command.clone().no_binary_name(true).ignore_errors(true);
-        let option = command.get_arguments().find(|arg| arg.get_short() == Some('e'));
-        let typed = lenient.try_get_matches_from(args).ok();
-        return option
-            .zip(typed)
-            .is_some_and(|(arg, typed)| typed.contains_id(arg.get_id().as_str()));
+    if has_value_name(operand, "PATTERN") {
+        // If an option gives the regex, this operand is the first path.
+        return has_regex_option(command, args);
+    }
+    if !has_value_name(operands[0], "DB") {
+        return false;
     }
     // Files and numbers have other types.
     let kind = operand.get_value_parser().type_id();
-    operands.first().is_some_and(|first| is_named(first, "DB"))
-        && (kind == TypeId::of::<OsString>() || kind == TypeId::of::<String>())
+    kind == TypeId::of::<OsString>() || kind == TypeId::of::<String>()
+}
+
+fn has_value_name(arg: &Arg, name: &str) -> bool {
+    arg.get_value_names().is_some_and(|names| names == [name])
+}
+
+/// Returns true if `args`, which may be incomplete, include the option `-e` of `command`.
+fn has_regex_option(command: &Command, args: &[OsString]) -> bool {
+    let Some(option) = command.get_arguments().find(|arg| arg.get_short() == Some('e')) else {
+        return false;
+    };
+    let lenient = command.clone().no_binary_name(true).ignore_errors(true);
+    lenient
+        .try_get_matches_from(args)
+        .is_ok_and(|typed| typed.contains_id(option.get_id().as_str()))
 }

@@ -248,6 +248,7 @@ impl Cat<'_> {
         say(message);
     }
 
+    /// Prints the value of `entry`. A terminal gets neither ciphertext nor binary bytes.
     fn print_value(&mut self, entry: &PathEntry) -> Result<()> {
         let store = self.store;
         let to_failure = |e| vfs_failure(store, &entry.display_path(), &e);
@@ -263,33 +264,49 @@ impl Cat<'_> {
         {
             self.say(note);
         }
-        let path = entry.path.maybe_quote();
         let vfs = self.vfs;
-        let meet = |piece: &[u8]| self.encrypted.meet(vfs, &entry.path, piece);
-        if matches!(vfs.read(entry.attr.ino, 0, PIECE_LEN, meet), Ok(true)) && self.is_terminal {
+        let is_encrypted = vfs.read(entry.attr.ino, 0, PIECE_LEN, |piece| {
+            self.encrypted.meet(vfs, &entry.path, piece)
+        });
+        if matches!(is_encrypted, Ok(true)) && self.is_terminal {
+            // One message at the end reports all encrypted values.
             self.has_failed = true;
             return Ok(());
         }
         let mut entry = Cow::Borrowed(entry);
         if self.is_terminal && !is_all_text(vfs, &entry).map_err(to_failure)? {
-            let meet = |content: &[u8]| self.hint.meet(content);
-            vfs.read(entry.attr.ino, 0, usize::MAX, meet).map_err(to_failure)?;
-            entry.to_mut().attr = vfs.getattr(entry.attr.ino.decoded()).map_err(to_failure)?;
-            // A very large value is not decoded.
-            let is_decodable = is_all_text(vfs, &entry).map_err(to_failure)?;
-            if vfs.options().view.raw || !is_decodable {
-                let cat = CommandLine::on("cat", store.path()).arg(&entry.path);
-                let decode = Note::hint("to decode it").run(cat.clone().flag("--decoded"));
-                return Err(Failure::of(format!("{path} is binary"))
-                    .with_all(is_decodable.then_some(decode))
-                    .with(Note::hint("to print its bytes").run(format!("{cat} | xxd"))));
-            }
+            entry = Cow::Owned(self.decode_for_terminal(&entry)?);
             self.has_decoded = true;
         }
         if self.write_result.is_ok() {
             self.write_result = self.write_value(&entry).map_err(to_failure)?;
         }
         Ok(())
+    }
+
+    /// Returns the entry that shows the binary value of `entry` as text.
+    ///
+    /// # Errors
+    /// The value cannot be read or decoded, or the user has asked for raw values.
+    fn decode_for_terminal(&self, entry: &PathEntry) -> Result<PathEntry> {
+        let (store, vfs) = (self.store, self.vfs);
+        let to_failure = |e| vfs_failure(store, &entry.display_path(), &e);
+        vfs.read(entry.attr.ino, 0, usize::MAX, |content| self.hint.meet(content))
+            .map_err(to_failure)?;
+        let mut decoded = entry.clone();
+        decoded.attr = vfs.getattr(entry.attr.ino.decoded()).map_err(to_failure)?;
+        // A very large value is not decoded.
+        let is_decodable = is_all_text(vfs, &decoded).map_err(to_failure)?;
+        if is_decodable && !vfs.options().view.raw {
+            return Ok(decoded);
+        }
+
+        let cat = CommandLine::on("cat", store.path()).arg(&entry.path);
+        let mut failure = Failure::of(format!("{} is binary", entry.path.maybe_quote()));
+        if is_decodable {
+            failure = failure.with(Note::hint("to decode it").run(cat.clone().flag("--decoded")));
+        }
+        Err(failure.with(Note::hint("to print its bytes").run(format!("{cat} | xxd"))))
     }
 
     /// Prints one value. On a terminal, one of several gets a heading as from head(1), and ends

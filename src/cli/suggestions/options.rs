@@ -56,18 +56,23 @@ pub(super) fn is_known_option(arg: &OsStr, command: &Command, boltfs: &Command) 
     if command.get_name() == "compact" && arg.as_encoded_bytes().starts_with(b"-o") {
         return false;
     }
-    let is_global = |arg: Option<&Arg>| arg.is_some_and(Arg::is_global_set);
     let Some(option) = arg.to_str().filter(|arg| arg.starts_with('-')) else {
         return true;
     };
-    match option.strip_prefix("--") {
-        Some(long) => long_option(long, command).is_some() || is_global(long_option(long, boltfs)),
-        None => {
-            // The text after an option with a value is that value.
-            let is_flag = |&letter: &char| !short_option(letter, command).is_some_and(takes_value);
-            option.chars().skip(1).take_while(is_flag).all(|letter| {
-                short_option(letter, command).is_some() || is_global(short_option(letter, boltfs))
-            })
+    if let Some(long) = option.strip_prefix("--") {
+        return long_option(long, command).is_some()
+            || long_option(long, boltfs).is_some_and(Arg::is_global_set);
+    }
+    // One argument can combine several short options.
+    for letter in option.chars().skip(1) {
+        if let Some(own) = short_option(letter, command) {
+            if takes_value(own) {
+                // The remaining text is the value of this option.
+                return true;
+            }
+        } else if !short_option(letter, boltfs).is_some_and(Arg::is_global_set) {
+            return false;
         }
     }
+    true
 }

@@ -117,36 +117,50 @@ fn classify(path: &Path) -> io::Result<Option<Discovered>> {
     }
     let file = File::open(path)?;
     let len = file.metadata()?.len();
-    let read_head = |offset: u64| {
-        let mut head = [0; HEADER + META_LEN];
-        if offset + head.len() as u64 <= len {
-            file.read_exact_at(&mut head, offset)?;
-        }
-        io::Result::Ok(head)
-    };
-    if Meta::read(&read_head(0)?).is_ok() {
+    if Meta::read(&read_head(&file, len, 0)?).is_ok() {
         return Ok(Some(Discovered::Database(path.to_owned())));
     }
+    // Without the first meta page, the page size is unknown.
     for page_size in PAGE_SIZES.into_iter().filter(|&page_size| len.is_multiple_of(page_size)) {
-        if Meta::read(&read_head(page_size)?)
-            .is_ok_and(|meta| u64::from(meta.page_size) == page_size)
+        if let Ok(second_meta) = Meta::read(&read_head(&file, len, page_size)?)
+            && u64::from(second_meta.page_size) == page_size
         {
             return Ok(Some(Discovered::Database(path.to_owned())));
         }
-        let mut valid_headers = 0;
-        for pgid in 2..2 + PROBED_PAGES {
-            let is_valid = Header::read(&read_head(pgid * page_size)?).is_some_and(|header| {
-                header.id == pgid && [BRANCH, LEAF, FREELIST].contains(&header.flags)
-            });
-            if is_valid {
-                valid_headers += 1;
-            }
-        }
-        if valid_headers >= MIN_VALID_HEADERS {
+        if has_page_headers(&file, len, page_size)? {
             return Ok(Some(Discovered::WithoutMetaPages(path.to_owned())));
         }
     }
-    // A power failure can leave nothing but the name and the length.
-    let is_zeroed = has_database_extension(path) && read_head(0)?.iter().all(|&byte| byte == 0);
-    Ok(is_zeroed.then(|| Discovered::Database(path.to_owned())))
+    if has_database_extension(path) && read_head(&file, len, 0)?.iter().all(|&byte| byte == 0) {
+        // A power failure can leave nothing but the name and the length.
+        return Ok(Some(Discovered::Database(path.to_owned())));
+    }
+    Ok(None)
+}
+
+/// Returns true if the first pages after the meta pages look like bbolt's. `file` has `len` bytes.
+///
+/// For example, leaf headers with the IDs 2 and 3 at the offsets 8,192 and 12,288 show a database
+/// with pages of 4,096 bytes. The test misses a database in which one large value fills the pages
+/// 2 to 5, because overflow pages have no header.
+fn has_page_headers(file: &File, len: u64, page_size: u64) -> io::Result<bool> {
+    let mut valid_headers = 0;
+    for pgid in 2..2 + PROBED_PAGES {
+        if let Some(header) = Header::read(&read_head(file, len, pgid * page_size)?)
+            && header.id == pgid
+            && [BRANCH, LEAF, FREELIST].contains(&header.flags)
+        {
+            valid_headers += 1;
+        }
+    }
+    Ok(valid_headers >= MIN_VALID_HEADERS)
+}
+
+/// Reads the start of the page at `offset`. Returns zeros if `file`, of `len` bytes, is too short.
+fn read_head(file: &File, len: u64, offset: u64) -> io::Result<[u8; HEADER + META_LEN]> {
+    let mut head = [0; HEADER + META_LEN];
+    if offset + head.len() as u64 <= len {
+        file.read_exact_at(&mut head, offset)?;
+    }
+    Ok(head)
 }
