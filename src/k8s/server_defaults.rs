@@ -202,25 +202,34 @@ fn is_complete(value: &[u8], before: &[u8]) -> bool {
     else {
         return false;
     };
-    let is_set = |number| {
-        Fields::new(metadata)
-            .flatten()
-            .any(|field| field.number == number && field.bytes().is_ok_and(|b| !b.is_empty()))
-    };
-    let is_namespaced = || {
-        let resource = Resource::built_in().iter().find(|resource| resource.kind == kind);
-        resource.is_none_or(Resource::is_namespaced)
-    };
-
-    (kind, metadata) == previous
+    if (kind, metadata) != previous {
+        return false;
+    }
+    if matches!(kind, "DaemonSet" | "Job" | "Namespace" | "Secret" | "Service") {
         // For these kinds, the server's changes also depend on fields outside of the metadata.
-        && !matches!(kind, "DaemonSet" | "Job" | "Namespace" | "Secret" | "Service")
-        && is_set(NAME)
-        && is_set(UID)
-        && is_set(CREATION_TIMESTAMP)
-        && (is_set(NAMESPACE) || !is_namespaced())
-        && !is_set(SELF_LINK)
-        && !is_set(RESOURCE_VERSION)
+        return false;
+    }
+    if ![NAME, UID, CREATION_TIMESTAMP].into_iter().all(|number| has_field(metadata, number)) {
+        return false;
+    }
+    if !has_field(metadata, NAMESPACE) && may_be_namespaced(kind) {
+        return false;
+    }
+    // The server clears these two fields before it stores an object.
+    !has_field(metadata, SELF_LINK) && !has_field(metadata, RESOURCE_VERSION)
+}
+
+/// Returns true if the protobuf `message` has a non-empty string or message as field `number`.
+fn has_field(message: &[u8], number: u32) -> bool {
+    Fields::new(message)
+        .flatten()
+        .any(|field| field.number == number && field.bytes().is_ok_and(|b| !b.is_empty()))
+}
+
+/// Returns true unless `kind` is that of a built-in, cluster-scoped resource.
+fn may_be_namespaced(kind: &str) -> bool {
+    let resource = Resource::built_in().iter().find(|resource| resource.kind == kind);
+    resource.is_none_or(Resource::is_namespaced)
 }
 
 /// Returns a field of `metadata`, unless it is missing or null.

@@ -118,33 +118,51 @@ impl Step {
         Some(Step::Filter(JsonPath::parse(path)?, condition))
     }
 
+    /// Returns the children of `node` that this step selects.
     fn apply<'n>(&self, node: &'n Node) -> Vec<&'n Node> {
         let items = node.items_at(&[]);
-        let position = |index: i64| {
-            let distance = usize::try_from(index.unsigned_abs()).ok()?;
-            if index < 0 { items.len().checked_sub(distance) } else { Some(distance) }
-        };
         match self {
             Step::Member(name) => node.get(name).into_iter().collect(),
             Step::All => {
                 let members = node.members().unwrap_or_default();
                 items.iter().chain(members.iter().map(|m| &m.node)).collect()
             }
-            Step::Item(index) => {
-                position(*index).and_then(|at| items.get(at)).into_iter().collect()
-            }
-            Step::Slice(from, to) => {
-                let range = position(*from).zip(to.map_or(Some(items.len()), position));
-                let slice = range.and_then(|(from, to)| items.get(from..to));
-                slice.unwrap_or_default().iter().collect()
-            }
+            Step::Item(index) => item_at(items, *index).into_iter().collect(),
+            Step::Slice(from, to) => slice(items, *from, *to).unwrap_or_default().iter().collect(),
             Step::Filter(path, condition) => {
-                let is_selected =
-                    |item: &&Node| path.first(item).is_some_and(|found| condition.is_met_by(found));
-                items.iter().filter(is_selected).collect()
+                let mut selected = Vec::new();
+                for item in items {
+                    if let Some(found) = path.first(item)
+                        && condition.is_met_by(found)
+                    {
+                        selected.push(item);
+                    }
+                }
+                selected
             }
         }
     }
+}
+
+fn item_at(items: &[Node], index: i64) -> Option<&Node> {
+    items.get(position(items, index)?)
+}
+
+/// Returns the items in `from..to`; `None` if a bound is outside of the list, or `to` is before
+/// `from`.
+fn slice(items: &[Node], from: i64, to: Option<i64>) -> Option<&[Node]> {
+    let start = position(items, from)?;
+    let end = match to {
+        Some(to) => position(items, to)?,
+        None => items.len(),
+    };
+    items.get(start..end)
+}
+
+/// Converts `index` to a position from the start of `items`. A negative index counts from the end.
+fn position(items: &[Node], index: i64) -> Option<usize> {
+    let distance = usize::try_from(index.unsigned_abs()).ok()?;
+    if index < 0 { items.len().checked_sub(distance) } else { Some(distance) }
 }
 
 fn unquote(text: &str) -> Option<&str> {
