@@ -74,11 +74,19 @@ impl OwnMount {
     /// The kernel reports only an abort through fusectl. That of `umount -f` shows in a file system
     /// that outlives its connection; on an idle mount, `umount -f` is an ordinary unmount.
     /// `max_request` is at least the size of the largest FUSE request.
+    ///
+    /// For example, the mount is still in the mount table after a wait of 100 ms, and `statvfs`
+    /// fails with ENOTCONN. The connection then counts as aborted. That is wrong if `umount -f`
+    /// needs more than 100 ms to remove an idle mount.
     pub fn was_aborted(&self, mount: &Mount, max_request: usize) -> bool {
         let connection = self.connection.lock().clone();
-        let Some(connection) = connection.filter(|fd| !procfs::is_connected(fd)) else {
+        let Some(connection) = connection else {
+            // This process has closed the connection itself.
             return false;
         };
+        if procfs::is_connected(&connection) {
+            return false;
+        }
         if self.marker.lock().as_ref().is_some_and(stuck::is_abort_announced) {
             return true;
         }
@@ -90,19 +98,22 @@ impl OwnMount {
         if self.is_unmounting.load(Ordering::SeqCst) {
             return false;
         }
-        // Another mount may have our device number by now. That one answers, or hangs.
-        let is_dead = |path: PathBuf| {
-            timeout::within(timeout::NOTICE_DELAY, move || mountpoint::is_dead(&path)) == Some(true)
-        };
-        let written_file = |pid| busy::written_file(pid, self.device);
-        if procfs::other_pids().into_iter().filter_map(written_file).any(is_dead) {
-            return true;
+        for pid in procfs::other_pids() {
+            if let Some(file) = busy::written_file(pid, self.device)
+                && is_on_dead_mount(file)
+            {
+                // An open file keeps the file system alive, even if the mount is detached.
+                return true;
+            }
         }
         if !mountinfo::is_there(mount) {
             return false;
         }
         std::thread::sleep(FORCED_UNMOUNT_TIME);
-        mountinfo::find(mount).ok().flatten().is_some_and(|place| is_dead(place.point))
+        match mountinfo::find(mount) {
+            Ok(Some(place)) => is_on_dead_mount(place.point),
+            Ok(None) | Err(_) => false,
+        }
     }
 
     /// Lists the visible processes that have a file open or mapped for writing.
@@ -219,6 +230,12 @@ impl OwnMount {
             }
         }
     }
+}
+
+/// Returns true if the file system of `path` has lost its daemon. Another mount may have our device
+/// number by now. Such a mount answers or hangs, so a timeout counts as alive.
+fn is_on_dead_mount(path: PathBuf) -> bool {
+    timeout::within(timeout::NOTICE_DELAY, move || mountpoint::is_dead(&path)) == Some(true)
 }
 
 impl From<Hidden> for Refused {

@@ -98,20 +98,27 @@ pub fn can_abort(mount: &Mount) -> bool {
 
 /// Returns the directory in `/proc` of a thread that remains of the killed daemon of `mount`.
 pub fn remaining_thread(mount: &Mount) -> Option<PathBuf> {
-    let list = |directory: PathBuf| {
-        fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path())
-    };
-    let has_marker =
-        |thread: &PathBuf| list(thread.join("fd")).any(|link| is_marker(&link, mount.device));
-    // Any user can open a file with the marker's name.
-    let is_of_owner = |thread: &PathBuf| {
-        thread.metadata().is_ok_and(|metadata| Some(metadata.uid()) == mount.user_id())
-    };
     let killed = procfs::other_pids().into_iter().filter(|&pid| procfs::is_ending(pid));
     killed
-        .flat_map(|pid| list(format!("/proc/{pid}/task").into()))
-        .filter(is_of_owner)
-        .find(has_marker)
+        .flat_map(|pid| paths_in(format!("/proc/{pid}/task").into()))
+        .find(|thread| is_daemon_thread(thread, mount))
+}
+
+/// Returns true if `thread`, a directory in `/proc`, belongs to the daemon of `mount`.
+fn is_daemon_thread(thread: &Path, mount: &Mount) -> bool {
+    let Ok(metadata) = thread.metadata() else {
+        return false;
+    };
+    if Some(metadata.uid()) != mount.user_id() {
+        // Any user can open a file with the marker's name, so only the mount's owner counts.
+        return false;
+    }
+    paths_in(thread.join("fd")).any(|link| is_marker(&link, mount.device))
+}
+
+/// Lists `directory`. Errors are ignored, because a thread can end at any time.
+fn paths_in(directory: PathBuf) -> impl Iterator<Item = PathBuf> {
+    fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path())
 }
 
 /// Lets the killed daemon of `mount` exit, if it is stuck, and waits for that.

@@ -602,14 +602,12 @@ impl Listed {
     pub fn nearest(&self, from: Position, count: usize) -> Nearest {
         let is_beside = |(at, _): &(&Position, &Run)| at.directory == from.directory;
         let mut before = self.runs.range(..from).rev().take_while(is_beside).peekable();
-        let replies = self.latest_replies.iter().map(|&(_, first)| first);
-        let unknown = replies.filter(|&first| first > from).min();
-        let end = unknown.map_or(Bound::Unbounded, Bound::Excluded);
-        let after = self.runs.range((Bound::Included(from), end));
+        let after = self.runs.range((Bound::Included(from), self.end_of_known_runs(from)));
         let mut after = after.take_while(is_beside).peekable();
         let distance = |(at, _): &(&Position, &Run)| at.index.abs_diff(from.index);
         let mut nearest = Nearest::default();
         while nearest.files.len() < count {
+            // Take the nearer of the two next runs. At equal distances, the later run wins.
             let to_after = after.peek().map_or(u32::MAX, distance);
             if let Some((&at, run)) = before.next_if(|run| distance(run) < to_after) {
                 nearest.files.extend(run.files().rev());
@@ -622,6 +620,16 @@ impl Listed {
             }
         }
         nearest
+    }
+
+    /// Returns the end of the runs after `from` whose inodes the kernel is known to have. The
+    /// kernel may not have created those of a listing's latest reply yet.
+    fn end_of_known_runs(&self, from: Position) -> Bound<Position> {
+        let replies = self.latest_replies.iter().map(|&(_, first)| first);
+        match replies.filter(|&first| first > from).min() {
+            Some(first) => Bound::Excluded(first),
+            None => Bound::Unbounded,
+        }
     }
 
     /// Removes the runs of `nearest`.
