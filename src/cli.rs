@@ -19,6 +19,7 @@ mod mount_flags;
 #[cfg(mounts)]
 mod mount_helper;
 mod mount_options;
+mod mount_settings;
 #[cfg(mounts)]
 mod mounted;
 mod programs;
@@ -44,9 +45,9 @@ use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::{say, say_note};
 use crate::host::text::quote::Quotable;
 use args::{Cli, TopCommand};
-use command_fallback::Process;
 use exit::{FAILURE, Failed, SUCCESS, USAGE, usage};
 use help::definition;
+use mount_settings::Process;
 use suggestions::Meaning;
 #[cfg(not(mounts))]
 use without_mounts as mounted;

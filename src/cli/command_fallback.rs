@@ -1,79 +1,19 @@
-//! The fallback for `boltfs DB -- COMMAND` where mounting is not possible, and the types that
-//! builds with and without FUSE share.
+//! The fallback for `boltfs DB -- COMMAND` where mounting is not possible.
 
-use super::commands::args::{destination, is_strict};
+use super::commands::args::destination;
 use super::exit::FAILURE_WITH_COMMAND;
+use super::mount_settings::{commit_policy, source};
 use super::programs::open_store;
-use crate::bolt::live::Selection;
 use crate::cli::args::Cli;
 use crate::cli::mount_flags::MountOnlyArgs;
 use crate::etcd::datadir::key_files::read_keys_for;
 use crate::etcd::datadir::path::find_file;
-use crate::fs::commit::request::CommitPolicy;
-use crate::fs::overlay::{Owner, ViewOptions};
-use crate::fs::recovery::refusals::Decision;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::say;
-use crate::ops::direct::DatabaseSource;
 use crate::ops::export::apply::ApplyRequest;
 use crate::ops::export::run_command::{CommandOutcome, CommandRequest, run_command};
-use crate::value::name::NameStyle;
-
-/// The role of this process in a background mount, which has two processes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Process {
-    /// The process that the user started. It starts the daemon and exits when the mount is ready.
-    Caller,
-    /// The mount daemon.
-    Server,
-}
-
-/// Returns the view that the options select.
-pub fn view_options(cli: &Cli) -> ViewOptions {
-    let mount = &cli.flags.mount_only;
-    ViewOptions {
-        read_only: cli.flags.read_only || mount.salvage,
-        keys_only: cli.flags.etcd,
-        bump: cli.flags.bump_revision,
-        objects: mount.k8s.unwrap_or_default(),
-        names: NameStyle { text: mount.names.unwrap_or_default(), int: cli.flags.view.int },
-        owner: Owner { uid: mount.uid, gid: mount.gid, umask: mount.umask },
-        uncached_attributes: mount.allow_root,
-        ..cli.flags.view.view()
-    }
-}
-
-/// Returns `--force` and `--strict`.
-pub fn commit_policy(cli: &Cli) -> CommitPolicy {
-    CommitPolicy { force: cli.flags.force, strict: is_strict(cli.flags.strict) }
-}
-
-/// Returns the option that decides about the edits of a killed mount.
-pub fn earlier_edits(cli: &Cli) -> Option<Decision> {
-    if cli.flags.recover_partial {
-        Some(Decision::RecoverPartial)
-    } else if cli.flags.recover {
-        Some(Decision::Recover)
-    } else if cli.flags.discard {
-        Some(Decision::Discard)
-    } else {
-        None
-    }
-}
-
-/// Returns the database and the options to open it without a mount.
-pub fn source(cli: &Cli) -> DatabaseSource {
-    DatabaseSource {
-        database: cli.database.clone().unwrap_or_default(),
-        view: view_options(cli),
-        wait: cli.flags.lock.wait,
-        force: cli.flags.force,
-        snapshot: cli.flags.snapshot.then(Selection::everything),
-        opener: open_store,
-    }
-}
 
 /// Returns a request to run COMMAND on exported files, or `None` if there is no COMMAND or an
 /// option needs a real mount.

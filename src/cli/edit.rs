@@ -6,10 +6,10 @@ use std::io::{self, IsTerminal};
 
 use super::aliases::is_database;
 use super::args::{Cli, EditorArgs};
-use super::command_fallback::{Process, commit_policy, earlier_edits, source};
 use super::commands::args::destination;
 use super::exit::{FAILURE_WITH_COMMAND, Failed, USAGE};
 use super::mount_flags::MountFlags;
+use super::mount_settings::{Process, commit_policy, earlier_edits, source};
 use super::mounted;
 use crate::fs::program::TREE;
 use crate::fs::recovery::Adopts;

@@ -9,11 +9,11 @@ use super::aliases::reading_hint;
 use super::command_fallback;
 use super::commands::args::destination;
 use super::exit::FAILURE_WITH_COMMAND;
+use super::mount_settings::{self, Process};
 use super::programs::program_of;
 use crate::bolt::OpenOptions;
 use crate::bolt::live::Selection;
 use crate::cli::args::Cli;
-use crate::cli::command_fallback::Process;
 use crate::etcd::datadir::path::{find_file, find_file_to_edit};
 use crate::etcd::open::{self, Access, Depth, Idle, Opened, WalMode};
 use crate::fs::commit::destination::Destination;
@@ -74,8 +74,8 @@ pub fn mount(cli: Cli, args: &[OsString], process: Process) -> Result<u8> {
 }
 
 fn build_request(cli: Cli, mode: ServeMode) -> Result<MountRequest> {
-    let view = command_fallback::view_options(&cli);
-    let policy = command_fallback::commit_policy(&cli);
+    let view = mount_settings::view_options(&cli);
+    let policy = mount_settings::commit_policy(&cli);
     let allow = if cli.flags.mount_only.allow_root {
         Allow::Root
     } else if cli.flags.mount_only.allow_other {
@@ -83,7 +83,7 @@ fn build_request(cli: Cli, mode: ServeMode) -> Result<MountRequest> {
     } else {
         Allow::Owner
     };
-    let earlier_edits = command_fallback::earlier_edits(&cli);
+    let earlier_edits = mount_settings::earlier_edits(&cli);
     Ok(MountRequest {
         database: cli.database.ok_or_else(|| {
             Failure::new("no database given", Note::hint("see the usage").run("boltfs --help"))

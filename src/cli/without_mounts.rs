@@ -5,7 +5,8 @@ use std::ffi::{OsStr, OsString};
 
 use super::commands::without_mounts::cannot_mount;
 use crate::cli::args::Cli;
-use crate::cli::command_fallback::{Process, request, run};
+use crate::cli::command_fallback::{request, run};
+use crate::cli::mount_settings::Process;
 use crate::host::failure::Result;
 
 /// Returns `None`: this build has no mount subprocesses or helpers.
