@@ -22,6 +22,7 @@ use std::fmt::{self, Debug};
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::bolt::{Element, Snapshot};
@@ -184,6 +185,35 @@ pub struct TreeInfo<'a> {
     pub bump: Option<i64>,
     /// The oldest revision that can be shown, if it is compacted in the database itself.
     pub oldest: Option<i64>,
+}
+
+/// The cluster that a database comes from: the key `etcd` of `.boltfs/info`. The names and the order
+/// of the fields are those of the JSON keys.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ClusterInfo {
+    /// The path of the key tree in the mount.
+    pub directory: String,
+    /// The latest revision.
+    pub revision: i64,
+    /// The oldest revision that can be shown, if earlier ones are compacted.
+    pub oldest_revision: Option<i64>,
+    /// The number of revisions that the next commit skips.
+    pub raised_by: Option<i64>,
+    /// The number of keys, if they were counted.
+    pub keys: Option<usize>,
+    /// The index of the last raft entry that was applied to the database.
+    pub consistent_index: Option<u64>,
+    /// The raft term of that entry.
+    pub term: Option<u64>,
+    /// The version of the storage schema.
+    pub storage_version: Option<String>,
+    /// The number of members.
+    pub members: usize,
+    /// The kinds of the active alarms, such as `NOSPACE`.
+    pub alarms: Vec<String>,
+    /// True if authentication is enabled.
+    pub auth: bool,
 }
 
 /// A problem that keeps an application from starting.

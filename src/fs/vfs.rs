@@ -52,6 +52,7 @@ mod error;
 #[cfg(feature = "shuttle")]
 pub mod faults;
 pub mod file;
+mod info;
 pub mod journaling;
 mod key_tree;
 pub mod options;
@@ -69,6 +70,7 @@ pub use dir::DirEntry;
 pub use discard::Leftover;
 pub use error::{Error, Result};
 pub use file::SetIdBits;
+pub use info::Info;
 pub use journaling::append::ENCRYPTS;
 pub use journaling::journal_file::{JournalStorage, ReplacedJournal};
 pub use journaling::lifecycle::JournalState;

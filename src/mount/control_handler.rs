@@ -8,10 +8,9 @@ use std::time::Duration;
 
 use fuser::Notifier;
 use parking_lot::Mutex;
-use serde_json::{Value, json};
 
 use super::control::identity::Secret;
-use super::control::protocol::{UnmountAnswer, UnmountRefusal};
+use super::control::protocol::{MountStatus, UnmountAnswer, UnmountRefusal};
 use super::control::server::{ChangesError, EachChange, Respond, UnmountAttempt};
 use super::fuse::{self, Control};
 use crate::fs::commit::finish;
@@ -171,7 +170,7 @@ impl Respond for ControlHandler {
         self.commits.execute(request, listener)
     }
 
-    fn status(&self, limit: usize) -> Result<Value, String> {
+    fn status(&self, limit: usize) -> Result<MountStatus, String> {
         self.write_back_mappings();
         self.vfs.find_oldest_revision();
         let info = self.vfs.info().map_err(|e| e.to_string())?;
@@ -183,14 +182,11 @@ impl Respond for ControlHandler {
                 }
             })
             .map_err(|e| e.to_string())?;
-        let damage = self.vfs.damage();
-        let damage = damage.get(..limit).unwrap_or(&damage);
-        let lost_paths = self.vfs.lost_paths();
-        let lost_paths = lost_paths.get(..limit).unwrap_or(&lost_paths);
-        Ok(json!({
-            "info": info, "changes": changes, "damage": damage, "lost": lost_paths,
-            "no_prefetch": self.no_prefetch,
-        }))
+        let mut damage = self.vfs.damage();
+        damage.truncate(limit);
+        let mut lost = self.vfs.lost_paths();
+        lost.truncate(limit);
+        Ok(MountStatus { info, changes, damage, lost, no_prefetch: self.no_prefetch.clone() })
     }
 
     fn changes(&self, each: &mut EachChange<'_>) -> Result<(), ChangesError> {

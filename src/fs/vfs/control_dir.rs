@@ -3,14 +3,14 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::cache::slice_for_read;
 use super::control_nodes::{
     self, CONTROL, ControlState, DAMAGE, DIR, ENTRIES, INFO, LOST_AND_FOUND, PENDING, Text,
 };
 use super::dir::COOKIE_DOT_DOT;
-use super::{Attr, DirEntry, Error, Result, SetAttr, Vfs};
+use super::{Attr, DirEntry, Error, Info, Result, SetAttr, Vfs};
 use crate::bolt::meta::NO_FREELIST;
 use crate::bolt::{Element, check};
 use crate::fs::overlay::{self, Attrs, Form, Ino, NodeKind, Selection};
@@ -121,7 +121,7 @@ impl Vfs {
             return Ok(text);
         }
         let bytes = match ino {
-            INFO => format!("{:#}\n", self.info()?).into_bytes(),
+            INFO => format!("{:#}\n", json!(self.info()?)).into_bytes(),
             DAMAGE => self.damage_text().into_bytes(),
             PENDING => {
                 let mut lines = String::new();
@@ -160,7 +160,7 @@ impl Vfs {
     ///
     /// # Errors
     /// Damage in an edited part of the base.
-    pub fn info(&self) -> Result<Value> {
+    pub fn info(&self) -> Result<Info> {
         let snapshot = self.base.snapshot();
         let meta = snapshot.meta();
         let counts = self.counts.get_or_init(|| {
@@ -181,38 +181,34 @@ impl Vfs {
         // After a commit of this mount the other meta is no longer newer.
         let newer_meta = if committed_txid.is_none() { snapshot.newer() } else { None };
         let mount = &self.options.about;
-        let mut info = json!({
-            "database": mount.database,
-            "mountpoint": mount.mountpoint,
-            "mode": mount.mode.word(),
-            "output": mount.output,
-            "backup": mount.backup,
-            "started": mount.started,
-            "user": mount.user,
-            "version": env!("CARGO_PKG_VERSION"),
-            "pid": std::process::id(),
-            "read_only": self.options.view.read_only,
-            "raw": self.options.view.raw,
-            "values": self.options.view.values.name(),
-            "journal": self.journal_path().map(|path| path.display().to_string()),
-            "pending": self.pending_count()?,
-            "committed": committed_txid,
-            "txid": meta.txid,
-            "meta": snapshot.slot(),
-            "newer": newer_meta.map(|meta| meta.txid),
-            "page_size": meta.page_size,
-            "pages": meta.hwm,
-            "file_size": snapshot.file_len(),
-            "freelist_stored": meta.freelist != NO_FREELIST,
-            // Includes inline buckets. Both counts are null if counting would take too long.
-            "buckets": counts.map(|counts| counts.buckets + counts.inline_buckets),
-            "keys": counts.map(|counts| counts.keys),
-            "etcd": cluster,
-        });
-        if self.options.view.names.int {
-            info["int"] = true.into();
-        }
-        Ok(info)
+        Ok(Info {
+            database: mount.database.clone(),
+            mountpoint: mount.mountpoint.clone(),
+            mode: mount.mode.word().to_owned(),
+            output: mount.output.clone(),
+            backup: mount.backup.clone(),
+            started: mount.started.clone(),
+            user: mount.user,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            pid: Some(std::process::id()),
+            read_only: self.options.view.read_only,
+            raw: self.options.view.raw,
+            values: Some(self.options.view.values.name().to_owned()),
+            journal: self.journal_path().map(|path| path.display().to_string()),
+            pending: self.pending_count()?,
+            committed: committed_txid,
+            txid: Some(meta.txid),
+            meta: snapshot.slot(),
+            newer: newer_meta.map(|meta| meta.txid),
+            page_size: meta.page_size,
+            pages: meta.hwm,
+            file_size: snapshot.file_len(),
+            freelist_stored: meta.freelist != NO_FREELIST,
+            buckets: counts.map(|counts| counts.buckets + counts.inline_buckets),
+            keys: counts.map(|counts| counts.keys),
+            etcd: cluster.and_then(|cluster| serde_json::from_value(cluster).ok()),
+            int: self.options.view.names.int,
+        })
     }
 }
 

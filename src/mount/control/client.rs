@@ -12,11 +12,12 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::identity::{self, Secret, Unreachable};
 use super::protocol::{
-    MAX_ANSWER_LEN, MountPhase, Reply, Request, Text, UnmountAnswer, UnmountFields, receive, send,
+    MAX_ANSWER_LEN, MountPhase, MountStatus, Reply, Request, Text, UnmountAnswer, UnmountFields,
+    receive, send,
 };
 use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::{CommitPolicy, ControlRequest};
@@ -230,8 +231,24 @@ impl Client {
     /// Returns the status of the mount, with the first `limit` pending changes.
     ///
     /// # Errors
-    /// The connection has ended, or the daemon replied with an error.
-    pub fn status(&mut self, limit: usize) -> io::Result<Value> {
+    /// The connection has ended, or the daemon replied with an error or a malformed status.
+    pub fn status(&mut self, limit: usize) -> io::Result<MountStatus> {
+        Ok(serde_json::from_value(self.request_status(limit)?)?)
+    }
+
+    /// Returns `.boltfs/info` exactly as the daemon sends it. Unlike [`status`](Self::status), this
+    /// adds no defaults for an earlier release, and keeps the keys of a later one.
+    ///
+    /// # Errors
+    /// As [`status`](Self::status).
+    pub fn info_as_sent(&mut self) -> io::Result<Map<String, Value>> {
+        match self.request_status(0)?.get_mut("info").map(Value::take) {
+            Some(Value::Object(info)) => Ok(info),
+            _ => Err(io::ErrorKind::InvalidData.into()),
+        }
+    }
+
+    fn request_status(&mut self, limit: usize) -> io::Result<Value> {
         self.send(&Request::Status { most: limit })?;
         match self.read_answer()? {
             Reply::Status(status) => Ok(status),
@@ -302,5 +319,5 @@ fn has_output(mount: &Mount, output: &Path) -> bool {
     if client.give_up_after(timeout).is_err() {
         return false;
     }
-    client.status(0).is_ok_and(|status| status["info"]["output"] == output.display().to_string())
+    client.status(0).is_ok_and(|status| status.info.output == Some(output.display().to_string()))
 }

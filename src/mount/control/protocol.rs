@@ -42,6 +42,7 @@ use serde_json::Value;
 
 use crate::fs::commit::report::CommitReport;
 use crate::fs::overlay::diff::pending::ValueHeader;
+use crate::fs::vfs::Info;
 use crate::host::terminal::message::{Level, Message};
 use crate::host::terminal::progress::Phase;
 
@@ -116,6 +117,22 @@ impl Text {
     }
 }
 
+/// The answer to a status request. No list is longer than the request allows.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MountStatus {
+    /// The content of `.boltfs/info`.
+    pub info: Info,
+    /// The first pending changes. Each is parsed separately, so an unknown one hides no other.
+    pub changes: Vec<Value>,
+    /// Descriptions of the damage that the mount has found.
+    pub damage: Vec<String>,
+    /// The paths whose edited content cannot be read back from the journal.
+    pub lost: Vec<String>,
+    /// The reason why prefetching is off, if it is. The earliest daemons do not send it.
+    pub no_prefetch: Option<String>,
+}
+
 /// A reply of the daemon.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -132,6 +149,7 @@ pub(crate) enum Reply {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         structured: Option<Message>,
     },
+    /// A [`MountStatus`]. It stays JSON here, because `status --json` prints the keys as they came.
     Status(Value),
     End {},
     Error(String),

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 
 use super::identity::{self, Secret};
 use super::protocol::{
-    MAX_REQUEST_LEN, MountPhase, Reply, Request, Text, UnmountAnswer, UnmountFields,
+    MAX_REQUEST_LEN, MountPhase, MountStatus, Reply, Request, Text, UnmountAnswer, UnmountFields,
     UnmountRefusal, receive, send, try_send,
 };
 use crate::fs::commit::report::CommitReport;
@@ -66,7 +66,7 @@ pub trait Respond: Send + Sync {
     ///
     /// # Errors
     /// A message for the client.
-    fn status(&self, limit: usize) -> Result<Value, String>;
+    fn status(&self, limit: usize) -> Result<MountStatus, String>;
 
     /// Hands each pending change to `each`, as JSON, with the value that is stored and the one to
     /// be stored.
@@ -287,9 +287,10 @@ impl Connection<'_> {
                 let edits = respond.unsafe_edits_to_confirm();
                 self.reply(&Reply::UnsafeEdits(edits.map(|edits| Text::new(edits, structured))))
             }
-            Request::Status { most } => {
-                self.reply(&respond.status(most).map_or_else(Reply::Error, Reply::Status))
-            }
+            Request::Status { most } => match respond.status(most) {
+                Ok(status) => self.reply(&Reply::Status(json!(status))),
+                Err(why) => self.reply(&Reply::Error(why)),
+            },
             Request::Changes => {
                 // The user may be reading in a pager; no other thread waits for this write.
                 self.stream.set_write_timeout(None)?;

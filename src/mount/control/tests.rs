@@ -12,7 +12,9 @@ use serde_json::{Value, json};
 
 use super::client::{Client, Unmount};
 use super::identity::{self, Secret, Unreachable};
-use super::protocol::{MountPhase, Reply, Request, UnmountAnswer, UnmountRefusal, try_send};
+use super::protocol::{
+    MountPhase, MountStatus, Reply, Request, UnmountAnswer, UnmountRefusal, try_send,
+};
 use super::server::{
     ChangesError, EachChange, Respond, Server, Socket, UnmountAttempt, UnmountRequest,
 };
@@ -67,8 +69,8 @@ impl Respond for Arc<FakeMount> {
         listener(Phase::Copying, 7);
         report(request.word())
     }
-    fn status(&self, limit: usize) -> Result<Value, String> {
-        Ok(json!({ "most": limit }))
+    fn status(&self, limit: usize) -> Result<MountStatus, String> {
+        Ok(MountStatus { changes: vec![json!({}); limit], ..MountStatus::default() })
     }
     fn changes(&self, each: &mut EachChange<'_>) -> Result<(), ChangesError> {
         let long = vec![7; 5 << 20];
@@ -345,7 +347,7 @@ fn an_unknown_request_and_a_missing_report_are_errors() {
 fn changes_come_with_their_values() {
     let mounted = start();
     let mut client = mounted.connect();
-    assert_eq!(client.status(7).unwrap(), json!({ "most": 7 }));
+    assert_eq!(client.status(7).unwrap().changes.len(), 7);
     let mut received = Vec::new();
     let end = client.changes(&mut |change, sides| {
         let lens = sides.map(|side| side.map(|side| side.length()));
@@ -357,7 +359,8 @@ fn changes_come_with_their_values() {
         [(json!(0), [None, Some(3)]), (json!(1), [Some(5 << 20), None]), (json!(2), [None, None])];
     assert_eq!(received, expected);
     // The connection stays usable.
-    assert_eq!(client.status(0).unwrap(), json!({ "most": 0 }));
+    assert_eq!(client.status(0).unwrap(), MountStatus::default());
+    assert_eq!(client.info_as_sent().unwrap()["pending"], 0);
     mounted.server.end();
 }
 
@@ -433,4 +436,15 @@ fn a_text_is_a_string_unless_the_client_asks_for_more() {
     };
     assert_eq!(received(true), message);
     assert_eq!(received(false), Message::warning("1 unsafe edit\n  b/k: emptied"));
+}
+
+#[test]
+fn a_status_has_the_released_keys_and_defaults() {
+    let earliest = json!({ "info": { "txid": 7 }, "changes": [], "damage": ["d"], "lost": ["l"] });
+    let status: MountStatus = serde_json::from_value(earliest).unwrap();
+    assert_eq!(status.info.txid, Some(7));
+    let current = json!({
+        "info": status.info, "changes": [], "damage": ["d"], "lost": ["l"], "no_prefetch": null,
+    });
+    assert_eq!(json!(status).to_string(), current.to_string());
 }

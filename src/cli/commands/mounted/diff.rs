@@ -35,13 +35,13 @@ pub fn run_diff(path: &Path, values: Option<Values>, int: bool, stat: bool) -> R
         let what = format!("the process that serves {point} did not send all pending changes: {e}");
         Failure::new(what, fallback_advice())
     };
-    let info = &client.status(0).map_err(to_failure)?["info"];
-    let mount_values = info["values"].as_str().and_then(Values::of_name);
-    let is_etcd = !info["etcd"].is_null();
+    let info = client.status(0).map_err(to_failure)?.info;
+    let mount_values = info.values.as_deref().and_then(Values::of_name);
+    let is_etcd = info.etcd.is_some();
     let view = ViewOptions {
-        raw: info["raw"] == true,
+        raw: info.raw,
         values: values.or(mount_values).unwrap_or_default(),
-        names: NameStyle { int: info["int"] == true || (int && !is_etcd), ..NameStyle::default() },
+        names: NameStyle { int: info.int || (int && !is_etcd), ..NameStyle::default() },
         ..ViewOptions::default()
     };
     let mut printer = Printer::new(view.form_in_buckets(), stat);

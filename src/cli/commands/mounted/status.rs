@@ -1,6 +1,5 @@
 //! `boltfs status [MNT]`: lists the mounts and their pending changes.
 
-use std::borrow::Cow;
 use std::io::{self, Write};
 use std::path::Path;
 use std::time::Duration;
@@ -10,6 +9,9 @@ use serde_json::{Value, json};
 use super::connect::{self, ForeignMount, NoAnswer};
 use crate::cli::exit::{FAILURE, SUCCESS};
 use crate::fs::overlay::diff::pending::{self, ShownChange};
+use crate::fs::program::ClusterInfo;
+use crate::fs::vfs::Info;
+use crate::fs::vfs::options::Mode;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount};
@@ -23,6 +25,7 @@ use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
 use crate::host::text::visible::line;
 use crate::mount::control::client::Client;
+use crate::mount::control::protocol::MountStatus;
 use crate::ops::diff::list::{self, MAX_LISTED};
 
 /// The file that lists the edits, relative to the mount point.
@@ -120,17 +123,14 @@ pub fn run_status(path: Option<&Path>, as_json: bool) -> Result<u8> {
 fn request_status(
     mount: &Mount,
     timeout: Option<Duration>,
-) -> std::result::Result<Value, NoAnswer> {
+) -> std::result::Result<MountStatus, NoAnswer> {
     request(mount, timeout, |client| client.status(MAX_LISTED))
 }
 
 /// Returns `.boltfs/info` with the additional key `changes`.
 fn request_all_changes(mount: &Mount) -> std::result::Result<Value, NoAnswer> {
     request(mount, Some(NOTICE_DELAY), |client| {
-        let mut status = client.status(0)?;
-        let Some(Value::Object(mut state)) = status.get_mut("info").map(Value::take) else {
-            return Err(io::ErrorKind::InvalidData.into());
-        };
+        let mut state = client.info_as_sent()?;
         // The mount is alive. It streams the changes, which may be millions.
         client.give_up_after(None)?;
         let mut changes = Vec::new();
@@ -143,11 +143,11 @@ fn request_all_changes(mount: &Mount) -> std::result::Result<Value, NoAnswer> {
     })
 }
 
-fn request(
+fn request<T>(
     mount: &Mount,
     timeout: Option<Duration>,
-    send: impl FnOnce(&mut Client) -> io::Result<Value>,
-) -> std::result::Result<Value, NoAnswer> {
+    send: impl FnOnce(&mut Client) -> io::Result<T>,
+) -> std::result::Result<T, NoAnswer> {
     let fallback_advice = || Note::hint(format!("see {}", mount.point.join(PENDING).maybe_quote()));
     let mut client = connect::try_connect(mount, timeout, &fallback_advice)?;
     client.give_up_after(timeout).and_then(|()| send(&mut client)).map_err(|e| match e.kind() {
@@ -175,13 +175,13 @@ fn print_status(
     out: &mut dyn Write,
     style: Style,
     mount: &Mount,
-    status: &Value,
+    status: &MountStatus,
 ) -> io::Result<()> {
     let point = mount.point.maybe_quote();
     let database = mount.source.maybe_quote();
     writeln!(out, "{database} is mounted on {point}")?;
-    print_mount(out, &status["info"])?;
-    let is_writable = status["info"]["mode"] != "read-only";
+    print_mount(out, &status.info)?;
+    let is_writable = !status.info.has_mode(Mode::ReadOnly);
     if let Some(free) = free_space(&mount.point)
         && is_writable
         && free < MIN_FREE_SPACE
@@ -193,108 +193,95 @@ fn print_status(
         )?;
         writeln!(out, "  rm and rmdir work, and a commit uses free pages of the database")?;
     }
-    if let Some(why) = status["no_prefetch"].as_str() {
+    if let Some(why) = &status.no_prefetch {
         writeln!(out, "  small files are not read ahead: {}", line(why))?;
     }
-    let damage = escaped_strings(&status["damage"]);
-    for place in &damage {
-        writeln!(out, "  damage: {place}")?;
+    for place in status.damage.iter().take(MAX_LISTED) {
+        writeln!(out, "  damage: {}", line(place))?;
     }
-    if !damage.is_empty() {
+    if !status.damage.is_empty() {
         let full_list = mount.point.join(".boltfs/damage");
         writeln!(out, "  full list: {}", full_list.maybe_quote())?;
     }
-    let lost_keys = escaped_strings(&status["lost"]);
-    for key in &lost_keys {
+    for key in status.lost.iter().take(MAX_LISTED) {
+        let key = line(key);
         writeln!(out, "  lost: what was written to {key} cannot be read back from the journal")?;
     }
-    if !lost_keys.is_empty() {
+    if !status.lost.is_empty() {
         writeln!(out, "  commits are refused until that is written again or removed")?;
     }
     print_pending(out, style, mount, status)
 }
 
-/// Returns the first strings of a JSON array, escaped for a terminal.
-fn escaped_strings(array: &Value) -> Vec<Cow<'_, str>> {
-    let texts = array.as_array().into_iter().flatten();
-    texts.filter_map(Value::as_str).map(line).take(MAX_LISTED).collect()
-}
-
 /// Prints how the database is mounted, and what was committed.
-fn print_mount(out: &mut dyn Write, info: &Value) -> io::Result<()> {
-    let text_field = |key: &str| info[key].as_str().map(line);
-    let mut parts = vec![text_field("mode").unwrap_or_default().into_owned()];
-    if info["raw"] == true {
+fn print_mount(out: &mut dyn Write, info: &Info) -> io::Result<()> {
+    let mut parts = vec![line(&info.mode).into_owned()];
+    if info.raw {
         parts.push("raw".to_owned());
     }
-    if let Some(txid) = info["txid"].as_u64() {
+    if let Some(txid) = info.txid {
         parts.push(format!("transaction {txid}"));
     }
-    if let Some(since) = info["started"].as_str().and_then(format_mount_time) {
+    if let Some(since) = format_mount_time(&info.started) {
         parts.push(since);
     }
-    if let Some(pid) = info["pid"].as_u64() {
+    if let Some(pid) = info.pid {
         parts.push(format!("boltfs pid {pid}"));
     }
     writeln!(out, "  {}", parts.join(", "))?;
-    if let (Some(newer), Some(meta)) = (info["newer"].as_u64(), info["meta"].as_u64()) {
-        let commit = match info["mode"].as_str() {
-            Some("read-only") => "",
-            _ => ": a commit gives it up",
-        };
+    if let Some(newer) = info.newer {
+        let meta = info.meta;
+        let commit = if info.has_mode(Mode::ReadOnly) { "" } else { ": a commit gives it up" };
         writeln!(
             out,
             "  the older state, of meta page {meta}; transaction {newer} is newer{commit}"
         )?;
     }
-    if let Some(etcd) = summarize_etcd(&info["etcd"]) {
-        let point = Path::new(info["mountpoint"].as_str().unwrap_or_default());
-        let directory = info["etcd"]["directory"].as_str().unwrap_or_default();
+    if let Some(etcd) = &info.etcd {
         writeln!(
             out,
             "  etcd's keys are in {}: {}",
-            point.join(directory).join("").maybe_quote(),
-            line(&etcd)
+            Path::new(&info.mountpoint).join(&etcd.directory).join("").maybe_quote(),
+            line(&summarize_etcd(etcd))
         )?;
-        if let Some(by) = info["etcd"]["raised_by"].as_i64() {
+        if let Some(by) = etcd.raised_by {
             writeln!(
                 out,
                 "  the commit raises its revision by {by} and has etcd compact all older ones"
             )?;
         }
     }
-    if let Some(output) = text_field("output") {
-        writeln!(out, "  commits into {output}")?;
+    if let Some(output) = &info.output {
+        writeln!(out, "  commits into {}", line(output))?;
     }
-    let journal = info["journal"].as_str().map(Path::new);
+    let journal = info.journal.as_deref().map(Path::new);
     let metadata = journal.and_then(|journal| journal.metadata().ok());
     let journal_len = metadata.map_or(0, |metadata| metadata.len());
     if journal_len >= LONG_JOURNAL {
         writeln!(out, "  its journal has {}: a commit or a discard empties it", size(journal_len))?;
     }
-    if let Some(txid) = info["committed"].as_u64() {
+    if let Some(txid) = info.committed {
         writeln!(out, "  committed since: up to transaction {txid}")?;
     }
     Ok(())
 }
 
-/// Summarizes the etcd state of the database; `None` if it is not an etcd database.
-fn summarize_etcd(info: &Value) -> Option<String> {
-    let mut parts = vec![format!("revision {}", info["revision"].as_i64()?)];
-    if let Some(keys) = info["keys"].as_u64() {
+/// Summarizes the etcd state of the database.
+fn summarize_etcd(info: &ClusterInfo) -> String {
+    let mut parts = vec![format!("revision {}", info.revision)];
+    if let Some(keys) = info.keys {
         parts.push(format!("{keys} keys"));
     }
-    if let Some(oldest) = info["oldest_revision"].as_i64() {
+    if let Some(oldest) = info.oldest_revision {
         parts.push(format!("the oldest is .etcd@{oldest}/"));
     }
-    let alarms = info["alarms"].as_array().into_iter().flatten();
-    for alarm in alarms.filter_map(Value::as_str) {
+    for alarm in &info.alarms {
         parts.push(format!("alarm {alarm}"));
     }
-    if info["auth"] == true {
+    if info.auth {
         parts.push("authentication enabled".to_owned());
     }
-    Some(parts.join(", "))
+    parts.join(", ")
 }
 
 /// Prints the pending changes, and the commands that apply to them.
@@ -302,24 +289,22 @@ fn print_pending(
     out: &mut dyn Write,
     style: Style,
     mount: &Mount,
-    status: &Value,
+    status: &MountStatus,
 ) -> io::Result<()> {
-    let info = &status["info"];
-    let pending_count = info["pending"].as_u64().unwrap_or(0);
-    if pending_count == 0 {
+    let info = &status.info;
+    if info.pending == 0 {
         return writeln!(out, "Nothing is pending.");
     }
-    let changes: Vec<ShownChange> =
-        status["changes"].as_array().into_iter().flatten().filter_map(pending::from_json).collect();
+    let changes: Vec<ShownChange> = status.changes.iter().filter_map(pending::from_json).collect();
     let full_list = mount.point.join(PENDING).maybe_quote().to_string();
-    out.write_all(list::format_pending(&changes, pending_count, &full_list).as_bytes())?;
-    let will_commit = info["mode"] == "read-write" || info["mode"] == "output";
-    if info["journal"].is_null() && will_commit {
+    out.write_all(list::format_pending(&changes, info.pending, &full_list).as_bytes())?;
+    let will_commit = info.has_mode(Mode::ReadWrite) || info.has_mode(Mode::Output);
+    if info.journal.is_none() && will_commit {
         writeln!(out, "No journal could be written: these changes are lost if boltfs is killed.")?;
     }
     let command = |name| CommandLine::new(name).path(&mount.point);
     let mut hints = vec![Note::hint("to look closer").run(command("diff"))];
-    if info["mode"] == "dry-run" {
+    if info.has_mode(Mode::DryRun) {
         hints.push(Note::hint("to show what would be committed").run(command("umount")));
     } else {
         let discard = CommandLine::new("umount").flag("--discard").path(&mount.point);
@@ -385,7 +370,8 @@ mod tests {
             super_options: String::new(),
         };
         let mut out = Vec::new();
-        print_status(&mut out, Style::PLAIN, &mount, status).unwrap();
+        let status = serde_json::from_value(status.clone()).unwrap();
+        print_status(&mut out, Style::PLAIN, &mount, &status).unwrap();
         String::from_utf8(out).unwrap()
     }
 
@@ -451,6 +437,6 @@ mod tests {
         let text = render(&json!({ "info": info, "changes": [7, "x", {}] }));
         assert!(!text.contains('\u{1b}'), "{text}");
         assert!(text.contains("1 change is pending:\n  … and 1 more"), "{text}");
-        assert!(render(&json!(null)).ends_with("Nothing is pending.\n"));
+        assert!(render(&json!({})).ends_with("Nothing is pending.\n"));
     }
 }
