@@ -20,7 +20,8 @@
 //!
 //! The `?` operator converts every error of this library to [`Error`]. If your function has errors
 //! of its own too, return `Box<dyn std::error::Error>`, or convert them with
-//! `.map_err(Error::other)?`.
+//! `.map_err(Error::other)?`. [`Error::kind`] tells the cases apart, such as a locked file, a
+//! missing bucket and corruption.
 //!
 //! # Guarantees
 //!
@@ -91,6 +92,7 @@ pub mod compact;
 pub(crate) mod create;
 pub(crate) mod db;
 pub(crate) mod edit;
+mod error_kind;
 pub(crate) mod free;
 #[cfg_attr(not(feature = "cli"), allow(dead_code, unused_imports))]
 pub(crate) mod lost_writes;

@@ -1,10 +1,11 @@
 //! Creation of an empty database.
 
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
+use super::error::{ErrorKind, KindMarker};
 use super::file::DbFile;
 use super::limits::MIN_FILE;
 use super::map;
@@ -34,8 +35,15 @@ pub(super) fn create_file(path: &Path) -> io::Result<DbFile> {
     let mut options = File::options();
     options.read(true).write(true).create_new(true).mode(0o600);
     let mut file = options.open(path)?;
-    // If another program was faster to lock the empty file, the file is left to that program.
-    file.try_lock()?;
+    match file.try_lock() {
+        Ok(()) => {}
+        // Another program was faster to lock the empty file, so the file is left to that program.
+        Err(TryLockError::WouldBlock) => {
+            let kind = io::ErrorKind::WouldBlock;
+            return Err(io::Error::new(kind, KindMarker::new(ErrorKind::Locked, kind.to_string())));
+        }
+        Err(TryLockError::Error(e)) => return Err(e),
+    }
     let page_size = u32::try_from(map::os_page_size()).unwrap_or(4096);
     let written = file
         .write_all(&empty_database(page_size))

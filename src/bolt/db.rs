@@ -2,6 +2,7 @@
 
 mod bounds;
 mod bucket_mut;
+mod lost_bytes;
 mod read;
 mod scan;
 mod staged;
@@ -13,7 +14,7 @@ use std::{fmt, io};
 
 use super::check::Report;
 use super::create::create_file;
-use super::error::{Error, Result};
+use super::error::{Error, ErrorKind, KindMarker, Result};
 use super::example::example;
 use super::file::{DbFile, Disk};
 use super::snapshot::{Bucket, Snapshot};
@@ -121,7 +122,8 @@ impl Db {
         let file = DbFile::open(path, access == Access::ReadWrite).map_err(io_error)?;
         if !file.try_lock().map_err(io_error)? {
             let why = "the file is locked by another program, or by another Db in this one";
-            return Err(io_error(io::Error::new(io::ErrorKind::WouldBlock, why)));
+            let marker = KindMarker::new(ErrorKind::Locked, why);
+            return Err(io_error(io::Error::new(io::ErrorKind::WouldBlock, marker)));
         }
         let map = file.map().map_err(io_error)?;
         Ok(Db { store: LockedDb::open(file, map)? })
@@ -160,7 +162,8 @@ impl Db {
     pub fn begin_write(&mut self) -> Result<WriteTransaction<'_>> {
         if !self.store.file().is_writable() {
             let why = "it was opened read-only; use Db::open";
-            let source = io::Error::new(io::ErrorKind::PermissionDenied, why);
+            let marker = KindMarker::new(ErrorKind::ReadOnly, why);
+            let source = io::Error::new(io::ErrorKind::PermissionDenied, marker);
             return Err(Error::io("change the database", source));
         }
         WriteTransaction::begin(&mut self.store)
@@ -170,7 +173,7 @@ impl Db {
     ///
     #[doc = example!(db)]
     /// let report = db.check();
-    /// for finding in report.findings.iter() {
+    /// for finding in &report.findings {
     ///     println!("{finding}");
     /// }
     /// assert!(report.is_sound());

@@ -5,7 +5,8 @@ use std::{fmt, io};
 /// A result with this library's [`Error`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// An error while opening, reading or changing a database.
+/// An error while opening, reading or changing a database. Use [`kind`](Self::kind) to tell the
+/// cases apart; the variants hold the details.
 #[derive(Debug)]
 pub enum Error {
     /// An I/O operation failed.
@@ -49,6 +50,90 @@ pub enum Error {
     /// ([`Error::as_commit_error`]).
     Other(Box<dyn std::error::Error + Send + Sync>),
 }
+
+/// The category of an [`Error`], from [`Error::kind`]. Later releases may add kinds.
+///
+/// Import it as `boltfs::bolt::error::ErrorKind`. It is not in `boltfs::bolt` itself, where a glob
+/// import would make it collide with [`std::io::ErrorKind`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum ErrorKind {
+    /// Another program holds the file lock, or another `Db` in this program does.
+    Locked,
+    /// The file does not exist, or a directory in its path does not.
+    NoSuchFile,
+    /// The bucket does not exist, or this transaction has deleted it.
+    NoSuchBucket,
+    /// A file or a bucket cannot be created, because its name is in use.
+    AlreadyExists,
+    /// The file is empty, holds only zeros, or is not a bbolt database.
+    NotADatabase,
+    /// The database has another format version or another byte order.
+    Unsupported,
+    /// A page or the meta pages are corrupted, or the file was already truncated when it was opened.
+    Corrupted,
+    /// A program that ignores the lock has truncated the open file, or has committed to it. Open
+    /// the database again.
+    Changed,
+    /// The commit was refused, because it would destroy the earlier state to which `boltfs repair`
+    /// can roll back. See
+    /// [`Db::allow_commit_after_lost_write`](super::Db::allow_commit_after_lost_write).
+    NeedsRollback,
+    /// The transaction is durable, but a later step failed. Open the database again, and do not
+    /// repeat the transaction.
+    AfterCommit,
+    /// The transaction may or may not be durable. Open the database again, and read it before you
+    /// repeat the transaction.
+    OutcomeUnknown,
+    /// No transaction can begin, because a commit of this `Db` has ended with
+    /// [`AfterCommit`](Self::AfterCommit) or [`OutcomeUnknown`](Self::OutcomeUnknown).
+    NeedsReopen,
+    /// No write transaction can begin, because the database was opened read-only.
+    ReadOnly,
+    /// The format does not allow the edit: for example, the key is empty or is a bucket.
+    InvalidEdit,
+    /// The database would exceed a [`Limit`] of the format.
+    LimitExceeded,
+    /// Any other I/O error, such as a full disk or a page that the disk cannot read.
+    Io,
+    /// An error of the caller: one from [`Error::other`], or edits that contradict each other.
+    Other,
+}
+
+/// The payload of an [`io::Error`] that this library creates for a case without a variant in
+/// [`Error`]. The `io::ErrorKind` cannot identify such a case: for example, `mmap(2)` can fail with
+/// `WouldBlock` although nobody holds the lock.
+pub(super) struct KindMarker {
+    kind: ErrorKind,
+    message: String,
+}
+
+impl KindMarker {
+    pub(super) fn new(kind: ErrorKind, message: impl Into<String>) -> KindMarker {
+        KindMarker { kind, message: message.into() }
+    }
+
+    /// Returns the kind with which `source` is marked, if any.
+    pub(super) fn kind_of(source: &io::Error) -> Option<ErrorKind> {
+        let marker: &KindMarker = source.get_ref()?.downcast_ref()?;
+        Some(marker.kind)
+    }
+}
+
+impl fmt::Display for KindMarker {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(&self.message, f)
+    }
+}
+
+// A `main` that returns the error prints this form, so it shows only the message.
+impl fmt::Debug for KindMarker {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.message, f)
+    }
+}
+
+impl std::error::Error for KindMarker {}
 
 /// The reason why an edit of a key or bucket is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -398,8 +483,13 @@ impl Error {
     /// Creates the error for a file that was truncated or became unreadable while in use.
     #[doc(hidden)]
     pub fn lost() -> Self {
+        Error::lost_as(ErrorKind::Io)
+    }
+
+    /// Like [`lost`](Self::lost), for a caller that knows the cause.
+    pub(super) fn lost_as(kind: ErrorKind) -> Self {
         let why = "it was cut short by another program, or its disk fails";
-        Error::io("rely on what the file holds", io::Error::other(why))
+        Error::io("rely on what the file holds", io::Error::other(KindMarker::new(kind, why)))
     }
 
     /// Creates the error for corruption on page `pgid`.

@@ -5,6 +5,7 @@ mod handles;
 use std::fs::{self, File};
 use std::path::Path;
 
+use boltfs::bolt::error::ErrorKind;
 use boltfs::bolt::{Bucket, BucketMut, CommitError, Db, Error, empty_database};
 use rustix::process::{Resource, Rlimit, setrlimit};
 
@@ -286,8 +287,10 @@ fn commit_without_address_space(path: &Path) {
     assert!(e.is_committed(), "{e}");
     assert!(e.to_string().starts_with("transaction 2 is committed"), "{e}");
     assert!(matches!(e, CommitError::Unknown { txid: 2, .. }));
+    assert_eq!(Error::from(e).kind(), ErrorKind::AfterCommit);
     let e = db.update(|root| root.create_bucket(b"c").map(drop)).unwrap_err();
     assert!(matches!(e, CommitError::NotCommitted(_)) && !e.is_committed());
+    assert_eq!(Error::from(e).kind(), ErrorKind::NeedsReopen);
     // The snapshot lacks the bucket `b`.
     assert!(db.begin_read().is_err() && db.begin_write().is_err());
 }

@@ -15,6 +15,7 @@ mod common {
     pub mod tree;
 }
 
+mod error_kinds;
 mod range;
 mod six_uses;
 mod transactions;

@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use boltfs::bolt::check::Kind;
-use boltfs::bolt::{Db, Error, Result};
+use boltfs::bolt::{Db, Error, Result, error};
 use tempfile::TempDir;
 
 use crate::common::build::{Build, paged, plain};
@@ -49,6 +49,18 @@ fn assert_only_appends(bytes: &[u8]) -> Result<(Vec<Kind>, Vec<u64>)> {
     assert_eq!(db.begin_read()?.open_bucket("a")?.get("k")?, Some(&[9; 300][..]));
     let kinds = db.check().findings.iter().map(|finding| finding.kind).collect();
     Ok((kinds, state_of(&path)?.freelist()?.unwrap().collect()))
+}
+
+#[test]
+fn findings_are_iterated_by_reference_and_by_value() {
+    let (mut build, [free, ..]) = with_unreachable_pages();
+    build.list(&[free, free]);
+    let (_directory, _, db) = open(&build.file());
+    let findings = db.check().findings;
+    let expected: Vec<_> = findings.iter().cloned().collect();
+    assert!(!expected.is_empty());
+    assert!(expected.iter().eq(&findings));
+    assert!(expected.into_iter().eq(findings));
 }
 
 // Proves D360.
@@ -110,6 +122,7 @@ fn a_commit_that_would_destroy_a_rollback_needs_an_opt_in() -> Result<()> {
     for _ in 0..2 {
         let e = put(&mut db, 0).unwrap_err();
         assert!(matches!(&e, Error::Io { source, .. } if source.kind() == ErrorKind::InvalidData));
+        assert_eq!(e.kind(), error::ErrorKind::NeedsRollback);
         assert!(fs::read(&path).unwrap() == bytes);
     }
     db.allow_commit_after_lost_write();

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::bounds::KeyBounds;
+use super::lost_bytes::{real_cause, verify_no_loss_since};
 use super::scan::{KeyValue, key_and_value};
 use crate::bolt::error::{EditError, Error, Result};
 use crate::bolt::example::example;
@@ -76,7 +77,7 @@ impl<'db> ReadTransaction<'db> {
     /// # Errors
     /// [`Error::Io`] if the file was truncated, or a part of it was unreadable.
     pub fn finish(self) -> Result<()> {
-        if self.snapshot.map().has_lost_since(self.losses) { Err(Error::lost()) } else { Ok(()) }
+        verify_no_loss_since(self.snapshot, self.losses)
     }
 }
 
@@ -102,7 +103,7 @@ impl<'db> ReadBucket<'db> {
     /// # Errors
     /// [`Error::Page`] if a page on the path to the key is corrupted.
     pub fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<&'db [u8]>> {
-        self.0.value(key.as_ref())
+        self.0.value(key.as_ref()).map_err(|e| real_cause(self.0.state(), e))
     }
 
     /// Iterates over all keys in order, with their values. Use [`rev`](Iterator::rev) for
@@ -138,7 +139,11 @@ impl<'db> ReadBucket<'db> {
         &self,
         keys: R,
     ) -> impl DoubleEndedIterator<Item = Result<KeyValue<&'db [u8]>>> + use<'db, R> {
-        self.0.range(keys.key_bounds()).map(|element| element.map(key_and_value))
+        let snapshot = self.0.state();
+        self.0.range(keys.key_bounds()).map(move |element| match element {
+            Ok(element) => Ok(key_and_value(element)),
+            Err(e) => Err(real_cause(snapshot, e)),
+        })
     }
 
     /// Returns the sub-bucket with this name, if it exists.
@@ -151,7 +156,8 @@ impl<'db> ReadBucket<'db> {
     /// # Errors
     /// [`Error::Page`] on corruption.
     pub fn bucket(&self, name: impl AsRef<[u8]>) -> Result<Option<ReadBucket<'db>>> {
-        Ok(self.0.bucket(name.as_ref())?.map(ReadBucket))
+        let bucket = self.0.bucket(name.as_ref()).map_err(|e| real_cause(self.0.state(), e))?;
+        Ok(bucket.map(ReadBucket))
     }
 
     /// Returns the sub-bucket with this name, which must exist.

@@ -6,7 +6,7 @@ use std::io;
 use super::staged::{BucketId, TxChanges};
 use crate::bolt::check::{Report, check};
 use crate::bolt::edit::Changes;
-use crate::bolt::error::{Error, Result};
+use crate::bolt::error::{Error, ErrorKind, KindMarker, Result};
 use crate::bolt::file::{DbFile, Disk};
 use crate::bolt::free::FreePages;
 use crate::bolt::lost_writes::{Cure, cure, examine};
@@ -62,8 +62,9 @@ impl LockedDb {
     /// Fails if the snapshot may be older than the file. `doing` is the verb phrase for the error.
     pub fn verify_current(&self, doing: &str) -> Result<()> {
         if self.must_reopen {
-            let why = io::Error::other("after the last transaction it has to be opened again");
-            return Err(Error::io(doing, why));
+            let why = "after the last transaction it has to be opened again";
+            let marker = KindMarker::new(ErrorKind::NeedsReopen, why);
+            return Err(Error::io(doing, io::Error::other(marker)));
         }
         Ok(())
     }
@@ -115,13 +116,17 @@ impl LockedDb {
             return Ok(report);
         }
         let mut examination = examine(state, report);
-        if self.protects_rollback {
+        // A file that another program has truncated looks as if it had lost a write. The writer
+        // refuses such a file, and names the real cause.
+        let is_truncated = state.map().cut().is_some();
+        if self.protects_rollback && !is_truncated {
             examination.compare_with_other_roots(state, &|| ());
             if let Cure::RollBack(_) = cure(state, &examination, &|| (), &examine) {
                 let why = "it has lost a write, and a commit would destroy the earlier state that \
                     `boltfs repair` can restore; repair it, or call \
                     Db::allow_commit_after_lost_write";
-                let source = io::Error::new(io::ErrorKind::InvalidData, why);
+                let marker = KindMarker::new(ErrorKind::NeedsRollback, why);
+                let source = io::Error::new(io::ErrorKind::InvalidData, marker);
                 return Err(Error::io("change the database", source));
             }
         }

@@ -7,6 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::bounds::KeyBounds;
 use super::bucket_mut::{BucketMut, Lookup};
+use super::lost_bytes::{real_cause, verify_no_loss_since};
 use super::scan::{BothWays, End, Item, KeyValue, Scan};
 use super::staged::{BucketId, TxChanges};
 use super::store::LockedDb;
@@ -152,9 +153,7 @@ impl<'db> WriteTransaction<'db> {
 
     pub(super) fn commit_staged(self) -> Result<(), CommitError> {
         // The changes may be based on zeros that were read in place of the lost bytes.
-        if self.store.snapshot().map().has_lost_since(self.losses) {
-            return Err(Error::lost().into());
-        }
+        verify_no_loss_since(self.store.snapshot(), self.losses)?;
         self.store.commit(&self.staged.into_inner().unwrap_or_else(PoisonError::into_inner))
     }
 }
@@ -301,7 +300,7 @@ impl<'tx> WriteBucket<'tx> {
             let entries = locked.entries(bucket.id);
             let staged = |end: &End<'_>| end.next_entry(entries);
             let item = scan.step(direction, staged, || committed.as_mut()?.step(direction))?;
-            Some(item.map(Item::detached))
+            Some(item.map(Item::detached).map_err(|e| bucket.real_cause(e)))
         })
     }
 
@@ -437,6 +436,16 @@ impl<'tx> WriteBucket<'tx> {
     fn with<T>(&self, operation: impl FnOnce(BucketMut<'_, 'tx>) -> Result<T>) -> Result<T> {
         let mut staged = self.lock()?;
         operation(BucketMut { base: self.base, staged: &mut staged, id: self.id })
+            .map_err(|e| self.real_cause(e))
+    }
+
+    /// Applies [`real_cause`] to an error of this bucket.
+    fn real_cause(&self, error: Error) -> Error {
+        match self.base {
+            Some(base) => real_cause(base.state(), error),
+            // A new bucket reads no page.
+            None => error,
+        }
     }
 
     /// Returns a handle to `bucket`, which belongs to the same transaction.

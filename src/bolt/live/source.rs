@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::{Ordering, fence};
 
-use crate::bolt::error::Error;
+use crate::bolt::error::{Error, ErrorKind, KindMarker};
 use crate::bolt::file::{DbFile, Disk};
 use crate::bolt::map::Map;
 use crate::bolt::meta::{META_LEN, Meta, MetaError, Metas};
@@ -73,7 +73,9 @@ impl Source for LiveFile<'_> {
 
     fn verify(&self) -> io::Result<()> {
         if self.map.has_lost_any() {
-            return Err(io::Error::other("its disk fails, or a program has truncated it"));
+            let kind = if self.map.cut().is_some() { ErrorKind::Changed } else { ErrorKind::Io };
+            let why = "its disk fails, or a program has truncated it";
+            return Err(io::Error::other(KindMarker::new(kind, why)));
         }
         Ok(())
     }

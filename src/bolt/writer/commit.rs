@@ -19,7 +19,7 @@ use super::verify::verify;
 use super::{CommitError, CommitOptions, Committed, Stats};
 use crate::bolt::allocator::Allocator;
 use crate::bolt::edit::Changes;
-use crate::bolt::error::{Error, Limit, Result};
+use crate::bolt::error::{Error, ErrorKind, Limit, Result};
 use crate::bolt::file::Disk;
 use crate::bolt::free::FreePages;
 use crate::bolt::freelist;
@@ -373,7 +373,7 @@ impl<'a> Commit<'a, '_> {
         match self.verify_not_truncated(&prepared.probes, prepared.len) {
             Ok(()) => Ok(()),
             Err(CommitError::NotCommitted(why)) => Err(why),
-            Err(_) => Err(Error::lost()),
+            Err(_) => Err(Error::lost_as(ErrorKind::Changed)),
         }
     }
 
