@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::buckets::{KEY_BUCKET, bucket};
 use super::check::{self, Finding};
@@ -16,8 +16,8 @@ use super::tree::mounted::EtcdTree;
 use crate::bolt::{Element, Snapshot};
 use crate::fs::program::tree::Tree;
 use crate::fs::program::{
-    Keyring, ObjectFormat, OpenError, Program, RawEdits, Saved, StartupError, TreeInfo,
-    WellKnownNames,
+    ClusterInfo, Keyring, ObjectFormat, OpenError, Program, RawEdits, Saved, StartupError,
+    TreeInfo, WellKnownNames,
 };
 use crate::k8s::apply_form;
 use crate::k8s::display::{self, ObjectForm, ShownValue};
@@ -142,23 +142,23 @@ impl Program for Etcd {
         name.is_some_and(|name| !name.is_empty())
     }
 
-    fn describe_cluster(&self, snapshot: &Snapshot, keys: &TreeInfo<'_>) -> Option<Value> {
+    fn describe_cluster(&self, snapshot: &Snapshot, keys: &TreeInfo<'_>) -> Option<ClusterInfo> {
         let revision = last_revision(snapshot).ok()?;
         let cluster = Cluster::read(snapshot);
         let alarms = cluster.alarms.iter().map(|alarm| alarm.kind.to_string());
-        Some(json!({
-            "directory": keys.directory,
-            "revision": revision,
-            "oldest_revision": keys.oldest.or(cluster.compaction.compact_revision()),
-            "raised_by": keys.bump,
-            "keys": keys.count,
-            "consistent_index": cluster.consistent_index,
-            "term": cluster.term,
-            "storage_version": cluster.storage_version,
-            "members": cluster.members.len(),
-            "alarms": alarms.collect::<Vec<_>>(),
-            "auth": cluster.auth,
-        }))
+        Some(ClusterInfo {
+            directory: keys.directory.to_owned(),
+            revision,
+            oldest_revision: keys.oldest.or(cluster.compaction.compact_revision()),
+            raised_by: keys.bump,
+            keys: keys.count,
+            consistent_index: cluster.consistent_index,
+            term: cluster.term,
+            storage_version: cluster.storage_version,
+            members: cluster.members.len(),
+            alarms: alarms.collect(),
+            auth: cluster.auth,
+        })
     }
 
     fn refusal(&self, bucket: &[u8], element: &Element<'_>) -> Option<String> {

@@ -23,7 +23,6 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::bolt::{Element, Snapshot};
 use crate::value::name::NameStyle;
@@ -81,7 +80,7 @@ pub trait Program: Sync {
 
     /// Describes the cluster that the database comes from, for `.boltfs/info`. Returns `None` if
     /// the revision of the database is unknown.
-    fn describe_cluster(&self, snapshot: &Snapshot, keys: &TreeInfo<'_>) -> Option<Value>;
+    fn describe_cluster(&self, snapshot: &Snapshot, keys: &TreeInfo<'_>) -> Option<ClusterInfo>;
 
     /// Returns the reason why the application would not start with `element` in this top-level
     /// bucket.

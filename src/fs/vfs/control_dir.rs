@@ -206,7 +206,7 @@ impl Vfs {
             freelist_stored: meta.freelist != NO_FREELIST,
             buckets: counts.map(|counts| counts.buckets + counts.inline_buckets),
             keys: counts.map(|counts| counts.keys),
-            etcd: cluster.and_then(|cluster| serde_json::from_value(cluster).ok()),
+            etcd: cluster,
             int: self.options.view.names.int,
         })
     }
