@@ -38,7 +38,7 @@ use clap::{ArgMatches, Command, FromArgMatches};
 use crate::bolt::survive_lost_bytes;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind};
-use crate::host::invocation::Reader;
+use crate::host::invocation::Audience;
 use crate::host::process::command::{self, EXECUTE};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
@@ -147,7 +147,7 @@ fn run_with(boltfs: Command, args: &[OsString], process: Process) -> u8 {
     invocation::record(args, &matches, is_valid);
     // Until a mount is served, its messages are for the user who started it.
     let may_mount = matches!(cli.command, None | Some(TopCommand::Edit(_)));
-    let _user = may_mount.then(|| Reader::Here.address());
+    let _user = may_mount.then(|| Audience::Here.address());
     logging::start(cli.verbose);
     dispatch(cli, args, process).unwrap_or_else(|Failed { failure, status }| {
         say(match suggestions::after_failure(args) {

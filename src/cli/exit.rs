@@ -3,7 +3,7 @@
 use clap::error::{ContextKind, ErrorKind};
 
 use crate::fs::commit::report::CommitReport;
-use crate::fs::database::doubt::Doubt;
+use crate::fs::database::doubt::DatabaseDoubt;
 use crate::host::failure::Failure;
 use crate::host::terminal::message::Message;
 use crate::host::terminal::printer::say;
@@ -58,8 +58,8 @@ pub fn usage(mut e: clap::Error) -> u8 {
 }
 
 /// Returns the exit status of a command that has made a copy, and says why it is not 0. `doubt` is
-/// from [`Doubts::of_copy`](crate::fs::database::doubt::Doubts::of_copy).
-pub fn finish_copy(doubt: Option<Doubt>) -> u8 {
+/// from [`Doubts::of_copy`](crate::fs::database::doubt::DatabaseDoubts::of_copy).
+pub fn finish_copy(doubt: Option<DatabaseDoubt>) -> u8 {
     let Some(doubt) = doubt else {
         return SUCCESS;
     };

@@ -21,7 +21,7 @@ use crate::fs::commit::request::CommitPolicy;
 use crate::fs::copy::salvaged::SalvageLosses;
 use crate::fs::database::{self, CreatedDatabase, OpenDatabase};
 use crate::fs::overlay::ViewOptions;
-use crate::fs::recovery::refusals::Decision;
+use crate::fs::recovery::refusals::RecoveryChoice;
 use crate::fs::store::StoreRole;
 use crate::fs::{damage, recovery};
 use crate::host::failure::{Failure, FailureKind, Result};
@@ -138,7 +138,7 @@ pub struct MountRequest {
     /// How long to wait for the database's lock.
     pub wait: Duration,
     /// The action for the edits of a killed mount; `None` prompts the user.
-    pub earlier_edits: Option<Decision>,
+    pub earlier_edits: Option<RecoveryChoice>,
     /// The process that serves the mount, and the mount's lifetime.
     pub mode: ServeMode,
 }

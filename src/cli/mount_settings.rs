@@ -7,7 +7,7 @@ use super::programs::open_store;
 use crate::bolt::live::Selection;
 use crate::fs::commit::request::CommitPolicy;
 use crate::fs::overlay::{Owner, ViewOptions};
-use crate::fs::recovery::refusals::Decision;
+use crate::fs::recovery::refusals::RecoveryChoice;
 use crate::ops::direct::DatabaseSource;
 use crate::value::name::NameStyle;
 
@@ -41,13 +41,13 @@ pub fn commit_policy(cli: &Cli) -> CommitPolicy {
 }
 
 /// Returns the option that decides about the edits of a killed mount.
-pub fn earlier_edits(cli: &Cli) -> Option<Decision> {
+pub fn earlier_edits(cli: &Cli) -> Option<RecoveryChoice> {
     if cli.flags.recover_partial {
-        Some(Decision::RecoverPartial)
+        Some(RecoveryChoice::RecoverPartial)
     } else if cli.flags.recover {
-        Some(Decision::Recover)
+        Some(RecoveryChoice::Recover)
     } else if cli.flags.discard {
-        Some(Decision::Discard)
+        Some(RecoveryChoice::Discard)
     } else {
         None
     }

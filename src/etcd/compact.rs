@@ -20,7 +20,7 @@ use crate::bolt::{Disk, Error, Map, Meta, Snapshot};
 use crate::fs::commit::destination::Destination;
 use crate::fs::copy::snapshot_hash;
 use crate::fs::database::archive;
-use crate::fs::database::doubt::Doubt;
+use crate::fs::database::doubt::DatabaseDoubt;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::terminal::message::Note;
@@ -64,7 +64,7 @@ pub struct EtcdCompacted {
     /// Notes for the user.
     pub notes: Vec<Note>,
     /// The reason why the file that was written cannot be trusted.
-    pub doubt: Option<Doubt>,
+    pub doubt: Option<DatabaseDoubt>,
 }
 
 /// The effect of a compaction on the disk. Sizes are in bytes.

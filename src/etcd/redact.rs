@@ -24,7 +24,7 @@ use crate::bolt::writer::{Shape, write_whole};
 use crate::bolt::{BucketEdit, Edit, Edits, Element, Error, Snapshot, Source};
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::proof::accept_all;
-use crate::fs::database::doubt::Doubt;
+use crate::fs::database::doubt::DatabaseDoubt;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
@@ -69,7 +69,7 @@ pub struct RedactionReport {
     /// The sensitive Kubernetes objects that are still readable in the copy.
     pub remaining: Remaining,
     /// The reason why the copy cannot be trusted.
-    pub doubt: Option<Doubt>,
+    pub doubt: Option<DatabaseDoubt>,
 }
 
 impl RedactRequest {

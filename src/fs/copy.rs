@@ -25,7 +25,7 @@ use super::commit::destination::NewFileOption;
 use super::commit::errors::{kind_of, may_be_written, write_advice};
 use super::database::OpenDatabase;
 use super::database::advice::other_temp_dir;
-use super::database::doubt::Doubts;
+use super::database::doubt::DatabaseDoubts;
 use crate::bolt::limits::MIN_FILE;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Layered, Meta, Snapshot};
 use crate::host::failure::{self, Failure};
@@ -62,7 +62,7 @@ pub struct StandIn {
     /// The copy, under the path of the database.
     pub copy: OpenDatabase,
     /// The doubts about the database, which the copy does not show.
-    pub doubts: Doubts,
+    pub doubts: DatabaseDoubts,
 }
 
 /// The way in which a new database gets its name.

@@ -21,7 +21,7 @@ use super::copy::snapshot_hash;
 use super::database::advice::{
     copy_again, read_only_mount_command, salvage_command, warn_of_refusal,
 };
-use super::database::verdict::{Effort, Subject, Verdict};
+use super::database::verdict::{Effort, LostWriteVerdict, Subject};
 use super::database::{doubt, lost_writes};
 use super::store::Store;
 use super::vfs::Vfs;
@@ -49,7 +49,7 @@ pub fn first_commit_reads_all(store: &Store) -> bool {
 impl Store {
     /// Returns the verdict on the mounted state. The first call reads all of it, and warns of
     /// damage.
-    pub fn verdict(&self) -> &Verdict {
+    pub fn verdict(&self) -> &LostWriteVerdict {
         self.verdict_with(self.effort())
     }
 
@@ -61,11 +61,11 @@ impl Store {
     }
 
     /// Like [`verdict`](Self::verdict). `effort` applies only if there is no verdict yet.
-    pub fn verdict_with(&self, effort: Effort) -> &Verdict {
+    pub fn verdict_with(&self, effort: Effort) -> &LostWriteVerdict {
         let base = self.vfs.snapshot();
         let verdict = self.verdict.get_or_init(|| {
             let report = self.doubts.check(base, &self.progress);
-            Verdict::of(self.subject(base), report, effort, &self.progress)
+            LostWriteVerdict::of(self.subject(base), report, effort, &self.progress)
         });
         warn(&self.vfs, self.path(), verdict);
         verdict
@@ -171,7 +171,7 @@ fn other_state_hint(path: &Path, slot: u8) -> Note {
 
 /// Warns of the errors that a check of the mounted state has found. Only the first call for a mount
 /// has an effect.
-fn warn(vfs: &Vfs, path: &Path, verdict: &Verdict) {
+fn warn(vfs: &Vfs, path: &Path, verdict: &LostWriteVerdict) {
     let report = verdict.report();
     let error_count = report.findings.count(Severity::Error);
     let mut errors = report.findings.iter().filter(|finding| finding.severity() == Severity::Error);
@@ -197,7 +197,7 @@ fn warn(vfs: &Vfs, path: &Path, verdict: &Verdict) {
 }
 
 /// Logs the `first` error of `verdict`, with its consequences and the next step.
-fn log_damage(vfs: &Vfs, path: &Path, verdict: &Verdict, first: &Finding) {
+fn log_damage(vfs: &Vfs, path: &Path, verdict: &LostWriteVerdict, first: &Finding) {
     let report = verdict.report();
     let rollback = verdict.rollback();
     let more = match report.findings.count(Severity::Error) {
@@ -275,8 +275,12 @@ pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
         let mut throttle = Throttle::start(&cancelled);
         let options = check::Options { threads: 1, ..snapshot_hash::check_options() };
         let report = check(&snapshot, options, &mut |_| throttle.pause());
-        let verdict =
-            Verdict::of(store.subject(&snapshot), report, store.effort(), &Progress::default());
+        let verdict = LostWriteVerdict::of(
+            store.subject(&snapshot),
+            report,
+            store.effort(),
+            &Progress::default(),
+        );
         // If the file was truncated meanwhile, the findings are worthless.
         if cancelled.load(Ordering::Relaxed) || snapshot.map().cut().is_some() {
             return;

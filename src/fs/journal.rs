@@ -22,7 +22,7 @@
 //!
 //! Fixed-width numbers are little-endian. The header identifies the committed state that the
 //! operations apply to. A truncated record, or one with a wrong checksum, ends the journal. It is a
-//! torn write from a crash, unless more records follow ([`Reader::is_damaged`]).
+//! torn write from a crash, unless more records follow ([`JournalReader::is_damaged`]).
 
 mod reader;
 mod record;
@@ -34,7 +34,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use crate::host::file::side_file;
-pub use reader::{ContentReader, JournalSearch, Piece, ReadError, Reader, without_header};
+pub use reader::{ContentReader, JournalReader, JournalSearch, Piece, ReadError, without_header};
 pub(super) use record::frame;
 pub use record::{DirKey, MARKED, MAX_BUMP, Op, Origin, ROOT, is_begun, mark, marked_len};
 pub use whole_mark::{BucketMark, BucketMarks, whole_mark};

@@ -38,7 +38,7 @@ pub use commit::last_commit::LastCommit;
 pub use commit::stored_value::{FileSet, StoreRules, stored_file, value_to_store};
 pub use diff::compare::compare;
 pub use diff::count::count;
-pub use diff::pending::{Change, ChangeKind, Pending, Selection};
+pub use diff::pending::{Change, ChangeFilter, ChangeKind, Pending};
 pub use diff::review::review;
 pub use form::Form;
 pub use ino::Ino;

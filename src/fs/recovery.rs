@@ -34,7 +34,7 @@ use crate::host::text::quote::Quotable;
 use command::{RECOVER, origin_of, recover_command};
 use journal_file::{JournalOpenError, abandoned_output};
 use journal_state::{JournalDamage, JournalRelation, relation_of};
-use refusals::{Decision, ask_about_edits, journal_advice, nothing_changed};
+use refusals::{RecoveryChoice, ask_about_edits, journal_advice, nothing_changed};
 use resume::{DAMAGED, LeftoverJournal, journal_file, keep_journal_copy, recover, recover_partial};
 use uncommitted::{Relation, Uncommitted, warn_of_hidden, warn_of_orphan, warn_of_orphan_recovery};
 pub use uncommitted::{partial_recovery, refuse_if_journal_exists, warn_of_edits};
@@ -57,8 +57,8 @@ pub enum Adopts {
 pub fn adopt_view(
     store: &mut Store,
     adopts: Adopts,
-    mut decision: Option<Decision>,
-) -> Result<Option<Decision>> {
+    mut decision: Option<RecoveryChoice>,
+) -> Result<Option<RecoveryChoice>> {
     let view = &store.vfs.options().view;
     if view.read_only || store.route.is_dry_run() {
         return Ok(decision);
@@ -100,7 +100,7 @@ pub fn adopt_view(
 }
 
 /// Returns the journal that [`prepare`] would recover or ask about, without its warnings.
-fn journal_to_recover(store: &Store, decision: Option<Decision>) -> Option<PathBuf> {
+fn journal_to_recover(store: &Store, decision: Option<RecoveryChoice>) -> Option<PathBuf> {
     let own_path = path_of(store.target());
     if own_path.symlink_metadata().is_ok() {
         return Some(own_path);
@@ -119,7 +119,7 @@ fn journal_to_recover(store: &Store, decision: Option<Decision>) -> Option<PathB
 ///
 /// # Errors
 /// The edits need a decision, or cannot be replayed. Nothing was changed.
-pub fn prepare(store: &Store, decision: Option<Decision>) -> Result<()> {
+pub fn prepare(store: &Store, decision: Option<RecoveryChoice>) -> Result<()> {
     let vfs = store.vfs();
     let mut own_path = path_of(store.target());
     let leftover = find_leftover(store, &own_path, decision)
@@ -148,8 +148,8 @@ pub fn prepare(store: &Store, decision: Option<Decision>) -> Result<()> {
     Ok(())
 }
 
-fn asks_for_recovery(decision: Option<Decision>) -> bool {
-    matches!(decision, Some(Decision::Recover | Decision::RecoverPartial))
+fn asks_for_recovery(decision: Option<RecoveryChoice>) -> bool {
+    matches!(decision, Some(RecoveryChoice::Recover | RecoveryChoice::RecoverPartial))
 }
 
 /// Finds the journal of an earlier mount: at `own_path` (the path of this mount's journal), next to
@@ -157,7 +157,7 @@ fn asks_for_recovery(decision: Option<Decision>) -> bool {
 fn find_leftover(
     store: &Store,
     own_path: &Path,
-    decision: Option<Decision>,
+    decision: Option<RecoveryChoice>,
 ) -> Option<LeftoverJournal> {
     if own_path.symlink_metadata().is_ok() {
         return Some(LeftoverJournal { path: own_path.to_owned(), is_read_only: false });
@@ -185,7 +185,7 @@ fn find_leftover(
 fn find_committed(
     store: &Store,
     own_path: &Path,
-    decision: Option<Decision>,
+    decision: Option<RecoveryChoice>,
 ) -> Option<LeftoverJournal> {
     if !store.route.writes_database() {
         return None;
@@ -217,7 +217,7 @@ fn recover_or_drop(
     store: &Store,
     leftover: &LeftoverJournal,
     own_path: &Path,
-    decision: Option<Decision>,
+    decision: Option<RecoveryChoice>,
 ) -> Result<Option<Resumed>> {
     let path = &leftover.path;
     let Some(file) = open_journal(path, store)? else {
@@ -229,7 +229,7 @@ fn recover_or_drop(
     if bytes.has_lost_any() {
         return Err(refusals::unreadable(path));
     }
-    let is_discard = decision == Some(Decision::Discard);
+    let is_discard = decision == Some(RecoveryChoice::Discard);
     match relation {
         JournalRelation::Empty if asks_for_recovery(decision) => {
             logging::warn(format!("nothing to recover: {} held no edit", path.maybe_quote()));
@@ -241,7 +241,7 @@ fn recover_or_drop(
         JournalRelation::Pending(_)
         | JournalRelation::OtherMeta(_)
         | JournalRelation::Outdated(_)
-            if decision == Some(Decision::RecoverPartial) =>
+            if decision == Some(RecoveryChoice::RecoverPartial) =>
         {
             let base = match relation {
                 JournalRelation::Pending(_) => JournalBase::Same,
@@ -256,10 +256,10 @@ fn recover_or_drop(
                 None => ask_about_edits(store, path, &bytes, damage)?,
             };
             match decision {
-                Decision::Recover | Decision::RecoverPartial => {
+                RecoveryChoice::Recover | RecoveryChoice::RecoverPartial => {
                     return recover(store, leftover, own_path, file, reader, damage).map(Some);
                 }
-                Decision::Discard => note_discarded(leftover, damage),
+                RecoveryChoice::Discard => note_discarded(leftover, damage),
             }
         }
         JournalRelation::OtherMeta(_) | JournalRelation::Outdated(_) if is_discard => {

@@ -18,8 +18,8 @@ use super::commit::output_lock::{self, OutputLock};
 use super::commit::request::CommitPolicy;
 use super::copy::snapshot_hash::{self, SnapshotHash};
 use super::database::directory::verify_writable;
-use super::database::doubt::Doubts;
-use super::database::verdict::Verdict;
+use super::database::doubt::DatabaseDoubts;
+use super::database::verdict::LostWriteVerdict;
 use super::database::{OpenDatabase, OpenMode};
 use super::overlay::{Owner, ViewOptions};
 use super::program::OpenError;
@@ -55,9 +55,9 @@ pub struct Store {
     pub(super) vfs: Arc<Vfs>,
     pub(super) written: Mutex<CommitState>,
     /// The verdict on the mounted state, once it was checked.
-    pub(super) verdict: OnceLock<Verdict>,
+    pub(super) verdict: OnceLock<LostWriteVerdict>,
     /// The doubts about the database. The check adds to them.
-    pub(super) doubts: Doubts,
+    pub(super) doubts: DatabaseDoubts,
     /// Warnings about unsafe edits that the staged edits alone do not show.
     pub(super) known_unsafe: Mutex<Vec<String>>,
     /// The last inspection of the staged edits. Locked only to clone or replace it.
@@ -235,7 +235,7 @@ impl Store {
         destination: Destination,
         role: StoreRole,
         database: OpenDatabase,
-        doubts: Doubts,
+        doubts: DatabaseDoubts,
         data_dir: Option<Box<dyn CommitTarget>>,
     ) -> Result<Store> {
         let OpenDatabase { file, snapshot } = database;
@@ -336,7 +336,7 @@ impl Store {
     }
 
     /// Returns the doubts about the database that are known so far.
-    pub fn doubts(&self) -> &Doubts {
+    pub fn doubts(&self) -> &DatabaseDoubts {
         &self.doubts
     }
 

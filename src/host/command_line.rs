@@ -8,7 +8,7 @@ use std::ffi::{OsStr, OsString};
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use super::invocation::{self, Invocation, NamedDatabase, Reader, Word};
+use super::invocation::{self, Audience, Invocation, NamedDatabase, Word};
 use super::text::quote::Quotable;
 
 /// The tests set this variable, so that advice which the argument parser refuses is a panic.
@@ -148,7 +148,7 @@ impl CommandLine {
     }
 
     /// Returns the line for a shell of `reader`.
-    pub fn line_for(&self, reader: Reader) -> String {
+    pub fn line_for(&self, reader: Audience) -> String {
         let command =
             invocation::current().map_or_else(|| self.clone(), |it| self.completed(it, reader));
         if cfg!(debug_assertions) && std::env::var_os(CHECK_VARIABLE).is_some() {
@@ -187,7 +187,7 @@ impl CommandLine {
     /// Returns the command with the typed name and the opening options of its databases, and with
     /// the user's destination. The argument parser decides which options fit, so that no list has
     /// to be kept up to date.
-    fn completed(&self, invocation: &Invocation, reader: Reader) -> CommandLine {
+    fn completed(&self, invocation: &Invocation, reader: Audience) -> CommandLine {
         let mut command = self.clone();
         let mut named = Vec::new();
         for arg in &mut command.args {
@@ -258,14 +258,14 @@ impl CommandLine {
 }
 
 /// Returns the name of `database`, which a message has called `path`.
-fn name_for_reader(database: &NamedDatabase, path: &Path, reader: Reader) -> PathBuf {
+fn name_for_reader(database: &NamedDatabase, path: &Path, reader: Audience) -> PathBuf {
     match reader {
-        Reader::Elsewhere => path.to_owned(),
+        Audience::Elsewhere => path.to_owned(),
         // The user has named a file, and the command needs the directory around it.
-        Reader::Here if path != database.resolved && database.resolved.starts_with(path) => {
+        Audience::Here if path != database.resolved && database.resolved.starts_with(path) => {
             path.to_owned()
         }
-        Reader::Here => database.resolved.clone(),
+        Audience::Here => database.resolved.clone(),
     }
 }
 
@@ -308,13 +308,13 @@ mod tests {
                 options: Vec::new(),
             }),
             mount_point: None,
-            reader: Reader::Here,
+            reader: Audience::Here,
             is_valid: |args| {
                 let refused = if args[0] == "ls" { OUTPUT } else { "--snapshot" };
                 !args.contains(&refused.into())
             },
         };
-        command.completed(&invocation, Reader::Here).to_string()
+        command.completed(&invocation, Audience::Here).to_string()
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The command line of this process, as far as messages repeat it: the paths as the user typed
 //! them, the options that open the database, and the file of `--output`.
 //!
-//! The modules that raise a message know only resolved paths. [`Reader::path`] and
+//! The modules that raise a message know only resolved paths. [`Audience::path`] and
 //! [`CommandLine`](super::command_line::CommandLine) look the rest up here, so that no message can
 //! forget an option.
 
@@ -15,7 +15,7 @@ static INVOCATION: OnceLock<Invocation> = OnceLock::new();
 
 thread_local! {
     /// The reader that this thread addresses in place of [`Invocation::reader`].
-    static ADDRESSED: Cell<Option<Reader>> = const { Cell::new(None) };
+    static ADDRESSED: Cell<Option<Audience>> = const { Cell::new(None) };
 }
 
 /// The command line of this process.
@@ -33,8 +33,8 @@ pub struct Invocation {
     pub output: Option<NamedDatabase>,
     /// The absolute path of the directory to mount on, if the command is a mount and names one.
     pub mount_point: Option<PathBuf>,
-    /// The reader of the messages, unless a thread [addresses](Reader::address) another.
-    pub reader: Reader,
+    /// The reader of the messages, unless a thread [addresses](Audience::address) another.
+    pub reader: Audience,
     /// Returns true if the argument parser accepts these arguments.
     pub is_valid: fn(&[OsString]) -> bool,
 }
@@ -81,7 +81,7 @@ pub enum Word {
 
 /// The reader of the messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reader {
+pub enum Audience {
     /// The user who typed the command, in the same working directory.
     Here,
     /// A program, a log, or the client of a mount: paths are absolute.
@@ -99,14 +99,14 @@ pub fn current() -> Option<&'static Invocation> {
 }
 
 /// Returns the reader for whom this thread formats paths.
-pub fn reader() -> Reader {
-    ADDRESSED.get().or(current().map(|typed| typed.reader)).unwrap_or(Reader::Here)
+pub fn reader() -> Audience {
+    ADDRESSED.get().or(current().map(|typed| typed.reader)).unwrap_or(Audience::Here)
 }
 
-/// The guard of [`Reader::address`]. It holds the reader to return to.
+/// The guard of [`Audience::address`]. It holds the reader to return to.
 #[derive(Debug)]
 #[must_use]
-pub struct Addressed(Option<Reader>);
+pub struct Addressed(Option<Audience>);
 
 impl Drop for Addressed {
     fn drop(&mut self) {
@@ -114,7 +114,7 @@ impl Drop for Addressed {
     }
 }
 
-impl Reader {
+impl Audience {
     /// Makes this thread format paths for this reader, until the guard is dropped. Only a mount has
     /// both kinds of reader: the user who started it, and its clients.
     pub fn address(self) -> Addressed {
@@ -123,7 +123,7 @@ impl Reader {
 
     /// Returns `path` as the user typed it, or would type it, if that form is valid for this reader.
     pub fn path(self, path: &Path) -> Cow<'_, Path> {
-        let typed = current().filter(|_| self == Reader::Here).and_then(|it| it.typed(path));
+        let typed = current().filter(|_| self == Audience::Here).and_then(|it| it.typed(path));
         typed.map_or(Cow::Borrowed(path), Cow::Owned)
     }
 }
@@ -190,7 +190,7 @@ mod tests {
             }],
             output: None,
             mount_point: None,
-            reader: Reader::Here,
+            reader: Audience::Here,
             is_valid: |_| true,
         };
         invocation.typed(Path::new(path)).map_or(path.to_owned(), |p| p.display().to_string())
@@ -213,11 +213,11 @@ mod tests {
 
     #[test]
     fn a_reader_is_addressed_by_one_thread_for_one_scope() {
-        let clients = Reader::Elsewhere.address();
-        assert_eq!(reader(), Reader::Elsewhere);
-        assert_eq!(std::thread::spawn(reader).join().unwrap(), Reader::Here);
+        let clients = Audience::Elsewhere.address();
+        assert_eq!(reader(), Audience::Elsewhere);
+        assert_eq!(std::thread::spawn(reader).join().unwrap(), Audience::Here);
         drop(clients);
-        assert_eq!(reader(), Reader::Here);
+        assert_eq!(reader(), Audience::Here);
     }
 
     #[test]

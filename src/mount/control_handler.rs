@@ -17,7 +17,7 @@ use crate::fs::commit::finish;
 use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::{CommitPolicy, ControlRequest};
 use crate::fs::overlay::diff::pending;
-use crate::fs::overlay::{Change, Selection};
+use crate::fs::overlay::{Change, ChangeFilter};
 use crate::fs::store::Store;
 use crate::fs::vfs::{Error, Vfs};
 use crate::host::command_line::CommandLine;
@@ -176,7 +176,7 @@ impl Respond for ControlHandler {
         let info = self.vfs.info().map_err(|e| e.to_string())?;
         let mut changes = Vec::new();
         self.vfs
-            .pending(Selection::All, &mut |change| {
+            .pending(ChangeFilter::All, &mut |change| {
                 if changes.len() < limit {
                     changes.push(pending::to_json(&change.pending));
                 }
@@ -201,7 +201,7 @@ impl Respond for ControlHandler {
         self.write_back_mappings();
         // The client may be slow. A snapshot of the staged tree does not block edits.
         let snapshot = self.vfs.staged_snapshot();
-        let listed = self.vfs.pending_at(&snapshot, Selection::All, &mut send);
+        let listed = self.vfs.pending_at(&snapshot, ChangeFilter::All, &mut send);
         if let Some(e) = send_error {
             return Err(ChangesError::Io(e));
         }

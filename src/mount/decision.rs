@@ -30,7 +30,7 @@ pub struct Facts<'a> {
 
 /// The fate of the edits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Decision<'a> {
+pub enum CommitDecision<'a> {
     /// Commit or discard the edits, without a question.
     Run(FinalAction),
     /// Keep the edits in the journal.
@@ -71,7 +71,7 @@ impl Reason<'_> {
 }
 
 /// Decides on the edits. The first rule that applies counts.
-pub fn decide<'a>(facts: &Facts<'a>) -> Decision<'a> {
+pub fn decide<'a>(facts: &Facts<'a>) -> CommitDecision<'a> {
     let failure = facts.exit.filter(|exit| exit.status != 0);
     // A failed script loses its edits, finished or not, unless an abort has made it fail.
     let is_failed_script = failure.is_some() && !facts.command_has_terminal;
@@ -80,23 +80,23 @@ pub fn decide<'a>(facts: &Facts<'a>) -> Decision<'a> {
     let is_at_terminal = facts.exit.is_some() || facts.signal == Some(Signal::SIGINT);
 
     if facts.request.keep {
-        Decision::Keep(Reason::UnmountInterrupted)
+        CommitDecision::Keep(Reason::UnmountInterrupted)
     } else if facts.request.discard {
-        Decision::Run(FinalAction::Discard)
+        CommitDecision::Run(FinalAction::Discard)
     } else if let Some(cut_off) = cut_off {
-        Decision::Keep(Reason::CutOff(cut_off))
+        CommitDecision::Keep(Reason::CutOff(cut_off))
     } else if facts.exit.is_some_and(|exit| exit.hung_up) {
-        Decision::Keep(Reason::CommandHungUp)
+        CommitDecision::Keep(Reason::CommandHungUp)
     } else if is_failed_script {
-        Decision::Run(FinalAction::CommandFailed)
+        CommitDecision::Run(FinalAction::CommandFailed)
     } else if let Some(exit) = failure {
-        Decision::AskAfterFailure(exit)
+        CommitDecision::AskAfterFailure(exit)
     } else if facts.can_prompt && is_at_terminal {
-        Decision::ConfirmUnsafe(facts.request.policy)
+        CommitDecision::ConfirmUnsafe(facts.request.policy)
     } else if facts.has_waiter || facts.exit.is_some() {
-        Decision::Run(FinalAction::Commit(facts.request.policy))
+        CommitDecision::Run(FinalAction::Commit(facts.request.policy))
     } else {
-        Decision::Run(FinalAction::CommitUnawaited(facts.request.policy))
+        CommitDecision::Run(FinalAction::CommitUnawaited(facts.request.policy))
     }
 }
 
@@ -135,24 +135,24 @@ mod tests {
     // Proves T2, T29, T43, T69, T130.
     #[test]
     fn only_finished_work_is_committed() {
-        let commit = Decision::Run(FinalAction::Commit(CommitPolicy::default()));
-        let unawaited = Decision::Run(FinalAction::CommitUnawaited(CommitPolicy::default()));
-        let confirm = Decision::ConfirmUnsafe(CommitPolicy::default());
-        let cut_off = |why| Decision::Keep(Reason::CutOff(why));
+        let commit = CommitDecision::Run(FinalAction::Commit(CommitPolicy::default()));
+        let unawaited = CommitDecision::Run(FinalAction::CommitUnawaited(CommitPolicy::default()));
+        let confirm = CommitDecision::ConfirmUnsafe(CommitPolicy::default());
+        let cut_off = |why| CommitDecision::Keep(Reason::CutOff(why));
         for (words, expected) in [
             ("", unawaited),
             ("terminal", unawaited),
             ("waiter", commit),
-            ("--strict waiter", Decision::Run(FinalAction::Commit(STRICT))),
-            ("--discard", Decision::Run(FinalAction::Discard)),
-            ("--discard writer", Decision::Run(FinalAction::Discard)),
-            ("--discard SIGINT terminal", Decision::Run(FinalAction::Discard)),
-            ("interrupted", Decision::Keep(Reason::UnmountInterrupted)),
+            ("--strict waiter", CommitDecision::Run(FinalAction::Commit(STRICT))),
+            ("--discard", CommitDecision::Run(FinalAction::Discard)),
+            ("--discard writer", CommitDecision::Run(FinalAction::Discard)),
+            ("--discard SIGINT terminal", CommitDecision::Run(FinalAction::Discard)),
+            ("interrupted", CommitDecision::Keep(Reason::UnmountInterrupted)),
             ("SIGTERM", unawaited),
             ("SIGTERM terminal", unawaited),
             ("SIGINT", unawaited),
             ("SIGINT terminal", confirm),
-            ("--strict SIGINT terminal", Decision::ConfirmUnsafe(STRICT)),
+            ("--strict SIGINT terminal", CommitDecision::ConfirmUnsafe(STRICT)),
             ("SIGTERM writer", cut_off(&CutOff::Editing)),
             ("SIGINT writer terminal", cut_off(&CutOff::Editing)),
             ("SIGHUP", cut_off(&CutOff::HungUp)),
@@ -161,13 +161,16 @@ mod tests {
             ("success terminal", confirm),
             ("success writer", cut_off(&CutOff::Editing)),
             ("success aborted terminal", cut_off(&CutOff::Aborted)),
-            ("success hangup terminal", Decision::Keep(Reason::CommandHungUp)),
-            ("failure", Decision::Run(FinalAction::CommandFailed)),
-            ("failure writer", Decision::Run(FinalAction::CommandFailed)),
+            ("success hangup terminal", CommitDecision::Keep(Reason::CommandHungUp)),
+            ("failure", CommitDecision::Run(FinalAction::CommandFailed)),
+            ("failure writer", CommitDecision::Run(FinalAction::CommandFailed)),
             ("failure aborted", cut_off(&CutOff::Aborted)),
-            ("failure hangup", Decision::Keep(Reason::CommandHungUp)),
-            ("failure hangup writer", Decision::Keep(Reason::CommandHungUp)),
-            ("failure terminal", Decision::AskAfterFailure(Exit { status: 1, hung_up: false })),
+            ("failure hangup", CommitDecision::Keep(Reason::CommandHungUp)),
+            ("failure hangup writer", CommitDecision::Keep(Reason::CommandHungUp)),
+            (
+                "failure terminal",
+                CommitDecision::AskAfterFailure(Exit { status: 1, hung_up: false }),
+            ),
             ("failure writer terminal", cut_off(&CutOff::Editing)),
         ] {
             assert_eq!(decide(&facts(words)), expected, "{words}");

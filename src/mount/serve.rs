@@ -11,7 +11,7 @@ use nix::sys::signal::Signal;
 use super::control::protocol::MountPhase;
 use super::control::server::{Server, Socket, Waiters};
 use super::control_handler::{CommitDiscardHandler, ControlHandler};
-use super::decision::{Decision, Facts, Reason, decide};
+use super::decision::{CommitDecision, Facts, Reason, decide};
 use super::fuse::{ConnectionEnd, EditActivity};
 use super::greeting::{Greeting, mounted_message};
 use super::session::{self, Session, UnmountOnError};
@@ -24,7 +24,7 @@ use crate::fs::damage;
 use crate::fs::store::Store;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
-use crate::host::invocation::Reader;
+use crate::host::invocation::Audience;
 use crate::host::mount::advice::unmount_command;
 use crate::host::mount::own_mount::OwnMount;
 use crate::host::mount::syscall::MountPlan;
@@ -92,7 +92,7 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
     let cleanup = UnmountOnError { mount: &mount, in_background };
     let mut live = announce_and_start(mode, plan, store, session, signals, &cleanup)?;
     // From now on, texts go to clients in other directories, to syslog and to `.boltfs/`.
-    let _clients = Reader::Elsewhere.address();
+    let _clients = Audience::Elsewhere.address();
     let background_check = damage::check_in_background(store);
 
     let watch =
@@ -103,7 +103,7 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
     let exit = end.exit;
     drop(background_check);
     // The report on a command is for the user who typed it. Any other may go to a client or a log.
-    let _user = exit.map(|_| Reader::Here.address());
+    let _user = exit.map(|_| Audience::Here.address());
     // A shell whose terminal was closed can exit as if the user had typed `exit`.
     let terminal_closed = command_has_terminal && !io::stdin().is_terminal();
     let exit = exit.map(|exit| Exit { hung_up: exit.hung_up || terminal_closed, ..exit });
@@ -125,7 +125,7 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
         can_prompt,
     };
     let decision = decide(&facts);
-    if !matches!(decision, Decision::Run(FinalAction::CommitUnawaited(_))) {
+    if !matches!(decision, CommitDecision::Run(FinalAction::CommitUnawaited(_))) {
         store.admit_readers();
     }
     let (action, reason) = ask_if_needed(decision, store, &live.event_rx);
@@ -181,7 +181,7 @@ fn announce_and_start(
             logging::start_syslog();
             background::detach_and_report()
                 .map_err(cleanup.on_error("the parent process has exited"))?;
-            let _syslog = Reader::Elsewhere.address();
+            let _syslog = Audience::Elsewhere.address();
             logging::record_event(&mounted_message(plan));
             None
         }
@@ -199,7 +199,7 @@ fn announce_and_start(
 }
 
 /// Returns the action for the moment of the unmount. The user's next command starts within a
-/// millisecond, so the action cannot wait for the [`Decision`], which may take it back.
+/// millisecond, so the action cannot wait for the [`CommitDecision`], which may take it back.
 fn hand_over(
     mode: &ServeMode,
     store: &Arc<Store>,
@@ -353,20 +353,20 @@ fn finish_with_undo_hint(store: &Store, action: FinalAction, end: &MountEnd) -> 
 /// Returns the action for `decision`, and the reason if the edits are kept. Asks the question of
 /// the decision only if there are edits to which it applies.
 fn ask_if_needed<'a>(
-    decision: Decision<'a>,
+    decision: CommitDecision<'a>,
     store: &Store,
     event_rx: &Receiver<Event>,
 ) -> (FinalAction, Option<Reason<'a>>) {
     let (situation, policy, on_discard) = match decision {
-        Decision::Run(action) => return (action, None),
-        Decision::Keep(reason) => return (reason.action(), Some(reason)),
-        Decision::AskAfterFailure(_) if !store.may_have_changes() => {
+        CommitDecision::Run(action) => return (action, None),
+        CommitDecision::Keep(reason) => return (reason.action(), Some(reason)),
+        CommitDecision::AskAfterFailure(_) if !store.may_have_changes() => {
             return (FinalAction::CommandFailed, None);
         }
-        Decision::AskAfterFailure(exit) => {
+        CommitDecision::AskAfterFailure(exit) => {
             (describe_failure(exit, store), CommitPolicy::default(), FinalAction::CommandFailed)
         }
-        Decision::ConfirmUnsafe(policy) => match store.unsafe_edits_to_confirm_at_end() {
+        CommitDecision::ConfirmUnsafe(policy) => match store.unsafe_edits_to_confirm_at_end() {
             Some(edits) => (edits, policy, FinalAction::Declined),
             None => return (FinalAction::Commit(policy), None),
         },

@@ -32,7 +32,7 @@ use std::time::Duration;
 use crate::bolt::live::Selection;
 use crate::fs::commit::destination::Destination;
 use crate::fs::overlay::ViewOptions;
-use crate::fs::recovery::refusals::Decision;
+use crate::fs::recovery::refusals::RecoveryChoice;
 use crate::fs::store::{Store, StoreRole};
 use crate::fs::{damage, recovery, vfs};
 use crate::host::command_line::CommandLine;
@@ -145,7 +145,7 @@ impl DatabaseSource {
         &self,
         destination: &Destination,
         meta: Option<u8>,
-        earlier_edits: Option<Decision>,
+        earlier_edits: Option<RecoveryChoice>,
         adopts: recovery::Adopts,
     ) -> Result<Store> {
         let purpose = if self.view.read_only {

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use super::notes::quote_finding;
 use crate::bolt::{self, Bucket, Element, Snapshot};
-use crate::fs::database::verdict::{Effort, Verdict};
+use crate::fs::database::verdict::{Effort, LostWriteVerdict};
 use crate::fs::store::Store;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -43,7 +43,8 @@ pub fn examine(path: &Path, database: &LockedDatabase) -> Result<()> {
     let progress = Progress::shown(path);
     let state = &database.snapshot;
     let report = database.doubts.check(state, &progress);
-    let examination = Verdict::of(database.subject(), report, Effort::File, &progress).examination;
+    let examination =
+        LostWriteVerdict::of(database.subject(), report, Effort::File, &progress).examination;
     // All keys can be read, and a salvage would give the same dump.
     if examination.has_only_zeroed_values() {
         let zeroed = quote_finding(examination.report.findings.iter().next());

@@ -20,9 +20,9 @@ use crate::fs::commit::proof::{ExtraCheck, VerifyingDisk};
 use crate::fs::commit::write::{Target, write};
 use crate::fs::copy::snapshot_hash::{self, SnapshotHash};
 use crate::fs::copy::{self, Model, Placement};
-use crate::fs::database::doubt::Doubts;
+use crate::fs::database::doubt::DatabaseDoubts;
 use crate::fs::database::lost_writes::describe_suspicion;
-use crate::fs::database::verdict::{Effort, Subject, Verdict};
+use crate::fs::database::verdict::{Effort, LostWriteVerdict, Subject};
 use crate::fs::program::Program;
 use crate::fs::recovery::{refuse_if_journal_exists, warn_of_edits};
 use crate::host::command_line::CommandLine;
@@ -51,7 +51,7 @@ pub struct LockedDatabase {
     /// The state to work on.
     pub snapshot: Snapshot,
     /// The doubts about the file.
-    pub doubts: Doubts,
+    pub doubts: DatabaseDoubts,
     /// The application that the database belongs to.
     pub program: Option<&'static dyn Program>,
     /// The user has given `--force`.
@@ -59,7 +59,7 @@ pub struct LockedDatabase {
 }
 
 impl LockedDatabase {
-    /// Returns the state as the subject of a [`Verdict`].
+    /// Returns the state as the subject of a [`LostWriteVerdict`].
     pub fn subject(&self) -> Subject<'_> {
         Subject { state: &self.snapshot, program: self.program, is_chosen: false }
     }
@@ -165,11 +165,11 @@ impl Job {
         self.destination.writes_database() && !snapshot_hash::is_snapshot(self.base())
     }
 
-    fn verdict(&self, effort: Effort) -> Verdict {
-        Verdict::of(self.source.subject(), self.report.duplicate(), effort, &self.progress)
+    fn verdict(&self, effort: Effort) -> LostWriteVerdict {
+        LostWriteVerdict::of(self.source.subject(), self.report.duplicate(), effort, &self.progress)
     }
 
-    fn lost_write_refusal(&self, verdict: &Verdict) -> Failure {
+    fn lost_write_refusal(&self, verdict: &LostWriteVerdict) -> Failure {
         Failure::of(format!("{} has lost a write", self.path.maybe_quote()))
             .with_all(quote_finding(verdict.report().findings.iter().next()))
             .with(Note::fact("nothing was written; --force goes on with the stale content"))

@@ -12,9 +12,9 @@ use crate::bolt::{OpenOptions, Snapshot};
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::report::unlisted_pages;
 use crate::fs::copy::snapshot_hash;
-use crate::fs::database::doubt::Doubt;
+use crate::fs::database::doubt::DatabaseDoubt;
 use crate::fs::database::lost_writes;
-use crate::fs::database::verdict::{Effort, Subject, Verdict};
+use crate::fs::database::verdict::{Effort, LostWriteVerdict, Subject};
 use crate::fs::recovery::partial_recovery;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -37,7 +37,7 @@ pub struct RepairedFile {
     /// How far the result can be trusted.
     pub trust: Trust,
     /// The reason why the values cannot be trusted, although the B+tree can.
-    pub doubt: Option<Doubt>,
+    pub doubt: Option<DatabaseDoubt>,
     /// The warnings of the check of the state to keep, if none of them affects bbolt.
     pub warnings: Vec<Finding>,
     /// True if the file had no freelist and is not etcd's, which is known to need none.
@@ -75,7 +75,10 @@ pub fn start(path: &Path, source: LockedDatabase, destination: Destination) -> R
     if destination.writes_database() && partial_recovery(path).is_some() {
         let progress = Progress::default();
         let report = snapshot_hash::check(&source.snapshot, &progress);
-        if Verdict::of(source.subject(), report, Effort::State, &progress).rollback().is_some() {
+        if LostWriteVerdict::of(source.subject(), report, Effort::State, &progress)
+            .rollback()
+            .is_some()
+        {
             return Job::start_despite_journal(path, source, destination);
         }
     }
@@ -208,8 +211,8 @@ impl FileRepair {
         let base = job.base();
         let progress = &job.progress;
         let subject = Subject { is_chosen: request.meta.is_some(), ..job.source.subject() };
-        let Verdict { examination, cure } =
-            Verdict::of(subject, job.report.duplicate(), Effort::File, progress);
+        let LostWriteVerdict { examination, cure } =
+            LostWriteVerdict::of(subject, job.report.duplicate(), Effort::File, progress);
         let mut is_damaged = has_findings(&examination);
         let structure_plan = Plan::of(base, &job.report);
         let mut trust = trust_in(&examination);

@@ -126,7 +126,7 @@ impl<'a> Gob<'a> {
         if value.len() > MAX_INPUT {
             return None;
         }
-        let mut reader = Reader::new(value, max_fields);
+        let mut reader = GobReader::new(value, max_fields);
         loop {
             let id = reader.read_type_id(Position::TopLevel)?;
             let site = Site { owner: 0, index: reader.gob.values.len() };
@@ -151,7 +151,7 @@ impl<'a> Gob<'a> {
 
 /// Returns true if `value` starts with a type definition, whatever follows.
 pub fn starts_with_definition(value: &[u8]) -> bool {
-    let mut reader = Reader::new(value.get(..MAX_INPUT).unwrap_or(value), 0);
+    let mut reader = GobReader::new(value.get(..MAX_INPUT).unwrap_or(value), 0);
     reader.read_type_id(Position::TopLevel);
     !reader.gob.types.is_empty()
 }
@@ -170,7 +170,7 @@ enum Position {
     InInterface,
 }
 
-struct Reader<'a> {
+struct GobReader<'a> {
     /// The messages after the current one.
     rest: &'a [u8],
     /// The unread part of the current message.
@@ -179,9 +179,9 @@ struct Reader<'a> {
     gob: Gob<'a>,
 }
 
-impl<'a> Reader<'a> {
-    fn new(value: &'a [u8], max_fields: usize) -> Reader<'a> {
-        Reader { rest: value, message: &[], fields_left: max_fields, gob: Gob::default() }
+impl<'a> GobReader<'a> {
+    fn new(value: &'a [u8], max_fields: usize) -> GobReader<'a> {
+        GobReader { rest: value, message: &[], fields_left: max_fields, gob: Gob::default() }
     }
 
     /// Accounts for `count` fields, and returns `count`; `None` past the limit.

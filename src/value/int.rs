@@ -171,7 +171,7 @@ impl Siblings {
 
 /// The reason why a decimal may not be meant as it is stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Doubt {
+pub enum DecimalDoubt {
     /// The old value, or the other values of the bucket, seem to be little-endian or floats.
     ByteOrder,
     /// The bucket has numbers, and also decimals as text.
@@ -183,16 +183,18 @@ pub enum Doubt {
     CopyOfNumber,
 }
 
-impl Doubt {
+impl DecimalDoubt {
     /// Returns the sentence that follows the path of the value in a report.
     pub fn problem(self) -> &'static str {
         match self {
-            Doubt::ByteOrder => {
+            DecimalDoubt::ByteOrder => {
                 "is stored as a big-endian integer, but the numbers here seem little-endian, or floats"
             }
-            Doubt::MixedBucket => "is stored as a number, but its bucket also has decimals as text",
-            Doubt::CopyOfText => "is stored as a number, but seems to be a copy of text",
-            Doubt::CopyOfNumber => {
+            DecimalDoubt::MixedBucket => {
+                "is stored as a number, but its bucket also has decimals as text"
+            }
+            DecimalDoubt::CopyOfText => "is stored as a number, but seems to be a copy of text",
+            DecimalDoubt::CopyOfNumber => {
                 "is stored as text with a newline, because its bucket has no numbers"
             }
         }
@@ -207,7 +209,7 @@ pub enum Saved {
         /// The number.
         number: u64,
         /// Set if the edit is unsafe.
-        doubt: Option<Doubt>,
+        doubt: Option<DecimalDoubt>,
     },
     /// The content is a decimal in the place of a number, but negative or above [`MAX`].
     OutOfRange,
@@ -234,12 +236,12 @@ pub fn save<'a>(
         Some(None) => return Saved::Other,
         Some(Some(old)) => {
             let reach = if old == 0 { Reach::Far } else { Reach::Near };
-            siblings(reach).doubt_order_of(old).then_some(Doubt::ByteOrder)
+            siblings(reach).doubt_order_of(old).then_some(DecimalDoubt::ByteOrder)
         }
         None => match siblings(Reach::Far) {
             siblings if siblings.lack_numbers() => return Saved::Other,
-            siblings if siblings.seem_otherwise_encoded() => Some(Doubt::ByteOrder),
-            siblings => (siblings.decimals > 0).then_some(Doubt::MixedBucket),
+            siblings if siblings.seem_otherwise_encoded() => Some(DecimalDoubt::ByteOrder),
+            siblings => (siblings.decimals > 0).then_some(DecimalDoubt::MixedBucket),
         },
     };
     parse(text).map_or(Saved::OutOfRange, |number| Saved::Number { number, doubt })

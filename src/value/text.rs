@@ -79,7 +79,7 @@ pub enum Binary {
         /// The old number, if a tool has rounded it.
         rounded: Option<String>,
         /// The reason why the decimal may be meant otherwise.
-        doubt: Option<int::Doubt>,
+        doubt: Option<int::DecimalDoubt>,
         /// The decimal had a final newline, as the file of a number has.
         has_newline: bool,
     },

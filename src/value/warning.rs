@@ -116,7 +116,7 @@ pub enum Warning {
     /// A new key is binary, and its name in hex is the text of another key. That key has this name.
     TextTwin(String),
     /// With `--int`, a decimal may be meant otherwise than it is stored.
-    NumberInDoubt(int::Doubt),
+    NumberInDoubt(int::DecimalDoubt),
     /// The value is text where its model is binary, or the reverse.
     UnlikeModel(UnlikeModel),
     /// With `--int`, no stored value shows whether a decimal is meant as a number or as text.
@@ -368,8 +368,12 @@ impl Warning {
             Warning::KeyOutOfRange => "a text key, out of the range of --int".into(),
             Warning::TextTwin(_) => "binary, but a text key reads the same".into(),
             Warning::UuidAsText(_) => "other keys are binary UUIDs".into(),
-            Warning::NumberInDoubt(int::Doubt::ByteOrder) => "may need another encoding".into(),
-            Warning::NumberInDoubt(int::Doubt::CopyOfNumber) => "text, but may be a number".into(),
+            Warning::NumberInDoubt(int::DecimalDoubt::ByteOrder) => {
+                "may need another encoding".into()
+            }
+            Warning::NumberInDoubt(int::DecimalDoubt::CopyOfNumber) => {
+                "text, but may be a number".into()
+            }
             Warning::NumberInDoubt(_) => "a number, but may be text".into(),
             Warning::UnlikeModel(unlike) => unlike.short().into(),
             Warning::NoModel { is_number: true } => "stored as a number".into(),
@@ -590,10 +594,10 @@ impl Warning {
             Warning::UuidAsText(name) => {
                 return Some(message::Note::hint(format!("for the binary UUID, name it {name}")));
             }
-            Warning::NumberInDoubt(int::Doubt::ByteOrder) => {
+            Warning::NumberInDoubt(int::DecimalDoubt::ByteOrder) => {
                 "for another encoding, write the output of `boltfs value` with --little-endian or --float"
             }
-            Warning::NumberInDoubt(int::Doubt::CopyOfNumber) => {
+            Warning::NumberInDoubt(int::DecimalDoubt::CopyOfNumber) => {
                 "for text, write it with printf; for a number, write the output of `boltfs value --int`"
             }
             Warning::NumberInDoubt(_)

@@ -10,7 +10,7 @@ use crate::common::tree::{Node, Tree};
 
 /// An acceptable result of a comparison with GNU grep.
 #[derive(Clone, Copy, PartialEq)]
-enum Verdict {
+enum GrepOutcome {
     BothMatch,
     /// Both find no match, or both fail.
     NeitherMatches,
@@ -50,12 +50,12 @@ impl Twins {
     /// Like [`judge`](Self::judge). Returns false if only one of the two refuses.
     #[track_caller]
     fn compare(&self, args: &[&str]) -> bool {
-        matches!(self.judge(args), Verdict::BothMatch | Verdict::NeitherMatches)
+        matches!(self.judge(args), GrepOutcome::BothMatch | GrepOutcome::NeitherMatches)
     }
 
     /// Asserts that boltfs refuses the pattern, or does what GNU grep does.
     #[track_caller]
-    fn judge(&self, args: &[&str]) -> Verdict {
+    fn judge(&self, args: &[&str]) -> GrepOutcome {
         let mut gnu = self.case.command("grep");
         let expected = run(gnu.args(args).args(&self.paths));
         let path = if let [only] = &self.paths[..] { only } else { "b" };
@@ -63,14 +63,14 @@ impl Twins {
         if found.stderr.contains("invalid pattern") {
             assert_eq!((found.code(), found.stdout.len()), (Some(2), 0), "{args:?}");
             return match expected.code() {
-                Some(2) => Verdict::NeitherMatches,
-                _ => Verdict::OnlyBoltfsRefuses,
+                Some(2) => GrepOutcome::NeitherMatches,
+                _ => GrepOutcome::OnlyBoltfsRefuses,
             };
         }
         let is_bad_range =
             ["Invalid range end", "Invalid collation"].iter().any(|e| expected.stderr.contains(e));
         if is_bad_range && args.last().is_some_and(|pattern| has_released_meaning(pattern)) {
-            return Verdict::OnlyGnuRefuses;
+            return GrepOutcome::OnlyGnuRefuses;
         }
         let binary = |stderr: &str| -> Vec<String> {
             let lines = stderr.lines().filter(|line| line.ends_with("binary file matches"));
@@ -80,7 +80,7 @@ impl Twins {
             && found.stdout == expected.stdout
             && binary(&found.stderr) == binary(&expected.stderr);
         assert!(is_same, "{args:?}: {found}\nGNU grep: {expected}");
-        if found.is_success() { Verdict::BothMatch } else { Verdict::NeitherMatches }
+        if found.is_success() { GrepOutcome::BothMatch } else { GrepOutcome::NeitherMatches }
     }
 
     /// Returns true if `pattern` matches an empty line in GNU grep.
@@ -168,14 +168,14 @@ fn valid_patterns_and_flags_give_the_output_of_gnu_grep() {
                 args.retain(|&flag| flag != "-w");
             }
             match twins.judge(&args) {
-                Verdict::BothMatch => {
+                GrepOutcome::BothMatch => {
                     matches += 1;
                     word_matches += usize::from(args.contains(&"-w"));
                 }
-                Verdict::NeitherMatches => {}
-                Verdict::OnlyGnuRefuses => panic!("{args:?} is not valid"),
+                GrepOutcome::NeitherMatches => {}
+                GrepOutcome::OnlyGnuRefuses => panic!("{args:?} is not valid"),
                 // With -w, a pattern must not match the empty string.
-                Verdict::OnlyBoltfsRefuses => {
+                GrepOutcome::OnlyBoltfsRefuses => {
                     let may_be_empty = twins.matches_empty_line(syntax, &unanchored.join("\n"));
                     assert!(args.contains(&"-w") && may_be_empty, "{args:?} is refused");
                 }
@@ -200,9 +200,11 @@ fn arbitrary_patterns_match_as_in_gnu_grep_or_are_refused() {
             let inner: String = (0..rng.range(1, 5)).map(|_| word(rng, words)).collect();
             let flags = word(rng, "-an -anE -anE -ani -anx -anEw -anF -anFiw");
             let verdict = twins.judge(&[flags, "-e", &[open, &inner, close].concat()]);
-            compared +=
-                usize::from(matches!(verdict, Verdict::BothMatch | Verdict::NeitherMatches));
-            matches += usize::from(verdict == Verdict::BothMatch);
+            compared += usize::from(matches!(
+                verdict,
+                GrepOutcome::BothMatch | GrepOutcome::NeitherMatches
+            ));
+            matches += usize::from(verdict == GrepOutcome::BothMatch);
         }
     });
     assert_floor("patterns treated as in GNU grep", compared, Floor { quick: 40, full: 450 });

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use boltfs::bolt::{CommitError, CommitOptions, Committed, Disk, Map, commit, empty_database};
 use boltfs::etcd::program::Etcd;
-use boltfs::fs::journal::{Origin, Reader};
+use boltfs::fs::journal::{JournalReader, Origin};
 use boltfs::fs::overlay::{FileSet, Ino, NodeKind};
 use boltfs::fs::vfs::{Attr, Error, JournalStorage, RenameMode, Result, SetAttr, Vfs, VfsOptions};
 
@@ -116,7 +116,8 @@ impl Fs {
         let recovered = Fs::over(self.disk.bytes(), self.vfs.options().clone());
         if let Some(journal) = self.journal() {
             let journal = journal.bytes();
-            let mut reader = Reader::new(&journal).expect("a journal starts with its header");
+            let mut reader =
+                JournalReader::new(&journal).expect("a journal starts with its header");
             let meta = recovered.vfs.snapshot().meta();
             let raw = self.vfs.options().view.raw;
             assert_eq!(reader.origin(), Origin::of(meta, raw));

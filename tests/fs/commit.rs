@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use boltfs::bolt::CommitError;
-use boltfs::fs::journal::Reader;
+use boltfs::fs::journal::JournalReader;
 use boltfs::fs::vfs::Error;
 use rustix::io::Errno;
 
@@ -235,7 +235,7 @@ fn without_open_files_for_a_journal_edits_are_refused() {
 fn recover_from(fs: &Fs, storage: &MemJournal) -> Fs {
     let again = Fs::over(fs.disk.bytes(), fs.vfs.options().clone());
     let bytes = storage.disk().unwrap().bytes();
-    let mut reader = Reader::new(&bytes).unwrap();
+    let mut reader = JournalReader::new(&bytes).unwrap();
     again.vfs.replay(&mut reader).unwrap();
     again
 }

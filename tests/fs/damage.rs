@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::ops::ControlFlow;
 
 use boltfs::bolt::Damage;
-use boltfs::fs::overlay::Selection;
+use boltfs::fs::overlay::ChangeFilter;
 use boltfs::fs::vfs::Error;
 use boltfs::value::name::{self, Parent};
 
@@ -290,7 +290,7 @@ fn every_damaged_fixture_can_be_walked_and_cleared() {
         opened += 1;
         let fs = Fs::of_fixture(fixture.name());
         clear(&fs, "", 0);
-        let _ = fs.vfs.pending(Selection::All, &mut |_| ());
+        let _ = fs.vfs.pending(ChangeFilter::All, &mut |_| ());
         let _ = fs.list(fs.at("").unwrap(), 3);
     }
     assert!(opened >= 20, "only {opened} damaged fixtures were tried");

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use boltfs::fs::journal::Reader;
+use boltfs::fs::journal::JournalReader;
 use boltfs::fs::overlay::Ino;
 use boltfs::fs::vfs::{RenameMode, SetXattr, VfsOptions};
 
@@ -77,7 +77,7 @@ impl Recorder {
         let database = self.fs.disk.bytes();
         let mut views_by_len: BTreeMap<u64, View> = BTreeMap::new();
         for end in 0..=journal.len() {
-            let Some(mut reader) = Reader::new(&journal[..end]) else {
+            let Some(mut reader) = JournalReader::new(&journal[..end]) else {
                 continue;
             };
             let mut scanner = reader.again();

@@ -4,7 +4,7 @@ mod model;
 
 use std::collections::BTreeMap;
 
-use boltfs::fs::journal::{Journal, Reader};
+use boltfs::fs::journal::{Journal, JournalReader};
 use boltfs::fs::vfs::{JournalBase, SetXattr, Skipped};
 
 use crate::common::disk::MemDisk;
@@ -18,16 +18,16 @@ pub fn merge_into(fs: &Fs, killed: &Fs) -> Vec<Skipped> {
     let Some(journal) = killed.journal().map(|journal| journal.bytes()) else {
         return Vec::new();
     };
-    let merged = fs.vfs.merge_journal(&Reader::new(&journal).unwrap(), JournalBase::Changed);
+    let merged = fs.vfs.merge_journal(&JournalReader::new(&journal).unwrap(), JournalBase::Changed);
     assert_eq!((fs.pending().len(), merged.invalid), (0, 0));
     let origin = fs.vfs.origin(fs.vfs.snapshot().meta());
     let disk = MemDisk::default();
     Journal::write_all(&disk, origin, &merged.records).unwrap();
     let journal = disk.bytes();
     // The new journal must have the fingerprints for another partial recovery.
-    let again = fs.vfs.merge_journal(&Reader::new(&journal).unwrap(), JournalBase::Changed);
+    let again = fs.vfs.merge_journal(&JournalReader::new(&journal).unwrap(), JournalBase::Changed);
     assert!(again.skipped.is_empty(), "{:?}", again.skipped);
-    fs.vfs.replay(&mut Reader::new(&journal).unwrap()).expect("the merged journal fits");
+    fs.vfs.replay(&mut JournalReader::new(&journal).unwrap()).expect("the merged journal fits");
     merged.skipped
 }
 

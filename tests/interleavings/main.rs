@@ -11,7 +11,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, LazyLock};
 
 use boltfs::bolt::{CommitError, CommitOptions, commit};
-use boltfs::fs::overlay::{Ino, Selection};
+use boltfs::fs::overlay::{ChangeFilter, Ino};
 use boltfs::fs::vfs::faults::Fault;
 use boltfs::fs::vfs::{Attr, Error};
 use shuttle::thread;
@@ -128,7 +128,7 @@ fn pending_lines(fs: &Fs) -> Vec<String> {
     let mut lines = Vec::new();
     let each =
         &mut |change: boltfs::fs::overlay::Change<'_>| lines.push(change.pending.to_string());
-    fs.vfs.pending(Selection::All, each).unwrap();
+    fs.vfs.pending(ChangeFilter::All, each).unwrap();
     lines
 }
 

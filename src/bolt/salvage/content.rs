@@ -14,7 +14,7 @@ pub(super) type Content<'p, 'a> = Box<dyn Iterator<Item = Element<'a>> + 'p>;
 
 /// The elements of a subtree that are written.
 #[derive(Clone, Copy)]
-enum Selection {
+enum WrittenElements {
     All,
     /// Only elements that exist nowhere else.
     Unique,
@@ -40,7 +40,7 @@ impl<'a> Follow<'a> for Planned<'_, 'a> {
 impl<'a> Salvage<'a> {
     /// Returns the edits for the root bucket, including `lost+found`.
     pub(super) fn content(&self) -> Edits<'_> {
-        let mut entries = self.entries(self.root(), Selection::All).peekable();
+        let mut entries = self.entries(self.root(), WrittenElements::All).peekable();
         let mut strays = (!self.strays.is_empty()).then(|| self.lost_and_found());
         Box::new(std::iter::from_fn(move || {
             let name = &self.lost_and_found[..];
@@ -122,8 +122,11 @@ impl<'a> Salvage<'a> {
     fn lost_and_found(&self) -> Edit<'_> {
         let strays = self.strays.iter().map(|stray: &Stray| {
             let elements = Box::new(self.tree(stray.page));
-            let selection =
-                if stray.kind.omits_duplicates() { Selection::Unique } else { Selection::All };
+            let selection = if stray.kind.omits_duplicates() {
+                WrittenElements::Unique
+            } else {
+                WrittenElements::All
+            };
             let entries = self.entries(elements, selection);
             let edits = Box::new(entries.map(Ok));
             Ok((Cow::Borrowed(&stray.name[..]), new_bucket(0, edits)))
@@ -135,11 +138,11 @@ impl<'a> Salvage<'a> {
     fn entries<'p>(
         &'p self,
         elements: Content<'p, 'a>,
-        selection: Selection,
+        selection: WrittenElements,
     ) -> impl Iterator<Item = (Cow<'p, [u8]>, Edit<'p>)> {
         let is_wanted = move |element: &Element<'_>| match selection {
-            Selection::All => true,
-            Selection::Unique => self.unique.contains(element),
+            WrittenElements::All => true,
+            WrittenElements::Unique => self.unique.contains(element),
         };
         elements.filter(is_wanted).filter_map(move |element| {
             let key = Cow::Borrowed(element.key);

@@ -9,7 +9,7 @@ use super::args::{ExactArgs, LockArgs, SnapshotArgs, WalArgs};
 use crate::cli::exit::SUCCESS;
 use crate::cli::programs::program_of;
 use crate::etcd::open::{self, Access, WalMode};
-use crate::fs::database::doubt::Doubt;
+use crate::fs::database::doubt::DatabaseDoubt;
 use crate::fs::overlay::ViewOptions;
 use crate::fs::recovery::warn_of_edits;
 use crate::host::command_line::CommandLine;
@@ -80,7 +80,7 @@ impl DumpArgs {
         }
     }
 
-    fn doubt_failure(&self, doubt: Doubt) -> Failure {
+    fn doubt_failure(&self, doubt: DatabaseDoubt) -> Failure {
         let why = doubt.cause();
         let effect = doubt.effect();
         Failure::of(format!("the dump was written, but {effect}"))

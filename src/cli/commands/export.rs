@@ -7,7 +7,7 @@ use clap::Args;
 
 use super::args::{SnapshotArgs, SourceArgs};
 use crate::cli::exit::finish_copy;
-use crate::fs::database::doubt::Doubt;
+use crate::fs::database::doubt::DatabaseDoubt;
 use crate::host::failure::Result;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
@@ -54,7 +54,8 @@ impl ExportArgs {
         source.view.keys_only = self.etcd;
         let exported = export_to(&source, &self.directory, &self.buckets)?;
         let shown = self.directory.maybe_quote();
-        let is_whole = self.buckets.is_empty() && exported.doubt != Some(Doubt::DamagedTree);
+        let is_whole =
+            self.buckets.is_empty() && exported.doubt != Some(DatabaseDoubt::DamagedTree);
         let extent = if is_whole { "all" } else { "a part" };
         let outcome = Message::outcome(format!(
             "{shown} has {extent} of {}: {}, {}",

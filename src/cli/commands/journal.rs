@@ -10,7 +10,7 @@ use super::args::KeyFileArgs;
 use crate::bolt::{Map, OpenOptions, Snapshot};
 use crate::cli::exit::{FAILURE, SUCCESS};
 use crate::etcd::datadir::key_files::read_keys;
-use crate::fs::journal::{self, JournalSearch, Op, Reader};
+use crate::fs::journal::{self, JournalReader, JournalSearch, Op};
 use crate::fs::overlay::Values;
 use crate::fs::program::Keyring;
 use crate::fs::recovery::content::{self, PARTIAL, SavedCounts};
@@ -94,7 +94,7 @@ impl JournalArgs {
     /// Saves the edited files in the new `directory`. Returns the exit status; `None` if `bytes`
     /// are not a journal.
     fn save(&self, bytes: &[u8], directory: &Path) -> Result<Option<u8>> {
-        let Some(mut reader) = Reader::new(bytes) else {
+        let Some(mut reader) = JournalReader::new(bytes) else {
             return match journal::without_header(bytes) {
                 Some(_) => Err(refusals::headless(&self.journal)),
                 None => Ok(None),
@@ -175,7 +175,7 @@ struct Printer<'a> {
 impl Printer<'_> {
     /// Prints a whole journal. Returns the exit status; `None` if it is not a journal.
     fn print_journal(&mut self, bytes: &[u8]) -> io::Result<Option<u8>> {
-        let Some(mut reader) = Reader::new(bytes) else {
+        let Some(mut reader) = JournalReader::new(bytes) else {
             let Some(search) = journal::without_header(bytes) else {
                 return Ok(None);
             };

@@ -22,7 +22,7 @@ use crate::etcd::membership::peers::Peers;
 use crate::etcd::meta::{Cluster, Member};
 use crate::fs::copy;
 use crate::fs::copy::early::EarlyCopy;
-use crate::fs::overlay::{ChangeKind, Selection};
+use crate::fs::overlay::{ChangeFilter, ChangeKind};
 use crate::fs::store::{CommitState, CommitTarget, Store};
 use crate::fs::vfs::{Committing, StagedSnapshot, Vfs};
 use crate::host::failure::{Failure, Result};
@@ -232,7 +232,7 @@ impl DataDirTarget {
         let mut is_edited = vfs.pending_revision_bump().is_some();
         let mut dropped_edits = Vec::new();
         // An error here means corruption, which the commit reports itself.
-        let _ = vfs.pending_at(staged, Selection::All, &mut |change| {
+        let _ = vfs.pending_at(staged, ChangeFilter::All, &mut |change| {
             let pending = &change.pending;
             is_edited = true;
             if !self.new_cluster.keeps_edit(&pending.path, pending.kind == ChangeKind::Deleted) {

@@ -11,7 +11,7 @@ use crate::etcd::repair::plan::StateSource;
 use crate::fs::commit::lost_commit;
 use crate::fs::copy::early::EarlyCopy;
 use crate::fs::database;
-use crate::fs::database::doubt::{self, Doubts};
+use crate::fs::database::doubt::{self, DatabaseDoubts};
 use crate::host::failure::Result;
 use crate::host::terminal::progress::Progress;
 
@@ -66,7 +66,11 @@ fn open_state(path: &Path, access: Access, wal: WalMode, options: &Options) -> R
         None => options.acquire(path, access.open_mode())?,
     };
     let snapshot = database::read(&file, options.state)?;
-    let doubts = if access.writes() { Doubts::without_advice(path) } else { Doubts::about(path) };
+    let doubts = if access.writes() {
+        DatabaseDoubts::without_advice(path)
+    } else {
+        DatabaseDoubts::about(path)
+    };
     doubts.add_from_metas(&snapshot);
     // Edits are refused at their commit, which `boltfs umount --force` can still ask for.
     if access == Access::Rewrite && !options.overwrite_lost_commit {

@@ -25,7 +25,7 @@ use crate::etcd::wal::replay::Replayed;
 use crate::fs::copy::StandIn;
 use crate::fs::copy::early::EarlyCopy;
 use crate::fs::database::advice::unusable;
-use crate::fs::database::doubt::{Doubt, Doubts};
+use crate::fs::database::doubt::{DatabaseDoubt, DatabaseDoubts};
 use crate::fs::database::{self, OpenDatabase, OpenMode};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging;
@@ -55,7 +55,7 @@ pub struct Opened {
     /// `file` is a copy that has only the keys that the command has selected.
     pub is_partial: bool,
     /// The doubts about the database file.
-    pub doubts: Doubts,
+    pub doubts: DatabaseDoubts,
     /// The copy of the database for a new `member`, if one was begun.
     pub early_copy: Option<EarlyCopy>,
     /// The reason not to commit to a copy of this state. A dry run only warns of it.
@@ -89,7 +89,7 @@ impl Opened {
     /// Wraps a database without a data directory.
     pub fn alone(file: DbFile, snapshot: Snapshot) -> Opened {
         Opened {
-            doubts: Doubts::about(file.path()),
+            doubts: DatabaseDoubts::about(file.path()),
             file,
             snapshot,
             original: None,
@@ -117,9 +117,9 @@ impl Opened {
     }
 
     /// Returns a reason why the state may not be the one that was last written, if one is known.
-    pub fn doubt(&self) -> Option<Doubt> {
+    pub fn doubt(&self) -> Option<DatabaseDoubt> {
         if self.exactness().may_lack_writes() {
-            return Some(Doubt::DamagedDirectory);
+            return Some(DatabaseDoubt::DamagedDirectory);
         }
         self.doubts.first()
     }
@@ -217,7 +217,7 @@ impl Opened {
         let mode = if access == Access::Rewrite { OpenMode::Write } else { OpenMode::Read };
         let mut received = database::open(path, mode, options.state, options.wait)
             .map_err(deleted::lock_failure)?;
-        Doubts::about(path).add_from_metas(&received.snapshot);
+        DatabaseDoubts::about(path).add_from_metas(&received.snapshot);
         if wal != WalMode::Leave {
             // Commits and their journal belong to the path of the database.
             let duplicate = received.file.file().try_clone().map_err(|e| {

@@ -19,7 +19,7 @@ use crate::fs::commit::proof::{VerifyingDisk, accept_all};
 use crate::fs::copy;
 use crate::fs::copy::salvaged::{self, SalvageLosses, Salvaged};
 use crate::fs::database::OpenMode;
-use crate::fs::database::doubt::Doubts;
+use crate::fs::database::doubt::DatabaseDoubts;
 use crate::host::failure::Result;
 use crate::host::file::resolve;
 use crate::host::file::space::Room;
@@ -88,7 +88,7 @@ fn rebuild_records(
         return Ok(None);
     };
     if let Ok(state) = Snapshot::open(map.clone(), OpenOptions::default()) {
-        let doubts = Doubts::without_advice(source.path());
+        let doubts = DatabaseDoubts::without_advice(source.path());
         doubts.add_from_metas(&state);
         doubts.check(&state, progress);
     }

@@ -15,7 +15,7 @@ use crate::host::command_line::CommandLine;
 use crate::host::file::new_file::{NewFile, PutError, Replace};
 use crate::host::file::resolve;
 use crate::host::file::side_file::backup_name;
-use crate::host::invocation::Reader;
+use crate::host::invocation::Audience;
 use crate::host::terminal::message::{Message, Note, NoteKind};
 use crate::host::terminal::printer::Style;
 use crate::host::text::quote::Quotable;
@@ -200,7 +200,7 @@ impl Reporter<'_> {
     /// Returns the text of the report file, which is read later, and from any directory.
     fn report_text(&self) -> String {
         let lines = |notes: &[Note]| -> Vec<_> {
-            notes.iter().map(|note| note.line_for(Reader::Elsewhere)).collect()
+            notes.iter().map(|note| note.line_for(Audience::Elsewhere)).collect()
         };
         let Installed { layout, kept, message, .. } = self.installed;
         let faults = self.plan.faults.iter().map(|fault| fault.cause.clone());

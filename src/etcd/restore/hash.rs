@@ -11,7 +11,7 @@ use std::thread;
 use super::request::Restore;
 use crate::bolt::Snapshot;
 use crate::fs::copy::snapshot_hash::{self, SnapshotHash};
-use crate::fs::database::doubt::Doubts;
+use crate::fs::database::doubt::DatabaseDoubts;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Progress;
@@ -43,7 +43,7 @@ impl HashCheck<'_> {
                 return Ok(());
             }
             if self.is_skipped {
-                Doubts::about(self.path).add_wrong_hash();
+                DatabaseDoubts::about(self.path).add_wrong_hash();
                 return Ok(());
             }
             Err(Failure::new(

@@ -25,7 +25,7 @@ use crate::etcd::repair::rebuild::report::Unproved;
 use crate::etcd::salvage::SalvagedKeys;
 use crate::fs::copy::snapshot_hash;
 use crate::fs::database::OpenDatabase;
-use crate::fs::database::doubt::Doubts;
+use crate::fs::database::doubt::DatabaseDoubts;
 use crate::fs::program::wal::WalOptions;
 use crate::fs::recovery::warn_of_edits;
 use crate::host::command_line::CommandLine;
@@ -291,7 +291,7 @@ impl Restore {
             (report, content)
         });
 
-        Doubts::about(path).add_from_check(base, &report);
+        DatabaseDoubts::about(path).add_from_check(base, &report);
         match report.findings.count(Severity::Error) {
             0 => content,
             count => Err(damage_failure(path, &plural::count(count, "error"))),

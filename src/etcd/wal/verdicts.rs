@@ -18,7 +18,7 @@ use crate::etcd::mvcc::record::KeyValue;
 
 /// The result of etcd's checks before it executes a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum RequestVerdict {
     Admitted,
     Refused,
     /// The permissions of that time are unknown. The guess follows the last known ones.
@@ -27,13 +27,13 @@ pub enum Verdict {
     },
 }
 
-impl Verdict {
+impl RequestVerdict {
     /// Returns true if the request was admitted, or probably was.
     pub fn guess(self) -> bool {
         match self {
-            Verdict::Admitted => true,
-            Verdict::Refused => false,
-            Verdict::Unknown { is_likely } => is_likely,
+            RequestVerdict::Admitted => true,
+            RequestVerdict::Refused => false,
+            RequestVerdict::Unknown { is_likely } => is_likely,
         }
     }
 }
@@ -46,18 +46,18 @@ pub struct AccessState {
     pub alarms: Vec<Alarm>,
 }
 
-/// The verdicts on the requests of a WAL, by raft index, other than [`Verdict::Admitted`].
+/// The verdicts on the requests of a WAL, by raft index, other than [`RequestVerdict::Admitted`].
 #[derive(Default)]
-pub struct Verdicts(HashMap<u64, Verdict>);
+pub struct RequestVerdicts(HashMap<u64, RequestVerdict>);
 
-impl Verdicts {
+impl RequestVerdicts {
     /// Judges all requests of `wal`. `states` are in raft order, and `records` show which keys were
     /// attached to leases.
     pub fn find<'a>(
         wal: &Wal<'a>,
         states: &[AccessState],
         records: impl Iterator<Item = KeyValue<'a>>,
-    ) -> Verdicts {
+    ) -> RequestVerdicts {
         let mut judge = Judge::default();
         for kv in records {
             judge.attach(kv.lease, kv.key);
@@ -91,26 +91,26 @@ impl Verdicts {
                         alarms.set(on, member, kind, &mut Buckets::default());
                     }
                     let verdict = if alarms.refuses(&sent.request) {
-                        Verdict::Refused
+                        RequestVerdict::Refused
                     } else {
                         judge.check(sent)
                     };
                     if verdict.guess() {
                         judge.apply(sent);
                     }
-                    if verdict != Verdict::Admitted {
+                    if verdict != RequestVerdict::Admitted {
                         verdicts.insert(sent.index, verdict);
                     }
                     before_span = sent.index;
                 }
             }
         }
-        Verdicts(verdicts)
+        RequestVerdicts(verdicts)
     }
 
     /// Returns the verdict on the entry `index`.
-    pub fn of(&self, index: u64) -> Verdict {
-        self.0.get(&index).copied().unwrap_or(Verdict::Admitted)
+    pub fn of(&self, index: u64) -> RequestVerdict {
+        self.0.get(&index).copied().unwrap_or(RequestVerdict::Admitted)
     }
 }
 
@@ -206,13 +206,13 @@ impl<'a> Judge<'a> {
             !self.is_current && !self.has_user && (change.is_some() || !self.auth.is_enabled);
     }
 
-    fn check(&mut self, sent: &WalRequest<'a>) -> Verdict {
+    fn check(&mut self, sent: &WalRequest<'a>) -> RequestVerdict {
         let is_disabled = self.is_current && !self.auth.is_enabled;
         if is_disabled
             || self.is_open
             || matches!(sent.request, Request::Nothing | Request::V2 { .. })
         {
-            return Verdict::Admitted;
+            return RequestVerdict::Admitted;
         }
         let mut caller = Caller::read(sent.data);
         if !self.is_current {
@@ -226,24 +226,24 @@ impl<'a> Judge<'a> {
         let is_root = !self.is_current && caller.user == ROOT;
         let most = needs(true, Reads::Checked);
         if is_root || most.is_empty() {
-            return Verdict::Admitted;
+            return RequestVerdict::Admitted;
         }
         let is_permitted = most.into_iter().all(|access| self.permits(&caller, access));
         if !self.is_current {
             // Without any user, authentication has probably been disabled.
             let is_new_user = !caller.user.is_empty() && !self.auth.has_user(caller.user);
             let is_likely = is_permitted || is_new_user || !self.has_user;
-            return Verdict::Unknown { is_likely };
+            return RequestVerdict::Unknown { is_likely };
         }
         // Some releases check less, and the keys of a lease are known only roughly.
         let is_denied =
             |access| !matches!(access, Access::LeaseKeys(_)) && !self.auth.permits(&caller, access);
         if is_permitted {
-            Verdict::Admitted
+            RequestVerdict::Admitted
         } else if needs(false, Reads::Dropped).into_iter().any(is_denied) {
-            Verdict::Refused
+            RequestVerdict::Refused
         } else {
-            Verdict::Unknown { is_likely: false }
+            RequestVerdict::Unknown { is_likely: false }
         }
     }
 

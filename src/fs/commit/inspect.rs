@@ -76,7 +76,7 @@ mod tests {
     use super::*;
     use crate::fs::commit::destination::Destination;
     use crate::fs::database;
-    use crate::fs::database::doubt::Doubts;
+    use crate::fs::database::doubt::DatabaseDoubts;
     use crate::fs::overlay::{Ino, ViewOptions};
     use crate::fs::store::StoreRole;
     use crate::host::terminal::message::Note;
@@ -84,7 +84,7 @@ mod tests {
     fn store_with_leftovers(directory: &Path) -> Store {
         let path = directory.join("db");
         let opened = database::create(&path).unwrap().open(&path, Default::default()).unwrap();
-        let (view, doubts) = (ViewOptions::default(), Doubts::about(&path));
+        let (view, doubts) = (ViewOptions::default(), DatabaseDoubts::about(&path));
         let store = Store::new(view, Destination::DryRun, StoreRole::Command, opened, doubts, None)
             .unwrap();
         for name in ["a~", "b~", "c~"] {

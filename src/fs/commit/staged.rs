@@ -450,7 +450,7 @@ mod tests {
     use crate::fs::commit::destination::Destination;
     use crate::fs::commit::finish::{FinalAction, finish};
     use crate::fs::database;
-    use crate::fs::database::doubt::Doubts;
+    use crate::fs::database::doubt::DatabaseDoubts;
     use crate::fs::overlay::{Ino, ViewOptions};
     use crate::fs::vfs::{StagedSnapshot, Vfs};
     use crate::host::terminal::message::Level;
@@ -493,7 +493,7 @@ mod tests {
             Destination::Database { backup: None },
             StoreRole::Command,
             open(),
-            Doubts::about(&path),
+            DatabaseDoubts::about(&path),
             Some(Box::new(PanicsAfterCommit)),
         )
         .unwrap();

@@ -16,8 +16,8 @@ use crate::fs::commit::proof::{cause_of, require_sound};
 use crate::fs::copy;
 use crate::fs::database;
 use crate::fs::database::advice::unusable;
-use crate::fs::database::doubt::{self, Doubts};
-use crate::fs::database::verdict::{Effort, Subject, Verdict};
+use crate::fs::database::doubt::{self, DatabaseDoubts};
+use crate::fs::database::verdict::{Effort, LostWriteVerdict, Subject};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::space;
@@ -50,7 +50,7 @@ pub struct VerifiedCopy {
     /// The result of [`snapshot_hash::of`] for the database.
     pub trailer: SnapshotHash,
     /// The doubts about the database.
-    pub doubts: Doubts,
+    pub doubts: DatabaseDoubts,
     /// The first error that the check has found. Only a database in use is copied with damage.
     pub damage: Option<String>,
 }
@@ -92,7 +92,7 @@ pub fn take(
     let Original { file: source, is_idle, progress, .. } = original;
     let map = database::map(&source)?;
     let cannot_use = |e| unusable(path, &map, None, &e);
-    let doubts = Doubts::about(path);
+    let doubts = DatabaseDoubts::about(path);
     let options = OpenOptions { meta: None, allow_truncated: !is_idle };
     let state = Snapshot::open(database::map(&new.file)?, options).map_err(cannot_use)?;
     let mut trailer = SnapshotHash::None;
@@ -138,7 +138,7 @@ fn trim(copy: &DbFile, state: Snapshot) -> std::result::Result<(), CommitError> 
 fn verify(
     copy: &DbFile,
     source: &Map,
-    doubts: &Doubts,
+    doubts: &DatabaseDoubts,
     progress: &Progress,
 ) -> std::result::Result<(), Error> {
     let map = copy.map().map_err(|e| Error::io("map the copy", e))?;
@@ -154,7 +154,7 @@ fn verify(
         return Ok(());
     };
     let subject = Subject { state: &original, program: None, is_chosen: false };
-    let verdict = Verdict::of(subject, report, Effort::Minimal, progress);
+    let verdict = LostWriteVerdict::of(subject, report, Effort::Minimal, progress);
     // After a commit, the application may have reused the pages that were tested.
     if verdict.has_lost_write() && open_unchanged().is_some() {
         doubts.add_damaged_tree();

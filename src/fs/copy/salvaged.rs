@@ -14,7 +14,7 @@ use crate::fs::commit::disks::LimitedDisk;
 use crate::fs::commit::proof::{VerifyingDisk, accept_all};
 use crate::fs::copy;
 use crate::fs::database::advice::{ANOTHER, unusable};
-use crate::fs::database::doubt::Doubts;
+use crate::fs::database::doubt::DatabaseDoubts;
 use crate::fs::database::verdict::{Subject, choose_cure};
 use crate::fs::database::{self, OpenDatabase, OpenMode, lost_writes};
 use crate::fs::program::Program;
@@ -170,7 +170,7 @@ pub fn salvage(
     let tick = progress.each(Phase::Searching, pages.saturating_mul(4));
     // Only a state that a meta page names can be examined for lost writes.
     let meta_state = start.slot.and_then(|slot| open_slot(&map, slot));
-    let doubts = Doubts::without_advice(path);
+    let doubts = DatabaseDoubts::without_advice(path);
     let mut owner = None;
     let mut examination = None;
     let mut is_verified = false;
@@ -388,7 +388,7 @@ pub fn open_copy(
     // Reopened without the lock: the mount does not depend on the original.
     let original = database::open_file(path, OpenMode::Read)?;
     // The salvage has reported its doubts.
-    let doubts = Doubts::about(path);
+    let doubts = DatabaseDoubts::about(path);
     Ok((StandIn { original, copy, doubts }, salvaged.lost))
 }
 

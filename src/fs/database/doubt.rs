@@ -1,5 +1,5 @@
 //! The doubts about a database that can be read: reasons why its state may not be the one that was
-//! last written. Every command reports them through [`Doubts`], so all use the same words.
+//! last written. Every command reports them through [`DatabaseDoubts`], so all use the same words.
 //!
 //! A damaged meta page shows when the file is opened. A wrong hash and a lost freelist show only in
 //! a check of the whole file. Every command that copies or writes a database runs that check. A
@@ -39,7 +39,7 @@ pub fn is_small(state: &Snapshot) -> bool {
 
 /// A reason why a readable state may not be the one that was last written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Doubt {
+pub enum DatabaseDoubt {
     /// The state comes from a damaged etcd data directory, and is not proved to have all writes.
     DamagedDirectory,
     /// The meta page of a newer commit is damaged.
@@ -52,24 +52,28 @@ pub enum Doubt {
     DamagedTree,
 }
 
-impl Doubt {
+impl DatabaseDoubt {
     /// Returns the effect on the data, as a predicate.
     pub fn effect(self) -> &'static str {
         match self {
-            Doubt::WrongHash => "may have damaged values",
-            Doubt::DamagedTree => "may lack keys",
-            Doubt::DamagedDirectory | Doubt::LostCommit | Doubt::LostFreelist => "may lack writes",
+            DatabaseDoubt::WrongHash => "may have damaged values",
+            DatabaseDoubt::DamagedTree => "may lack keys",
+            DatabaseDoubt::DamagedDirectory
+            | DatabaseDoubt::LostCommit
+            | DatabaseDoubt::LostFreelist => "may lack writes",
         }
     }
 
     /// Returns the cause, as a clause.
     pub fn cause(self) -> &'static str {
         match self {
-            Doubt::DamagedDirectory => "the data directory is damaged",
-            Doubt::LostCommit => "the meta page of the last commit is damaged",
-            Doubt::WrongHash => WRONG_HASH,
-            Doubt::LostFreelist => "the freelist does not match the B+tree",
-            Doubt::DamagedTree => "a page is stale or lost, so keep the original for a repair",
+            DatabaseDoubt::DamagedDirectory => "the data directory is damaged",
+            DatabaseDoubt::LostCommit => "the meta page of the last commit is damaged",
+            DatabaseDoubt::WrongHash => WRONG_HASH,
+            DatabaseDoubt::LostFreelist => "the freelist does not match the B+tree",
+            DatabaseDoubt::DamagedTree => {
+                "a page is stale or lost, so keep the original for a repair"
+            }
         }
     }
 
@@ -82,17 +86,17 @@ impl Doubt {
 /// The doubts about one database file that are known so far. Each is reported when it is found,
 /// and only once.
 #[derive(Clone)]
-pub struct Doubts {
+pub struct DatabaseDoubts {
     path: PathBuf,
     gives_advice: bool,
-    found: Arc<Mutex<Vec<Doubt>>>,
+    found: Arc<Mutex<Vec<DatabaseDoubt>>>,
     has_failed_check: Arc<AtomicBool>,
 }
 
-impl Doubts {
+impl DatabaseDoubts {
     /// Starts without a doubt about the database at `path`.
-    pub fn about(path: &Path) -> Doubts {
-        Doubts {
+    pub fn about(path: &Path) -> DatabaseDoubts {
+        DatabaseDoubts {
             path: path.to_owned(),
             gives_advice: true,
             found: Arc::default(),
@@ -102,12 +106,12 @@ impl Doubts {
 
     /// Like [`about`](Self::about), for a command that salvages or writes the database. Such a
     /// command names the next step itself.
-    pub fn without_advice(path: &Path) -> Doubts {
-        Doubts { gives_advice: false, ..Doubts::about(path) }
+    pub fn without_advice(path: &Path) -> DatabaseDoubts {
+        DatabaseDoubts { gives_advice: false, ..DatabaseDoubts::about(path) }
     }
 
     /// Returns the doubt that was found first.
-    pub fn first(&self) -> Option<Doubt> {
+    pub fn first(&self) -> Option<DatabaseDoubt> {
         self.found.lock().first().copied()
     }
 
@@ -116,17 +120,17 @@ impl Doubts {
     ///
     /// A copy has no SHA-256, no WAL and no older state, so a later check of the copy may not find
     /// these doubts.
-    pub fn of_copy(&self, is_inexact: bool) -> Option<Doubt> {
-        if is_inexact { Some(Doubt::DamagedDirectory) } else { self.of_exact_copy() }
+    pub fn of_copy(&self, is_inexact: bool) -> Option<DatabaseDoubt> {
+        if is_inexact { Some(DatabaseDoubt::DamagedDirectory) } else { self.of_exact_copy() }
     }
 
-    /// Returns [`Doubts::of_copy`] for a state that lacks no write.
-    pub fn of_exact_copy(&self) -> Option<Doubt> {
+    /// Returns [`DatabaseDoubts::of_copy`] for a state that lacks no write.
+    pub fn of_exact_copy(&self) -> Option<DatabaseDoubt> {
         self.found
             .lock()
             .iter()
             .copied()
-            .find(|doubt| matches!(doubt, Doubt::WrongHash | Doubt::DamagedTree))
+            .find(|doubt| matches!(doubt, DatabaseDoubt::WrongHash | DatabaseDoubt::DamagedTree))
     }
 
     /// Returns true if the database was checked, and has errors.
@@ -145,7 +149,7 @@ impl Doubts {
         let used = Note::fact(format!("transaction {} is used", state.meta().txid));
         let next = Note::hint(format!("keep {shown}, and recover that commit"))
             .run(salvage_command(&self.path));
-        self.warn(Doubt::LostCommit, Message::warning(what).with(used), next);
+        self.warn(DatabaseDoubt::LostCommit, Message::warning(what).with(used), next);
     }
 
     /// Checks all of `state`, adds the doubts that the check raises, and returns its report.
@@ -164,28 +168,28 @@ impl Doubts {
         }
         // A truncated or unreadable file is reported as such, and explains its freelist.
         if !state.is_cut() && !state.map().has_lost_any() && is_freelist_lost(state, report) {
-            self.warn_of_effect(Doubt::LostFreelist);
+            self.warn_of_effect(DatabaseDoubt::LostFreelist);
         }
     }
 
-    /// Adds [`Doubt::DamagedTree`].
+    /// Adds [`DatabaseDoubt::DamagedTree`].
     pub fn add_damaged_tree(&self) {
-        self.warn_of_effect(Doubt::DamagedTree);
+        self.warn_of_effect(DatabaseDoubt::DamagedTree);
     }
 
-    /// Adds [`Doubt::WrongHash`].
+    /// Adds [`DatabaseDoubt::WrongHash`].
     pub fn add_wrong_hash(&self) {
-        self.warn_of_effect(Doubt::WrongHash);
+        self.warn_of_effect(DatabaseDoubt::WrongHash);
     }
 
-    fn warn_of_effect(&self, doubt: Doubt) {
+    fn warn_of_effect(&self, doubt: DatabaseDoubt) {
         let shown = self.path.maybe_quote();
         let what = format!("{shown} {}: {}", doubt.effect(), doubt.cause());
         let next = Note::hint("for details").run(CommandLine::on("check", &self.path));
         self.warn(doubt, Message::warning(what), next);
     }
 
-    fn warn(&self, doubt: Doubt, warning: Message, next: Note) {
+    fn warn(&self, doubt: DatabaseDoubt, warning: Message, next: Note) {
         let mut found = self.found.lock();
         if found.contains(&doubt) {
             return;

@@ -1,4 +1,4 @@
-//! [`Verdict`]: whether a database has lost a write, and what cures it. Every command that acts on
+//! [`LostWriteVerdict`]: whether a database has lost a write, and what cures it. Every command that acts on
 //! the answer takes it from here, so that none destroys the cure that `boltfs check` advises.
 
 use std::path::Path;
@@ -46,24 +46,24 @@ pub struct Subject<'a> {
 }
 
 /// The result of the tests for lost writes on one state.
-pub struct Verdict {
+pub struct LostWriteVerdict {
     /// The evidence.
     pub examination: Examination,
     /// The way to a usable database.
     pub cure: Cure,
 }
 
-impl Verdict {
+impl LostWriteVerdict {
     /// Judges `subject`, whose check gave `report`.
     pub fn of(
         subject: Subject<'_>,
         report: Report,
         effort: Effort,
         progress: &Progress,
-    ) -> Verdict {
+    ) -> LostWriteVerdict {
         let Subject { state, program, .. } = subject;
         if effort == Effort::Minimal && !doubt::is_small(state) && !shows_damage(state, &report) {
-            return Verdict { examination: Examination::of(report), cure: Cure::Keep };
+            return LostWriteVerdict { examination: Examination::of(report), cure: Cure::Keep };
         }
         let mut examination = find_stale_pages(state, program, report);
         // The search can find the second sign that makes the first one a proof.
@@ -74,7 +74,7 @@ impl Verdict {
         if examination.is_freelist_lost() {
             examination.report.free = examination.report.free.take().map(|free| free.append_only());
         }
-        Verdict { cure: choose_cure(subject, &examination, progress), examination }
+        LostWriteVerdict { cure: choose_cure(subject, &examination, progress), examination }
     }
 
     /// Returns the report of the check, with an error for each stale page. A commit with such a

@@ -18,7 +18,7 @@ pub fn without_header(bytes: &[u8]) -> Option<JournalSearch<'_>> {
 }
 
 /// An iterator over the operations of a journal, up to the first invalid record.
-pub struct Reader<'a> {
+pub struct JournalReader<'a> {
     origin: Origin,
     bytes: &'a [u8],
     at: usize,
@@ -26,10 +26,10 @@ pub struct Reader<'a> {
     unread: PayloadReader<'a>,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> JournalReader<'a> {
     /// Parses the header. Returns `None` if it is incomplete or invalid.
-    pub fn new(bytes: &'a [u8]) -> Option<Reader<'a>> {
-        Some(Reader {
+    pub fn new(bytes: &'a [u8]) -> Option<JournalReader<'a>> {
+        Some(JournalReader {
             origin: Origin::read(bytes)?,
             bytes,
             at: HEADER,
@@ -38,8 +38,8 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns a new reader at the first operation of the same journal.
-    pub fn again(&self) -> Reader<'a> {
-        Reader { at: HEADER, unread: PayloadReader::default(), ..*self }
+    pub fn again(&self) -> JournalReader<'a> {
+        JournalReader { at: HEADER, unread: PayloadReader::default(), ..*self }
     }
 
     /// Returns the committed state that the operations apply to.
@@ -70,7 +70,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-impl<'a> Iterator for Reader<'a> {
+impl<'a> Iterator for JournalReader<'a> {
     type Item = Op<'a>;
 
     fn next(&mut self) -> Option<Op<'a>> {
@@ -83,7 +83,7 @@ impl<'a> Iterator for Reader<'a> {
 
 /// Returns true if `bytes` start with a journal whose valid records end at `len`.
 pub(super) fn is_whole(bytes: &[u8], len: u64) -> bool {
-    Reader::new(bytes).is_some_and(|mut reader| {
+    JournalReader::new(bytes).is_some_and(|mut reader| {
         reader.by_ref().for_each(drop);
         reader.valid_len() == len
     })

@@ -144,7 +144,7 @@ fn journal_bytes() -> Vec<u8> {
 #[test]
 fn appended_operations_are_read_back() {
     let bytes = journal_bytes();
-    let mut reader = Reader::new(&bytes).unwrap();
+    let mut reader = JournalReader::new(&bytes).unwrap();
     assert_eq!(reader.origin(), ORIGIN);
     assert_eq!(reader.by_ref().collect::<Vec<_>>(), ops());
     assert_eq!((reader.valid_len(), reader.rest()), (bytes.len() as u64, 0));
@@ -156,7 +156,7 @@ fn a_journal_cut_anywhere_loses_only_the_record_that_is_cut() {
     let ends = &record_ends(&bytes)[1..];
     for len in (0..ends[8] + 20).chain([bytes.len() - 1]) {
         let whole = ends.iter().filter(|&&end| end <= len).count();
-        match Reader::new(&bytes[..len]) {
+        match JournalReader::new(&bytes[..len]) {
             None => assert!(len < HEADER),
             Some(reader) => assert_eq!(reader.collect::<Vec<_>>(), ops()[..whole]),
         }
@@ -166,14 +166,14 @@ fn a_journal_cut_anywhere_loses_only_the_record_that_is_cut() {
 #[test]
 fn a_flipped_bit_ends_the_journal_before_its_record() {
     let bytes = journal_bytes();
-    let mut first = Reader::new(&bytes).unwrap();
+    let mut first = JournalReader::new(&bytes).unwrap();
     first.next();
     let first_end = first.valid_len() as usize;
     for bit in 0..first_end * 8 {
         let mut bytes = bytes.clone();
         bytes[bit / 8] ^= 1 << (bit % 8);
         let unused = (44..48).contains(&(bit / 8));
-        match Reader::new(&bytes) {
+        match JournalReader::new(&bytes) {
             None => assert!(bit / 8 < 44),
             Some(reader) => assert_eq!(reader.count(), if unused { ops().len() } else { 0 }),
         }
@@ -182,7 +182,7 @@ fn a_flipped_bit_ends_the_journal_before_its_record() {
 
 /// Returns the end offsets of the header and of each record.
 fn record_ends(bytes: &[u8]) -> Vec<usize> {
-    let mut reader = Reader::new(bytes).unwrap();
+    let mut reader = JournalReader::new(bytes).unwrap();
     let mut ends = vec![HEADER];
     while reader.next().is_some() {
         ends.push(reader.valid_len() as usize);
@@ -191,8 +191,8 @@ fn record_ends(bytes: &[u8]) -> Vec<usize> {
 }
 
 /// Returns a reader that has consumed all valid records of `bytes`.
-fn read_to_end(bytes: &[u8]) -> Reader<'_> {
-    let mut reader = Reader::new(bytes).unwrap();
+fn read_to_end(bytes: &[u8]) -> JournalReader<'_> {
+    let mut reader = JournalReader::new(bytes).unwrap();
     reader.by_ref().for_each(drop);
     reader
 }
@@ -300,7 +300,7 @@ fn a_full_disk_leaves_whole_records() {
         assert!(done < ops.len());
         let bytes = memory.bytes.lock().clone();
         assert_eq!(bytes.len() as u64, journal.end(), "a part of a record was left");
-        assert_eq!(Reader::new(&bytes).unwrap().collect::<Vec<_>>(), ops[..done]);
+        assert_eq!(JournalReader::new(&bytes).unwrap().collect::<Vec<_>>(), ops[..done]);
     }
 }
 
@@ -351,6 +351,6 @@ fn a_journal_moves_to_another_disk() {
     journal.content_reader().read(piece, 0, &mut back).unwrap();
     assert_eq!(back, data);
     let map = Map::of(&file).unwrap();
-    let found: Vec<_> = Reader::new(&map).unwrap().collect();
+    let found: Vec<_> = JournalReader::new(&map).unwrap().collect();
     assert_eq!(found, [&before[..], &[write], &after[..]].concat());
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::journal_state::open_to_read;
 use crate::bolt::Map;
-use crate::fs::journal::{Origin, Reader};
+use crate::fs::journal::{JournalReader, Origin};
 use crate::fs::overlay::Values;
 use crate::fs::program::ObjectFormat;
 use crate::fs::vfs::ENCRYPTS;
@@ -23,7 +23,7 @@ pub fn recover_command(how: &'static str, database: &Path, journal: &Path) -> Co
 /// Returns the state that the edits in `journal` start from; `None` if it cannot be read.
 pub fn origin_of(journal: &Path) -> Option<Origin> {
     let bytes = open_to_read(journal).and_then(|file| Map::of(&file)).ok()?;
-    Some(Reader::new(&bytes)?.origin())
+    Some(JournalReader::new(&bytes)?.origin())
 }
 
 /// Like [`recover_command`], for edits that start from `origin`, and on `point` if that is known.

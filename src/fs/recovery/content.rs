@@ -9,7 +9,7 @@ use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::Path;
 
 use super::operations::OperationPrinter;
-use crate::fs::journal::{DirKey, Op, Reader};
+use crate::fs::journal::{DirKey, JournalReader, Op};
 use crate::fs::overlay::naming;
 use crate::fs::program::{self, Keyring, step};
 use crate::host::failure::{Failure, Result};
@@ -47,7 +47,11 @@ type Files<'a> = HashMap<(u64, Vec<u8>), Edits<'a>>;
 ///
 /// # Errors
 /// `to` exists, a file cannot be written, or the keys do not decrypt its content.
-pub fn save(journal: Reader<'_>, keyring: Option<&dyn Keyring>, to: &Path) -> Result<SavedCounts> {
+pub fn save(
+    journal: JournalReader<'_>,
+    keyring: Option<&dyn Keyring>,
+    to: &Path,
+) -> Result<SavedCounts> {
     let mut printer = OperationPrinter::new(NameStyle::default());
     let mut files = Files::new();
     for op in journal {

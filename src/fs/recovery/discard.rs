@@ -15,7 +15,7 @@ use super::operations::{Summary, summary};
 use super::refusals::{self, discard_advice, journal_advice};
 use super::uncommitted::{self, Relation, Uncommitted, current_state};
 use crate::bolt::{DbFile, Map};
-use crate::fs::journal::{self, Reader};
+use crate::fs::journal::{self, JournalReader};
 use crate::fs::vfs::JournalStorage;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::lock;
@@ -69,7 +69,7 @@ fn discard_uncommitted(database: &Path) -> Result<Option<Message>> {
         return Ok(None);
     };
     let bytes = Map::of(file.file()).map_err(|_| refusals::unreadable(&journal))?;
-    if Reader::new(&bytes).is_none() && !journal::is_begun(&bytes) {
+    if JournalReader::new(&bytes).is_none() && !journal::is_begun(&bytes) {
         return Err(match journal::without_header(&bytes) {
             Some(_) => refusals::headless(&journal),
             None => refusals::foreign(&journal),

@@ -9,7 +9,7 @@ use rustix::fs::OFlags;
 
 use crate::bolt::{Disk, Map, Metas, OpenOptions, Snapshot};
 use crate::fs::database::OpenMode;
-use crate::fs::journal::{self, Op, Origin, Reader};
+use crate::fs::journal::{self, JournalReader, Op, Origin};
 use crate::host::terminal::message::Note;
 use crate::host::text::plural;
 
@@ -24,7 +24,7 @@ pub enum JournalRelation<'a> {
     /// The journal's edits were committed to the database by this transaction.
     Committed(u64),
     /// The journal's edits start from the state that is mounted.
-    Pending(Reader<'a>),
+    Pending(JournalReader<'a>),
     /// The journal's edits start from the state of the other meta page.
     OtherMeta(Origin),
     /// The journal's edits start from a state that the database no longer has.
@@ -64,7 +64,7 @@ pub fn relation_of<'a>(
     bytes: &'a [u8],
     mounted: &Snapshot,
 ) -> (JournalRelation<'a>, Option<JournalDamage>) {
-    let Some(mut reader) = Reader::new(bytes) else {
+    let Some(mut reader) = JournalReader::new(bytes) else {
         let relation = if journal::is_begun(bytes) {
             JournalRelation::Empty
         } else if journal::without_header(bytes).is_some() {
@@ -95,7 +95,7 @@ pub fn relation_of<'a>(
     } else if edits == 0 && damage.is_none() {
         JournalRelation::Empty
     } else if (origin.txid, origin.checksum) == (meta.txid, meta.checksum()) {
-        Reader::new(bytes).map_or(JournalRelation::Foreign, JournalRelation::Pending)
+        JournalReader::new(bytes).map_or(JournalRelation::Foreign, JournalRelation::Pending)
     } else if has_state(mounted.metas(), origin.txid, origin.checksum) {
         JournalRelation::OtherMeta(origin)
     } else {
@@ -185,7 +185,7 @@ pub fn fits(journal: &Path, database: &Path) -> bool {
     let origin = open_to_read(journal)
         .and_then(|file| Map::of(&file))
         .ok()
-        .and_then(|bytes| Reader::new(&bytes).map(|reader| reader.origin()));
+        .and_then(|bytes| JournalReader::new(&bytes).map(|reader| reader.origin()));
     let options = OpenOptions { meta: None, allow_truncated: true };
     let snapshot = OpenMode::Read
         .open(database)

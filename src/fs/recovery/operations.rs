@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use crate::fs::journal::{DirKey, Op, ROOT, Reader};
+use crate::fs::journal::{DirKey, JournalReader, Op, ROOT};
 use crate::fs::overlay::naming;
 use crate::fs::program;
 use crate::host::terminal::message::Note;
@@ -22,7 +22,7 @@ pub fn summary(journal: &[u8], names: NameStyle) -> Summary {
     const SHOWN: usize = 5;
     let mut printer = OperationPrinter::new(names);
     let mut touched = TouchedEntries::default();
-    for op in Reader::new(journal).into_iter().flatten() {
+    for op in JournalReader::new(journal).into_iter().flatten() {
         printer.track_dirs(&op);
         touched.apply(&op);
     }
@@ -96,7 +96,7 @@ impl TouchedEntries {
 }
 
 /// Returns the path of the stored value that operation `number` (from 1) of a journal refers to.
-pub fn value_path(journal: Reader<'_>, number: u64, names: NameStyle) -> String {
+pub fn value_path(journal: JournalReader<'_>, number: u64, names: NameStyle) -> String {
     let mut printer = OperationPrinter::new(names);
     for (n, op) in (1..).zip(journal) {
         match &op {

@@ -254,7 +254,7 @@ pub(super) fn uncommitted_edits(database: &Path, journal: &[u8], names: NameStyl
 
 /// The user's decision about the edits of an earlier mount.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Decision {
+pub enum RecoveryChoice {
     /// Make them pending again.
     Recover,
     /// Recover the edits that fit the database, and keep the journal.
@@ -272,7 +272,7 @@ pub fn ask_about_edits(
     path: &Path,
     journal: &[u8],
     damage: Option<&JournalDamage>,
-) -> Result<Decision> {
+) -> Result<RecoveryChoice> {
     let mut edits = uncommitted_edits(store.path(), journal, store.vfs.options().view.names);
     let mut keep = "to make them pending again";
     if let Some(damage) = damage {
@@ -297,8 +297,8 @@ pub fn ask_about_edits(
     while (&terminal).write_all(question.as_bytes()).is_ok() {
         let answer = answers.next().and_then(io::Result::ok);
         match answer.as_deref().map(str::trim) {
-            Some("r" | "R" | "recover") => return Ok(Decision::Recover),
-            Some("d" | "D" | "discard") => return Ok(Decision::Discard),
+            Some("r" | "R" | "recover") => return Ok(RecoveryChoice::Recover),
+            Some("d" | "D" | "discard") => return Ok(RecoveryChoice::Discard),
             Some("q" | "Q") | None => break,
             Some(_) => {}
         }

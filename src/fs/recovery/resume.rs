@@ -10,7 +10,7 @@ use super::journal_state::JournalDamage;
 use super::operations;
 use super::refusals::{self, discard_advice, journal_advice, nothing_changed};
 use crate::bolt::{DbFile, Disk, Map};
-use crate::fs::journal::{Journal, Op, Origin, Reader};
+use crate::fs::journal::{Journal, JournalReader, Op, Origin};
 use crate::fs::overlay::three_way::Conflict;
 use crate::fs::overlay::{ViewOptions, naming};
 use crate::fs::program::ObjectFormat;
@@ -60,7 +60,7 @@ pub fn recover(
     leftover: &LeftoverJournal,
     own_path: &Path,
     file: DbFile,
-    mut reader: Reader<'_>,
+    mut reader: JournalReader<'_>,
     damage: Option<&JournalDamage>,
 ) -> Result<Resumed> {
     let path = &leftover.path;
@@ -95,7 +95,7 @@ pub fn recover_partial(
 ) -> Result<Resumed> {
     let vfs = store.vfs();
     let path = &leftover.path;
-    let old_reader = Reader::new(bytes).ok_or_else(|| refusals::foreign(path))?;
+    let old_reader = JournalReader::new(bytes).ok_or_else(|| refusals::foreign(path))?;
     adopt_origin(store, path, old_reader.origin())?;
     if matches!(base, JournalBase::Same) && vfs.can_replay(&old_reader) {
         return recover(store, leftover, own_path, file, old_reader, damage);
@@ -131,7 +131,8 @@ pub fn recover_partial(
         .map_err(write_failure)?;
 
     let new_bytes = disk.map().map_err(write_failure)?;
-    let mut reader = Reader::new(&new_bytes).ok_or_else(|| refusals::unreadable(own_path))?;
+    let mut reader =
+        JournalReader::new(&new_bytes).ok_or_else(|| refusals::unreadable(own_path))?;
     let replayed = replay(store, own_path, &mut reader)?;
     let changes = count_pending(store, path)?;
     let outcome = format!("recovered {} of an earlier mount", plural::count(changes, "change"));
@@ -232,7 +233,7 @@ fn refuse_ambiguous_writes<'a>(
 }
 
 /// Replays all operations of the journal at `path`.
-fn replay(store: &Store, path: &Path, reader: &mut Reader<'_>) -> Result<ReplayedJournal> {
+fn replay(store: &Store, path: &Path, reader: &mut JournalReader<'_>) -> Result<ReplayedJournal> {
     let vfs = store.vfs();
     vfs.replay(reader).map_err(|(number, e)| match e {
         vfs::Error::OtherValue => {
@@ -284,7 +285,7 @@ fn resume_journal(
 fn warn_of_lost_end(
     leftover: &LeftoverJournal,
     file: &DbFile,
-    reader: &Reader<'_>,
+    reader: &JournalReader<'_>,
     damage: Option<&JournalDamage>,
 ) -> Result<()> {
     let journal = leftover.path.maybe_quote();

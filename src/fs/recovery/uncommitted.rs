@@ -9,7 +9,7 @@ use super::journal_xattr::{self, RecordedJournal};
 use super::refusals::{discard_advice, journal_advice, uncommitted_edits};
 use crate::bolt::{Map, OpenOptions, Snapshot};
 use crate::fs::database::OpenMode;
-use crate::fs::journal::{Reader, database_of, path_of};
+use crate::fs::journal::{JournalReader, database_of, path_of};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging;
@@ -230,7 +230,7 @@ pub fn refuse_if_journal_exists(database: &Path) -> Result<()> {
         }
     };
     let bytes = open_to_read(&journal).and_then(|file| Map::of(&file)).ok();
-    let failure = match bytes.filter(|bytes| Reader::new(bytes).is_some()) {
+    let failure = match bytes.filter(|bytes| JournalReader::new(bytes).is_some()) {
         Some(bytes) => uncommitted_edits(database, &bytes, NameStyle::default()),
         None => {
             Failure::of(format!("{} may hold edits of an earlier mount", journal.maybe_quote()))

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use super::format::UndoRecord;
 use crate::bolt::Map;
-use crate::fs::journal::{BucketMark, DirKey, Op, Reader};
+use crate::fs::journal::{BucketMark, DirKey, JournalReader, Op};
 
 /// An index into the buckets of a [`Delta`].
 pub(super) type BucketId = u32;
@@ -140,7 +140,7 @@ impl Delta {
     /// Parses a record. Returns `None` if it is damaged.
     pub fn parse(record: Map) -> Option<Delta> {
         let UndoRecord { journal, buckets: marks, .. } = UndoRecord::parse(&record)?;
-        let mut reader = Reader::new(journal)?;
+        let mut reader = JournalReader::new(journal)?;
         let mut parser = Parser {
             record: &record,
             places: Vec::new(),

@@ -33,7 +33,7 @@ pub enum Reason {
 
 /// The decision for one place, or for one sequence.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Decision {
+pub(super) enum UndoDecision {
     /// The database needs no edit here.
     Unchanged,
     Restore,
@@ -59,7 +59,7 @@ pub(super) enum Counterpart {
 pub(super) struct MergedBucket {
     pub counterpart: Counterpart,
     /// The sequence before the commit, if it matters, and the decision on it.
-    pub sequence: Option<(u64, Decision)>,
+    pub sequence: Option<(u64, UndoDecision)>,
     /// The undo changes the sequence, or an entry at any depth.
     pub has_edits: bool,
     /// Nothing in the bucket is taken back.
@@ -68,7 +68,7 @@ pub(super) struct MergedBucket {
 
 /// The outcome of a merge, with the indexes of its [`Delta`].
 pub(super) struct Merged {
-    pub decisions: Vec<Decision>,
+    pub decisions: Vec<UndoDecision>,
     pub buckets: Vec<MergedBucket>,
     /// The database has all changes as the commit has left them.
     pub is_exact: bool,
@@ -94,7 +94,7 @@ pub(super) fn merge(delta: &Delta, state: &Snapshot, deleted_moves: DeletedMoves
         delta,
         state,
         result: Merged {
-            decisions: vec![Decision::Unchanged; delta.places.len()],
+            decisions: vec![UndoDecision::Unchanged; delta.places.len()],
             buckets: vec![bucket; delta.buckets.len()],
             is_exact: true,
             record_size: 0,
@@ -106,10 +106,11 @@ pub(super) fn merge(delta: &Delta, state: &Snapshot, deleted_moves: DeletedMoves
     merge.find_buckets();
     let places = delta.top_down.iter().flat_map(|&id| delta.places_of(id));
     for at in places.filter(|&at| delta.places[at].is_changed()) {
-        let decision = merge.decide(&delta.places[at]).unwrap_or(Decision::Skip(Reason::Damaged));
+        let decision =
+            merge.decide(&delta.places[at]).unwrap_or(UndoDecision::Skip(Reason::Damaged));
         merge.result.decisions[at] = decision;
-        merge.result.is_exact &= decision == Decision::Restore;
-        if let Decision::Skip(_) = decision {
+        merge.result.is_exact &= decision == UndoDecision::Restore;
+        if let UndoDecision::Skip(_) = decision {
             merge.todo.push(at);
         }
     }
@@ -184,24 +185,24 @@ impl<'a> Merge<'a> {
     }
 
     /// Decides the change at `place` by itself. The home of its bucket is already decided.
-    fn decide(&mut self, place: &Place) -> Result<Decision> {
+    fn decide(&mut self, place: &Place) -> Result<UndoDecision> {
         let delta = self.delta;
         let current = self.current(place)?;
         let value = current.filter(|element| !element.is_bucket()).map(|element| element.value);
         let is_bucket = current.is_some() && value.is_none();
         let parent = self.bucket(place.parent).counterpart;
         if matches!(parent, Counterpart::Damaged) {
-            return Ok(Decision::Skip(Reason::Damaged));
+            return Ok(UndoDecision::Skip(Reason::Damaged));
         }
         if let (Entry::Value(mark), None) = (place.after, value) {
             self.deleted_values.insert(fingerprint(delta, place, mark));
         }
         match (parent, place.before) {
-            (_, Entry::Absent) if current.is_none() => return Ok(Decision::Unchanged),
+            (_, Entry::Absent) if current.is_none() => return Ok(UndoDecision::Unchanged),
             (_, Entry::Value(old)) if value == Some(delta.bytes(old)) => {
-                return Ok(Decision::Unchanged);
+                return Ok(UndoDecision::Unchanged);
             }
-            (Counterpart::Gone, _) => return Ok(Decision::Skip(Reason::BucketGone)),
+            (Counterpart::Gone, _) => return Ok(UndoDecision::Skip(Reason::BucketGone)),
             _ => {}
         }
         let is_as_committed = match place.after {
@@ -210,7 +211,7 @@ impl<'a> Merge<'a> {
             // The content of a moved bucket is compared at its old place.
             Entry::Bucket(id) if delta.bucket(id).is_moved() => is_bucket,
             Entry::Bucket(id) if is_bucket && self.has_later_writes(id)? => {
-                return Ok(Decision::Skip(Reason::NotEmpty));
+                return Ok(UndoDecision::Skip(Reason::NotEmpty));
             }
             Entry::Bucket(_) => is_bucket,
         };
@@ -221,17 +222,17 @@ impl<'a> Merge<'a> {
             Entry::Bucket(id) if !has_room && is_bucket => {
                 // The deleted bucket was created again. Its old entries go into the new one.
                 self.bucket(id).counterpart = self.bucket_at(place);
-                return Ok(Decision::Unchanged);
+                return Ok(UndoDecision::Unchanged);
             }
             Entry::Bucket(_) => has_room,
             Entry::Absent | Entry::Value(_) => is_as_committed,
         };
         if !can_restore {
-            return Ok(Decision::Skip(Reason::Changed));
+            return Ok(UndoDecision::Skip(Reason::Changed));
         }
         let key = delta.bytes(place.key);
         self.result.record_size += entry_size(key, value, place.before.is_value());
-        Ok(Decision::Restore)
+        Ok(UndoDecision::Restore)
     }
 
     /// Returns true if the bucket `id` exists, and has its recorded fingerprint.
@@ -255,8 +256,8 @@ impl<'a> Merge<'a> {
     }
 
     fn skip(&mut self, at: PlaceId, reason: Reason) {
-        if self.result.decisions[at] == Decision::Restore {
-            self.result.decisions[at] = Decision::Skip(reason);
+        if self.result.decisions[at] == UndoDecision::Restore {
+            self.result.decisions[at] = UndoDecision::Skip(reason);
             self.todo.push(at);
         }
     }
@@ -334,11 +335,11 @@ impl<'a> Merge<'a> {
         let delta = self.delta;
         let sequence = match delta.bucket(id).old_sequence {
             Some(old) => Some((old, self.decide_sequence(id, old))),
-            None => self.sequence_for_restored_ids(id).map(|old| (old, Decision::Restore)),
+            None => self.sequence_for_restored_ids(id).map(|old| (old, UndoDecision::Restore)),
         };
         let has_edits = self.bucket(id).has_edits
-            || matches!(sequence, Some((_, Decision::Restore)))
-            || self.result.decisions[delta.places_of(id)].contains(&Decision::Restore);
+            || matches!(sequence, Some((_, UndoDecision::Restore)))
+            || self.result.decisions[delta.places_of(id)].contains(&UndoDecision::Restore);
         *self.bucket(id) = MergedBucket { sequence, has_edits, ..*self.bucket(id) };
         if let Some(home) = delta.bucket(id).home() {
             self.bucket(delta.places[home].parent).has_edits |= has_edits;
@@ -346,28 +347,29 @@ impl<'a> Merge<'a> {
     }
 
     /// Decides whether the bucket `id` gets back the sequence `old`, which the commit has changed.
-    fn decide_sequence(&mut self, id: BucketId, old: u64) -> Decision {
+    fn decide_sequence(&mut self, id: BucketId, old: u64) -> UndoDecision {
         let MergedBucket { counterpart, is_blocked, .. } = *self.bucket(id);
         let is_as_committed =
             matches!(counterpart, Counterpart::New) || self.fits_mark(id).unwrap_or(false);
         self.result.is_exact &= is_as_committed;
         let current = match counterpart {
-            _ if is_blocked => return Decision::Skip(Reason::Dependent),
-            Counterpart::Gone => return Decision::Skip(Reason::BucketGone),
-            Counterpart::Damaged => return Decision::Skip(Reason::Damaged),
+            _ if is_blocked => return UndoDecision::Skip(Reason::Dependent),
+            Counterpart::Gone => return UndoDecision::Skip(Reason::BucketGone),
+            Counterpart::Damaged => return UndoDecision::Skip(Reason::Damaged),
             Counterpart::New => 0,
             Counterpart::Stored { at, .. } => at.sequence,
         };
         // Raising a sequence loses nothing. Lowering it makes the application reuse IDs, so none of
         // these may stay in use.
         let decisions = &self.result.decisions[self.delta.places_of(id)];
-        let keeps_entry = decisions.iter().any(|decision| matches!(decision, Decision::Skip(_)));
+        let keeps_entry =
+            decisions.iter().any(|decision| matches!(decision, UndoDecision::Skip(_)));
         if current == old {
-            Decision::Unchanged
+            UndoDecision::Unchanged
         } else if current < old || (is_as_committed && !keeps_entry) {
-            Decision::Restore
+            UndoDecision::Restore
         } else {
-            Decision::Skip(Reason::Changed)
+            UndoDecision::Skip(Reason::Changed)
         }
     }
 
@@ -378,7 +380,7 @@ impl<'a> Merge<'a> {
             return None;
         };
         let comes_back = |at: PlaceId| {
-            self.result.decisions[at] == Decision::Restore
+            self.result.decisions[at] == UndoDecision::Restore
                 && self.delta.places[at].after == Entry::Absent
         };
         (self.stored(id)?.sequence() < old && self.delta.places_of(id).any(comes_back))

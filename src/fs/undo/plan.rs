@@ -5,7 +5,7 @@
 use std::borrow::Cow;
 
 use super::delta::{BucketId, Delta, Entry, PlaceId, ROOT};
-use super::merge::{Counterpart, Decision, DeletedMoves, Merged, MergedBucket, Reason, merge};
+use super::merge::{Counterpart, DeletedMoves, Merged, MergedBucket, Reason, UndoDecision, merge};
 use crate::bolt::{BucketEdit, Changes, Edit, Edits, Error, Result, Snapshot, Source};
 use crate::fs::overlay::diff::pending::SequenceChange;
 use crate::fs::overlay::{Change, ChangeKind, Pending, ViewOptions};
@@ -61,7 +61,7 @@ impl UndoPlan {
 
     /// Returns the number of entries and sequences that the undo changes.
     pub fn change_count(&self) -> u64 {
-        let entries = self.merged.decisions.iter().filter(|&&it| it == Decision::Restore);
+        let entries = self.merged.decisions.iter().filter(|&&it| it == UndoDecision::Restore);
         let sequences = self.delta.top_down.iter().filter_map(|&id| self.new_sequence(id));
         (entries.count() + sequences.count()) as u64
     }
@@ -75,12 +75,12 @@ impl UndoPlan {
     }
 
     fn is_restored(&self, at: PlaceId) -> bool {
-        self.merged.decisions[at] == Decision::Restore
+        self.merged.decisions[at] == UndoDecision::Restore
     }
 
     fn new_sequence(&self, id: BucketId) -> Option<u64> {
         let (old, decision) = self.bucket(id).sequence?;
-        (decision == Decision::Restore).then_some(old)
+        (decision == UndoDecision::Restore).then_some(old)
     }
 
     /// Iterates over the places in the order of their paths. `inner` selects the buckets to enter.
@@ -106,7 +106,7 @@ impl UndoPlan {
         let delta = &self.delta;
         let places = self.walk(|at| delta.buckets_at(at)).take_while(|_| !self.is_exact());
         places.filter_map(move |at| {
-            let Decision::Skip(reason) = self.merged.decisions[at] else {
+            let UndoDecision::Skip(reason) = self.merged.decisions[at] else {
                 return None;
             };
             let change = match (delta.places[at].before, delta.places[at].after) {
@@ -123,7 +123,7 @@ impl UndoPlan {
     /// Iterates over the sequences that are not set back. They are no conflicts.
     pub fn kept_sequences(&self) -> impl Iterator<Item = Skipped> {
         self.delta.top_down.iter().filter_map(|&id| {
-            let (old, Decision::Skip(reason)) = self.bucket(id).sequence? else {
+            let (old, UndoDecision::Skip(reason)) = self.bucket(id).sequence? else {
                 return None;
             };
             let path = self.delta.path(self.delta.bucket(id).before?);

@@ -10,7 +10,7 @@ use crate::bolt::writer::{Committed, Stats};
 use crate::bolt::{self, Changes, Disk, Snapshot};
 use crate::fs::journal;
 use crate::fs::overlay::{
-    self, Change, Content, FileSet, Ino, LastCommit, Merged, NodeKind, Selection, Staged,
+    self, Change, ChangeFilter, Content, FileSet, Ino, LastCommit, Merged, NodeKind, Staged,
     StoreRules,
 };
 use crate::fs::program::OpenError;
@@ -201,7 +201,7 @@ impl Vfs {
     /// Damage in an edited part of the base.
     pub fn pending(
         &self,
-        selection: Selection,
+        selection: ChangeFilter,
         each: &mut dyn FnMut(Change<'_>),
     ) -> Result<(), bolt::Error> {
         self.pending_at(&self.staged_snapshot(), selection, each)
@@ -270,7 +270,7 @@ impl Vfs {
     pub fn pending_at(
         &self,
         snapshot: &StagedSnapshot,
-        selection: Selection,
+        selection: ChangeFilter,
         each: &mut dyn FnMut(Change<'_>),
     ) -> Result<(), bolt::Error> {
         self.with_both_trees(snapshot, |old, new, rules| {
@@ -295,13 +295,13 @@ impl Vfs {
         each: &mut dyn FnMut(Change<'_>),
     ) -> Result<Option<Stats>, bolt::Error> {
         if snapshot.is_first_commit {
-            self.pending_at(snapshot, Selection::WithoutDeletions, each)?;
+            self.pending_at(snapshot, ChangeFilter::WithoutDeletions, each)?;
             return Ok(None);
         }
         let mut stats = Stats::default();
         let old = self.merged(snapshot.last_commit.staged());
         let new = self.merged(&snapshot.staged);
-        self.pending_at(snapshot, Selection::All, &mut |change| {
+        self.pending_at(snapshot, ChangeFilter::All, &mut |change| {
             overlay::count(&mut stats, old, new, &change);
             each(change);
         })?;

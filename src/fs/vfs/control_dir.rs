@@ -13,7 +13,7 @@ use super::dir::COOKIE_DOT_DOT;
 use super::{Attr, DirEntry, Error, Info, Result, SetAttr, Vfs};
 use crate::bolt::meta::NO_FREELIST;
 use crate::bolt::{Element, check};
-use crate::fs::overlay::{self, Attrs, Form, Ino, NodeKind, Selection};
+use crate::fs::overlay::{self, Attrs, ChangeFilter, Form, Ino, NodeKind};
 use crate::fs::program::{self, HistorySource};
 use crate::host::text::visible::visible;
 use crate::value::decoded::{is_passed_through, key_line};
@@ -125,7 +125,7 @@ impl Vfs {
             DAMAGE => self.damage_text().into_bytes(),
             PENDING => {
                 let mut lines = String::new();
-                self.pending_at(&snapshot, Selection::All, &mut |item| {
+                self.pending_at(&snapshot, ChangeFilter::All, &mut |item| {
                     lines.push_str(&visible(&item.pending.to_string()));
                     lines.push('\n');
                 })?;

@@ -9,7 +9,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::host::command_line::CommandLine;
-use crate::host::invocation::{self, Reader};
+use crate::host::invocation::{self, Audience};
 use crate::host::text::os_error::plain;
 
 /// The level of an outcome.
@@ -68,7 +68,7 @@ pub enum Command {
 
 impl Command {
     /// Returns the line that `reader` can run.
-    pub fn line_for(&self, reader: Reader) -> String {
+    pub fn line_for(&self, reader: Audience) -> String {
         match self {
             Command::Boltfs(command) => command.line_for(reader),
             Command::Shell(line) => line.clone(),
@@ -153,7 +153,7 @@ impl Note {
     }
 
     /// Returns the form in JSON and in files: one line, with a label only for a warning.
-    pub fn line_for(&self, reader: Reader) -> String {
+    pub fn line_for(&self, reader: Audience) -> String {
         let label = if self.kind == NoteKind::Warning { "warning: " } else { "" };
         let text = plain(&self.text);
         match &self.command {

@@ -28,7 +28,7 @@ pub enum CborError {
 /// The value is not CBOR as kube-apiserver writes it.
 pub fn read(stored: &[u8]) -> Result<Node, CborError> {
     let rest = stored.strip_prefix(MAGIC).ok_or(CborError::Broken)?;
-    let mut reader = Reader { rest, is_representable: true };
+    let mut reader = CborReader { rest, is_representable: true };
     match reader.read_value(0) {
         Some(value) if reader.rest.is_empty() && reader.is_representable => Ok(Node::new(value)),
         Some(_) if reader.rest.is_empty() => Err(CborError::Foreign),
@@ -37,13 +37,13 @@ pub fn read(stored: &[u8]) -> Result<Node, CborError> {
 }
 
 /// A CBOR reader. Its methods return `None` for input that kube-apiserver cannot decode.
-struct Reader<'a> {
+struct CborReader<'a> {
     rest: &'a [u8],
     /// True while everything read so far can be shown and survives a round trip.
     is_representable: bool,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> CborReader<'a> {
     fn read_header(&mut self) -> Option<Header> {
         let mut decoder = Decoder::from(self.rest);
         let header = decoder.pull().ok()?;

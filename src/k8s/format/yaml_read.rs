@@ -18,7 +18,7 @@ const MERGE_KEY: &str = "<<";
 /// # Errors
 /// The text is not valid YAML, has several documents, or uses an unsupported feature.
 pub fn read(text: &str) -> Result<Node, ValidationError> {
-    let mut reader = Reader::new(text);
+    let mut reader = YamlReader::new(text);
     loop {
         match reader.next_event(&FieldPath::Object)? {
             Event::StreamStart { .. } | Event::DocumentStart { .. } => {}
@@ -40,7 +40,7 @@ pub fn read(text: &str) -> Result<Node, ValidationError> {
 /// # Errors
 /// The text is not valid YAML, or uses an unsupported feature.
 pub fn read_all(text: &str) -> Result<Vec<Node>, ValidationError> {
-    let mut reader = Reader::new(text);
+    let mut reader = YamlReader::new(text);
     let mut documents = Vec::new();
     loop {
         match reader.next_event(&FieldPath::Object)? {
@@ -55,17 +55,17 @@ pub fn read_all(text: &str) -> Result<Vec<Node>, ValidationError> {
     }
 }
 
-struct Reader<'a> {
+struct YamlReader<'a> {
     parser: Parser<'a, granit_parser::StrInput<'a>>,
     /// The line of the last event.
     line: usize,
 }
 
-impl<'a> Reader<'a> {
-    fn new(text: &'a str) -> Reader<'a> {
+impl<'a> YamlReader<'a> {
+    fn new(text: &'a str) -> YamlReader<'a> {
         let mut options = Options::default();
         options.emit_comments = false;
-        Reader { parser: Parser::new_from_str_with_options(text, options), line: 1 }
+        YamlReader { parser: Parser::new_from_str_with_options(text, options), line: 1 }
     }
 
     fn next_event(&mut self, path: &FieldPath<'_>) -> Result<Event<'a>, ValidationError> {

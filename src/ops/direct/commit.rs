@@ -6,7 +6,7 @@ use crate::fs::commit::finish::{self, FinalAction};
 use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::CommitPolicy;
 use crate::fs::damage;
-use crate::fs::overlay::Selection;
+use crate::fs::overlay::ChangeFilter;
 use crate::fs::store::{Store, StoreRole};
 use crate::host::failure::{Failure, Result};
 use crate::host::process::deferral;
@@ -102,7 +102,7 @@ pub fn finish_with_progress(store: &Store, action: FinalAction) -> CommitReport 
 /// Prints what a dry run would change.
 fn print_changes(store: &Store) -> Result<()> {
     let mut lines = String::new();
-    let listed = store.vfs().pending(Selection::All, &mut |change| {
+    let listed = store.vfs().pending(ChangeFilter::All, &mut |change| {
         let pending = &change.pending;
         let path = pending.whole_path();
         lines.push_str(&format!("{} {}\n", pending.kind.name(), line(&path)));

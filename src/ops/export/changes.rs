@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use super::exported::ExportedDir;
 use super::scan::ScanResult;
-use crate::fs::overlay::{self, ChangeKind, Content, Selection, naming};
+use crate::fs::overlay::{self, ChangeFilter, ChangeKind, Content, naming};
 use crate::fs::program::step;
 use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
@@ -104,7 +104,7 @@ impl Change {
 pub fn list(exported: &ExportedDir, scan: &ScanResult) -> Result<Vec<Change>> {
     let mut changes = Vec::new();
     let mut add = |change: overlay::Change<'_>| changes.push(Change::new(&change, scan));
-    let listed = exported.base.vfs().pending(Selection::All, &mut add);
+    let listed = exported.base.vfs().pending(ChangeFilter::All, &mut add);
     listed.map_err(|e| vfs_failure(&exported.base, "the changes", &e.into()))?;
     Ok(changes)
 }

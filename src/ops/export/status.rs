@@ -7,7 +7,7 @@ use serde_json::json;
 use super::exported::ExportedDir;
 use super::origin::{ExportOrigin, MetadataDir};
 use crate::fs::overlay::diff::pending::{self, ShownChange};
-use crate::fs::overlay::{Selection, Values};
+use crate::fs::overlay::{ChangeFilter, Values};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
 use crate::host::mount::mountinfo;
@@ -50,7 +50,7 @@ pub fn run_status(directory: &Path, opener: Opener, as_json: bool) -> Result<u8>
     exported.stage()?;
     let mut changes = Vec::new();
     let mut json_changes = Vec::new();
-    let listed = exported.base.vfs().pending(Selection::All, &mut |change| {
+    let listed = exported.base.vfs().pending(ChangeFilter::All, &mut |change| {
         if as_json {
             json_changes.push(pending::to_json(&change.pending));
         } else {
@@ -106,7 +106,7 @@ pub fn run_diff(
     view.values = values.unwrap_or(view.values);
     view.names.int |= int && exported.base.vfs().program().is_none();
     let mut printer = Printer::new(view.form_in_buckets(), stat);
-    let listed = exported.base.vfs().pending(Selection::All, &mut |change| {
+    let listed = exported.base.vfs().pending(ChangeFilter::All, &mut |change| {
         printer.print_staged(&change);
     });
     listed.map_err(|e| vfs_failure(&exported.base, "the changes", &e.into()))?;

@@ -18,7 +18,7 @@ use crate::bolt::{DbFile, Disk, Error};
 use crate::fs::commit::disks::{LimitedDisk, ProgressDisk};
 use crate::fs::commit::errors::write_advice;
 use crate::fs::copy::limits::CopyLimits;
-use crate::fs::database::doubt::Doubt;
+use crate::fs::database::doubt::DatabaseDoubt;
 use crate::fs::database::verdict::Effort;
 use crate::fs::store::Store;
 use crate::fs::vfs::Vfs;
@@ -121,7 +121,7 @@ pub struct Exported {
     /// The warning about values that could not be decrypted.
     pub warning: Option<Message>,
     /// The reason why the files cannot be trusted.
-    pub doubt: Option<Doubt>,
+    pub doubt: Option<DatabaseDoubt>,
     /// The listener for signals, which stays active until it is dropped.
     pub interrupt: Interrupt,
 }

@@ -47,7 +47,7 @@ pub fn msgpack_map(value: &[u8]) -> Option<Part<'_>> {
 }
 
 fn parse_value(value: &[u8], reading: Reading) -> Option<Part<'_>> {
-    let mut reader = Reader { parts_left: MAX_PARTS };
+    let mut reader = PartReader { parts_left: MAX_PARTS };
     let part = reader.read_structure(value, reading, 0)?;
     (reader.parts_left > 0).then_some(part)
 }
@@ -84,12 +84,12 @@ fn detect(bytes: &[u8], place: Place) -> Option<Reading> {
     })
 }
 
-struct Reader {
+struct PartReader {
     /// The number of parts that may still be created. At 0 the value is not shown.
     parts_left: usize,
 }
 
-impl Reader {
+impl PartReader {
     /// Accounts for one part at `depth`. Returns `None` past a limit.
     fn count_part(&mut self, depth: usize) -> Option<()> {
         self.parts_left = self.parts_left.checked_sub(1)?;

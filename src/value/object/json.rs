@@ -12,7 +12,7 @@ pub const MAX_DEPTH: usize = 100;
 /// # Errors
 /// The text is not valid JSON, is nested too deeply, or has a duplicate key.
 pub fn read(text: &str) -> Result<Node, ValidationError> {
-    let mut reader = Reader::new(text);
+    let mut reader = JsonReader::new(text);
     let node = reader.read_value(&FieldPath::Object)?;
     reader.skip_space();
     match reader.peek() {
@@ -26,7 +26,7 @@ pub fn read(text: &str) -> Result<Node, ValidationError> {
 /// # Errors
 /// As [`read`].
 pub fn read_all(text: &str) -> Result<Vec<Node>, ValidationError> {
-    let mut reader = Reader::new(text);
+    let mut reader = JsonReader::new(text);
     let mut values = Vec::new();
     loop {
         values.push(reader.read_value(&FieldPath::Object)?);
@@ -37,15 +37,15 @@ pub fn read_all(text: &str) -> Result<Vec<Node>, ValidationError> {
     }
 }
 
-struct Reader<'a> {
+struct JsonReader<'a> {
     text: &'a str,
     at: usize,
     line: usize,
 }
 
-impl<'a> Reader<'a> {
-    fn new(text: &'a str) -> Reader<'a> {
-        Reader { text, at: 0, line: 1 }
+impl<'a> JsonReader<'a> {
+    fn new(text: &'a str) -> JsonReader<'a> {
+        JsonReader { text, at: 0, line: 1 }
     }
 
     fn syntax_error(&self, path: &FieldPath<'_>, what: &str) -> ValidationError {

@@ -5,7 +5,7 @@ use std::time::UNIX_EPOCH;
 
 use boltfs::bolt::Snapshot;
 use boltfs::etcd::program::Etcd;
-use boltfs::fs::overlay::{Ino, NodeKind, Selection};
+use boltfs::fs::overlay::{ChangeFilter, Ino, NodeKind};
 use boltfs::fs::vfs::{Error, RenameMode, Result, SetAttr, SetXattr, Vfs, VfsOptions};
 use boltfs::value::name::{self, Parent};
 
@@ -70,7 +70,7 @@ impl Mounted {
             9 => self.set_sequence(input, &path, dir),
             10 => self.insert_range(input, &path, dir),
             11 => self.delete_range(input, &path, dir),
-            _ => self.vfs.pending(Selection::All, &mut |_| {}).map_err(Error::from),
+            _ => self.vfs.pending(ChangeFilter::All, &mut |_| {}).map_err(Error::from),
         };
     }
 

@@ -8,8 +8,8 @@ use std::time::UNIX_EPOCH;
 
 use boltfs::bolt::{self, CommitOptions, Map, OpenOptions, Snapshot};
 use boltfs::etcd::program::Etcd;
-use boltfs::fs::journal::{DirKey, Journal, Op, Origin, Reader};
-use boltfs::fs::overlay::Selection;
+use boltfs::fs::journal::{DirKey, Journal, JournalReader, Op, Origin};
+use boltfs::fs::overlay::ChangeFilter;
 use boltfs::fs::undo::delta::Delta;
 use boltfs::fs::undo::merge::DeletedMoves;
 use boltfs::fs::undo::plan::UndoPlan;
@@ -61,7 +61,7 @@ fn mount(which: u8) -> Vfs {
 
 /// Reads a journal to its end. Returns its operations, and the length of its valid part.
 fn read(journal: &[u8]) -> (Vec<Op<'_>>, u64) {
-    let Some(mut reader) = Reader::new(journal) else {
+    let Some(mut reader) = JournalReader::new(journal) else {
         return (Vec::new(), 0);
     };
     let ops = reader.by_ref().collect();
@@ -84,7 +84,7 @@ fn replay(vfs: &Vfs, journal: &[u8]) -> Option<Vec<String>> {
     if ops.iter().filter(is_write).count() > 64 || ops.iter().any(is_too_long) {
         return None;
     }
-    let mut reader = Reader::new(journal)?;
+    let mut reader = JournalReader::new(journal)?;
     let replayed = vfs.replay(&mut reader);
     let pending = pending_lines(vfs);
     vfs.discard().unwrap();
@@ -110,7 +110,7 @@ fn undo(vfs: &Vfs, journal: &[u8]) {
 
 fn pending_lines(vfs: &Vfs) -> Option<Vec<String>> {
     let mut lines = Vec::new();
-    let listed = vfs.pending(Selection::All, &mut |change| {
+    let listed = vfs.pending(ChangeFilter::All, &mut |change| {
         lines.push(format!("{} {:?}", change.pending, change.new))
     });
     listed.ok().map(|()| lines)
@@ -208,7 +208,7 @@ fn damage_and_replay(input: &mut Input<'_>) {
 /// Asserts that a corrupted record is reported as damage, and that the search finds the later
 /// records.
 fn verify_rest(bytes: &[u8], damage: Damage, at: usize, ops: &[Op<'_>], ends: &[u64]) {
-    let Some(mut reader) = Reader::new(bytes) else {
+    let Some(mut reader) = JournalReader::new(bytes) else {
         return;
     };
     reader.by_ref().for_each(drop);
@@ -281,7 +281,7 @@ fn kill_and_replay(input: &mut Input<'_>) {
     };
     let journal = journal.bytes();
     let again = Vfs::new(base, mounted.vfs.options().clone());
-    let mut reader = Reader::new(&journal).expect("a journal starts with its header");
+    let mut reader = JournalReader::new(&journal).expect("a journal starts with its header");
     if let Err((number, e)) = again.replay(&mut reader) {
         panic!("operation {number} of the journal: {e}");
     }

@@ -6,7 +6,7 @@ use crate::common::fs::{tree, value};
 use crate::common::tree::{Node, Tree};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Verdict {
+enum EditTreatment {
     Silent,
     Warned,
     /// Only `--strict` refuses the edit.
@@ -15,16 +15,19 @@ enum Verdict {
 }
 
 /// Runs `line` on a database with `content`. Returns the verdict, and the content without `--strict`.
-fn run(content: &Tree, line: &str) -> (Verdict, Tree) {
+fn run(content: &Tree, line: &str) -> (EditTreatment, Tree) {
     let case = case_of(content);
     let strict = case.sh(&format!("export BOLTFS_STRICT=1; {line}"));
     if strict.code() == Some(0) {
         let has_warned = strict.stderr.contains("warning:");
-        return (if has_warned { Verdict::Warned } else { Verdict::Silent }, case.content());
+        return (
+            if has_warned { EditTreatment::Warned } else { EditTreatment::Silent },
+            case.content(),
+        );
     }
     content.assert_same(&case.content(), line);
     let is_refused = case.sh(&format!("rm -f db.boltfs-journal; {line}")).code() != Some(0);
-    (if is_refused { Verdict::Refused } else { Verdict::Unsafe }, case.content())
+    (if is_refused { EditTreatment::Refused } else { EditTreatment::Unsafe }, case.content())
 }
 
 /// Returns the typed text and the stored bytes for a small number.
@@ -83,7 +86,11 @@ fn a_typed_value_is_stored_as_meant_or_its_model_stops_it() {
                 let (verdict, after) = run(&with(&before), &line);
                 let is_right = after == with(&meant);
                 assert!(
-                    if is_right { verdict == Verdict::Silent } else { verdict >= Verdict::Unsafe },
+                    if is_right {
+                        verdict == EditTreatment::Silent
+                    } else {
+                        verdict >= EditTreatment::Unsafe
+                    },
                     "{line} in {before:?}: {verdict:?}"
                 );
             }
@@ -103,21 +110,25 @@ fn a_typed_key_is_written_as_meant_or_reported() {
             (
                 format!("printf v | boltfs put db b/{new}"),
                 with(&[1, 2, 7, 9], &[]),
-                Verdict::Unsafe,
+                EditTreatment::Unsafe,
             ),
-            (format!("boltfs mv db b/{old} b/{new}"), with(&[1, 2, 9], &[]), Verdict::Unsafe),
-            (format!("boltfs mv db b/{old} c/{old}"), with(&[1, 2], &[7]), Verdict::Unsafe),
-            (format!("boltfs rm -f db 'b/{old}*'"), with(&[1, 2], &[]), Verdict::Warned),
+            (format!("boltfs mv db b/{old} b/{new}"), with(&[1, 2, 9], &[]), EditTreatment::Unsafe),
+            (format!("boltfs mv db b/{old} c/{old}"), with(&[1, 2], &[7]), EditTreatment::Unsafe),
+            (format!("boltfs rm -f db 'b/{old}*'"), with(&[1, 2], &[]), EditTreatment::Warned),
             (
                 "boltfs ls --int db b | boltfs rm -f db --files-from -".into(),
                 with(&[], &[]),
-                Verdict::Warned,
+                EditTreatment::Warned,
             ),
         ] {
             for line in [format!("{command} --int"), command] {
                 let (verdict, after) = run(&with(&[1, 2, 7], &[]), &line);
                 assert!(
-                    if after == meant { verdict == Verdict::Silent } else { verdict >= least },
+                    if after == meant {
+                        verdict == EditTreatment::Silent
+                    } else {
+                        verdict >= least
+                    },
                     "{line}: {verdict:?}"
                 );
             }
@@ -155,35 +166,35 @@ fn the_verdict_follows_the_evidence() {
     ]);
     let copy = "cp db backup; mkdir -p old; boltfs -r --int backup old -- boltfs db mnt";
     for (line, expected) in [
-        ("echo 5 | boltfs put --int db misc/varint", Verdict::Refused),
-        ("echo 5 | boltfs put --int --force db misc/varint", Verdict::Unsafe),
-        ("echo 5 | boltfs put --int db misc/token", Verdict::Unsafe),
-        ("echo 5 | boltfs put --int db orgs/two/zip", Verdict::Warned),
-        ("printf 5 | boltfs put --int db empty/k", Verdict::Warned),
-        ("echo 5 | boltfs put --int db empty/k", Verdict::Silent),
-        ("echo 5 | boltfs put --int db sizes/round", Verdict::Silent),
-        ("echo 5 | boltfs put --int db few/k", Verdict::Silent),
-        ("echo 5 | boltfs put --int db temp/k", Verdict::Unsafe),
-        ("boltfs cat --int db temp/k", Verdict::Warned),
-        ("boltfs cat --int db 'sizes/*' few/k", Verdict::Silent),
-        ("printf w | boltfs put --int db users/3", Verdict::Unsafe),
+        ("echo 5 | boltfs put --int db misc/varint", EditTreatment::Refused),
+        ("echo 5 | boltfs put --int --force db misc/varint", EditTreatment::Unsafe),
+        ("echo 5 | boltfs put --int db misc/token", EditTreatment::Unsafe),
+        ("echo 5 | boltfs put --int db orgs/two/zip", EditTreatment::Warned),
+        ("printf 5 | boltfs put --int db empty/k", EditTreatment::Warned),
+        ("echo 5 | boltfs put --int db empty/k", EditTreatment::Silent),
+        ("echo 5 | boltfs put --int db sizes/round", EditTreatment::Silent),
+        ("echo 5 | boltfs put --int db few/k", EditTreatment::Silent),
+        ("echo 5 | boltfs put --int db temp/k", EditTreatment::Unsafe),
+        ("boltfs cat --int db temp/k", EditTreatment::Warned),
+        ("boltfs cat --int db 'sizes/*' few/k", EditTreatment::Silent),
+        ("printf w | boltfs put --int db users/3", EditTreatment::Unsafe),
         (
             "boltfs mv --int db users/%33 users/3; printf w | boltfs put --int db users/3",
-            Verdict::Silent,
+            EditTreatment::Silent,
         ),
-        ("printf v | boltfs put db empty//k", Verdict::Warned),
-        ("printf v | boltfs put db misc//k", Verdict::Warned),
-        ("printf v | boltfs put db /users//k", Verdict::Silent),
-        ("boltfs rm -r db pages//", Verdict::Refused),
-        ("echo pages// | boltfs rm -rf db --files-from -", Verdict::Refused),
-        ("boltfs mv db pages// moved", Verdict::Refused),
-        ("boltfs rm -r --force db pages//", Verdict::Unsafe),
-        ("boltfs rm -r db pages//%2Fabout", Verdict::Silent),
-        ("printf 5 | boltfs put --raw db orgs/one/a", Verdict::Warned),
-        ("printf 5 | boltfs put db sizes/x", Verdict::Unsafe),
-        ("boltfs rm -r db pages//about", Verdict::Silent),
-        (&format!("{copy} -- cp -a old/users/1 mnt/empty"), Verdict::Unsafe),
-        (&format!("{copy} --int -- cp -a old/users/1 mnt/empty"), Verdict::Silent),
+        ("printf v | boltfs put db empty//k", EditTreatment::Warned),
+        ("printf v | boltfs put db misc//k", EditTreatment::Warned),
+        ("printf v | boltfs put db /users//k", EditTreatment::Silent),
+        ("boltfs rm -r db pages//", EditTreatment::Refused),
+        ("echo pages// | boltfs rm -rf db --files-from -", EditTreatment::Refused),
+        ("boltfs mv db pages// moved", EditTreatment::Refused),
+        ("boltfs rm -r --force db pages//", EditTreatment::Unsafe),
+        ("boltfs rm -r db pages//%2Fabout", EditTreatment::Silent),
+        ("printf 5 | boltfs put --raw db orgs/one/a", EditTreatment::Warned),
+        ("printf 5 | boltfs put db sizes/x", EditTreatment::Unsafe),
+        ("boltfs rm -r db pages//about", EditTreatment::Silent),
+        (&format!("{copy} -- cp -a old/users/1 mnt/empty"), EditTreatment::Unsafe),
+        (&format!("{copy} --int -- cp -a old/users/1 mnt/empty"), EditTreatment::Silent),
     ] {
         assert_eq!(run(&content, line).0, expected, "{line}");
     }

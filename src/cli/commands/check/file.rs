@@ -18,7 +18,7 @@ use crate::fs::commit::lost_commit::damaged_newer_meta;
 use crate::fs::copy::snapshot_hash;
 use crate::fs::database::advice::{Alteration, copy_again, read_only_mount_command};
 use crate::fs::database::lost_writes::{self, back_up_data_directory};
-use crate::fs::database::verdict::{Effort, Subject, Verdict};
+use crate::fs::database::verdict::{Effort, LostWriteVerdict, Subject};
 use crate::fs::recovery::warn_of_edits;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -61,7 +61,8 @@ impl FileCheck {
         let program = program_of(&state);
         let subject = Subject { state: &state, program, is_chosen: options.state.meta.is_some() };
         let report = snapshot_hash::check(&state, &progress);
-        let Verdict { examination, cure } = Verdict::of(subject, report, Effort::File, &progress);
+        let LostWriteVerdict { examination, cure } =
+            LostWriteVerdict::of(subject, report, Effort::File, &progress);
         drop(progress);
         let is_in_data_directory = open::whole_directory(path, options).is_some();
         let alteration = Alteration::of_state(&state).filter(|_| !is_in_data_directory);

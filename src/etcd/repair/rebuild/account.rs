@@ -13,7 +13,7 @@ use super::report::{KeyDoubt, RebuildReport, Unproved};
 use super::steps::{Anchors, StartState, WalStep};
 use crate::etcd::mvcc::record::{KeyValue, Record, RecordKey, Revision};
 use crate::etcd::wal::timeline::EMPTY_REVISION;
-use crate::etcd::wal::verdicts::Verdict;
+use crate::etcd::wal::verdicts::RequestVerdict;
 
 /// With more live keys, a gap of the B+tree is taken for a lost branch page, not for lost leaves.
 const MAX_KEYS_OF_LEAVES: usize = 32;
@@ -245,7 +245,7 @@ impl<'a> ReportBuilder<'_, '_, 'a> {
     pub fn report_permissions(&self, report: &mut RebuildReport) {
         let Inputs { steps, verdicts, .. } = self.inputs;
         let is_open = |&(number, step): &(usize, &WalStep<'_>)| {
-            matches!(verdicts.of(step.index), Verdict::Unknown { .. })
+            matches!(verdicts.of(step.index), RequestVerdict::Unknown { .. })
                 && !self.joined.timeline.wrote(number).is_certain()
         };
         let requests = steps.steps.iter().enumerate().filter(is_open).count() as u64;

@@ -34,7 +34,7 @@ use crate::etcd::wal::request::{
     Compare, CompareOperator, CompareTarget, KeyRange, Put, Request, Txn,
 };
 use crate::etcd::wal::timeline::{EMPTY_REVISION, Interval, Timeline};
-use crate::etcd::wal::verdicts::Verdicts;
+use crate::etcd::wal::verdicts::RequestVerdicts;
 
 /// Each round narrows the timeline for the next. Stopping early only leaves more guesses.
 const MAX_ROUNDS: usize = 3;
@@ -109,7 +109,7 @@ pub struct Inputs<'p, 'a> {
     /// Authentication may have been enabled.
     pub may_have_auth: bool,
     /// The requests that an alarm or a missing permission has probably stopped.
-    pub verdicts: &'p Verdicts,
+    pub verdicts: &'p RequestVerdicts,
     /// The leases of the newest root.
     pub leases: HashSet<i64>,
 }

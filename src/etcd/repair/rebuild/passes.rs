@@ -35,7 +35,7 @@ use crate::bolt::Snapshot;
 use crate::etcd::mvcc::record::Record;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::timeline::{EMPTY_REVISION, Interval};
-use crate::etcd::wal::verdicts::Verdicts;
+use crate::etcd::wal::verdicts::RequestVerdicts;
 use crate::etcd::wal::verify::Verifier;
 
 /// The options of [`Rebuilder::join`].
@@ -194,7 +194,7 @@ impl<'a> Rebuilder<'a> {
         let verdicts = if may_have_alarm || may_have_auth {
             find_verdicts(wal, pass.base, &buckets, &pages)
         } else {
-            Verdicts::default()
+            RequestVerdicts::default()
         };
         let inputs = Inputs {
             pages: &pages,
@@ -378,13 +378,13 @@ fn find_verdicts<'a>(
     base: Option<&BaseState<'a>>,
     buckets: &SmallBuckets,
     pages: &PageRecords<'a>,
-) -> Verdicts {
+) -> RequestVerdicts {
     let empty = wal.starts_from_empty().then(SmallBuckets::default);
     let base = base.filter(|base| !base.is_of_earlier_log);
     let known = empty.iter().chain(base.map(|base| &base.buckets)).chain([buckets]);
     let states: Vec<_> = known.map(SmallBuckets::access_state).collect();
     let records = pages.records.iter().map(|stored| stored.record.kv);
-    Verdicts::find(wal, &states, records)
+    RequestVerdicts::find(wal, &states, records)
 }
 
 /// Returns the records of the live keys, and updates bucket `lease` to have all their leases.

@@ -46,7 +46,7 @@ pub struct RevisionGap {
 
 /// The decision about a record.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Verdict {
+enum RecordDecision {
     Restore,
     /// The record was probably live.
     Probable,
@@ -89,9 +89,9 @@ pub fn salvage<'a>(
     let mut suspect = Vec::new();
     for (candidate, verdict) in pages.records.iter().zip(&verdicts) {
         let is_restored = match verdict {
-            Verdict::Restore => true,
-            Verdict::Probable => restore_probable,
-            Verdict::LeaveOut => false,
+            RecordDecision::Restore => true,
+            RecordDecision::Probable => restore_probable,
+            RecordDecision::LeaveOut => false,
         };
         if is_restored {
             content.records.push(candidate.record);
@@ -108,7 +108,7 @@ pub fn salvage<'a>(
 
     Some(SalvagedRecords {
         gaps: gaps_to_report(&pages.gaps, &tree, &restored_revisions),
-        probable: verdicts.iter().filter(|&&verdict| verdict == Verdict::Probable).count(),
+        probable: verdicts.iter().filter(|&&verdict| verdict == RecordDecision::Probable).count(),
         damaged_pages: tree.damaged_pages,
         has_lost_root: root.is_none(),
         content,
@@ -123,9 +123,11 @@ pub fn salvage<'a>(
 /// For example, the last compaction was at revision 100, the B+tree ends at revision 500, and
 /// another page has revision 501. No compaction can have removed that record, so the last leaf
 /// counts as stale. That is wrong if the other page is from a commit that did not finish.
-fn has_stale_page(pages: &PageRecords<'_>, verdicts: &[Verdict], compacted: i64) -> bool {
+fn has_stale_page(pages: &PageRecords<'_>, verdicts: &[RecordDecision], compacted: i64) -> bool {
     pages.records.iter().zip(verdicts).any(|(candidate, &verdict)| {
-        !candidate.is_in_tree && verdict == Verdict::Restore && candidate.revision() > compacted
+        !candidate.is_in_tree
+            && verdict == RecordDecision::Restore
+            && candidate.revision() > compacted
     })
 }
 
@@ -177,7 +179,7 @@ fn survey_etcd<'a>(map: &'a Map, tick: &dyn Fn()) -> Option<Rebuilder<'a>> {
 
 /// Returns a verdict for each record, in their order. A record is *old* if its revision is at
 /// most `compacted`.
-fn judge_records(pages: &PageRecords<'_>, compacted: i64) -> Vec<Verdict> {
+fn judge_records(pages: &PageRecords<'_>, compacted: i64) -> Vec<RecordDecision> {
     let old_records = pages.records.iter().filter(|candidate| candidate.revision() <= compacted);
     let last_old_by_key: HashMap<_, _> = old_records
         .clone()
@@ -194,17 +196,17 @@ fn judge_records(pages: &PageRecords<'_>, compacted: i64) -> Vec<Verdict> {
         if candidate.is_in_tree && candidate.removal != Removal::ByLeaf
             || is_lost && revision > compacted
         {
-            Verdict::Restore
+            RecordDecision::Restore
         } else if !is_lost || last_old_by_key.get(key) != Some(&candidate.record.key) {
             // A compaction keeps only the last old record of each key.
-            Verdict::LeaveOut
+            RecordDecision::LeaveOut
         } else if !candidate.record.key.is_tombstone {
-            Verdict::Probable
+            RecordDecision::Probable
         } else if old_keys_in_tree.contains(key) {
             // An unfinished compaction has left the put that this tombstone ends.
-            Verdict::Restore
+            RecordDecision::Restore
         } else {
-            Verdict::LeaveOut
+            RecordDecision::LeaveOut
         }
     };
     pages.records.iter().map(judge).collect()

@@ -7,7 +7,7 @@ use std::iter::Peekable;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-use super::pending::{Change, ChangeKind, ChangeVisitor, Pending, Selection, SequenceChange};
+use super::pending::{Change, ChangeFilter, ChangeKind, ChangeVisitor, Pending, SequenceChange};
 use super::sequence::{INITIAL_SEQUENCE, sequence};
 use crate::bolt::Result;
 use crate::fs::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
@@ -62,7 +62,7 @@ pub fn compare(
     rules: StoreRules<'_>,
     each: &mut ChangeVisitor<'_>,
 ) -> Result<()> {
-    compare_with(old, new, rules, Selection::All, &NoReview, each)
+    compare_with(old, new, rules, ChangeFilter::All, &NoReview, each)
 }
 
 /// A directory whose entries are being compared.
@@ -78,7 +78,7 @@ pub(super) fn compare_with<'a, R: Review<'a>>(
     old: Merged<'a>,
     new: Merged<'a>,
     rules: StoreRules<'a>,
-    selection: Selection,
+    selection: ChangeFilter,
     review: &R,
     each: &mut ChangeVisitor<'_>,
 ) -> Result<()> {
@@ -98,7 +98,7 @@ pub(super) fn compare_with<'a, R: Review<'a>>(
         path.truncate(*depth);
         path.push(entries.key.to_vec());
         // A deletion costs a lookup in the base, which most commits do not need.
-        if selection == Selection::WithoutDeletions
+        if selection == ChangeFilter::WithoutDeletions
             && entries.new == Some(Entry::Whiteout)
             && !review.warns_of_deletion(facts, pair.dir, &path)
         {

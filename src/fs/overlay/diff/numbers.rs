@@ -11,7 +11,7 @@ use crate::fs::overlay::options::ViewOptions;
 use crate::value::binary_number::NumberLayout;
 use crate::value::decoded::broken::may_be_gob_or_number;
 use crate::value::decoded::is_gob;
-use crate::value::int::{self, Doubt};
+use crate::value::int::{self, DecimalDoubt};
 use crate::value::model::{Evidence, Model, Place, UnlikeModel, numeric_input};
 use crate::value::text::{Binary, Note, Stored, is_text};
 use crate::value::warning::Warning;
@@ -58,7 +58,7 @@ impl NewValue<'_, '_> {
         let (of_sibling, of_bucket) = (self.model_in_sibling(), self.model_of_bucket());
         if of_sibling.is_some() {
             // A record has fields of both kinds, and the same field of another record decides.
-            warnings.retain(|it| *it != Warning::NumberInDoubt(Doubt::MixedBucket));
+            warnings.retain(|it| *it != Warning::NumberInDoubt(DecimalDoubt::MixedBucket));
         }
         if warnings.iter().any(Warning::is_unsafe) {
             return;
@@ -82,7 +82,7 @@ impl NewValue<'_, '_> {
         } else if int::read(bytes)
             .is_some_and(|it| self.sources.is_from_text(self.dir, self.key, it))
         {
-            warnings.push(Warning::NumberInDoubt(Doubt::CopyOfText));
+            warnings.push(Warning::NumberInDoubt(DecimalDoubt::CopyOfText));
         } else if in_favor.is_empty() && view.shows_int() && is_decimal {
             // The file of a number ends in a newline, and a moved value keeps its bytes.
             let is_unknown = !has_newline && *note != Note::Unchanged;

@@ -152,7 +152,7 @@ impl<'a> Change<'a> {
 
 /// The changes to report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Selection {
+pub enum ChangeFilter {
     /// All changes.
     All,
     /// Omit deletions that need no warning. Each would cost a lookup in the base.

@@ -10,7 +10,7 @@ use std::cell::OnceCell;
 use super::compare::{KeyPair, Review, compare_with};
 use super::library::LibraryUse;
 use super::numbers::{self, Models, NewValue};
-use super::pending::{Change, ChangeKind, ChangeVisitor, Pending, Selection, SequenceChange};
+use super::pending::{Change, ChangeFilter, ChangeKind, ChangeVisitor, Pending, SequenceChange};
 use super::program_checks::ProgramChecks;
 use super::sequence::{self, sequence};
 use super::source::{NewKey, OriginalBucket, OriginalDir, Pool, SourceSearch, SourceValue};
@@ -36,7 +36,7 @@ pub fn review(
     old: Merged<'_>,
     new: Merged<'_>,
     rules: StoreRules<'_>,
-    selection: Selection,
+    selection: ChangeFilter,
     each: &mut ChangeVisitor<'_>,
 ) -> Result<()> {
     let sources = SourceSearch::new(old, new, rules);
@@ -297,7 +297,7 @@ impl<'a> KeyReview<'a, '_> {
             && int::parse(new.bytes.trim_ascii()).is_some()
             && let [newline @ Warning::EndsInNewline] = &mut warnings[..]
         {
-            *newline = Warning::NumberInDoubt(int::Doubt::CopyOfNumber);
+            *newline = Warning::NumberInDoubt(int::DecimalDoubt::CopyOfNumber);
         }
         warnings
     }

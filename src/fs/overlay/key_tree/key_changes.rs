@@ -11,7 +11,7 @@ use super::object_cache::TreeVersions;
 use crate::bolt::Result;
 use crate::fs::overlay::base::Base;
 use crate::fs::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
-use crate::fs::overlay::diff::pending::{Change, ChangeKind, ChangeVisitor, Pending, Selection};
+use crate::fs::overlay::diff::pending::{Change, ChangeFilter, ChangeKind, ChangeVisitor, Pending};
 use crate::fs::overlay::form::warnings_on_key;
 use crate::fs::overlay::ino::Ino;
 use crate::fs::overlay::merged::Merged;
@@ -99,7 +99,7 @@ pub(in crate::fs::overlay) fn compare_keys(
     old: Merged<'_>,
     new: Merged<'_>,
     rules: StoreRules<'_>,
-    selection: Selection,
+    selection: ChangeFilter,
     each: &mut ChangeVisitor<'_>,
 ) -> Result<ControlFlow<()>> {
     let Some((_, tree)) = new.base.latest_tree() else {
@@ -115,7 +115,7 @@ pub(in crate::fs::overlay) fn compare_keys(
     };
     let reviewed = rules.object_cache.review(versions, || review(new.base, tree, &new_changes));
 
-    let skips_deletions = selection == Selection::WithoutDeletions;
+    let skips_deletions = selection == ChangeFilter::WithoutDeletions;
     let keys: BTreeSet<&Vec<u8>> = old_changes.keys().chain(new_changes.keys()).collect();
     for key in keys {
         let base = tree.value(snapshot, key);

@@ -12,7 +12,7 @@ mod staging;
 
 use std::sync::Arc;
 
-use crate::fs::journal::{Op, Reader};
+use crate::fs::journal::{JournalReader, Op};
 use crate::fs::program::TREE;
 use crate::fs::vfs::Vfs;
 use merge::{Database, Merge};
@@ -35,7 +35,7 @@ pub struct MergedJournal<'a> {
 impl Vfs {
     /// Returns true if all of `journal` can be replayed. Nothing may be staged before, and nothing
     /// is staged afterwards.
-    pub fn can_replay(&self, journal: &Reader<'_>) -> bool {
+    pub fn can_replay(&self, journal: &JournalReader<'_>) -> bool {
         let replayed = self.replay(&mut journal.again());
         self.staged.replace(Arc::default());
         replayed.is_ok()
@@ -43,7 +43,11 @@ impl Vfs {
 
     /// Merges the net result of `journal` with the database. Nothing may be staged before, and
     /// nothing is staged afterwards.
-    pub fn merge_journal<'a>(&self, journal: &Reader<'a>, base: JournalBase) -> MergedJournal<'a> {
+    pub fn merge_journal<'a>(
+        &self,
+        journal: &JournalReader<'a>,
+        base: JournalBase,
+    ) -> MergedJournal<'a> {
         let tree_name = self.program().map(|_| TREE.as_bytes());
         let mut net = NetResult::from_journal(journal.again(), tree_name);
         let replaced = Database::new(self, &net).empty_buckets(&net.maybe_replaced);

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use crate::fs::journal::{self, DirKey, Journal, Op, Reader};
+use crate::fs::journal::{self, DirKey, Journal, JournalReader, Op};
 use crate::fs::overlay::{Ino, NodeKind};
 use crate::fs::program::step;
 use crate::fs::vfs::rename::EntryPath;
@@ -30,7 +30,7 @@ impl Vfs {
     ///
     /// # Errors
     /// The first operation that fails, with its number. The journal does not fit the database then.
-    pub fn replay(&self, journal: &mut Reader<'_>) -> Result<ReplayedJournal, (u64, Error)> {
+    pub fn replay(&self, journal: &mut JournalReader<'_>) -> Result<ReplayedJournal, (u64, Error)> {
         let mut replayed = ReplayedJournal::default();
         let mut earlier_state = None;
         for (number, op) in (1..).zip(journal) {

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::mem;
 
-use crate::fs::journal::{self, DirKey, Op, Reader};
+use crate::fs::journal::{self, DirKey, JournalReader, Op};
 use crate::fs::overlay::NodeKind;
 use crate::fs::program::step::{self, Level};
 
@@ -81,7 +81,7 @@ pub struct NetResult<'a> {
 impl<'a> NetResult<'a> {
     /// Reduces the operations of `journal`. `tree_name` is the name of the database's key tree.
     /// [`finish`](Self::finish) completes the result.
-    pub fn from_journal(journal: Reader<'a>, tree_name: Option<&[u8]>) -> NetResult<'a> {
+    pub fn from_journal(journal: JournalReader<'a>, tree_name: Option<&[u8]>) -> NetResult<'a> {
         let mut net = NetResult {
             nodes: Vec::new(),
             slots: Vec::new(),

@@ -1,6 +1,6 @@
 //! Comparisons of the file system's content, pending changes and commits with the model.
 
-use boltfs::fs::overlay::{Ino, NodeKind, Selection};
+use boltfs::fs::overlay::{ChangeFilter, Ino, NodeKind};
 use boltfs::value::name::{self, Parent};
 
 use super::super::{Change, Model, ROOT};
@@ -34,7 +34,7 @@ impl Driver {
         }
         if !self.ever_committed {
             let mut changes = Vec::new();
-            let pending = self.fs.vfs.pending(Selection::All, &mut |change| {
+            let pending = self.fs.vfs.pending(ChangeFilter::All, &mut |change| {
                 let p = change.pending;
                 changes.push(Change {
                     kind: p.kind,
@@ -94,7 +94,7 @@ impl Driver {
         let pending_lines = |fs: &Fs| {
             let mut changes = Vec::new();
             fs.vfs
-                .pending(Selection::All, &mut |change| changes.push(change.pending.to_string()))
+                .pending(ChangeFilter::All, &mut |change| changes.push(change.pending.to_string()))
                 .unwrap();
             changes
         };
