@@ -6,7 +6,7 @@ use super::micro::snapshot;
 use super::mount::{BOLTFS, Mount, run};
 use super::runner::{Metric, Runner, text, thousand};
 use boltfs::bolt::{Changes, CommitOptions, commit};
-use boltfs::etcd::mvcc::append::{AppendOptions, Appended, KeyChange, append};
+use boltfs::etcd::mvcc::append::{AppendOptions, KeyChange, MvccAdditions, append};
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::k8s::display::{ObjectForm, Saved, ShownValue, save};
 use std::collections::BTreeMap;
@@ -95,7 +95,7 @@ fn edit(database: &Path, count: usize) {
     let changes = edited.iter();
     let changes = changes.map(|(key, value)| (key.clone(), KeyChange::Put(value)));
     let changes = changes.collect();
-    let none = Appended::default();
+    let none = MvccAdditions::default();
     let appended = append(&snapshot, &index, &changes, AppendOptions::default(), &none);
     let appended = appended.unwrap();
     let disk = open_writable(database);

@@ -78,7 +78,7 @@ table::commands!(Command {
         Undo(undo::UndoArgs),
     }
     "Copy" {
-        Snapshot(snapshot::SnapshotArgs),
+        Snapshot(snapshot::SnapshotCommandArgs),
         Compact(compact::CompactArgs),
         Redact(redact::RedactArgs),
         Dump(dump::DumpArgs),

@@ -58,7 +58,7 @@ pub fn usage(mut e: clap::Error) -> u8 {
 }
 
 /// Returns the exit status of a command that has made a copy, and says why it is not 0. `doubt` is
-/// from [`Doubts::of_copy`](crate::fs::database::doubt::DatabaseDoubts::of_copy).
+/// from [`DatabaseDoubts::of_copy`](crate::fs::database::doubt::DatabaseDoubts::of_copy).
 pub fn finish_copy(doubt: Option<DatabaseDoubt>) -> u8 {
     let Some(doubt) = doubt else {
         return SUCCESS;

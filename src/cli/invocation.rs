@@ -8,7 +8,9 @@ use clap::parser::ValueSource;
 
 use crate::etcd::directory::DataDir;
 use crate::host::file::resolve;
-use crate::host::invocation::{self, Audience, Invocation, NamedDatabase, OpeningOption, Word};
+use crate::host::invocation::{
+    self, Audience, NamedDatabase, OpeningOption, ProcessInvocation, Word,
+};
 
 /// The options that decide how a database is opened and shown: the ID of each, and its flag.
 const OPENING_OPTIONS: [(&str, &str); 13] = [
@@ -60,7 +62,7 @@ pub fn record(args: &[OsString], matches: &ArgMatches, is_valid: fn(&[OsString])
     // The threads of a mount write for its clients, for syslog and for `.boltfs/`.
     let is_for_others = matches!(name, "" | "edit") || is_given(matches, "json");
     let reader = if is_for_others { Audience::Elsewhere } else { Audience::Here };
-    let mut typed = Invocation {
+    let mut typed = ProcessInvocation {
         args,
         directory,
         paths,

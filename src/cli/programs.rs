@@ -6,7 +6,7 @@ use crate::etcd::open::store::LockedSource;
 use crate::etcd::program::Etcd;
 use crate::fs::program::Program;
 use crate::host::failure::Result;
-use crate::ops::direct::{DatabaseSource, OpenedStore, Purpose, State};
+use crate::ops::direct::{DatabaseSource, OpenedStore, Purpose, StateToOpen};
 
 const PROGRAMS: [&dyn Program; 1] = [&Etcd];
 
@@ -22,7 +22,7 @@ pub fn program_of(snapshot: &Snapshot) -> Option<&'static dyn Program> {
 pub fn open_store(
     source: &DatabaseSource,
     purpose: Purpose<'_>,
-    state: State<'_>,
+    state: StateToOpen<'_>,
 ) -> Result<OpenedStore> {
     let locked = LockedSource::new(source, purpose, state)?;
     let is_inexact = locked.opened.exactness().may_lack_writes();

@@ -24,7 +24,7 @@ use crate::value::codec::protobuf::{Fields, WireError};
 
 /// The consequence of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Severity {
+pub enum Consequence {
     /// etcd runs, but serves inconsistent data.
     ServedWrongly,
     /// etcd runs, but kube-apiserver does not become ready, or cannot serve one resource.
@@ -35,7 +35,7 @@ pub enum Severity {
 
 /// A problem and its location.
 #[derive(Debug)]
-pub struct Finding {
+pub struct DataFinding {
     /// The root bucket.
     pub bucket: &'static [u8],
     /// The bbolt key; empty if the finding is about the whole bucket.
@@ -46,7 +46,7 @@ pub struct Finding {
     pub problem: Problem,
 }
 
-impl Finding {
+impl DataFinding {
     /// Returns true for damage to the bbolt file, which `boltfs check` also finds.
     pub fn is_unreadable(&self) -> bool {
         matches!(self.problem, Problem::Unreadable(_))
@@ -105,34 +105,34 @@ pub enum Problem {
 
 impl Problem {
     /// Returns the consequence of the problem.
-    pub fn severity(&self) -> Severity {
+    pub fn severity(&self) -> Consequence {
         match self {
             Problem::Unreadable(_)
             | Problem::Record(_)
             | Problem::Form(_)
             | Problem::Message(_)
-            | Problem::NoBucket => Severity::EndsEtcd,
+            | Problem::NoBucket => Consequence::EndsEtcd,
             Problem::ModRevision { .. }
             | Problem::Version { .. }
             | Problem::CreateRevision { .. }
-            | Problem::Lease(_) => Severity::ServedWrongly,
-            Problem::Object(_) => Severity::EndsKubernetes,
+            | Problem::Lease(_) => Consequence::ServedWrongly,
+            Problem::Object(_) => Consequence::EndsKubernetes,
         }
     }
 }
 
 /// Reports all findings in database order. Missing leases are reported after the records.
-pub fn check(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) {
+pub fn check(snapshot: &Snapshot, report: &mut dyn FnMut(DataFinding)) {
     let leases = check_leases(snapshot, report);
     check_records(snapshot, &leases, report);
     check_small_buckets(snapshot, report);
 }
 
 /// Returns the first finding outside bucket `key` that stops etcd from starting.
-pub fn first_startup_problem(snapshot: &Snapshot) -> Option<Finding> {
+pub fn first_startup_problem(snapshot: &Snapshot) -> Option<DataFinding> {
     let mut first = None;
-    let mut note = |finding: Finding| {
-        if first.is_none() && finding.problem.severity() == Severity::EndsEtcd {
+    let mut note = |finding: DataFinding| {
+        if first.is_none() && finding.problem.severity() == Consequence::EndsEtcd {
             first = Some(finding);
         }
     };
@@ -146,11 +146,11 @@ pub fn first_startup_problem(snapshot: &Snapshot) -> Option<Finding> {
 fn walk_bucket(
     snapshot: &Snapshot,
     name: &'static [u8],
-    report: &mut dyn FnMut(Finding),
-    mut each: impl FnMut(&Element<'_>, &mut dyn FnMut(Finding)),
+    report: &mut dyn FnMut(DataFinding),
+    mut each: impl FnMut(&Element<'_>, &mut dyn FnMut(DataFinding)),
 ) {
-    let fail = |problem, report: &mut dyn FnMut(Finding)| {
-        report(Finding { bucket: name, element: Vec::new(), key: None, problem });
+    let fail = |problem, report: &mut dyn FnMut(DataFinding)| {
+        report(DataFinding { bucket: name, element: Vec::new(), key: None, problem });
     };
     let root_bucket = match bucket(snapshot, name) {
         Ok(Some(bucket)) => bucket,
@@ -166,8 +166,8 @@ fn walk_bucket(
     }
 }
 
-fn finding(bucket: &'static [u8], element: &Element<'_>, problem: Problem) -> Finding {
-    Finding { bucket, element: element.key.to_vec(), key: None, problem }
+fn finding(bucket: &'static [u8], element: &Element<'_>, problem: Problem) -> DataFinding {
+    DataFinding { bucket, element: element.key.to_vec(), key: None, problem }
 }
 
 /// The counters of a live key.
@@ -196,7 +196,7 @@ struct KeyState {
     has_lost_lease: bool,
 }
 
-fn check_records(snapshot: &Snapshot, leases: &HashSet<i64>, report: &mut dyn FnMut(Finding)) {
+fn check_records(snapshot: &Snapshot, leases: &HashSet<i64>, report: &mut dyn FnMut(DataFinding)) {
     let compact_revision = meta::CompactionState::read(snapshot).compact_revision();
     let mut states: HashTable<KeyState> = HashTable::new();
     let hashers = [RandomState::new(), RandomState::new()];
@@ -224,7 +224,7 @@ fn check_records(snapshot: &Snapshot, leases: &HashSet<i64>, report: &mut dyn Fn
         if is_live && !kv.key.is_empty() {
             for problem in put_problems(&record, previous, compact_revision) {
                 let key = Some(kv.key.to_vec());
-                report(Finding { key, ..finding(KEY_BUCKET, element, problem) });
+                report(DataFinding { key, ..finding(KEY_BUCKET, element, problem) });
             }
         }
     });
@@ -236,7 +236,7 @@ fn check_records(snapshot: &Snapshot, leases: &HashSet<i64>, report: &mut dyn Fn
 fn check_objects(
     snapshot: &Snapshot,
     states: &HashTable<KeyState>,
-    report: &mut dyn FnMut(Finding),
+    report: &mut dyn FnMut(DataFinding),
 ) {
     // Reading in file order is faster, both from the CPU cache and from the disk.
     let live = states.iter().filter(|state| state.live.is_some());
@@ -266,7 +266,7 @@ fn check_objects(
     }
     broken.sort_unstable_by_key(|&(key, ..)| key);
     for (key, element, e) in broken {
-        report(Finding {
+        report(DataFinding {
             key: Some(key.to_vec()),
             ..finding(KEY_BUCKET, &element, Problem::Object(e))
         });
@@ -285,7 +285,7 @@ fn key_prefix(key: &[u8]) -> Option<&[u8]> {
 fn check_last_leases(
     snapshot: &Snapshot,
     states: &HashTable<KeyState>,
-    report: &mut dyn FnMut(Finding),
+    report: &mut dyn FnMut(DataFinding),
 ) {
     let mut elements: Vec<_> = states
         .iter()
@@ -297,7 +297,7 @@ fn check_last_leases(
         if let Ok(Record { kv, .. }) = Record::read(&element)
             && !kv.key.is_empty()
         {
-            report(Finding {
+            report(DataFinding {
                 key: Some(kv.key.to_vec()),
                 ..finding(KEY_BUCKET, &element, Problem::Lease(kv.lease))
             });
@@ -339,7 +339,7 @@ fn put_problems(
 }
 
 /// Checks bucket `lease`, and returns all lease IDs.
-fn check_leases(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) -> HashSet<i64> {
+fn check_leases(snapshot: &Snapshot, report: &mut dyn FnMut(DataFinding)) -> HashSet<i64> {
     let mut leases = HashSet::new();
     walk_bucket(snapshot, LEASE_BUCKET, report, |element, report| {
         let problem = match parse_lease_id(element.value) {
@@ -370,7 +370,7 @@ fn parse_lease_id(value: &[u8]) -> Result<i64, WireError> {
 }
 
 /// Checks the buckets `meta`, `members`, `cluster` and `alarm`.
-fn check_small_buckets(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) {
+fn check_small_buckets(snapshot: &Snapshot, report: &mut dyn FnMut(DataFinding)) {
     for name in [META_BUCKET, MEMBERS_BUCKET, CLUSTER_BUCKET, ALARM_BUCKET] {
         walk_bucket(snapshot, name, report, |element, report| {
             if let Some(problem) = startup_problem(name, element) {

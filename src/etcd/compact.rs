@@ -27,7 +27,7 @@ use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Phase;
 use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
-use crate::ops::job::{Job, Start, Written};
+use crate::ops::job::{InitialContent, Job, JobOutcome};
 
 /// The parameters of an MVCC compaction.
 #[derive(Debug, Clone)]
@@ -245,7 +245,7 @@ fn write_result(
     defrag: &Defragmentation<'_>,
     job: &Job,
     wal_dir: Option<&Path>,
-) -> Result<Written<()>> {
+) -> Result<JobOutcome<()>> {
     defrag.write(job).map_err(|failure| {
         if failure.kind() != FailureKind::DiskFull {
             return failure;
@@ -316,10 +316,10 @@ impl Defragmentation<'_> {
     ///
     /// # Errors
     /// The file cannot be written, or it would not hold the same live keys.
-    pub fn write(&self, job: &Job) -> Result<Written<()>> {
+    pub fn write(&self, job: &Job) -> Result<JobOutcome<()>> {
         let verify = |new_state: &Snapshot, _: &_| verify_same(self.base, new_state);
         let mut tick = job.progress.each(Phase::Compacting, self.plan.kept);
-        job.write(Start::Empty, &verify, |disk| Ok((self.write_to(disk, &mut tick)?, ())))
+        job.write(InitialContent::Empty, &verify, |disk| Ok((self.write_to(disk, &mut tick)?, ())))
     }
 
     /// Returns the size of the result in bytes, without writing it.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::buckets::{KEY_BUCKET, bucket};
-use super::check::{self, Finding};
+use super::check::{self, DataFinding};
 use super::is_etcd;
 use super::meta::Cluster;
 use super::mvcc::append::last_revision;
@@ -16,7 +16,7 @@ use super::tree::mounted::EtcdTree;
 use crate::bolt::{Element, Snapshot};
 use crate::fs::program::tree::Tree;
 use crate::fs::program::{
-    ClusterInfo, Keyring, ObjectFormat, OpenError, Program, RawEdits, Saved, StartupError,
+    ClusterInfo, Keyring, ObjectFormat, OpenTreeError, Program, RawEdits, Saved, StartupError,
     TreeInfo, WellKnownNames,
 };
 use crate::k8s::apply_form;
@@ -35,14 +35,14 @@ impl Etcd {
     }
 }
 
-impl From<IndexError> for OpenError {
-    fn from(e: IndexError) -> OpenError {
+impl From<IndexError> for OpenTreeError {
+    fn from(e: IndexError) -> OpenTreeError {
         let why = e.to_string();
         match e {
-            IndexError::NotEtcd => OpenError::None,
-            IndexError::Damaged(e) => OpenError::Refused { why, damage: Some(e) },
+            IndexError::NotEtcd => OpenTreeError::None,
+            IndexError::Damaged(e) => OpenTreeError::Refused { why, damage: Some(e) },
             IndexError::Compacted { .. } | IndexError::Future { .. } => {
-                OpenError::Refused { why, damage: None }
+                OpenTreeError::Refused { why, damage: None }
             }
         }
     }
@@ -104,7 +104,7 @@ impl Program for Etcd {
         revision: Option<i64>,
         keyring: Option<Arc<dyn Keyring>>,
         style: NameStyle,
-    ) -> Result<Arc<dyn Tree>, OpenError> {
+    ) -> Result<Arc<dyn Tree>, OpenTreeError> {
         let index = match revision {
             Some(revision) => Index::at(snapshot, revision)?,
             None => Index::latest(snapshot)?,
@@ -174,7 +174,7 @@ impl Program for Etcd {
     }
 
     fn find_startup_error(&self, snapshot: &Snapshot) -> Option<StartupError> {
-        let Finding { bucket, element, problem, .. } = check::first_startup_problem(snapshot)?;
+        let DataFinding { bucket, element, problem, .. } = check::first_startup_problem(snapshot)?;
         let mut path = vec![bucket.to_vec()];
         // An empty element means that the finding is about the bucket.
         if !element.is_empty() {

@@ -34,7 +34,7 @@ use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::k8s::object::MAGIC;
 use crate::ops::direct::operand::Operand;
 use crate::ops::direct::path::find_exact;
-use crate::ops::job::{Job, Start};
+use crate::ops::job::{InitialContent, Job};
 use crate::value::name::{self, Parent};
 use values::{Redacted, RedactionContext, Remaining};
 
@@ -152,7 +152,7 @@ fn write_copy(redaction: &Redaction<'_>, job: &Job) -> Result<()> {
         redaction.redact_content(Descent::new(base.root()), Place::root(&redaction.stored_paths));
     // Only the finished copy shows whether each path has matched.
     let mut verdict = Ok(());
-    let written = job.write(Start::Empty, &accept_all, |disk| {
+    let written = job.write(InitialContent::Empty, &accept_all, |disk| {
         let meta = write_whole(disk, shape, content, &mut tick)?;
         verdict = redaction.verify(&job.path, job.target());
         match &verdict {

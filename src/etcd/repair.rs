@@ -40,9 +40,9 @@ use super::directory::DataDir;
 use super::mvcc::append::last_revision;
 use super::open::{self, Options};
 use super::program::Etcd;
-use super::restore::{Bump, MemberOptions, Purpose, Restore};
+use super::restore::{Bump, InstallingCommand, MemberOptions, Restore};
 use super::salvage::forecast::Forecast;
-use crate::etcd::datadir::exchange::{self, Replacement};
+use crate::etcd::datadir::exchange::{self, MemberOperation};
 use crate::fs::commit::destination::NewFileOption;
 use crate::fs::copy;
 use crate::fs::database::OpenMode;
@@ -246,7 +246,7 @@ impl Repair {
 
         self.refuse_existing_output()?;
         if self.output.is_none() {
-            exchange::verify(&files.directory, Replacement::Repair)?;
+            exchange::verify(&files.directory, MemberOperation::Repair)?;
         }
         let inputs = self.open_inputs(&files.directory)?;
         // The result is copied into the new `member`, so it is built on the same disk.
@@ -296,7 +296,11 @@ impl Repair {
             copy::unchanged(file, path, NewFileOption::Backup, progress)?;
         }
         let bump = if plan.exactness() == Exactness::Exact { Bump::Keep } else { Bump::Automatic };
-        let purpose = if self.force_new_cluster { Purpose::NewCluster } else { Purpose::Repair };
+        let purpose = if self.force_new_cluster {
+            InstallingCommand::NewCluster
+        } else {
+            InstallingCommand::Repair
+        };
         let installed = self.restore_request(bump).run_recovered(files, &recovered, purpose);
         // The temporary file with the recovered state uses disk space until it is closed.
         let Recovered { plan, file, snapshot, .. } = recovered;

@@ -12,4 +12,4 @@ mod write;
 
 pub use members::MemberOptions;
 pub use request::{Bump, Restore};
-pub use write::{Installed, Purpose};
+pub use write::{Installed, InstallingCommand};

@@ -34,7 +34,7 @@ use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::CommitPolicy;
 use crate::fs::overlay::{Ino, NodeKind, ViewOptions};
 use crate::fs::program::names::{self, Beside, KeyKind};
-use crate::fs::program::{HistorySource, OpenError, Program, TREE};
+use crate::fs::program::{HistorySource, OpenTreeError, Program, TREE};
 use crate::fs::store::{Store, StoreRole};
 use crate::fs::vfs::{self, RenameMode, SetXattr, Vfs};
 use crate::fs::{damage, recovery};
@@ -46,7 +46,7 @@ use crate::host::text::quote::Quotable;
 use crate::host::text::{plural, visible};
 use crate::ops::direct::commit::commit;
 use crate::ops::direct::steps::{make_bucket, store_value};
-use crate::ops::direct::{DatabaseSource, Purpose, State, vfs_failure};
+use crate::ops::direct::{DatabaseSource, Purpose, StateToOpen, vfs_failure};
 pub use history::{DatabaseHistory, History, HistorySources};
 use incidents::Incidents;
 pub use incidents::{IncidentList, IncidentSummary};
@@ -181,7 +181,7 @@ impl Undelete<'_> {
             ..self.source.clone()
         };
         let purpose = Purpose::Edit(destination, &StoreRole::Command);
-        let mut locked = LockedSource::new(&source, purpose, State::Current)?;
+        let mut locked = LockedSource::new(&source, purpose, StateToOpen::Current)?;
         let history = self.plan(&mut locked.opened)?;
         let store = locked.into_store(Some(&Etcd))?;
         recovery::refuse_if_journal_exists(store.path())?;
@@ -546,7 +546,7 @@ fn stage_key(vfs: &Vfs, key: &[u8], put: &PlannedPut) -> vfs::Result<()> {
 struct Planned(Arc<UndeletePlan>);
 
 impl HistorySource for Planned {
-    fn state(&self, _: i64) -> std::result::Result<Option<Snapshot>, OpenError> {
+    fn state(&self, _: i64) -> std::result::Result<Option<Snapshot>, OpenTreeError> {
         Ok(None)
     }
 

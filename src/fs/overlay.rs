@@ -44,7 +44,7 @@ pub use form::Form;
 pub use ino::Ino;
 pub use key_tree::key_changes::appended;
 pub use key_tree::object_cache::ObjectCache;
-pub use merged::{FoundNode, Merged, Position};
+pub use merged::{FoundNode, ListingPosition, Merged};
 pub use naming::Naming;
 pub use options::{Owner, ViewOptions};
 

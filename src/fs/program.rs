@@ -27,7 +27,7 @@ use serde::{Deserialize, Serialize};
 use crate::bolt::{Element, Snapshot};
 use crate::value::name::NameStyle;
 use tree::Tree;
-pub use tree::{HistorySource, OpenError};
+pub use tree::{HistorySource, OpenTreeError};
 pub use undecryptable::Undecryptable;
 
 /// An application that stores its own keys in its database.
@@ -62,7 +62,7 @@ pub trait Program: Sync {
         revision: Option<i64>,
         keyring: Option<Arc<dyn Keyring>>,
         style: NameStyle,
-    ) -> Result<Arc<dyn Tree>, OpenError>;
+    ) -> Result<Arc<dyn Tree>, OpenTreeError>;
 
     /// Renders `value` as text, if it is an object in one of the application's encodings.
     fn render_object(&self, value: &[u8], objects: ObjectFormat) -> Option<Vec<u8>>;

@@ -36,7 +36,9 @@ use journal_file::{JournalOpenError, abandoned_output};
 use journal_state::{JournalDamage, JournalRelation, relation_of};
 use refusals::{RecoveryChoice, ask_about_edits, journal_advice, nothing_changed};
 use resume::{DAMAGED, LeftoverJournal, journal_file, keep_journal_copy, recover, recover_partial};
-use uncommitted::{Relation, Uncommitted, warn_of_hidden, warn_of_orphan, warn_of_orphan_recovery};
+use uncommitted::{
+    JournalEvidence, Uncommitted, warn_of_hidden, warn_of_orphan, warn_of_orphan_recovery,
+};
 pub use uncommitted::{partial_recovery, refuse_if_journal_exists, warn_of_edits};
 
 /// The options that a recovery takes from the journal.
@@ -107,7 +109,7 @@ fn journal_to_recover(store: &Store, decision: Option<RecoveryChoice>) -> Option
     }
     let is_asked_for = asks_for_recovery(decision);
     match uncommitted::find(store.path()) {
-        Some(found) if found.relation == Relation::Own => Some(found.journal),
+        Some(found) if found.relation == JournalEvidence::Own => Some(found.journal),
         Some(found) if is_asked_for && store.route.output().is_none() => Some(found.journal),
         _ if is_asked_for && store.route.writes_database() => committed::review(store),
         _ => None,
@@ -165,7 +167,7 @@ fn find_leftover(
     let is_read_only = store.route.output().is_some();
     let Uncommitted { journal, relation } = uncommitted::find(store.path())?;
     // The journal may belong to a copy, or to another output file. Only the user knows.
-    if relation != Relation::Own {
+    if relation != JournalEvidence::Own {
         if is_read_only {
             return None;
         }

@@ -22,7 +22,7 @@ use super::database::doubt::DatabaseDoubts;
 use super::database::verdict::LostWriteVerdict;
 use super::database::{OpenDatabase, OpenMode};
 use super::overlay::{Owner, ViewOptions};
-use super::program::OpenError;
+use super::program::OpenTreeError;
 use super::recovery::command::{RECOVER, recover_command_for};
 use super::undo::plan::UndoPlan;
 use super::vfs::options::{Mode, MountInfo};
@@ -315,7 +315,7 @@ impl Store {
     fn open_keys(&self, lacking: &str, options: &str) -> Result<()> {
         let shown = self.path().maybe_quote();
         self.vfs.open_keys().map_err(|e| match e {
-            OpenError::None => Failure::new(
+            OpenTreeError::None => Failure::new(
                 format!("{shown} is not an etcd database, so it has no {lacking}"),
                 format!("leave {options} out"),
             ),

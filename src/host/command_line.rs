@@ -8,7 +8,7 @@ use std::ffi::{OsStr, OsString};
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use super::invocation::{self, Audience, Invocation, NamedDatabase, Word};
+use super::invocation::{self, Audience, NamedDatabase, ProcessInvocation, Word};
 use super::text::quote::Quotable;
 
 /// The tests set this variable, so that advice which the argument parser refuses is a panic.
@@ -170,7 +170,7 @@ impl CommandLine {
         self
     }
 
-    fn is_valid_for(&self, invocation: &Invocation) -> bool {
+    fn is_valid_for(&self, invocation: &ProcessInvocation) -> bool {
         let args = self.words().into_iter().map(|word| match word {
             Word::Text(text) => text,
             Word::Path(path) => path.into(),
@@ -187,7 +187,7 @@ impl CommandLine {
     /// Returns the command with the typed name and the opening options of its databases, and with
     /// the user's destination. The argument parser decides which options fit, so that no list has
     /// to be kept up to date.
-    fn completed(&self, invocation: &Invocation, reader: Audience) -> CommandLine {
+    fn completed(&self, invocation: &ProcessInvocation, reader: Audience) -> CommandLine {
         let mut command = self.clone();
         let mut named = Vec::new();
         for arg in &mut command.args {
@@ -225,7 +225,7 @@ impl CommandLine {
     }
 
     /// Returns the user's `--output`, unless this command works on that file or on no file.
-    fn destination(&self, invocation: &Invocation) -> Option<PathBuf> {
+    fn destination(&self, invocation: &ProcessInvocation) -> Option<PathBuf> {
         let output = invocation.output.as_ref()?;
         let operand = self.args.iter().find_map(Argument::path)?;
         let is_on_output = output.is_at(operand) || operand.starts_with(&output.resolved);
@@ -291,7 +291,7 @@ mod tests {
             OpeningOption { flag: "--wal-dir", value: Some(Word::Path("/my wal".into())) },
             OpeningOption { flag: "--snapshot", value: None },
         ];
-        let invocation = Invocation {
+        let invocation = ProcessInvocation {
             args: Vec::new(),
             directory: None,
             paths: Vec::new(),

@@ -11,16 +11,16 @@ use std::ffi::OsString;
 use std::path::{Component, Path, PathBuf};
 use std::sync::OnceLock;
 
-static INVOCATION: OnceLock<Invocation> = OnceLock::new();
+static INVOCATION: OnceLock<ProcessInvocation> = OnceLock::new();
 
 thread_local! {
-    /// The reader that this thread addresses in place of [`Invocation::reader`].
+    /// The reader that this thread addresses in place of [`ProcessInvocation::reader`].
     static ADDRESSED: Cell<Option<Audience>> = const { Cell::new(None) };
 }
 
 /// The command line of this process.
 #[derive(Debug)]
-pub struct Invocation {
+pub struct ProcessInvocation {
     /// The arguments, without the program's name.
     pub args: Vec<OsString>,
     /// The working directory.
@@ -89,12 +89,12 @@ pub enum Audience {
 }
 
 /// Records the command line. Only the first call has an effect.
-pub fn record(invocation: Invocation) {
+pub fn record(invocation: ProcessInvocation) {
     let _ = INVOCATION.set(invocation);
 }
 
 /// Returns the recorded command line; `None` if boltfs is used as a library.
-pub fn current() -> Option<&'static Invocation> {
+pub fn current() -> Option<&'static ProcessInvocation> {
     INVOCATION.get()
 }
 
@@ -128,7 +128,7 @@ impl Audience {
     }
 }
 
-impl Invocation {
+impl ProcessInvocation {
     /// Returns the database of the command line that is at `path`.
     pub fn database_at(&self, path: &Path) -> Option<&NamedDatabase> {
         self.databases.iter().find(|database| database.is_at(path))
@@ -178,7 +178,7 @@ mod tests {
 
     /// Returns `path` as it is shown after the user has typed `typed` in /home/me.
     fn shown(typed: &str, resolved: &str, path: &str) -> String {
-        let invocation = Invocation {
+        let invocation = ProcessInvocation {
             args: Vec::new(),
             directory: Some("/home/me".into()),
             paths: vec![typed.into()],

@@ -39,14 +39,14 @@ pub struct MessageType {
     /// True for a list or map that is wrapped in a message with one field.
     pub is_list: bool,
     /// The fields, in JSON order.
-    pub fields: Vec<Field>,
+    pub fields: Vec<SchemaField>,
     /// Indexes into `fields`, sorted by field number, which is the storage order.
     pub by_number: Vec<usize>,
 }
 
 /// A field of a message.
 #[derive(Debug)]
-pub struct Field {
+pub struct SchemaField {
     /// The protobuf field number.
     pub number: u32,
     /// The JSON name.
@@ -181,7 +181,7 @@ impl Schema {
                     by_number: Vec::new(),
                 }),
                 ["F", number, name, kind, flags] => {
-                    let field = Field::parse(number, name, kind, flags, &names)?;
+                    let field = SchemaField::parse(number, name, kind, flags, &names)?;
                     schema.messages.last_mut()?.fields.push(field);
                 }
                 _ => return None,
@@ -198,14 +198,14 @@ impl Schema {
     }
 }
 
-impl Field {
+impl SchemaField {
     fn parse(
         number: &str,
         name: &str,
         kind: &str,
         flags: &str,
         names: &HashMap<&str, MessageId>,
-    ) -> Option<Field> {
+    ) -> Option<SchemaField> {
         let kind = match kind {
             "string" => FieldType::Text,
             "bytes" => FieldType::Bytes,
@@ -224,7 +224,7 @@ impl Field {
             "FieldsV1" | "RawExtension" => FieldType::Special(WellKnownType::Json),
             message => FieldType::Message(*names.get(message)?),
         };
-        Some(Field {
+        Some(SchemaField {
             number: number.parse().ok()?,
             name: name.to_owned(),
             kind,
@@ -246,7 +246,7 @@ impl Field {
 
 impl MessageType {
     /// Returns the field with this number, and its index.
-    pub fn by_number(&self, number: u32) -> Option<(usize, &Field)> {
+    pub fn by_number(&self, number: u32) -> Option<(usize, &SchemaField)> {
         let number_at = |&index: &usize| self.fields.get(index).map(|field| field.number);
         let position = self.by_number.binary_search_by_key(&Some(number), number_at).ok()?;
         let index = *self.by_number.get(position)?;

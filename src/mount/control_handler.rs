@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use super::control::identity::Secret;
 use super::control::protocol::{MountStatus, UnmountAnswer, UnmountRefusal};
-use super::control::server::{ChangesError, EachChange, Respond, UnmountAttempt};
+use super::control::server::{ChangesError, Respond, SendChange, UnmountAttempt};
 use super::fuse::{self, Control};
 use crate::fs::commit::finish;
 use crate::fs::commit::report::CommitReport;
@@ -189,7 +189,7 @@ impl Respond for ControlHandler {
         Ok(MountStatus { info, changes, damage, lost, no_prefetch: self.no_prefetch.clone() })
     }
 
-    fn changes(&self, each: &mut EachChange<'_>) -> Result<(), ChangesError> {
+    fn changes(&self, each: &mut SendChange<'_>) -> Result<(), ChangesError> {
         let mut send_error = None;
         let mut send = |change: Change<'_>| {
             if send_error.is_none() {

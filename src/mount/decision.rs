@@ -34,7 +34,7 @@ pub enum CommitDecision<'a> {
     /// Commit or discard the edits, without a question.
     Run(FinalAction),
     /// Keep the edits in the journal.
-    Keep(Reason<'a>),
+    Keep(KeepReason<'a>),
     /// Commit, but ask first if an edit is unsafe.
     ConfirmUnsafe(CommitPolicy),
     /// Ask: a shell exits with the status of its last command, even after an hour of good work.
@@ -43,18 +43,18 @@ pub enum CommitDecision<'a> {
 
 /// The reason why the edits are kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reason<'a> {
+pub enum KeepReason<'a> {
     CutOff(&'a CutOff),
     CommandHungUp,
     UnmountInterrupted,
     NoAnswer,
 }
 
-impl Reason<'_> {
+impl KeepReason<'_> {
     /// Returns the action that keeps the edits.
     pub fn action(self) -> FinalAction {
         match self {
-            Reason::CutOff(_) => FinalAction::KeepUnfinished,
+            KeepReason::CutOff(_) => FinalAction::KeepUnfinished,
             _ => FinalAction::Keep,
         }
     }
@@ -62,10 +62,10 @@ impl Reason<'_> {
     /// Returns the notes that explain the report.
     pub fn notes(self) -> Vec<Note> {
         vec![Note::detail(match self {
-            Reason::CutOff(cut_off) => return cut_off.notes(),
-            Reason::CommandHungUp => "the command was cut off by SIGHUP or a closed terminal",
-            Reason::UnmountInterrupted => "boltfs umount was interrupted",
-            Reason::NoAnswer => "the question was not answered",
+            KeepReason::CutOff(cut_off) => return cut_off.notes(),
+            KeepReason::CommandHungUp => "the command was cut off by SIGHUP or a closed terminal",
+            KeepReason::UnmountInterrupted => "boltfs umount was interrupted",
+            KeepReason::NoAnswer => "the question was not answered",
         })]
     }
 }
@@ -80,13 +80,13 @@ pub fn decide<'a>(facts: &Facts<'a>) -> CommitDecision<'a> {
     let is_at_terminal = facts.exit.is_some() || facts.signal == Some(Signal::SIGINT);
 
     if facts.request.keep {
-        CommitDecision::Keep(Reason::UnmountInterrupted)
+        CommitDecision::Keep(KeepReason::UnmountInterrupted)
     } else if facts.request.discard {
         CommitDecision::Run(FinalAction::Discard)
     } else if let Some(cut_off) = cut_off {
-        CommitDecision::Keep(Reason::CutOff(cut_off))
+        CommitDecision::Keep(KeepReason::CutOff(cut_off))
     } else if facts.exit.is_some_and(|exit| exit.hung_up) {
-        CommitDecision::Keep(Reason::CommandHungUp)
+        CommitDecision::Keep(KeepReason::CommandHungUp)
     } else if is_failed_script {
         CommitDecision::Run(FinalAction::CommandFailed)
     } else if let Some(exit) = failure {
@@ -138,7 +138,7 @@ mod tests {
         let commit = CommitDecision::Run(FinalAction::Commit(CommitPolicy::default()));
         let unawaited = CommitDecision::Run(FinalAction::CommitUnawaited(CommitPolicy::default()));
         let confirm = CommitDecision::ConfirmUnsafe(CommitPolicy::default());
-        let cut_off = |why| CommitDecision::Keep(Reason::CutOff(why));
+        let cut_off = |why| CommitDecision::Keep(KeepReason::CutOff(why));
         for (words, expected) in [
             ("", unawaited),
             ("terminal", unawaited),
@@ -147,7 +147,7 @@ mod tests {
             ("--discard", CommitDecision::Run(FinalAction::Discard)),
             ("--discard writer", CommitDecision::Run(FinalAction::Discard)),
             ("--discard SIGINT terminal", CommitDecision::Run(FinalAction::Discard)),
-            ("interrupted", CommitDecision::Keep(Reason::UnmountInterrupted)),
+            ("interrupted", CommitDecision::Keep(KeepReason::UnmountInterrupted)),
             ("SIGTERM", unawaited),
             ("SIGTERM terminal", unawaited),
             ("SIGINT", unawaited),
@@ -161,12 +161,12 @@ mod tests {
             ("success terminal", confirm),
             ("success writer", cut_off(&CutOff::Editing)),
             ("success aborted terminal", cut_off(&CutOff::Aborted)),
-            ("success hangup terminal", CommitDecision::Keep(Reason::CommandHungUp)),
+            ("success hangup terminal", CommitDecision::Keep(KeepReason::CommandHungUp)),
             ("failure", CommitDecision::Run(FinalAction::CommandFailed)),
             ("failure writer", CommitDecision::Run(FinalAction::CommandFailed)),
             ("failure aborted", cut_off(&CutOff::Aborted)),
-            ("failure hangup", CommitDecision::Keep(Reason::CommandHungUp)),
-            ("failure hangup writer", CommitDecision::Keep(Reason::CommandHungUp)),
+            ("failure hangup", CommitDecision::Keep(KeepReason::CommandHungUp)),
+            ("failure hangup writer", CommitDecision::Keep(KeepReason::CommandHungUp)),
             (
                 "failure terminal",
                 CommitDecision::AskAfterFailure(Exit { status: 1, hung_up: false }),

@@ -11,7 +11,7 @@ use nix::sys::signal::Signal;
 use super::control::protocol::MountPhase;
 use super::control::server::{Server, Socket, Waiters};
 use super::control_handler::{CommitDiscardHandler, ControlHandler};
-use super::decision::{CommitDecision, Facts, Reason, decide};
+use super::decision::{CommitDecision, Facts, KeepReason, decide};
 use super::fuse::{ConnectionEnd, EditActivity};
 use super::greeting::{Greeting, mounted_message};
 use super::session::{self, Session, UnmountOnError};
@@ -129,7 +129,7 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
         store.admit_readers();
     }
     let (action, reason) = ask_if_needed(decision, store, &live.event_rx);
-    let explanation = reason.map(Reason::notes).unwrap_or_default();
+    let explanation = reason.map(KeepReason::notes).unwrap_or_default();
     let report = conclude(&end, waiters, store, action, explanation, in_background);
     Ok(Ended { report, command: exit.map(|exit| exit.status) })
 }
@@ -356,7 +356,7 @@ fn ask_if_needed<'a>(
     decision: CommitDecision<'a>,
     store: &Store,
     event_rx: &Receiver<Event>,
-) -> (FinalAction, Option<Reason<'a>>) {
+) -> (FinalAction, Option<KeepReason<'a>>) {
     let (situation, policy, on_discard) = match decision {
         CommitDecision::Run(action) => return (action, None),
         CommitDecision::Keep(reason) => return (reason.action(), Some(reason)),
@@ -380,7 +380,7 @@ fn ask_if_needed<'a>(
     let is_interrupted = || event_rx.try_iter().any(|event| matches!(event, Event::Signal(_)));
     match prompt::choose(&situation, question, choices, is_interrupted) {
         Some(action) => (action, None),
-        None => (FinalAction::Keep, Some(Reason::NoAnswer)),
+        None => (FinalAction::Keep, Some(KeepReason::NoAnswer)),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::job::{Job, Start, Written};
+use super::job::{InitialContent, Job, JobOutcome};
 use super::notes::{nothing_written, quote_finding};
 use crate::bolt::check::Report;
 use crate::bolt::compact::{compact, compact_in_place};
@@ -36,7 +36,7 @@ pub fn prepare(job: &Job, force: bool) -> Result<()> {
 ///
 /// # Errors
 /// The result cannot be written. The content of the database is unchanged.
-pub fn write(job: &Job, fill: u8) -> Result<Written<()>> {
+pub fn write(job: &Job, fill: u8) -> Result<JobOutcome<()>> {
     // A compaction in place overwrites the state that the records are compared with.
     let mut history = History::load(job.source.file.path()).unwrap_or_default();
     let marked = history.mark_stale(job.base());
@@ -49,7 +49,7 @@ pub fn write(job: &Job, fill: u8) -> Result<Written<()>> {
     Ok(written)
 }
 
-fn write_pages(job: &Job, fill: u8) -> Result<Written<()>> {
+fn write_pages(job: &Job, fill: u8) -> Result<JobOutcome<()>> {
     let keys_and_buckets = |report: &Report| {
         let counts = report.counts;
         (counts.keys, counts.buckets + counts.inline_buckets)
@@ -63,12 +63,12 @@ fn write_pages(job: &Job, fill: u8) -> Result<Written<()>> {
     if job.is_in_place() {
         // The tree is written twice: after the pages in use, and then at the start of the file.
         let mut tick = job.progress.each(Phase::Compacting, 2 * (keys + buckets));
-        return job.write(Start::Database, &has_same_counts, |disk| {
+        return job.write(InitialContent::Database, &has_same_counts, |disk| {
             Ok((compact_in_place(disk, base, fill, &mut tick)?, ()))
         });
     }
     let mut tick = job.progress.each(Phase::Compacting, keys + buckets);
-    job.write(Start::Empty, &has_same_counts, |disk| {
+    job.write(InitialContent::Empty, &has_same_counts, |disk| {
         Ok((compact(base, disk, fill, &mut tick)?, ()))
     })
 }

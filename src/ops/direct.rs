@@ -60,7 +60,7 @@ pub struct DatabaseSource {
 
 /// Locks a database, and makes the file system over it. `cli` supplies this function, because it
 /// knows the applications, and their files next to a database.
-pub type Opener = fn(&DatabaseSource, Purpose<'_>, State<'_>) -> Result<OpenedStore>;
+pub type Opener = fn(&DatabaseSource, Purpose<'_>, StateToOpen<'_>) -> Result<OpenedStore>;
 
 /// The result of an [`Opener`].
 pub struct OpenedStore {
@@ -85,7 +85,7 @@ pub enum Purpose<'a> {
 
 /// The state of a database to open.
 #[derive(Clone, Copy)]
-pub enum State<'a> {
+pub enum StateToOpen<'a> {
     /// The last commit.
     Current,
     /// The state of this meta page.
@@ -113,7 +113,7 @@ impl DatabaseSource {
     }
 
     fn open_read_only(&self, purpose: Purpose<'_>) -> Result<OpenedStore> {
-        let opened = (self.opener)(self, purpose, State::Current)?;
+        let opened = (self.opener)(self, purpose, StateToOpen::Current)?;
         // Warns if a journal has uncommitted edits, which are not shown.
         recovery::prepare(&opened.store, None)?;
         Ok(opened)
@@ -128,7 +128,7 @@ impl DatabaseSource {
         &self,
         destination: &Destination,
         role: &StoreRole,
-        state: State<'_>,
+        state: StateToOpen<'_>,
     ) -> Result<OpenedStore> {
         let opened = (self.opener)(self, Purpose::Edit(destination, role), state)?;
         recovery::refuse_if_journal_exists(opened.store.path())?;
@@ -153,7 +153,7 @@ impl DatabaseSource {
         } else {
             Purpose::Edit(destination, &StoreRole::Command)
         };
-        let state = meta.map_or(State::Current, State::Meta);
+        let state = meta.map_or(StateToOpen::Current, StateToOpen::Meta);
         let mut store = (self.opener)(self, purpose, state)?.store;
         let earlier_edits = recovery::adopt_view(&mut store, adopts, earlier_edits)?;
         damage::check_before_mount(&store);

@@ -37,7 +37,7 @@ use crate::host::text::quote::Quotable;
 
 /// The content of the disk that a command writes to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Start {
+pub enum InitialContent {
     /// The database, or a copy of it.
     Database,
     /// Nothing: the command writes a whole new file.
@@ -100,7 +100,7 @@ pub struct Job {
 }
 
 /// The result of [`Job::write`].
-pub struct Written<T> {
+pub struct JobOutcome<T> {
     /// The result of the transaction.
     pub value: T,
     /// The size of the file in bytes.
@@ -159,8 +159,8 @@ impl Job {
         self.destination.output().unwrap_or(self.source.file.path())
     }
 
-    /// Returns true if a write with [`Start::Database`] goes to the database's own file, so that a
-    /// process that waits for its lock sees the result.
+    /// Returns true if a write with [`InitialContent::Database`] goes to the database's own file,
+    /// so that a process that waits for its lock sees the result.
     pub fn is_in_place(&self) -> bool {
         self.destination.writes_database() && !snapshot_hash::is_snapshot(self.base())
     }
@@ -261,10 +261,10 @@ impl Job {
     /// The backup, a write or the verification failed. The message has the outcome.
     pub fn write<T>(
         &self,
-        start: Start,
+        start: InitialContent,
         extra_check: &ExtraCheck<'_>,
         transaction: impl FnOnce(&dyn Disk) -> Result<(Meta, T), CommitError>,
-    ) -> Result<Written<T>> {
+    ) -> Result<JobOutcome<T>> {
         let source = &self.source.file;
         let base = self.base();
         let mut notes = Vec::new();
@@ -274,7 +274,7 @@ impl Job {
                 .and_then(|disk| transaction(&disk))
                 .map_err(|e| self.explain(&e))?;
             let size = base.file_len();
-            return Ok(Written { value, size, notes });
+            return Ok(JobOutcome { value, size, notes });
         }
         if let Some(backup) = self.destination.backup() {
             notes.push(self.back_up(backup)?);
@@ -284,15 +284,15 @@ impl Job {
             let progress = &self.progress;
             let limited = LimitedDisk { file, room: &Room::within_memory(file.path()) };
             let disk = match start {
-                Start::Database => {
+                InitialContent::Database => {
                     VerifyingDisk::over(file, base, &self.report, extra_check, progress)
                 }
-                Start::Empty => VerifyingDisk::empty(&limited, extra_check, progress),
+                InitialContent::Empty => VerifyingDisk::empty(&limited, extra_check, progress),
             };
             let written = disk.explain_refusal(transaction(&disk))?;
             // Bytes that another program has cut off were copied as zeros. A commit to an existing
             // state tests that itself, before its meta page.
-            if start == Start::Empty && base.map().has_lost_any() {
+            if start == InitialContent::Empty && base.map().has_lost_any() {
                 return Err(Error::lost().into());
             }
             Ok(written)
@@ -302,16 +302,16 @@ impl Job {
             .and_then(|target| write(target, &self.progress, verified))
             .map_err(|e| self.explain(&e))?;
         let size = file.size().unwrap_or(0);
-        Ok(Written { value, size, notes })
+        Ok(JobOutcome { value, size, notes })
     }
 
     fn prepare_target(
         &self,
-        start: Start,
+        start: InitialContent,
         notes: &mut Vec<Note>,
     ) -> Result<Target<'_>, CommitError> {
         let source = &self.source.file;
-        if start == Start::Database && self.is_in_place() {
+        if start == InitialContent::Database && self.is_in_place() {
             return Ok(Target::InPlace(source));
         }
         let placement = if self.destination.writes_database() {
@@ -331,8 +331,8 @@ impl Job {
             notes.extend(copy::hash_left_out());
         }
         let new = match start {
-            Start::Database => copy::start(source, self.target(), 0, &self.progress)?,
-            Start::Empty => copy::start_empty(self.target())?,
+            InitialContent::Database => copy::start(source, self.target(), 0, &self.progress)?,
+            InitialContent::Empty => copy::start_empty(self.target())?,
         };
         Ok(Target::Copy(new, model))
     }

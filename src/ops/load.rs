@@ -200,7 +200,7 @@ fn write_database(path: &Path, spool: &Spool) -> std::result::Result<(), CommitE
 // bucket is staged empty, and the commit streams its content from the spool.
 
 /// A bucket whose records are being staged.
-struct Level<'a> {
+struct LoadingBucket<'a> {
     /// The bucket's key; empty for the root.
     key: &'a [u8],
     ino: Ino,
@@ -209,7 +209,7 @@ struct Level<'a> {
     records: SpoolRecords<'a>,
 }
 
-impl Level<'_> {
+impl LoadingBucket<'_> {
     /// Returns true if the bucket has a key that its records lack. Reads at most one key more than
     /// there are records.
     fn has_other_keys(&self) -> bool {
@@ -223,7 +223,7 @@ impl Level<'_> {
 }
 
 /// The reason why a record cannot be staged.
-enum Refusal {
+enum RecordRefusal {
     /// The line contradicts the database. The text follows the path in the message.
     Conflict(&'static str),
     /// The line would add or replace an MVCC record.
@@ -231,9 +231,9 @@ enum Refusal {
     Failed(vfs::Error),
 }
 
-impl<E: Into<vfs::Error>> From<E> for Refusal {
-    fn from(e: E) -> Refusal {
-        Refusal::Failed(e.into())
+impl<E: Into<vfs::Error>> From<E> for RecordRefusal {
+    fn from(e: E) -> RecordRefusal {
+        RecordRefusal::Failed(e.into())
     }
 }
 
@@ -258,13 +258,13 @@ pub fn stage(opened: &OpenedStore, mut spool: Spool, force: bool) -> Result<Vec<
     let guarded_bucket =
         vfs.program().filter(|_| !force).map(|program| program.names().records.as_bytes());
     let mut stager = Stager { vfs: &vfs, streams_new_buckets, kept_sequences: 0 };
-    let mut stack = vec![Level {
+    let mut stack = vec![LoadingBucket {
         key: &[],
         ino: Ino::ROOT,
         base: Some(vfs.snapshot().root()),
         records: spool.root(),
     }];
-    let mut keeps_other_keys = stack.iter().any(Level::has_other_keys);
+    let mut keeps_other_keys = stack.iter().any(LoadingBucket::has_other_keys);
     while let Some(level) = stack.last_mut() {
         let Some(record) = level.records.next() else {
             stack.pop();
@@ -303,15 +303,15 @@ pub fn stage(opened: &OpenedStore, mut spool: Spool, force: bool) -> Result<Vec<
 /// Refuses `record` unless `records`, etcd's bucket `key`, has it already. A record is named by its
 /// revision, so one of another cluster would replace an unrelated key, or rewrite the history.
 fn refuse_change<'a>(
-    records: &Level<'a>,
+    records: &LoadingBucket<'a>,
     record: SpoolRecord<'a>,
-) -> std::result::Result<Option<Level<'a>>, Refusal> {
+) -> std::result::Result<Option<LoadingBucket<'a>>, RecordRefusal> {
     let old = records.base.map(|base| base.get(record.key)).transpose()?;
     match old.flatten() {
         Some(old) if matches!(record.kind, SpoolKind::Value) && old.value == record.body => {
             Ok(None)
         }
-        _ => Err(Refusal::MvccRecord),
+        _ => Err(RecordRefusal::MvccRecord),
     }
 }
 
@@ -343,20 +343,20 @@ fn mvcc_failure(opened: &OpenedStore, line: u64, input: &str) -> Failure {
 fn staging_failure(
     opened: &OpenedStore,
     spool: &Spool,
-    stack: &[Level<'_>],
+    stack: &[LoadingBucket<'_>],
     record: SpoolRecord<'_>,
-    refusal: Refusal,
+    refusal: RecordRefusal,
 ) -> Failure {
     let ancestor_keys = stack.iter().skip(1).map(|level| level.key);
     let keys: Vec<_> = ancestor_keys.chain([record.key]).collect();
     let path = name::path(keys.into_iter());
     match refusal {
-        Refusal::Conflict(why) => {
+        RecordRefusal::Conflict(why) => {
             let why = format!("{} {why}", path.maybe_quote());
             bad_line(&spool.name, record.line, &why, None)
         }
-        Refusal::MvccRecord => mvcc_failure(opened, record.line, &spool.name),
-        Refusal::Failed(e) => {
+        RecordRefusal::MvccRecord => mvcc_failure(opened, record.line, &spool.name),
+        RecordRefusal::Failed(e) => {
             let place = format!("line {} of {}: {path}", record.line, spool.name);
             vfs_failure(&opened.store, &place, &e)
         }
@@ -375,9 +375,9 @@ impl<'a> Stager<'a> {
     /// Stages one record of `level`. Returns the bucket whose records come next, if any.
     fn stage_record(
         &mut self,
-        level: &Level<'a>,
+        level: &LoadingBucket<'a>,
         record: SpoolRecord<'a>,
-    ) -> std::result::Result<Option<Level<'a>>, Refusal> {
+    ) -> std::result::Result<Option<LoadingBucket<'a>>, RecordRefusal> {
         let vfs = self.vfs;
         let key = record.key;
         let old = match level.base {
@@ -389,10 +389,10 @@ impl<'a> Stager<'a> {
                 if key == program::TREE.as_bytes() && record.kind != SpoolKind::Value {
                     return Ok(None);
                 }
-                return Err(Refusal::Conflict("is a view of etcd's keys, not a bucket"));
+                return Err(RecordRefusal::Conflict("is a view of etcd's keys, not a bucket"));
             }
             (SpoolKind::Value, Some(old)) if old.is_bucket() => {
-                return Err(Refusal::Conflict("is a bucket in the database, not a key"));
+                return Err(RecordRefusal::Conflict("is a bucket in the database, not a key"));
             }
             (SpoolKind::Value, Some(old)) if old.value == record.body => return Ok(None),
             (SpoolKind::Value, _) => {
@@ -401,11 +401,13 @@ impl<'a> Stager<'a> {
             }
             // From here on, the record is a bucket.
             (_, Some(old)) if !old.is_bucket() => {
-                return Err(Refusal::Conflict("is a key in the database, not a bucket"));
+                return Err(RecordRefusal::Conflict("is a key in the database, not a bucket"));
             }
             (_, Some(old)) => Some(vfs.snapshot().bucket(vfs.snapshot().bucket_ref(&old)?)),
             (_, None) if key.len() > MAX_KEY => {
-                return Err(Refusal::Conflict("has a name so long that it needs a new database"));
+                return Err(RecordRefusal::Conflict(
+                    "has a name so long that it needs a new database",
+                ));
             }
             (_, None) => None,
         };
@@ -422,7 +424,7 @@ impl<'a> Stager<'a> {
         if self.streams_new_buckets && base.is_none() {
             return Ok(None);
         }
-        Ok(Some(Level { key, ino, base, records: record.children() }))
+        Ok(Some(LoadingBucket { key, ino, base, records: record.children() }))
     }
 
     fn is_key_tree(&self, key: &[u8]) -> bool {

@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::job::{Job, LockedDatabase, Start, TransactionRequest, has_all_keys};
+use super::job::{InitialContent, Job, LockedDatabase, TransactionRequest, has_all_keys};
 use super::notes::{cost_of, nothing_written, quote_finding, split_overlong_page};
 use crate::bolt::check::{Finding, Kind, Severity};
 use crate::bolt::lost_writes::{Cure, Evidence, Examination, Rollback, lacks_only_freelist};
@@ -184,7 +184,7 @@ pub enum Trust {
 }
 
 /// The reason why a file is not repaired.
-pub(super) enum Refusal {
+pub(super) enum FileRefusal {
     /// Content is damaged, and no other state passes the tests.
     Damaged {
         /// The worst finding.
@@ -206,7 +206,7 @@ impl FileRepair {
     pub(super) fn decide(
         mut job: Job,
         request: &TransactionRequest,
-    ) -> Result<FileRepair, Refusal> {
+    ) -> Result<FileRepair, FileRefusal> {
         let force = request.force;
         let base = job.base();
         let progress = &job.progress;
@@ -231,7 +231,7 @@ impl FileRepair {
             Cure::ReplaceValues | Cure::Salvage(None) if force && structure_plan.is_some() => {
                 trust = Trust::Stale;
             }
-            Cure::ReplaceValues => return Err(Refusal::ZeroedValues(Box::new(examination))),
+            Cure::ReplaceValues => return Err(FileRefusal::ZeroedValues(Box::new(examination))),
             Cure::Salvage(None) => {
                 return Err(damage_refusal(&examination, structure_plan.is_some()));
             }
@@ -257,7 +257,7 @@ impl FileRepair {
             job.report = other.examination.report.duplicate();
         }
         if let Some(excessive) = rollback.take_if(|other| other.is_excessive && !force) {
-            return Err(Refusal::Excessive(excessive));
+            return Err(FileRefusal::Excessive(excessive));
         }
         Ok(FileRepair {
             // A state is only kept or chosen if its check leaves no doubt about the pages in use.
@@ -297,7 +297,7 @@ impl FileRepair {
                 progress,
             ));
         }
-        let result = self.job.write(Start::Database, &has_all_keys(report), |disk| {
+        let result = self.job.write(InitialContent::Database, &has_all_keys(report), |disk| {
             let committed = self.plan.commit(disk, base, report)?;
             Ok((committed.meta, committed))
         })?;
@@ -364,8 +364,8 @@ fn trust_in(examination: &Examination) -> Trust {
     if examination.is_verified() { Trust::Verified } else { Trust::Unverified }
 }
 
-fn damage_refusal(examination: &Examination, can_be_forced: bool) -> Refusal {
-    Refusal::Damaged {
+fn damage_refusal(examination: &Examination, can_be_forced: bool) -> FileRefusal {
+    FileRefusal::Damaged {
         first: examination.report.findings.iter().next().cloned(),
         errors: examination.count(Severity::Error),
         can_be_forced,
@@ -381,10 +381,10 @@ fn newer_state(base: &Snapshot) -> Option<Snapshot> {
 }
 
 /// `salvage` is the command to run instead.
-fn explain_refusal(path: &Path, refusal: &Refusal, salvage: &CommandLine) -> Failure {
+fn explain_refusal(path: &Path, refusal: &FileRefusal, salvage: &CommandLine) -> Failure {
     let shown = path.maybe_quote();
     let (what, details, force_hint) = match refusal {
-        Refusal::Damaged { first, errors, can_be_forced } => {
+        FileRefusal::Damaged { first, errors, can_be_forced } => {
             let errors = count(*errors, "error");
             (
                 format!(
@@ -394,13 +394,13 @@ fn explain_refusal(path: &Path, refusal: &Refusal, salvage: &CommandLine) -> Fai
                 can_be_forced.then_some("--force keeps the stale content"),
             )
         }
-        Refusal::ZeroedValues(examination) => {
+        FileRefusal::ZeroedValues(examination) => {
             return Failure::of(format!("{shown} is damaged, and a repair changes no value"))
                 .with_all(quote_finding(examination.report.findings.iter().next()))
                 .with(nothing_written())
                 .with_all(lost_writes::advise_replacing(path, examination));
         }
-        Refusal::Excessive(rollback) => {
+        FileRefusal::Excessive(rollback) => {
             let state = lost_writes::describe_state(rollback);
             (
                 format!("a rollback of {shown} to {state} loses more than the damage did"),

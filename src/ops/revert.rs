@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::diff::Printer;
 use super::diff::databases::stored_view;
-use super::direct::{DatabaseSource, Purpose, State, commit, vfs_failure};
+use super::direct::{DatabaseSource, Purpose, StateToOpen, commit, vfs_failure};
 use super::notes::nothing_written;
 use super::undo::state_before;
 use crate::bolt::Snapshot;
@@ -18,7 +18,7 @@ use crate::fs::store::{Store, StoreRole};
 use crate::fs::undo::delta::Delta;
 use crate::fs::undo::format::database_of;
 use crate::fs::undo::history::{History, Staleness};
-use crate::fs::undo::merge::{DeletedMoves, Reason};
+use crate::fs::undo::merge::{DeletedMoves, UndoSkipReason};
 use crate::fs::undo::plan::{Skipped, SkippedChange, UndoPlan};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -104,7 +104,7 @@ impl Revert {
         }
         let source = DatabaseSource { view: stored_view(&self.source.view), ..self.source.clone() };
         let purpose = Purpose::Edit(&self.destination, &StoreRole::Command);
-        let mut store = (source.opener)(&source, purpose, State::Current)?.store;
+        let mut store = (source.opener)(&source, purpose, StateToOpen::Current)?.store;
         // The file may have been replaced or compacted before it was locked.
         let Some(found) = self.find(path, store.vfs().snapshot()) else {
             return Ok(None);
@@ -224,7 +224,7 @@ impl Revert {
             .filter_map(|conflict| self.advise_on_move(store, &conflict));
         advice.extend(moves.take(self.list_limit()));
 
-        if plan.conflicts().any(|conflict| conflict.reason == Reason::MovedValueDeleted) {
+        if plan.conflicts().any(|conflict| conflict.reason == UndoSkipReason::MovedValueDeleted) {
             // The move of a key is only inferred, so the user may overrule this conflict.
             let force = CommandLine::again().flag("--force");
             advice.push(Note::hint("if the commit has moved no key").run(force));
@@ -316,14 +316,14 @@ impl Revert {
     }
 }
 
-fn describe_reason(reason: Reason) -> &'static str {
+fn describe_reason(reason: UndoSkipReason) -> &'static str {
     match reason {
-        Reason::Changed => "changed since",
-        Reason::BucketGone => "its bucket was deleted since",
-        Reason::NotEmpty => "the bucket has later writes",
-        Reason::Dependent => "depends on another conflict",
-        Reason::HoldsMovedValue => "has the old value of a key that is not restored",
-        Reason::MovedValueDeleted => "its value was moved to a key that was deleted since",
-        Reason::Damaged => "the database is damaged here",
+        UndoSkipReason::Changed => "changed since",
+        UndoSkipReason::BucketGone => "its bucket was deleted since",
+        UndoSkipReason::NotEmpty => "the bucket has later writes",
+        UndoSkipReason::Dependent => "depends on another conflict",
+        UndoSkipReason::HoldsMovedValue => "has the old value of a key that is not restored",
+        UndoSkipReason::MovedValueDeleted => "its value was moved to a key that was deleted since",
+        UndoSkipReason::Damaged => "the database is damaged here",
     }
 }

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use super::job::{Job, LockedDatabase, TransactionRequest};
 use super::notes::nothing_written;
-use super::repair::{FileRepair, Refusal, RepairCommit, Trust};
+use super::repair::{FileRefusal, FileRepair, RepairCommit, Trust};
 use crate::bolt::meta::other_slot;
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::fs::commit::destination::Destination;
@@ -96,8 +96,8 @@ pub fn undo(
             }
             return Ok(Undone { commit, is_verified });
         }
-        Ok(_) | Err(Refusal::Excessive(_) | Refusal::ZeroedValues(_)) => true,
-        Err(Refusal::Damaged { can_be_forced, .. }) => can_be_forced,
+        Ok(_) | Err(FileRefusal::Excessive(_) | FileRefusal::ZeroedValues(_)) => true,
+        Err(FileRefusal::Damaged { can_be_forced, .. }) => can_be_forced,
     };
     let shown = request.database.maybe_quote();
     let check = CommandLine::on("check", &request.database);

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use super::job::{Job, Start, has_all_keys};
+use super::job::{InitialContent, Job, has_all_keys};
 use super::notes::{nothing_written, quote_finding};
 use crate::bolt::Error;
 use crate::bolt::check::{Report, Severity};
@@ -148,7 +148,7 @@ fn remove_undo_records(job: &Job, history: io::Result<History>) -> Result<Vec<No
 fn commit_and_overwrite(job: &Job, unused: &Unused, notes: &mut Vec<Note>) -> Result<WipeEffect> {
     let base = job.base();
     let report = &job.report;
-    let written = job.write(Start::Database, &has_all_keys(report), |disk| {
+    let written = job.write(InitialContent::Database, &has_all_keys(report), |disk| {
         let committed = renew(disk, base, report)?;
         let mut advance = job.progress.of(Phase::Wiping);
         let mut tick = |bytes_done| advance(bytes_done, unused.free);

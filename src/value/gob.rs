@@ -44,7 +44,7 @@ const TEXT_MARSHALER_TYPE: usize = 6;
 
 /// A name and a type ID, which describe a field of a struct.
 #[derive(Clone, Copy, Default)]
-pub struct Field<'a> {
+pub struct StructField<'a> {
     pub name: &'a str,
     pub id: TypeId,
 }
@@ -53,7 +53,7 @@ pub struct Field<'a> {
 pub enum Type<'a> {
     Struct {
         name: &'a str,
-        fields: Vec<Field<'a>>,
+        fields: Vec<StructField<'a>>,
     },
     /// A slice, or with `len` an array.
     List {
@@ -110,7 +110,7 @@ pub struct Gob<'a> {
     /// The values of the stream, at least one.
     pub values: Vec<(TypeId, Item<'a>)>,
     /// The concrete type of each interface value.
-    pub concrete_types: Vec<(Site, Field<'a>)>,
+    pub concrete_types: Vec<(Site, StructField<'a>)>,
     /// The bytes of each [`Item::Opaque`].
     pub opaque_values: Vec<(TypeId, &'a [u8])>,
 }
@@ -141,7 +141,7 @@ impl<'a> Gob<'a> {
     }
 
     /// Returns the fields of the type `id`, if it is a struct.
-    pub fn fields(&self, id: TypeId) -> Option<&[Field<'a>]> {
+    pub fn fields(&self, id: TypeId) -> Option<&[StructField<'a>]> {
         match self.types.get(&id)? {
             Type::Struct { fields, .. } => Some(fields),
             _ => None,
@@ -293,8 +293,8 @@ impl<'a> GobReader<'a> {
     }
 
     /// Consumes Go's `fieldType` or `CommonType`.
-    fn read_field(&mut self) -> Option<Field<'a>> {
-        let mut field = Field::default();
+    fn read_field(&mut self) -> Option<StructField<'a>> {
+        let mut field = StructField::default();
         self.for_each_field(|reader, index| {
             match index {
                 0 => field.name = str::from_utf8(reader.read_bytes()?).ok()?,
@@ -332,7 +332,7 @@ impl<'a> GobReader<'a> {
                 name => {
                     let id = self.read_type_id(Position::InInterface)?;
                     let _len = self.read_unsigned()?;
-                    self.gob.concrete_types.push((site, Field { name, id }));
+                    self.gob.concrete_types.push((site, StructField { name, id }));
                     Item::Interface(name, Box::new(self.read_whole(id, site, depth + 1)?))
                 }
             },

@@ -203,7 +203,7 @@ impl DecimalDoubt {
 
 /// The meaning of saved content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Saved {
+pub enum SavedMeaning {
     /// The content stands for a number.
     Number {
         /// The number.
@@ -223,26 +223,26 @@ pub fn save<'a>(
     content: &[u8],
     mut earlier: impl Iterator<Item = &'a [u8]>,
     siblings: impl FnOnce(Reach) -> Siblings,
-) -> Saved {
+) -> SavedMeaning {
     if content.len() > MAX_CONTENT {
-        return Saved::Other;
+        return SavedMeaning::Other;
     }
     let converted = to_plain_utf8(content);
     let text = converted.as_deref().unwrap_or(content).trim_ascii();
     if !is_decimal(text) {
-        return Saved::Other;
+        return SavedMeaning::Other;
     }
     let doubt = match earlier.find(|value| !value.is_empty()).map(read) {
-        Some(None) => return Saved::Other,
+        Some(None) => return SavedMeaning::Other,
         Some(Some(old)) => {
             let reach = if old == 0 { Reach::Far } else { Reach::Near };
             siblings(reach).doubt_order_of(old).then_some(DecimalDoubt::ByteOrder)
         }
         None => match siblings(Reach::Far) {
-            siblings if siblings.lack_numbers() => return Saved::Other,
+            siblings if siblings.lack_numbers() => return SavedMeaning::Other,
             siblings if siblings.seem_otherwise_encoded() => Some(DecimalDoubt::ByteOrder),
             siblings => (siblings.decimals > 0).then_some(DecimalDoubt::MixedBucket),
         },
     };
-    parse(text).map_or(Saved::OutOfRange, |number| Saved::Number { number, doubt })
+    parse(text).map_or(SavedMeaning::OutOfRange, |number| SavedMeaning::Number { number, doubt })
 }

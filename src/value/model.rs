@@ -14,7 +14,7 @@ use crate::host::text::plural::count;
 
 /// The place of a model.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum ModelPlace {
     /// The old value of the key.
     OldValue,
     /// The same key in a sibling bucket.
@@ -103,7 +103,7 @@ pub fn numeric_input(content: &[u8]) -> Option<String> {
 
 /// The strength of the evidence against a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Evidence {
+pub enum EvidenceStrength {
     /// A sibling bucket disagrees with the value's own bucket, or with raw input.
     Disputed,
     /// The model contradicts the value.
@@ -118,9 +118,9 @@ pub struct UnlikeModel {
     /// The model.
     pub model: Model,
     /// The place of the model.
-    pub place: Place,
+    pub place: ModelPlace,
     /// Decides between a warning, an unsafe edit and a refusal.
-    pub evidence: Evidence,
+    pub evidence: EvidenceStrength,
     /// The input, if it is numeric.
     pub typed: Option<String>,
     /// The model is also valid gob.
@@ -131,11 +131,11 @@ pub struct UnlikeModel {
 
 impl UnlikeModel {
     /// Describes the value `new`, which `model` contradicts.
-    pub fn new(model: Model, place: Place, new: &[u8]) -> UnlikeModel {
+    pub fn new(model: Model, place: ModelPlace, new: &[u8]) -> UnlikeModel {
         UnlikeModel {
             model,
             place,
-            evidence: Evidence::Contradicts,
+            evidence: EvidenceStrength::Contradicts,
             typed: numeric_input(new),
             may_be_gob: false,
             needs_int: false,
@@ -146,7 +146,7 @@ impl UnlikeModel {
     pub fn short(&self) -> String {
         match (self.model, self.place) {
             (Model::Text, _) => "a number, but may be text".to_owned(),
-            (Model::Binary { len, .. }, Place::OldValue) => {
+            (Model::Binary { len, .. }, ModelPlace::OldValue) => {
                 format!("no longer a {} of {}", self.noun(), count(len as u64, "byte"))
             }
             (Model::Binary { .. }, _) => format!("other values are {}s", self.noun()),
@@ -157,21 +157,21 @@ impl UnlikeModel {
     pub fn problem(&self) -> String {
         let Model::Binary { len, .. } = self.model else {
             let others = match self.place {
-                Place::SiblingBucket => "this key is text in a sibling bucket",
-                Place::OldValue | Place::Bucket => "the values of its bucket are text",
+                ModelPlace::SiblingBucket => "this key is text in a sibling bucket",
+                ModelPlace::OldValue | ModelPlace::Bucket => "the values of its bucket are text",
             };
             return format!("is stored as a number, but {others}");
         };
         let (noun, size) = (self.noun(), count(len as u64, "byte"));
         match self.place {
-            Place::OldValue if self.evidence == Evidence::Certain => {
+            ModelPlace::OldValue if self.evidence == EvidenceStrength::Certain => {
                 format!("--int would store text over this {noun} of {size}")
             }
-            Place::OldValue => format!("was a {noun} of {size} and is not any more"),
-            Place::SiblingBucket => {
+            ModelPlace::OldValue => format!("was a {noun} of {size} and is not any more"),
+            ModelPlace::SiblingBucket => {
                 format!("has another form than in a sibling bucket, where it is a {noun} of {size}")
             }
-            Place::Bucket => format!("the other values in this bucket are {noun}s of {size}"),
+            ModelPlace::Bucket => format!("the other values in this bucket are {noun}s of {size}"),
         }
     }
 

@@ -10,7 +10,7 @@ use memchr::memchr;
 use regex::bytes::{Regex, RegexBuilder};
 
 use longest::{LongestMatcher, MAX_NFA_SIZE};
-pub use translate::{Extent, Invalid, Options, Syntax};
+pub use translate::{Extent, Invalid, RegexOptions, Syntax};
 use translate::{Translation, translate};
 
 /// A compiled regex.
@@ -27,7 +27,7 @@ impl GrepRegex {
     ///
     /// # Errors
     /// GNU grep refuses the regex, or may match it in another way.
-    pub fn new(regex: &str, options: Options) -> Result<GrepRegex, Invalid> {
+    pub fn new(regex: &str, options: RegexOptions) -> Result<GrepRegex, Invalid> {
         const TOO_LARGE: Invalid = "it is too large or too deeply nested";
         let Translation { exact, relaxed } = translate(regex, options)?;
         // This comes first, because it limits the size.

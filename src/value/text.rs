@@ -5,7 +5,7 @@
 //!
 //! Saved content becomes the new value of its key by the first of these rules that matches:
 //!
-//! | previous value | content | stored | [`Note`] |
+//! | previous value | content | stored | [`SaveRule`] |
 //! | --- | --- | --- | --- |
 //! | any | equal to it | old value | `Unchanged` |
 //! | text | text as UTF-16, or with a byte order mark | as for plain text | `EncodingKept` |
@@ -42,17 +42,17 @@ use super::{encoding, int, json};
 /// The value to store for saved content.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stored<'a> {
-    /// The bytes to store: the previous value if [`Note::Unchanged`].
+    /// The bytes to store: the previous value if [`SaveRule::Unchanged`].
     pub bytes: Cow<'a, [u8]>,
     /// The rule by which the bytes were derived from the content.
-    pub note: Note,
+    pub note: SaveRule,
     /// Set if the content stands for a binary value, to which the rules here do not apply.
     pub binary: Option<Binary>,
 }
 
 impl<'a> Stored<'a> {
     /// Creates a value whose content is not the JSON of a binary value.
-    pub fn new(bytes: Cow<'a, [u8]>, note: Note) -> Stored<'a> {
+    pub fn new(bytes: Cow<'a, [u8]>, note: SaveRule) -> Stored<'a> {
         Stored { bytes, note, binary: None }
     }
 
@@ -93,7 +93,7 @@ pub enum Binary {
 
 /// The rule by which a value was derived from saved content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Note {
+pub enum SaveRule {
     /// The value is the content.
     AsWritten,
     /// The value exists already: the content is equivalent to it, or it was only moved.
@@ -121,11 +121,11 @@ pub enum Note {
 pub fn stored<'a>(content: &'a [u8], previous: Option<&'a [u8]>) -> Stored<'a> {
     let Some(previous) = previous else {
         return match compact_original(content) {
-            Some(value) => Stored::new(Cow::Owned(value), Note::JsonCompacted),
-            None => Stored::new(Cow::Borrowed(content), Note::AsWritten),
+            Some(value) => Stored::new(Cow::Owned(value), SaveRule::JsonCompacted),
+            None => Stored::new(Cow::Borrowed(content), SaveRule::AsWritten),
         };
     };
-    let unchanged = Stored::new(Cow::Borrowed(previous), Note::Unchanged);
+    let unchanged = Stored::new(Cow::Borrowed(previous), SaveRule::Unchanged);
     if content == previous {
         return unchanged;
     }
@@ -134,15 +134,15 @@ pub fn stored<'a>(content: &'a [u8], previous: Option<&'a [u8]>) -> Stored<'a> {
     if previous.is_empty()
         && let Some(value) = compact_original(content)
     {
-        return Stored::new(Cow::Owned(value), Note::JsonCompacted);
+        return Stored::new(Cow::Owned(value), SaveRule::JsonCompacted);
     }
     match convert_to_form_of(previous, content) {
         None => stored_plain(content, previous),
         Some((text, conversion_note)) => {
             let Stored { bytes, note, .. } = stored_plain(&text, previous);
             let note = match note {
-                Note::Unchanged => return unchanged,
-                Note::NoLongerJson => note,
+                SaveRule::Unchanged => return unchanged,
+                SaveRule::NoLongerJson => note,
                 _ => conversion_note,
             };
             Stored::new(Cow::Owned(bytes.into_owned()), note)
@@ -151,7 +151,7 @@ pub fn stored<'a>(content: &'a [u8], previous: Option<&'a [u8]>) -> Stored<'a> {
 }
 
 /// Converts `content` to the encoding and line endings of `previous`, if they differ.
-fn convert_to_form_of(previous: &[u8], content: &[u8]) -> Option<(Vec<u8>, Note)> {
+fn convert_to_form_of(previous: &[u8], content: &[u8]) -> Option<(Vec<u8>, SaveRule)> {
     // In JSON the ends of lines are white space, and need no conversion.
     let is_json = json::inspect(previous).is_some();
     if let Some(mut text) = encoding::to_plain_utf8(content)
@@ -161,18 +161,18 @@ fn convert_to_form_of(previous: &[u8], content: &[u8]) -> Option<(Vec<u8>, Note)
         if !is_json {
             text = encoding::with_line_feeds(&text, previous).unwrap_or(text);
         }
-        return Some((text, Note::EncodingKept));
+        return Some((text, SaveRule::EncodingKept));
     }
     if is_json {
         return None;
     }
-    encoding::with_line_feeds(content, previous).map(|text| (text, Note::LineEndsKept))
+    encoding::with_line_feeds(content, previous).map(|text| (text, SaveRule::LineEndsKept))
 }
 
 /// Like [`stored`], for content that has the encoding and line endings of `previous`.
 fn stored_plain<'a>(content: &'a [u8], previous: &'a [u8]) -> Stored<'a> {
     let as_written = |note| Stored::new(Cow::Borrowed(content), note);
-    let unchanged = Stored::new(Cow::Borrowed(previous), Note::Unchanged);
+    let unchanged = Stored::new(Cow::Borrowed(previous), SaveRule::Unchanged);
     if content == previous {
         return unchanged;
     }
@@ -180,16 +180,16 @@ fn stored_plain<'a>(content: &'a [u8], previous: &'a [u8]) -> Stored<'a> {
         // Unedited indented text collapses to the previous value.
         return match json::collapse(content, shown.style) {
             Some(value) if value == previous => unchanged,
-            Some(value) => Stored::new(Cow::Owned(value), Note::JsonStyleKept),
-            None => as_written(Note::NoLongerJson),
+            Some(value) => Stored::new(Cow::Owned(value), SaveRule::JsonStyleKept),
+            None => as_written(SaveRule::NoLongerJson),
         };
     }
     if is_one_newline_longer(content, previous) {
         return unchanged;
     }
     match without_newline(content, previous) {
-        Some(value) => Stored::new(Cow::Borrowed(value), Note::NewlineLeftOff),
-        None => as_written(Note::AsWritten),
+        Some(value) => Stored::new(Cow::Borrowed(value), SaveRule::NewlineLeftOff),
+        None => as_written(SaveRule::AsWritten),
     }
 }
 
@@ -204,7 +204,7 @@ pub fn stored_of<'a>(content: Cow<'a, [u8]>, previous: Option<Cow<'a, [u8]>>) ->
     // Borrowed bytes are either the previous value or a prefix of the content.
     let bytes = match (converted, previous) {
         (Some(converted), _) => Cow::Owned(converted),
-        (None, Some(previous)) if note == Note::Unchanged => previous,
+        (None, Some(previous)) if note == SaveRule::Unchanged => previous,
         (None, _) => match content {
             Cow::Borrowed(content) => Cow::Borrowed(content.get(..len).unwrap_or(content)),
             Cow::Owned(mut content) => {
@@ -219,8 +219,8 @@ pub fn stored_of<'a>(content: Cow<'a, [u8]>, previous: Option<Cow<'a, [u8]>>) ->
 /// Like [`stored_of`], but converts nothing: the value is the content.
 pub fn stored_raw<'a>(content: Cow<'a, [u8]>, previous: Option<Cow<'a, [u8]>>) -> Stored<'a> {
     match previous {
-        Some(previous) if previous == content => Stored::new(previous, Note::Unchanged),
-        _ => Stored::new(content, Note::AsWritten),
+        Some(previous) if previous == content => Stored::new(previous, SaveRule::Unchanged),
+        _ => Stored::new(content, SaveRule::AsWritten),
     }
 }
 

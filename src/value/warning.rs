@@ -7,12 +7,13 @@ use std::borrow::Cow;
 use std::mem::discriminant;
 
 use super::binary_number::{self, NumberLayout};
-use super::model::{Evidence, Model, Place, UnlikeModel, numeric_input};
+use super::int::{self, DecimalDoubt};
+use super::model::{EvidenceStrength, Model, ModelPlace, UnlikeModel, numeric_input};
 use super::retyped::{self, Retyped};
-use super::text::{Note, is_text};
-use super::{broken, encoding, escapes, int, json, number};
+use super::text::{SaveRule, is_text};
+use super::{broken, encoding, escapes, json, number};
 use crate::host::command_line::CommandLine;
-use crate::host::terminal::message;
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 
 /// A warning on one edit.
@@ -116,7 +117,7 @@ pub enum Warning {
     /// A new key is binary, and its name in hex is the text of another key. That key has this name.
     TextTwin(String),
     /// With `--int`, a decimal may be meant otherwise than it is stored.
-    NumberInDoubt(int::DecimalDoubt),
+    NumberInDoubt(DecimalDoubt),
     /// The value is text where its model is binary, or the reverse.
     UnlikeModel(UnlikeModel),
     /// With `--int`, no stored value shows whether a decimal is meant as a number or as text.
@@ -262,7 +263,7 @@ impl Warning {
     pub fn is_refusal(&self) -> bool {
         match self {
             Warning::Refused(_) | Warning::Unencodable(_) => true,
-            Warning::UnlikeModel(unlike) => unlike.evidence == Evidence::Certain,
+            Warning::UnlikeModel(unlike) => unlike.evidence == EvidenceStrength::Certain,
             _ => false,
         }
     }
@@ -280,7 +281,9 @@ impl Warning {
     /// Returns the class. This is the only definition of an unsafe edit.
     pub fn class(&self) -> Class {
         match self {
-            Warning::UnlikeModel(UnlikeModel { evidence: Evidence::Disputed, .. }) => Class::Risky,
+            Warning::UnlikeModel(UnlikeModel { evidence: EvidenceStrength::Disputed, .. }) => {
+                Class::Risky
+            }
             Warning::Leftover
             | Warning::ToolFile
             | Warning::NoLongerJson
@@ -368,10 +371,8 @@ impl Warning {
             Warning::KeyOutOfRange => "a text key, out of the range of --int".into(),
             Warning::TextTwin(_) => "binary, but a text key reads the same".into(),
             Warning::UuidAsText(_) => "other keys are binary UUIDs".into(),
-            Warning::NumberInDoubt(int::DecimalDoubt::ByteOrder) => {
-                "may need another encoding".into()
-            }
-            Warning::NumberInDoubt(int::DecimalDoubt::CopyOfNumber) => {
+            Warning::NumberInDoubt(DecimalDoubt::ByteOrder) => "may need another encoding".into(),
+            Warning::NumberInDoubt(DecimalDoubt::CopyOfNumber) => {
                 "text, but may be a number".into()
             }
             Warning::NumberInDoubt(_) => "a number, but may be text".into(),
@@ -528,11 +529,11 @@ impl Warning {
             Warning::AboveSequence { .. } => {
                 "the application may assign this ID again and overwrite the record".to_owned()
             }
-            Warning::UnlikeModel(UnlikeModel { evidence: Evidence::Disputed, .. }) => {
+            Warning::UnlikeModel(UnlikeModel { evidence: EvidenceStrength::Disputed, .. }) => {
                 "sibling buckets can differ, so it may be right".to_owned()
             }
             Warning::UnlikeIds { .. }
-            | Warning::UnlikeModel(UnlikeModel { place: Place::Bucket, .. }) => {
+            | Warning::UnlikeModel(UnlikeModel { place: ModelPlace::Bucket, .. }) => {
                 "the application may crash on this one".to_owned()
             }
             _ => return None,
@@ -541,7 +542,7 @@ impl Warning {
 
     /// Returns the hint on how to correct the edit. It names its subject, because a report may have
     /// several warnings.
-    pub fn fix(&self, stage: Stage, made_by: MadeBy) -> Option<message::Note> {
+    pub fn fix(&self, stage: Stage, made_by: MadeBy) -> Option<Note> {
         let place = made_by.place_of_option();
         let text = match self {
             Warning::Leftover | Warning::ToolFile => "delete the leftover if you did not mean it",
@@ -564,7 +565,7 @@ impl Warning {
             Warning::OfLibrary(library) => {
                 let name = library.name();
                 let text = format!("call {name}'s ReIndex for the changed types before any query");
-                return Some(message::Note::hint(text));
+                return Some(Note::hint(text));
             }
             Warning::OtherEncoding => "save the text as UTF-8 without a byte order mark",
             Warning::EndsInNewline => {
@@ -582,7 +583,7 @@ impl Warning {
             Warning::UnlikeIds { intended: Some(key), .. } => return Some(key.fix(stage, made_by)),
             Warning::NumberAmongOthers { id, are_text: true } => {
                 let text = format!("for a text key, give the name %3{id}");
-                return Some(message::Note::hint(text));
+                return Some(Note::hint(text));
             }
             Warning::NumberAmongOthers { are_text: false, .. } => {
                 "give the key the form of the others"
@@ -592,12 +593,12 @@ impl Warning {
             ),
             Warning::TextTwin(name) => &format!("for the text key, give the name {name}"),
             Warning::UuidAsText(name) => {
-                return Some(message::Note::hint(format!("for the binary UUID, name it {name}")));
+                return Some(Note::hint(format!("for the binary UUID, name it {name}")));
             }
-            Warning::NumberInDoubt(int::DecimalDoubt::ByteOrder) => {
+            Warning::NumberInDoubt(DecimalDoubt::ByteOrder) => {
                 "for another encoding, write the output of `boltfs value` with --little-endian or --float"
             }
-            Warning::NumberInDoubt(int::DecimalDoubt::CopyOfNumber) => {
+            Warning::NumberInDoubt(DecimalDoubt::CopyOfNumber) => {
                 "for text, write it with printf; for a number, write the output of `boltfs value --int`"
             }
             Warning::NumberInDoubt(_)
@@ -617,15 +618,15 @@ impl Warning {
             }
             _ => return None,
         };
-        Some(message::Note::hint(text))
+        Some(Note::hint(text))
     }
 }
 
 /// Returns the hint on how to store a number like its binary model.
-fn number_fix(unlike: &UnlikeModel, stage: Stage, made_by: MadeBy) -> message::Note {
+fn number_fix(unlike: &UnlikeModel, stage: Stage, made_by: MadeBy) -> Note {
     let Some(layout) = unlike.model.layout() else {
         let text = "write the bytes in the application's encoding; for fixed-width numbers, see";
-        return message::Note::hint(text).run(CommandLine::new("value").flag("--help"));
+        return Note::hint(text).run(CommandLine::new("value").flag("--help"));
     };
     let first = if unlike.needs_int {
         advice_on_int(stage, made_by)
@@ -635,12 +636,12 @@ fn number_fix(unlike: &UnlikeModel, stage: Stage, made_by: MadeBy) -> message::N
     } else {
         ""
     };
-    message::Note::hint(format!("{first}write the output of"))
+    Note::hint(format!("{first}write the output of"))
         .run(layout.command(unlike.typed.as_deref().unwrap_or("NUMBER")))
 }
 
 impl IntendedKey {
-    fn fix(&self, stage: Stage, made_by: MadeBy) -> message::Note {
+    fn fix(&self, stage: Stage, made_by: MadeBy) -> Note {
         let id = self.id;
         let path = self.path.maybe_quote();
         if self.exists {
@@ -649,12 +650,12 @@ impl IntendedKey {
             } else {
                 String::new()
             };
-            return message::Note::hint(format!(
+            return Note::hint(format!(
                 "ID {id} exists already as {path}: delete the new key, or give it an unused ID{int}"
             ));
         }
         let add_int = if self.needs_int { advice_on_int(stage, made_by) } else { "" };
-        message::Note::hint(format!("{add_int}rename it to {path}, the name from"))
+        Note::hint(format!("{add_int}rename it to {path}, the name from"))
             .run(CommandLine::new("name").option("--int", id))
     }
 }
@@ -671,12 +672,12 @@ pub fn on_emptied(old: Option<&[u8]>, new: &[u8]) -> Option<Warning> {
 
 /// Returns the warnings about a key whose value changes from `old` (`None` for a new key) to `new`.
 /// `note` is how `new` was derived from the saved content.
-pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
+pub fn on_value(old: Option<&[u8]>, new: &[u8], note: SaveRule) -> Vec<Warning> {
     if let Some(old) = old
         && may_break_number(old, new)
         && let Some(model @ Model::Binary { .. }) = Model::of_value(old)
     {
-        return vec![Warning::UnlikeModel(UnlikeModel::new(model, Place::OldValue, new))];
+        return vec![Warning::UnlikeModel(UnlikeModel::new(model, ModelPlace::OldValue, new))];
     }
     // One number replaces another: its bytes may look like a byte order mark or a newline.
     if let Some(old) = old
@@ -687,16 +688,16 @@ pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
     }
     let mut warnings = Vec::new();
     match note {
-        Note::NoLongerJson => warnings.push(invalid_json_warning(new)),
-        Note::NewlineLeftOff => warnings.push(Warning::NewlineLeftOff),
-        Note::JsonCompacted if matches!(new, b"{}" | b"[]") => {
+        SaveRule::NoLongerJson => warnings.push(invalid_json_warning(new)),
+        SaveRule::NewlineLeftOff => warnings.push(Warning::NewlineLeftOff),
+        SaveRule::JsonCompacted if matches!(new, b"{}" | b"[]") => {
             warnings.push(Warning::EmptyJsonTrimmed)
         }
-        Note::JsonCompacted => warnings.push(Warning::StoredCompact),
-        Note::EncodingKept => warnings.push(Warning::EncodingKept),
-        Note::LineEndsKept => warnings.push(Warning::LineEndsKept),
-        Note::AsWritten if has_odd_newline(old, new) => warnings.push(Warning::EndsInNewline),
-        Note::AsWritten | Note::Unchanged | Note::JsonStyleKept => {}
+        SaveRule::JsonCompacted => warnings.push(Warning::StoredCompact),
+        SaveRule::EncodingKept => warnings.push(Warning::EncodingKept),
+        SaveRule::LineEndsKept => warnings.push(Warning::LineEndsKept),
+        SaveRule::AsWritten if has_odd_newline(old, new) => warnings.push(Warning::EndsInNewline),
+        SaveRule::AsWritten | SaveRule::Unchanged | SaveRule::JsonStyleKept => {}
     }
     let was_text = old.is_some_and(|old| !old.is_empty() && is_text(old));
     let has_new_bom = encoding::is_marked(new) && !old.is_some_and(encoding::is_marked);
@@ -707,7 +708,7 @@ pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
         return warnings;
     };
     // With these notes, the conversion has parsed the content already.
-    let is_parsed = matches!(note, Note::NoLongerJson | Note::JsonStyleKept);
+    let is_parsed = matches!(note, SaveRule::NoLongerJson | SaveRule::JsonStyleKept);
     if !is_parsed && looks_like_json(old) && json::is_json(old) && !json::is_json(new) {
         warnings.push(invalid_json_warning(new));
     }

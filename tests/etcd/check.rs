@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 use boltfs::bolt::{BucketEdit, Edit, Edits, Source};
-use boltfs::etcd::check::{Finding, Severity, check};
+use boltfs::etcd::check::{Consequence, DataFinding, check};
 use boltfs::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 
 use crate::common::{Etcd, Rng, TempDir};
@@ -29,14 +29,14 @@ struct Fault<'a> {
     bucket: &'static [u8],
     key: &'a [u8],
     value: Vec<u8>,
-    severity: Severity,
+    severity: Consequence,
     /// A part of the finding's message.
     words: &'static str,
 }
 
 /// Returns the faults, given a valid record `good` for the element `key`.
 fn faults<'a>(key: &'a [u8], good: KeyValue<'_>) -> Vec<Fault<'a>> {
-    use Severity::{EndsEtcd, ServedWrongly};
+    use Consequence::{EndsEtcd, ServedWrongly};
     let served_wrongly = |change: fn(&mut KeyValue<'_>), words| {
         let mut kv = good;
         change(&mut kv);
@@ -94,9 +94,9 @@ fn each_kind_of_invalid_record_is_found() {
         let wrong = dir.join(&format!("{number}.db"));
         std::fs::copy(&file, &wrong).unwrap();
         commit_to(&open_writable(&wrong), &open(&wrong), put_edit(bucket, key, &value));
-        let mut found: Vec<Finding> = Vec::new();
+        let mut found: Vec<DataFinding> = Vec::new();
         check(&open(&wrong), &mut |finding| found.push(finding));
-        let is_expected = |f: &Finding| {
+        let is_expected = |f: &DataFinding| {
             f.element == key
                 && f.problem.severity() == severity
                 && f.problem.to_string().contains(words)

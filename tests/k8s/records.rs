@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use boltfs::etcd::check::{Problem, Severity, check};
+use boltfs::etcd::check::{Consequence, Problem, check};
 use boltfs::etcd::cluster::validation::{Concern, review};
-use boltfs::etcd::mvcc::append::{AppendOptions, Appended, KeyChange, append};
+use boltfs::etcd::mvcc::append::{AppendOptions, KeyChange, MvccAdditions, append};
 use boltfs::etcd::mvcc::history::deleted;
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::k8s::display::{Saved, save};
@@ -21,7 +21,7 @@ const CONFIG: &str = "/registry/configmaps/default/cm-1";
 fn change_key(file: &Path, key: &str, change: KeyChange<'_>) -> i64 {
     let snapshot = open(file);
     let index = Index::latest(&snapshot).unwrap();
-    let none = Appended::default();
+    let none = MvccAdditions::default();
     let changes = BTreeMap::from([(key.as_bytes().to_vec(), change)]);
     let appended = append(&snapshot, &index, &changes, AppendOptions::default(), &none).unwrap();
     commit_to(&open_writable(file), &snapshot, appended.edits());
@@ -43,7 +43,7 @@ fn a_truncated_object_is_found() {
     let mut found = Vec::new();
     check(&open(&file), &mut |finding| {
         assert!(matches!(finding.problem, Problem::Object(_)), "{finding:?}");
-        assert_eq!(finding.problem.severity(), Severity::EndsKubernetes);
+        assert_eq!(finding.problem.severity(), Consequence::EndsKubernetes);
         found.push(String::from_utf8(finding.key.unwrap()).unwrap());
     });
     assert_eq!(found, [CONFIG, widget]);

@@ -18,7 +18,7 @@ use crate::host::terminal::printer::say;
 use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
 use crate::ops::compact;
-use crate::ops::job::{Job, Written};
+use crate::ops::job::{Job, JobOutcome};
 
 /// Shrink a database by removing free pages (defragment)
 ///
@@ -103,7 +103,7 @@ impl CompactArgs {
         // These notes read the old file, which a compaction in place overwrites or replaces.
         let remaining_notes =
             remaining_values::notes(job.target(), job.base(), &options.wal, cleanup);
-        let Written { size, mut notes, .. } = compact::write(&job, self.fill)?;
+        let JobOutcome { size, mut notes, .. } = compact::write(&job, self.fill)?;
         notes.extend(opened.note_on_copy());
         notes.extend(remaining_notes);
         let text = summary(&job, size);

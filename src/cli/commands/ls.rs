@@ -23,7 +23,7 @@ use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::{printed, wants_colours};
 use crate::host::text::size::size;
 use crate::host::text::visible::line;
-use crate::ops::direct::bounds::{ListBound, Listing, ranges_to_copy};
+use crate::ops::direct::bounds::{ListBound, SelectedEntries, ranges_to_copy};
 use crate::ops::direct::compare::sequence;
 use crate::ops::direct::finder::Finder;
 use crate::ops::direct::path::{PathEntry, for_each_child, root};
@@ -169,7 +169,7 @@ impl LsArgs {
             say(&failure);
             status = FAILURE;
         };
-        let mut listing = Listing::new(&store, self.directory);
+        let mut listing = SelectedEntries::new(&store, self.directory);
         for path in &self.list.paths {
             listing.push(
                 path,
@@ -230,7 +230,7 @@ impl LsArgs {
     }
 
     /// Returns the lower and the upper bound.
-    fn bounds(&self, listing: &Listing<'_>) -> Result<[Option<ListBound>; 2]> {
+    fn bounds(&self, listing: &SelectedEntries<'_>) -> Result<[Option<ListBound>; 2]> {
         let compares_bytes = self.list.force || self.exact.exact;
         let bound = |typed: &Option<OsString>, end| -> Result<_> {
             let Some(typed) = typed else {

@@ -30,7 +30,7 @@ use crate::ops::snapshot::Output;
 /// damaged database, of a damaged etcd data directory, or of a snapshot with a wrong SHA-256.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs snapshot db copy.db")]
-pub struct SnapshotArgs {
+pub struct SnapshotCommandArgs {
     /// Database file, etcd snapshot or etcd data directory
     #[arg(value_name = "DB")]
     database: PathBuf,
@@ -54,7 +54,7 @@ pub struct SnapshotArgs {
     wal: WalArgs,
 }
 
-impl SnapshotArgs {
+impl SnapshotCommandArgs {
     /// Copies the database, and prints which state was copied and how.
     ///
     /// # Errors

@@ -19,7 +19,7 @@ use crate::host::text::quote::Quotable;
 
 /// The work that would replace `member`.
 #[derive(Clone, Copy)]
-pub enum Replacement<'a> {
+pub enum MemberOperation<'a> {
     /// A commit of edits.
     Edit,
     /// `boltfs repair`.
@@ -39,7 +39,7 @@ pub enum Replacement<'a> {
 ///
 /// # Errors
 /// The file system has no exchange. The failure has the steps that do the `work` there.
-pub fn verify(directory: &DataDir, work: Replacement<'_>) -> Result<()> {
+pub fn verify(directory: &DataDir, work: MemberOperation<'_>) -> Result<()> {
     let member = directory.member();
     let wal = resolve::canonical_or_same(directory.wal());
     // A WAL inside `member` is exchanged together with it.
@@ -79,7 +79,11 @@ fn lacks_exchange(directory: &Path) -> bool {
 
 /// Returns the steps that do the `work` in a new directory, and put the result in place. Returns
 /// `None` if the user's command cannot be rewritten for that.
-fn steps(member: &Path, separate_wal: Option<&Path>, work: Replacement<'_>) -> Option<Vec<Note>> {
+fn steps(
+    member: &Path,
+    separate_wal: Option<&Path>,
+    work: MemberOperation<'_>,
+) -> Option<Vec<Note>> {
     const TO_NEW: &str = "write a new data directory";
     let new = unused_name(member)?;
     let file = new.with_extension("db");
@@ -90,16 +94,16 @@ fn steps(member: &Path, separate_wal: Option<&Path>, work: Replacement<'_>) -> O
         args.remove(position);
     }
     let commands = match work {
-        Replacement::Edit => vec![
+        MemberOperation::Edit => vec![
             ("commit to a new file", CommandLine::of_args(args).path_option("--output", &file)),
             (TO_NEW, CommandLine::new("etcd restore").path(&file).path(&new)),
         ],
-        Replacement::Repair => {
+        MemberOperation::Repair => {
             vec![(TO_NEW, CommandLine::of_args(args).path_option("--output", &new))]
         }
         // A restore replaces its --wal-dir, whichever data directory it writes.
-        Replacement::Restore { .. } if separate_wal.is_some() => return None,
-        Replacement::Restore { operand, bump } => {
+        MemberOperation::Restore { .. } if separate_wal.is_some() => return None,
+        MemberOperation::Restore { operand, bump } => {
             let position = operand_position(&args, operand)?;
             args[position] = invocation::reader().path(&new).into_owned().into();
             let mut restore = CommandLine::of_args(args);
@@ -115,7 +119,7 @@ fn steps(member: &Path, separate_wal: Option<&Path>, work: Replacement<'_>) -> O
     let last = Note::step("make sure that etcd stays stopped, and put the result in place")
         .run(renames(&new.join("member"), member, separate_wal));
     let steps = commands.into_iter().map(|(text, command)| Note::step(text).run(command));
-    let loss = matches!(work, Replacement::Restore { .. }).then(|| {
+    let loss = matches!(work, MemberOperation::Restore { .. }).then(|| {
         Note::warning("without --wal, a restore drops all writes after its source was saved")
     });
     let start =

@@ -24,7 +24,7 @@ use crate::etcd::wal::history::{
 use crate::fs::copy;
 use crate::fs::database::OpenDatabase;
 use crate::fs::program::wal::WalOptions;
-use crate::fs::program::{self, OpenError};
+use crate::fs::program::{self, OpenTreeError};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
@@ -259,17 +259,17 @@ impl WalHistory {
 }
 
 impl program::HistorySource for WalHistory {
-    fn state(&self, revision: i64) -> std::result::Result<Option<Snapshot>, OpenError> {
+    fn state(&self, revision: i64) -> std::result::Result<Option<Snapshot>, OpenTreeError> {
         let compact_revision = CompactionState::read(&self.replayed.snapshot).compact_revision();
         if compact_revision.is_none_or(|compact_revision| revision >= compact_revision) {
             return Ok(None);
         }
-        let refused = |why: String| OpenError::Refused { why, damage: None };
+        let refused = |why: String| OpenTreeError::Refused { why, damage: None };
         let Some((state, range)) = self.read().map_err(|e| refused(e.what().to_owned()))? else {
             return Ok(None);
         };
         if revision < range.first {
-            return Err(OpenError::from(IndexError::Compacted {
+            return Err(OpenTreeError::from(IndexError::Compacted {
                 asked: revision,
                 compacted: range.oldest(),
             }));

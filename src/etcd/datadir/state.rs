@@ -16,7 +16,7 @@ use crate::bolt::{DbFile, Snapshot};
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::members::{self, raft_membership};
 use crate::etcd::meta::Cluster;
-use crate::etcd::mvcc::append::{self, AppendError, Appended, append, last_revision};
+use crate::etcd::mvcc::append::{self, AppendError, MvccAdditions, append, last_revision};
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::replay::{
@@ -198,11 +198,11 @@ pub fn layered(file: &DbFile, base: &Snapshot, replayed: &Replayed<'_>) -> Resul
 ///
 /// # Errors
 /// The last revision cannot be read, or raised that far.
-pub fn bump_record(base: &Snapshot, by: i64) -> std::result::Result<Appended, AppendError> {
+pub fn bump_record(base: &Snapshot, by: i64) -> std::result::Result<MvccAdditions, AppendError> {
     // No key changes, so none needs to be looked up.
     let index = Index::latest_of(base, &mut |_| false).map_err(|_| AppendError::NotEtcd)?;
     let options = append::AppendOptions { bump: Some(by) };
-    append(base, &index, &BTreeMap::new(), options, &Appended::default())
+    append(base, &index, &BTreeMap::new(), options, &MvccAdditions::default())
 }
 
 /// Warns of the damage in `wal`, and of its effect on a database with the `consistent_index`

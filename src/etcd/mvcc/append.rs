@@ -45,7 +45,7 @@ pub struct NewRecord {
 
 /// The additions of a commit to the MVCC store.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Appended {
+pub struct MvccAdditions {
     /// The records, in revision order.
     pub records: Vec<NewRecord>,
     /// The revision at which etcd is to compact when it starts.
@@ -95,8 +95,8 @@ pub fn append(
     index: &Index,
     changes: &BTreeMap<Vec<u8>, KeyChange<'_>>,
     options: AppendOptions,
-    earlier: &Appended,
-) -> Result<Appended, AppendError> {
+    earlier: &MvccAdditions,
+) -> Result<MvccAdditions, AppendError> {
     if changes.contains_key(&[][..]) {
         return Err(AppendError::EmptyKey);
     }
@@ -143,7 +143,7 @@ pub fn append(
 }
 
 /// Returns the state of each key that earlier commits changed; `None` if it was deleted.
-fn earlier_states(earlier: &Appended) -> BTreeMap<&[u8], Option<KeyValue<'_>>> {
+fn earlier_states(earlier: &MvccAdditions) -> BTreeMap<&[u8], Option<KeyValue<'_>>> {
     let states = earlier.records.iter().filter(|record| !record.key.is_empty()).map(|record| {
         let live = if record.record.is_tombstone {
             None
@@ -248,7 +248,7 @@ pub fn last_revision(snapshot: &Snapshot) -> Result<i64, AppendError> {
     Err(AppendError::RightEdge(too_deep))
 }
 
-impl Appended {
+impl MvccAdditions {
     /// Returns the first and the last main revision; `None` if there are no records.
     pub fn revisions(&self) -> Option<(i64, i64)> {
         let main = |record: &NewRecord| record.record.revision.main;

@@ -6,7 +6,7 @@ use super::data_dir::{is_foreign_member, peek};
 use super::{Access, Opened, Options, SnapshotRead, WalMode, open, whole_directory};
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::etcd::datadir::commit::DataDirTarget;
-use crate::etcd::datadir::exchange::{self, Replacement};
+use crate::etcd::datadir::exchange::{self, MemberOperation};
 use crate::etcd::datadir::key_files::read_keys_for;
 use crate::etcd::datadir::member::backups_of;
 use crate::etcd::datadir::path::{directory_refusal, find_file};
@@ -26,7 +26,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Progress;
 use crate::host::text::quote::Quotable;
-use crate::ops::direct::{DatabaseSource, Purpose, State};
+use crate::ops::direct::{DatabaseSource, Purpose, StateToOpen};
 use crate::ops::job::{LockedDatabase, TransactionRequest};
 
 const PUT_MEMBER_BACK: &str =
@@ -103,7 +103,7 @@ impl Opened {
         let mut commit_target: Option<Box<dyn CommitTarget>> = None;
         if is_edited && let Some(member) = self.member {
             let is_dry_run = destination == Destination::DryRun;
-            match exchange::verify(&member.directory, Replacement::Edit) {
+            match exchange::verify(&member.directory, MemberOperation::Edit) {
                 Err(failure) if is_dry_run && self.force => warn_of_dry_run_refusal(&failure),
                 result => result?,
             }
@@ -284,7 +284,7 @@ impl LockedSource {
     pub fn new(
         source: &DatabaseSource,
         purpose: Purpose<'_>,
-        state: State<'_>,
+        state: StateToOpen<'_>,
     ) -> Result<LockedSource> {
         let path = find(source)?;
         let (read_only, destination, role) = match purpose {
@@ -295,8 +295,8 @@ impl LockedSource {
         };
         let view = ViewOptions { read_only, ..source.view.clone() };
         let meta = match state {
-            State::Meta(slot) => Some(slot),
-            State::Current | State::Transaction(_) => None,
+            StateToOpen::Meta(slot) => Some(slot),
+            StateToOpen::Current | StateToOpen::Transaction(_) => None,
         };
         let options = open::Options {
             state: OpenOptions { meta, allow_truncated: read_only },
@@ -309,7 +309,7 @@ impl LockedSource {
         };
         let access = Access::of(&view, &destination);
         let mut opened = open::open(&path, access, WalMode::Replay, &options)?;
-        if let State::Transaction(txid) = state {
+        if let StateToOpen::Transaction(txid) = state {
             opened.snapshot = select_transaction(opened.snapshot, txid());
         }
         if matches!(purpose, Purpose::Copy) {

@@ -28,8 +28,8 @@ use crate::etcd::wal::continuity::{self, Continuity, Mismatch};
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::request::{CompareOperator, CompareTarget, Request};
 use crate::k8s::object;
+pub use placement::{BackupPosition, Ownership};
 use placement::{Evidence, Order, WalPuts};
-pub use placement::{Ownership, Position};
 
 /// The revision bump of a restore, by default and in etcd's documentation.
 const USUAL_BUMP: i64 = 1_000_000_000;
@@ -46,7 +46,7 @@ pub struct Relation {
     /// The verdict.
     pub ownership: Ownership,
     /// The place of the backup, if it belongs to the directory.
-    pub position: Position,
+    pub position: BackupPosition,
     /// No record on the pages contradicts the backup.
     pub fits_pages: bool,
 }
@@ -92,9 +92,9 @@ pub fn relation(backup: &Snapshot, pages: &[&Map], wal: &Wal<'_>) -> Relation {
     let (ownership, position) = match continuity {
         // The WAL has checksums, so it outweighs the pages.
         Ok(continuity) if continuity == Continuity::SharesWrites || is_start => {
-            (Ownership::Own, Position::Continued(Continuity::SharesWrites))
+            (Ownership::Own, BackupPosition::Continued(Continuity::SharesWrites))
         }
-        Ok(continuity) => (by_records, Position::Continued(continuity)),
+        Ok(continuity) => (by_records, BackupPosition::Continued(continuity)),
         Err(mismatch) => comparison.place(backup, by_records, mismatch, &wal),
     };
     Relation {
@@ -328,7 +328,7 @@ impl<'a> Comparison<'a> {
         by_records: Ownership,
         mismatch: Mismatch,
         wal: &Wal<'_>,
-    ) -> (Ownership, Position) {
+    ) -> (Ownership, BackupPosition) {
         let puts = self.find_puts(wal);
         let has_other_ids = matches!(mismatch, Mismatch::Members(_)) && wal.last_entry().is_some();
         let is_passed = self.cluster_revision >= self.revision;

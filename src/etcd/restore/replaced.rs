@@ -157,7 +157,7 @@ pub fn data_dir_at(path: &Path) -> DataDir {
 
 /// The writes of a data directory after the revision that is restored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum LaterWrites {
+pub(super) enum ReplacedWrites {
     /// The WAL continues the restored state with this many writes, so `--wal` keeps them.
     InWal(u64),
     /// The database and its WAL have this many writes. A compaction may have dropped more.
@@ -166,9 +166,9 @@ pub(super) enum LaterWrites {
     Requests(u64),
 }
 
-impl LaterWrites {
+impl ReplacedWrites {
     /// Counts the writes of `directory` after the state `restored`, if it has any.
-    fn find(directory: &DataDir, restored: &Snapshot) -> Option<LaterWrites> {
+    fn find(directory: &DataDir, restored: &Snapshot) -> Option<ReplacedWrites> {
         let restored_revision = last_revision(restored).ok()?;
         let database = open::peek(&directory.database());
         let db_revision = database.as_ref().and_then(|db| last_revision(db).ok());
@@ -178,7 +178,7 @@ impl LaterWrites {
             (Some(replay), _)
                 if db_revision.is_none_or(|db_revision| replay.revision >= db_revision) =>
             {
-                LaterWrites::InWal(replay.writes)
+                ReplacedWrites::InWal(replay.writes)
             }
             (_, Some((database, db_revision))) => {
                 let wal_writes = try_replay(directory, &database).map_or(0, |replay| replay.writes);
@@ -187,18 +187,18 @@ impl LaterWrites {
                 let revisions_behind =
                     u64::try_from(restored_revision.saturating_sub(db_revision)).unwrap_or(0);
                 let wal_writes = wal_writes.saturating_sub(revisions_behind);
-                LaterWrites::InDatabase(
+                ReplacedWrites::InDatabase(
                     count_records_after(&database, restored_revision) + wal_writes,
                 )
             }
             (_, None) => {
                 let files = state::open_wal(directory, restored).ok()?;
-                LaterWrites::Requests(count_requests_after(&files.read().ok()?, restored))
+                ReplacedWrites::Requests(count_requests_after(&files.read().ok()?, restored))
             }
         };
-        let (LaterWrites::InWal(count)
-        | LaterWrites::InDatabase(count)
-        | LaterWrites::Requests(count)) = later;
+        let (ReplacedWrites::InWal(count)
+        | ReplacedWrites::InDatabase(count)
+        | ReplacedWrites::Requests(count)) = later;
         (count > 0).then_some(later)
     }
 
@@ -209,24 +209,24 @@ impl LaterWrites {
 
     fn describe(self) -> String {
         match self {
-            LaterWrites::InWal(count) => plural::count(count, "later write"),
-            LaterWrites::InDatabase(count) => {
+            ReplacedWrites::InWal(count) => plural::count(count, "later write"),
+            ReplacedWrites::InDatabase(count) => {
                 format!("at least {}", plural::count(count, "later write"))
             }
-            LaterWrites::Requests(count) => plural::count(count, "later write request"),
+            ReplacedWrites::Requests(count) => plural::count(count, "later write request"),
         }
     }
 }
 
 /// The result of replaying a WAL to its end.
-struct Replay {
+struct FullReplay {
     writes: u64,
     revision: i64,
 }
 
 /// Replays the WAL of `directory` over `base`. Returns `None` unless it continues `base` without a
 /// gap.
-fn try_replay(directory: &DataDir, base: &Snapshot) -> Option<Replay> {
+fn try_replay(directory: &DataDir, base: &Snapshot) -> Option<FullReplay> {
     let files = state::open_wal(directory, base).ok()?;
     let wal = files.read().ok()?;
     state::refuse_gap(directory, &wal).ok()?;
@@ -235,7 +235,7 @@ fn try_replay(directory: &DataDir, base: &Snapshot) -> Option<Replay> {
     let options = ReplayOptions { include_uncommitted: true, ..ReplayOptions::default() };
     let limit = committed_limit(base, &wal, options);
     let replayed = replay::replay(base, &index, &wal, limit).ok()?;
-    Some(Replay { writes: replayed.writes() as u64, revision: replayed.revision })
+    Some(FullReplay { writes: replayed.writes() as u64, revision: replayed.revision })
 }
 
 fn count_records_after(database: &Snapshot, revision: i64) -> u64 {
@@ -290,19 +290,19 @@ impl Restore {
         &self,
         target: &DataDir,
         restored: &Snapshot,
-    ) -> Option<LaterWrites> {
+    ) -> Option<ReplacedWrites> {
         // A directory that is restored from itself reports its skipped requests itself.
         if self.replaces_its_source() && self.revision.is_none() {
             return None;
         }
-        LaterWrites::find(target, restored)
+        ReplacedWrites::find(target, restored)
     }
 
     /// Returns the warning of the `later` writes, and the advice on keeping them. They are in
     /// `old_member` if the directory has been replaced.
     pub(super) fn notes_on_later_writes(
         &self,
-        later: LaterWrites,
+        later: ReplacedWrites,
         old_member: Option<&Path>,
     ) -> [Note; 2] {
         let holder = old_member.unwrap_or(&self.directory);
@@ -322,15 +322,15 @@ impl Restore {
 
     /// Returns the advice on keeping the `later` writes. `holder` is the data directory, or the
     /// replaced `member`, that has them.
-    fn how_to_keep(&self, later: LaterWrites, holder: &Path) -> Note {
+    fn how_to_keep(&self, later: ReplacedWrites, holder: &Path) -> Note {
         // Each member would replay a WAL of another length, and the members would diverge.
         if self.members.initial_cluster.len() > 1 {
             let check = CommandLine::new("check").placeholder("DIR1").placeholder("DIR2");
             let text = "to keep them, go back on every member, and continue with the best one";
             return Note::hint(text).run(format!("{check} …"));
         }
-        let can_replay =
-            matches!(later, LaterWrites::InWal(_)) && (self.dry_run || !self.replaces_its_source());
+        let can_replay = matches!(later, ReplacedWrites::InWal(_))
+            && (self.dry_run || !self.replaces_its_source());
         if can_replay {
             let text = "to keep the later writes, run before etcd starts";
             return Note::hint(text).run(self.command_with_wal_of(holder));

@@ -6,10 +6,10 @@ use std::thread;
 
 use super::replaced;
 use super::request::Restore;
-use super::write::{KeySummary, NewState, Purpose};
+use super::write::{InstallingCommand, KeySummary, NewState};
 use crate::bolt::check::{Options, Severity};
 use crate::bolt::{self, Snapshot};
-use crate::etcd::check::{self, Finding, Severity as Consequence};
+use crate::etcd::check::{self, Consequence, DataFinding};
 use crate::etcd::datadir::state;
 use crate::etcd::datadir::unproved_end::UnprovedEnd;
 use crate::etcd::datadir::wal_files::WalFiles;
@@ -60,7 +60,7 @@ pub(super) struct RestoreSource {
     pub served_revision: i64,
     /// The members, if the state may have lost them.
     pub members: Option<Vec<Member>>,
-    pub purpose: Purpose,
+    pub purpose: InstallingCommand,
     /// The replay of `--wal` may lack writes.
     pub is_inexact: bool,
 }
@@ -110,7 +110,7 @@ impl Restore {
             audited: None,
             served_revision: 0,
             members: None,
-            purpose: Purpose::Restore,
+            purpose: InstallingCommand::Restore,
             origin: source_dir,
             members_ahead: None,
             is_alone: false,
@@ -378,7 +378,7 @@ fn refuse_orphaned_keys(path: &Path, base: &Snapshot) -> Result<()> {
 /// Refuses a database with data that etcd or kube-apiserver cannot start from. A restore replaces
 /// bucket `members`.
 fn refuse_unusable_records(path: &Path, base: &Snapshot) -> Result<()> {
-    let mut worst: Option<Finding> = None;
+    let mut worst: Option<DataFinding> = None;
     check::check(base, &mut |finding| {
         // etcd starts despite `ServedWrongly`, so only a graver finding counts.
         let threshold = match &worst {

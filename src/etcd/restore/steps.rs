@@ -5,15 +5,15 @@ use std::path::Path;
 use super::hash::HashCheck;
 use super::members::{Restored, refuse_earlier_ids, refuse_invalid_peer_url};
 use super::owner::{CreatedDirectory, advise_chown};
-use super::replaced::{self, LaterWrites, ReplacedDirectory};
+use super::replaced::{self, ReplacedDirectory, ReplacedWrites};
 use super::request::{Bump, Restore};
 use super::source::{
     RestoreSource, count_members_ahead, damage_failure, len_without_hash, locate_wal,
 };
-use super::write::{HiddenMember, Installed, KeySummary, Purpose, explain, write_member};
+use super::write::{HiddenMember, Installed, InstallingCommand, KeySummary, explain, write_member};
 use crate::bolt::DbFile;
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
-use crate::etcd::datadir::exchange::{self, Replacement};
+use crate::etcd::datadir::exchange::{self, MemberOperation};
 use crate::etcd::datadir::member::{Kept, Layout};
 use crate::etcd::datadir::notices::{self, Inherited, LeftOut, hint_to_step};
 use crate::etcd::datadir::path::find_file;
@@ -59,7 +59,7 @@ struct InstallPlan {
     /// The warning that the replaced directory belongs to another cluster than the source.
     foreign: Option<Note>,
     /// The writes that only the replaced directory has.
-    later_writes: Option<LaterWrites>,
+    later_writes: Option<ReplacedWrites>,
 }
 
 impl Restore {
@@ -125,7 +125,7 @@ impl Restore {
         let layout = &installed.layout;
         let _created = CreatedDirectory::for_member(&layout.member, source)?;
         let to_failure = |e| {
-            let later = plan.later_writes.map(LaterWrites::warning_after_failure);
+            let later = plan.later_writes.map(ReplacedWrites::warning_after_failure);
             explain(&e, installed.warnings.iter().cloned().chain(later).collect())
         };
         let HiddenMember { member, meta, keys } =
@@ -143,7 +143,7 @@ impl Restore {
         if !plan.is_in_place && !plan.replaced.has_run {
             advise_chown(target, source, &mut installed);
         }
-        if source.purpose == Purpose::Restore {
+        if source.purpose == InstallingCommand::Restore {
             let steps = next_steps(&plan, &installed);
             installed.message.notes.extend(steps);
         }
@@ -186,7 +186,7 @@ impl Restore {
         let left_out = match cluster.members() {
             [own] => {
                 let mut directories = source.origin.iter().chain([target]);
-                let may_be_split = source.purpose == Purpose::NewCluster
+                let may_be_split = source.purpose == InstallingCommand::NewCluster
                     || directories.any(DataDir::has_pending_split);
                 LeftOut::of(split_members, &own.name, may_be_split)
             }
@@ -219,7 +219,7 @@ impl Restore {
         source: &RestoreSource,
         layout: Layout,
     ) -> Installed {
-        let is_restore = source.purpose == Purpose::Restore;
+        let is_restore = source.purpose == InstallingCommand::Restore;
         let mut notes = source.notes.clone();
         if is_restore && !self.dry_run {
             // The hints on the source apply before etcd starts.
@@ -273,7 +273,7 @@ impl Restore {
         source: &RestoreSource,
         installed: &mut Installed,
     ) {
-        if source.purpose == Purpose::Restore {
+        if source.purpose == InstallingCommand::Restore {
             let has_later_writes = plan.later_writes.is_some();
             let notes = notes_on_replacement(&installed.layout, &installed.kept, has_later_writes);
             installed.message.notes.extend(notes);
@@ -470,7 +470,7 @@ impl Restore {
             Bump::Automatic => Some(ReplacedDirectory::read(&target).bump_after(0, 0)),
             Bump::Keep | Bump::By(_) => None,
         };
-        let work = Replacement::Restore { operand: &self.directory, bump: &bump };
+        let work = MemberOperation::Restore { operand: &self.directory, bump: &bump };
         if let Err(refusal) = exchange::verify(&target, work) {
             // The steps of the refusal are not for a running etcd.
             self.lock_replaced(&target)?;
@@ -541,7 +541,7 @@ impl Restore {
         &self,
         files: &DirectoryFiles,
         recovered: &Recovered,
-        purpose: Purpose,
+        purpose: InstallingCommand,
     ) -> Result<Installed> {
         let plan = &recovered.plan;
         let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
@@ -586,7 +586,7 @@ impl Restore {
             ));
         }
         let message = self
-            .run_recovered(files, &recovered, Purpose::Restore)?
+            .run_recovered(files, &recovered, InstallingCommand::Restore)?
             .message
             .with(Note::warning(format!("{shown} is damaged; its last state was recovered from:")))
             .with(Note::detail(plan.describe_source()));

@@ -139,7 +139,7 @@ pub fn explain(e: &CommitError, warnings: Vec<Note>) -> Failure {
 
 /// The command that installs a `member`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Purpose {
+pub enum InstallingCommand {
     /// `etcd restore` warns of a cluster that it splits, and prints every note.
     Restore,
     /// `repair` has refused to split a cluster unless it was told to, and has a report of its own.

@@ -7,7 +7,7 @@ use std::io;
 
 use crate::bolt::{Edits, Error, Snapshot};
 use crate::etcd::meta::CompactionState;
-use crate::etcd::mvcc::append::{self, AppendError, NewRecord};
+use crate::etcd::mvcc::append::{self, AppendError, MvccAdditions, NewRecord};
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
 use crate::fs::program::tree::{Appended, KeyStats, NewValues};
@@ -16,7 +16,7 @@ use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 /// The MVCC records that the commits of a mount have appended.
 #[derive(Debug, Clone, Default)]
 pub struct AppendedRecords {
-    records: append::Appended,
+    records: MvccAdditions,
     /// The position of each key's last record.
     last_positions: HashMap<Vec<u8>, usize>,
     /// The plaintexts of the encrypted values among them, by key.
@@ -37,7 +37,7 @@ impl AppendedRecords {
     }
 
     fn new(
-        records: append::Appended,
+        records: MvccAdditions,
         keys: &EncryptionKeys,
         has_scheduled_compaction: bool,
     ) -> AppendedRecords {
@@ -160,7 +160,7 @@ pub fn append<'a>(
         .collect();
     let options = append::AppendOptions { bump };
     let has_scheduled_compaction = CompactionState::read(snapshot).scheduled.is_some();
-    let empty = append::Appended::default();
+    let empty = MvccAdditions::default();
     let earlier = earlier.map_or(&empty, |earlier| &earlier.records);
     append::append(snapshot, index, &changes, options, earlier)
         .map(|records| AppendedRecords::new(records, index.keys(), has_scheduled_compaction))

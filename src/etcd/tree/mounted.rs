@@ -17,7 +17,7 @@ use crate::etcd::mvcc::record::KeyValue;
 use crate::fs::program::names::{self, Beside, KeyKind};
 use crate::fs::program::step::{self, Step, TO_INSIDE, TO_NO_SLASH};
 use crate::fs::program::tree::{
-    Appended, Entries, Finished, LeasedValue, NewValues, Original, Tree,
+    Appended, Entries, Finished, LeasedValue, NewValues, OriginalRecord, Tree,
 };
 use crate::fs::program::{HistorySource, Undecryptable};
 use crate::k8s::object;
@@ -300,7 +300,7 @@ impl Tree for EtcdTree {
         snapshot: &Snapshot,
         earlier: Option<&dyn Appended>,
         texts: &BTreeMap<&[u8], &[u8]>,
-    ) -> HashMap<Vec<u8>, Original> {
+    ) -> HashMap<Vec<u8>, OriginalRecord> {
         let earlier = AppendedRecords::downcast(earlier).map_or(&[][..], AppendedRecords::records);
         originals::originals(snapshot, earlier, texts)
     }
@@ -309,7 +309,7 @@ impl Tree for EtcdTree {
         &'a self,
         snapshot: &'a Snapshot,
         earlier: Option<&'a dyn Appended>,
-        original: &Original,
+        original: &OriginalRecord,
     ) -> Option<LeasedValue<'a>> {
         let earlier = AppendedRecords::downcast(earlier).map_or(&[][..], AppendedRecords::records);
         let kv = originals::read(original, snapshot, earlier)?;

@@ -10,7 +10,7 @@ use crate::bolt::Snapshot;
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::mvcc::append::NewRecord;
 use crate::etcd::mvcc::record::{KeyValue, Record};
-use crate::fs::program::tree::{Original, RecordLocation};
+use crate::fs::program::tree::{OriginalRecord, RecordLocation};
 use crate::k8s::display::{ObjectForm, ShownValue};
 use crate::value::text;
 
@@ -25,7 +25,7 @@ pub type NewKeys<'a> = BTreeMap<&'a [u8], &'a [u8]>;
 
 /// Reads the record that `original` refers to; `None` if it is no longer readable.
 pub fn read<'a>(
-    original: &Original,
+    original: &OriginalRecord,
     snapshot: &'a Snapshot,
     earlier: &'a [NewRecord],
 ) -> Option<KeyValue<'a>> {
@@ -46,7 +46,7 @@ pub fn originals(
     snapshot: &Snapshot,
     earlier: &[NewRecord],
     new: &NewKeys<'_>,
-) -> HashMap<Vec<u8>, Original> {
+) -> HashMap<Vec<u8>, OriginalRecord> {
     let mut search = Search::new(new);
     let bucket = bucket(snapshot, KEY_BUCKET).ok().flatten();
     for element in bucket.iter().flat_map(|bucket| bucket.iter()).flatten() {
@@ -74,7 +74,7 @@ struct Search<'a> {
     /// The lengths of these texts.
     lengths: HashSet<u64>,
     /// The best original so far, with the similarity of the two keys.
-    best: HashMap<Vec<u8>, (usize, Original)>,
+    best: HashMap<Vec<u8>, (usize, OriginalRecord)>,
 }
 
 impl<'a> Search<'a> {
@@ -100,7 +100,7 @@ impl<'a> Search<'a> {
             } else {
                 NO_MATCH
             };
-            let original = Original { place, is_own: true };
+            let original = OriginalRecord { place, is_own: true };
             self.keep_if_best(key, original, similarity);
         }
         // Only these values can render with a trailing newline.
@@ -109,7 +109,7 @@ impl<'a> Search<'a> {
             let shown = text::shown(kv.value);
             for key in self.by_text.get(&*shown).cloned().unwrap_or_default() {
                 if key != kv.key {
-                    let original = Original { place, is_own: false };
+                    let original = OriginalRecord { place, is_own: false };
                     self.keep_if_best(key, original, similarity(key, kv.key));
                 }
             }
@@ -117,7 +117,7 @@ impl<'a> Search<'a> {
     }
 
     /// Keeps `original` for `key`, unless a more similar one is known.
-    fn keep_if_best(&mut self, key: &[u8], original: Original, similarity: usize) {
+    fn keep_if_best(&mut self, key: &[u8], original: OriginalRecord, similarity: usize) {
         let best_similarity = self.best.get(key).map_or(NO_MATCH, |(similarity, _)| *similarity);
         // Records are compared in revision order, so the latest wins a tie.
         if similarity != NO_MATCH && similarity >= best_similarity {

@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::ops::RangeInclusive;
 
 use super::helm::{self, HelmRelease};
-use super::history::{DeletionStart, History, PastChange, State};
+use super::history::{DeletionStart, History, PastChange, StateAtDeletion};
 use super::target::DEFINITIONS;
 use crate::etcd::mvcc::record::Revision;
 use crate::k8s::deletion_mark::has_lost_content;
@@ -524,7 +524,7 @@ impl<'d, 'a> Candidates<'d, 'a> {
         let key = format!("{}services/specs/{namespace}/{}", place.root, place.name);
         let cause = self.last_before(self.deletions.of(key.as_bytes()), deletion)?;
         let state = self.history.state(key.as_bytes(), &DeletionStart::after(deletion.begin.main));
-        let is_gone = matches!(state, State::Deleted);
+        let is_gone = matches!(state, StateAtDeletion::Deleted);
         is_gone.then_some(cause)
     }
 

@@ -33,7 +33,7 @@ const EDITED_SOURCE: usize = 0;
 /// The history of all sources, and the live keys of the database.
 pub struct History<'a> {
     pub(super) databases: Databases<'a>,
-    pub(super) keys: Changes<'a>,
+    pub(super) keys: ChangesByKey<'a>,
     /// The oldest revision from which on all changes are known.
     pub(super) oldest: i64,
     /// The last revision of the database.
@@ -66,7 +66,7 @@ pub struct DeletionStart {
 }
 
 /// The state of a key when a deletion began.
-pub enum State<'a> {
+pub enum StateAtDeletion<'a> {
     /// The key was created later.
     Absent,
     /// The key had been deleted.
@@ -115,7 +115,7 @@ impl<'a> History<'a> {
         history
     }
 
-    fn add_source(&mut self, older: DatabaseHistory<'a>, changes: Changes<'a>) {
+    fn add_source(&mut self, older: DatabaseHistory<'a>, changes: ChangesByKey<'a>) {
         let newer = self.sources.last();
         let uncertainty = newer.and_then(|newer| newer.uncertainty);
         let has_no_gap = self.continuous_sources == self.sources.len();
@@ -388,7 +388,7 @@ impl<'a> History<'a> {
     }
 
     /// Returns the state of `key` at `start`.
-    pub(super) fn state(&self, key: &[u8], start: &DeletionStart) -> State<'a> {
+    pub(super) fn state(&self, key: &[u8], start: &DeletionStart) -> StateAtDeletion<'a> {
         let changes = self.changes(key);
         let split = changes.partition_point(|change| change.revision < start.at);
         let (before, after) = changes.split_at(split);
@@ -396,22 +396,24 @@ impl<'a> History<'a> {
         let next = after.first().filter(|next| next.kv.version != 1);
         let last_put = || {
             let put = before.iter().rfind(|change| !change.is_tombstone);
-            put.map_or(State::Unknown, |put| State::Value(*put))
+            put.map_or(StateAtDeletion::Unknown, |put| StateAtDeletion::Value(*put))
         };
         let last = before.last();
         let last = last.filter(|last| !next.is_some_and(|next| self.outdates(next, last, start)));
         match (last, next) {
-            (Some(last), _) if !last.is_tombstone => State::Value(*last),
+            (Some(last), _) if !last.is_tombstone => StateAtDeletion::Value(*last),
             // The next change shows that the guessed deletion has failed.
             (Some(last), Some(_)) if last.is_guess() => last_put(),
             // The key has vanished in the same gap in which the deletion began.
             (Some(last), None) if last.is_inferred && start.is_before_history => last_put(),
-            (Some(_), _) => State::Deleted,
-            (None, Some(next)) if next.is_tombstone => State::Unknown,
+            (Some(_), _) => StateAtDeletion::Deleted,
+            (None, Some(next)) if next.is_tombstone => StateAtDeletion::Unknown,
             // The release is compressed inside its record, which boltfs does not rewrite.
-            (None, Some(next)) if self.is_uninstalled(key, next.kv.value) => State::Unknown,
-            (None, Some(next)) => State::Later(*next),
-            (None, None) => State::Absent,
+            (None, Some(next)) if self.is_uninstalled(key, next.kv.value) => {
+                StateAtDeletion::Unknown
+            }
+            (None, Some(next)) => StateAtDeletion::Later(*next),
+            (None, None) => StateAtDeletion::Absent,
         }
     }
 
@@ -499,7 +501,7 @@ pub struct PastChange<'a> {
 }
 
 /// The changes of each key, oldest first.
-pub type Changes<'a> = BTreeMap<&'a [u8], Vec<PastChange<'a>>>;
+pub type ChangesByKey<'a> = BTreeMap<&'a [u8], Vec<PastChange<'a>>>;
 
 impl PastChange<'_> {
     /// Returns true if the change is a request in the WAL that may have failed.
@@ -536,8 +538,8 @@ impl<'a> DatabaseHistory<'a> {
     }
 
     /// Reads all records, as source number `source`. Sets `is_damaged` if some cannot be read.
-    pub(super) fn read(&self, source: usize, is_damaged: &mut bool) -> Changes<'a> {
-        let mut changes = Changes::new();
+    pub(super) fn read(&self, source: usize, is_damaged: &mut bool) -> ChangesByKey<'a> {
+        let mut changes = ChangesByKey::new();
         for record in records(self.snapshot) {
             match record {
                 None => *is_damaged = true,
@@ -560,7 +562,11 @@ impl<'a> DatabaseHistory<'a> {
 
 /// Returns true if `newer` continues from the state in which `older` ends, at revision `end`. After
 /// the restore of a snapshot it did not: the old member then has writes that were discarded.
-pub(super) fn is_same_history(newer: &Changes<'_>, older: &Changes<'_>, end: i64) -> bool {
+pub(super) fn is_same_history(
+    newer: &ChangesByKey<'_>,
+    older: &ChangesByKey<'_>,
+    end: i64,
+) -> bool {
     newer.iter().all(|(key, changes)| {
         let Some(revision) = mod_revision_at(changes, end) else {
             return true;
@@ -586,8 +592,8 @@ fn mod_revision_at(changes: &[PastChange<'_>], revision: i64) -> Option<i64> {
 /// or create anew, was deleted between the two, and gets a tombstone there. `uncertainty` is that
 /// of the preceding source, whose WAL may have deleted a range with the key.
 pub(super) fn join_histories<'a>(
-    newer: &mut Changes<'a>,
-    older: Changes<'a>,
+    newer: &mut ChangesByKey<'a>,
+    older: ChangesByKey<'a>,
     end: i64,
     uncertainty: Option<&Uncertainty>,
 ) {

@@ -18,7 +18,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::deletions::{Deletion, Deletions, link_causes};
 use super::helm;
-use super::history::{History, State};
+use super::history::{History, StateAtDeletion};
 use crate::etcd::mvcc::authorship::{Authorship, Before};
 use crate::etcd::mvcc::record::Revision;
 use crate::host::text::visible::{self, line};
@@ -120,7 +120,8 @@ impl<'a> Incidents<'a> {
     pub fn is_still_deleted(&self, history: &History<'_>, position: usize) -> bool {
         let deletion = &self.deletions.all[position];
         let state = history.state(deletion.key(), &self.top(position).start(history));
-        deletion.undone_at.is_none() && !matches!(state, State::Absent | State::Deleted)
+        deletion.undone_at.is_none()
+            && !matches!(state, StateAtDeletion::Absent | StateAtDeletion::Deleted)
     }
 
     /// Returns true if one of the deletions at `positions` has its key in `namespace`.
@@ -233,9 +234,9 @@ fn is_sweep(history: &History<'_>, last: &Deletion<'_>, next: &Deletion<'_>) -> 
     let bounds = (Bound::Excluded(last.key()), Bound::Excluded(next.key()));
     let mut between = history.keys.range::<[u8], _>(bounds).take(MAX_SKIPPED_KEYS);
     between.all(|(key, _)| match history.state(key, &start) {
-        State::Absent | State::Deleted => true,
-        State::Value(value) => history.is_marked(key, value.kv.value),
-        State::Unknown | State::Later(_) => false,
+        StateAtDeletion::Absent | StateAtDeletion::Deleted => true,
+        StateAtDeletion::Value(value) => history.is_marked(key, value.kv.value),
+        StateAtDeletion::Unknown | StateAtDeletion::Later(_) => false,
     })
 }
 
@@ -448,8 +449,8 @@ impl IncidentSummary {
             }
             let top = incidents.top(member);
             match history.state(key, &top.start(history)) {
-                State::Unknown => summary.unknown += 1,
-                State::Value(value) if helm::is_record(key) && !top.is_container() => {
+                StateAtDeletion::Unknown => summary.unknown += 1,
+                StateAtDeletion::Value(value) if helm::is_record(key) && !top.is_container() => {
                     summary.encrypted_releases += u64::from(history.may_hide_mark(&value));
                 }
                 _ => {}

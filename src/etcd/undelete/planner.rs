@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use super::deletions::BOOKKEEPING;
 use super::helm;
-use super::history::{DeletionStart, History, PastChange, State};
+use super::history::{DeletionStart, History, PastChange, StateAtDeletion};
 use super::incidents::Incidents;
 use super::plan::{Databases, KeyFinding, PlanError, PlannedPut, UndeletePlan};
 use crate::k8s::custom_resources::is_same;
@@ -91,8 +91,10 @@ impl<'h, 'a> Planner<'h, 'a> {
         let live = history.live_value(key);
         let finding = match (live, &state) {
             (Some(live), _) => self.compare(key, &state, live, role),
-            (None, State::Unknown) => Some(KeyFinding::NoValue),
-            (None, State::Absent | State::Deleted) if history.is_uncertain(key, start) => {
+            (None, StateAtDeletion::Unknown) => Some(KeyFinding::NoValue),
+            (None, StateAtDeletion::Absent | StateAtDeletion::Deleted)
+                if history.is_uncertain(key, start) =>
+            {
                 Some(KeyFinding::NoValue)
             }
             (None, _) => None,
@@ -101,7 +103,7 @@ impl<'h, 'a> Planner<'h, 'a> {
         if let Some(finding) = finding.filter(|_| !overwrites) {
             self.plan.note(finding, key);
         }
-        let (State::Value(change) | State::Later(change)) = state else {
+        let (StateAtDeletion::Value(change) | StateAtDeletion::Later(change)) = state else {
             return Ok(());
         };
         self.earlier.insert(key, change);
@@ -116,7 +118,7 @@ impl<'h, 'a> Planner<'h, 'a> {
             } else if history.is_from_backup(&change, start) {
                 self.plan.note(KeyFinding::FromBackup, key);
             }
-            let is_later = matches!(state, State::Later(_));
+            let is_later = matches!(state, StateAtDeletion::Later(_));
             if change.is_guess() || !is_later && history.is_uncertain(key, start) {
                 self.plan.note(KeyFinding::Uncertain, key);
             } else if is_later && !history.is_marked(key, change.kv.value) {
@@ -166,23 +168,25 @@ impl<'h, 'a> Planner<'h, 'a> {
     fn compare(
         &self,
         key: &[u8],
-        state: &State<'_>,
+        state: &StateAtDeletion<'_>,
         live: &[u8],
         role: Role,
     ) -> Option<KeyFinding> {
         let history = self.history;
         let old = match state {
-            State::Value(old) => old.kv.value,
+            StateAtDeletion::Value(old) => old.kv.value,
             // A mark is the only change of its write, so the marked value shows the earlier one.
-            State::Later(old) if history.is_marked(key, old.kv.value) => old.kv.value,
-            State::Absent | State::Deleted => {
+            StateAtDeletion::Later(old) if history.is_marked(key, old.kv.value) => old.kv.value,
+            StateAtDeletion::Absent | StateAtDeletion::Deleted => {
                 return (!history.is_maintained(key)).then_some(KeyFinding::CreatedLater);
             }
             _ if history.is_uninstalled(key, live) => return Some(KeyFinding::NoValue),
             _ if history.is_maintained(key) && role != Role::AtRevision => {
                 return Some(KeyFinding::Maintained);
             }
-            State::Later(_) | State::Unknown => return Some(KeyFinding::DiffersFromUnknown),
+            StateAtDeletion::Later(_) | StateAtDeletion::Unknown => {
+                return Some(KeyFinding::DiffersFromUnknown);
+            }
         };
         if history.is_uninstalled(key, live) && history.is_same_object(key, old, live) {
             return None;

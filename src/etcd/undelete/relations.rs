@@ -3,7 +3,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::history::{DeletionStart, PastChange, State};
+use super::history::{DeletionStart, PastChange, StateAtDeletion};
 use super::plan::{Databases, KeyFinding, PlanError, PlannedPut};
 use super::planner::{Planner, Role};
 use super::target::DEFINITIONS;
@@ -40,7 +40,7 @@ impl<'a> Planner<'_, 'a> {
                 let volumes = volumes_by_claim.get_or_insert_with(|| self.volumes_by_claim());
                 let mut volumes = volumes.get(&namespaced_name(&place)).into_iter().flatten();
                 let is_bound = |volume: &&&[u8]| match history.state(volume, &start) {
-                    State::Value(change) | State::Later(change) => {
+                    StateAtDeletion::Value(change) | StateAtDeletion::Later(change) => {
                         volume.starts_with(place.root.as_bytes())
                             && self.claim_in(&change) == Some(namespaced_name(&place))
                     }
@@ -106,7 +106,8 @@ impl<'a> Planner<'_, 'a> {
         start: &DeletionStart,
     ) -> Result<(), PlanError> {
         let is_needed = self.volume_needs_restore(key, claim, claim_uid);
-        if let State::Value(change) | State::Later(change) = self.history.state(key, start)
+        if let StateAtDeletion::Value(change) | StateAtDeletion::Later(change) =
+            self.history.state(key, start)
             && is_needed
         {
             self.restore(change.kv.key, start, Role::Content)?;

@@ -9,7 +9,7 @@
 use std::collections::HashSet;
 
 use super::deletions::Deletion;
-use super::history::{DeletionStart, State};
+use super::history::{DeletionStart, StateAtDeletion};
 use super::plan::{KeyFinding, PlanError, Subject, TargetOutcome};
 use super::planner::{Planner, Role};
 use super::target::Target;
@@ -185,7 +185,12 @@ impl<'a> Planner<'_, 'a> {
         let history = self.history;
         let key = target.key.clone();
         let is_key = !target.is_directory() && !history.changes(&key).is_empty();
-        if is_key && matches!(history.state(&key, start), State::Absent | State::Deleted) {
+        if is_key
+            && matches!(
+                history.state(&key, start),
+                StateAtDeletion::Absent | StateAtDeletion::Deleted
+            )
+        {
             return Err(PlanError::NotAtRevision(key, start.revision()));
         }
         let step = Step { target, deletion: None, role: Role::AtRevision };
@@ -200,7 +205,7 @@ impl<'a> Planner<'_, 'a> {
         let deletion = &self.incidents.deletions.all[position];
         let start = self.incidents.top(position).start(self.history);
         match self.history.state(deletion.key(), &start) {
-            State::Absent | State::Deleted => deletion.start(self.history),
+            StateAtDeletion::Absent | StateAtDeletion::Deleted => deletion.start(self.history),
             _ => start,
         }
     }
@@ -257,7 +262,10 @@ impl<'a> Planner<'_, 'a> {
             for key in content {
                 let next = self.next_deletion(key, start);
                 let is_routine = next.is_some_and(|next| self.incidents.is_routine(next))
-                    && !matches!(history.state(key, start), State::Absent | State::Deleted);
+                    && !matches!(
+                        history.state(key, start),
+                        StateAtDeletion::Absent | StateAtDeletion::Deleted
+                    );
                 match self.role_in(&target, key, next, start) {
                     Some(_) if is_routine && skips_routine => self.routine_keys.push(key),
                     Some(role) => {
@@ -321,11 +329,11 @@ impl<'a> Planner<'_, 'a> {
     ) -> Option<Role> {
         let history = self.history;
         let is_over = match history.state(key, start) {
-            State::Value(value) => {
+            StateAtDeletion::Value(value) => {
                 history.has_lease_ended(value.kv.lease)
                     || !start.is_before_history && history.is_marked(key, value.kv.value)
             }
-            State::Deleted if history.live_value(key).is_none() => {
+            StateAtDeletion::Deleted if history.live_value(key).is_none() => {
                 !history.is_uncertain(key, start) || history.has_expired(key)
             }
             _ => history.has_expired(key),

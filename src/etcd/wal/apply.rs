@@ -20,7 +20,7 @@ use super::entry::{EntryData, RaftEntry};
 use super::evaluate::{
     Action, Evaluation, KeyState, KnownOutcome, Lookup, evaluate, record_of_put,
 };
-use super::keys::{LiveKeys, TouchedKeys};
+use super::keys::{ReplayedKeys, TouchedKeys};
 use super::read::Wal;
 use super::request::{KeyRange, Operation, Put, Request, RequestError, Txn};
 use crate::bolt::Snapshot;
@@ -29,7 +29,7 @@ use crate::etcd::membership::members::{ConfChangeResult, Membership};
 use crate::etcd::meta::{CLUSTER_VERSION, Cluster, SCHEDULED};
 use crate::etcd::mvcc::index::{Index, IndexError};
 use crate::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
-use auth::{Access, Auth, Caller, Reads, Scope, required_access};
+use auth::{Auth, Caller, Reads, RequiredAccess, Scope, required_access};
 use rules::{Ambiguity, Assumptions, Cause, Patch, ReleaseRules, minor_version, minor_version_of};
 
 /// For each lease that matters to the replay, the keys that were ever attached to it.
@@ -38,7 +38,7 @@ type Attached<'a> = BTreeMap<i64, BTreeSet<&'a [u8]>>;
 /// etcd's state machine during a replay.
 pub(super) struct Applier<'a> {
     pub base: &'a Snapshot,
-    pub keys: LiveKeys<'a>,
+    pub keys: ReplayedKeys<'a>,
     pub buckets: Buckets,
     pub alarms: Alarms,
     pub members: Membership,
@@ -63,7 +63,7 @@ impl<'a> Applier<'a> {
     pub fn new(base: &'a Snapshot, index: &'a Index, cluster: &Cluster) -> Applier<'a> {
         Applier {
             base,
-            keys: LiveKeys::new(base, index),
+            keys: ReplayedKeys::new(base, index),
             buckets: Buckets::default(),
             alarms: Alarms::new(&cluster.alarms),
             members: Membership::of_database(cluster),
@@ -416,8 +416,13 @@ impl<'a> Applier<'a> {
     }
 
     /// Returns true if `release` grants `access` to `caller`, given that authentication is enabled.
-    fn permits(&self, caller: &Caller<'_>, access: Access<'_>, release: ReleaseRules) -> bool {
-        let Access::LeaseKeys(lease) = access else {
+    fn permits(
+        &self,
+        caller: &Caller<'_>,
+        access: RequiredAccess<'_>,
+        release: ReleaseRules,
+    ) -> bool {
+        let RequiredAccess::LeaseKeys(lease) = access else {
             return self.auth.permits(caller, access);
         };
         if self.auth.is_admin(caller.user) {
@@ -426,11 +431,11 @@ impl<'a> Applier<'a> {
             }
             // The root role permits every key or, with an outdated auth revision, none. So if it
             // permits one key, the keys of the lease need not be read.
-            if self.auth.permits(caller, Access::Write(KeyRange::default())) {
+            if self.auth.permits(caller, RequiredAccess::Write(KeyRange::default())) {
                 return true;
             }
         }
-        self.lease_keys(lease).all(|key| self.auth.permits(caller, Access::Write(key)))
+        self.lease_keys(lease).all(|key| self.auth.permits(caller, RequiredAccess::Write(key)))
     }
 
     fn reads_unavailable_revision(&self, request: &Request<'a>) -> bool {

@@ -12,16 +12,16 @@ use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
 
 /// The live keys. Only the keys that the replay changes take memory.
-pub(super) struct LiveKeys<'a> {
+pub(super) struct ReplayedKeys<'a> {
     base: &'a Snapshot,
     index: &'a Index,
     /// `None`: deleted.
     changed: BTreeMap<&'a [u8], Option<KeyValue<'a>>>,
 }
 
-impl<'a> LiveKeys<'a> {
-    pub fn new(base: &'a Snapshot, index: &'a Index) -> LiveKeys<'a> {
-        LiveKeys { base, index, changed: BTreeMap::new() }
+impl<'a> ReplayedKeys<'a> {
+    pub fn new(base: &'a Snapshot, index: &'a Index) -> ReplayedKeys<'a> {
+        ReplayedKeys { base, index, changed: BTreeMap::new() }
     }
 
     pub fn get(&self, key: &[u8]) -> Option<KeyValue<'a>> {

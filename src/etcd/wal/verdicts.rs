@@ -8,7 +8,7 @@
 use std::collections::HashMap;
 
 use super::alarms::Alarms;
-use super::apply::auth::{Access, Auth, Caller, ROOT, Reads, Scope, required_access};
+use super::apply::auth::{Auth, Caller, ROOT, Reads, RequiredAccess, Scope, required_access};
 use super::buckets::Buckets;
 use super::entry::EntryData;
 use super::read::Wal;
@@ -236,8 +236,9 @@ impl<'a> Judge<'a> {
             return RequestVerdict::Unknown { is_likely };
         }
         // Some releases check less, and the keys of a lease are known only roughly.
-        let is_denied =
-            |access| !matches!(access, Access::LeaseKeys(_)) && !self.auth.permits(&caller, access);
+        let is_denied = |access| {
+            !matches!(access, RequiredAccess::LeaseKeys(_)) && !self.auth.permits(&caller, access)
+        };
         if is_permitted {
             RequestVerdict::Admitted
         } else if needs(false, Reads::Dropped).into_iter().any(is_denied) {
@@ -247,13 +248,14 @@ impl<'a> Judge<'a> {
         }
     }
 
-    fn permits(&mut self, caller: &Caller<'a>, access: Access<'_>) -> bool {
-        let Access::LeaseKeys(lease) = access else {
+    fn permits(&mut self, caller: &Caller<'a>, access: RequiredAccess<'_>) -> bool {
+        let RequiredAccess::LeaseKeys(lease) = access else {
             return self.auth.permits(caller, access);
         };
         let keys = self.attached.get(&lease).map_or(&[][..], Vec::as_slice);
         let writable = self.writable.entry((lease, caller.user)).or_default();
-        let may_write = |key: &&&[u8]| self.auth.permits(caller, Access::Write(KeyRange::one(key)));
+        let may_write =
+            |key: &&&[u8]| self.auth.permits(caller, RequiredAccess::Write(KeyRange::one(key)));
         let unchecked = keys.get(*writable..).unwrap_or_default();
         *writable += unchecked.iter().take_while(may_write).count();
         *writable == keys.len()

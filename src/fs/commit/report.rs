@@ -14,7 +14,7 @@ use crate::fs::store::{CommitState, Route, Store};
 use crate::fs::undo::directory::MAX_DAYS;
 use crate::fs::undo::forecast;
 use crate::fs::undo::plan::UndoPlan;
-use crate::fs::undo::save::UndoRecord;
+use crate::fs::undo::save::UndoRecordOutcome;
 use crate::fs::vfs::StagedSnapshot;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;
@@ -96,19 +96,19 @@ impl CommitOutcome {
         self
     }
 
-    fn add_undo_record(&mut self, record: UndoRecord) {
+    fn add_undo_record(&mut self, record: UndoRecordOutcome) {
         match record {
-            UndoRecord::NotWanted | UndoRecord::Saved => {}
-            UndoRecord::FirstSaved { directory } => {
+            UndoRecordOutcome::NotWanted | UndoRecordOutcome::Saved => {}
+            UndoRecordOutcome::FirstSaved { directory } => {
                 let shown = directory.maybe_quote();
                 self.notes.push(Note::fact(format!(
                     "undo records keep deleted data for {MAX_DAYS} days in {shown} (off: BOLTFS_UNDO=0)"
                 )));
             }
-            UndoRecord::Dispensable { why } => {
+            UndoRecordOutcome::Dispensable { why } => {
                 self.notes.push(Note::fact(format!("no undo record was saved: {why}")));
             }
-            UndoRecord::Missing { why } => {
+            UndoRecordOutcome::Missing { why } => {
                 self.notes.push(Note::warning(format!("no undo record was saved: {why}")));
                 self.notes.push(Note::detail("the way back ends when the application starts"));
                 self.offers_undo = true;
@@ -240,7 +240,7 @@ impl Store {
         written: &CommitState,
         committed: &Committed,
         precautions: Precautions,
-        record: UndoRecord,
+        record: UndoRecordOutcome,
     ) -> CommitOutcome {
         let mut outcome = self.count_changes(committed);
         if precautions.overwrites_only_copy {

@@ -1,5 +1,5 @@
 //! Runs the tests for lost writes, and words the messages about them that several commands share.
-//! [`Verdict`](super::verdict::LostWriteVerdict) decides what the results mean.
+//! [`LostWriteVerdict`](super::verdict::LostWriteVerdict) decides what the results mean.
 
 use std::path::Path;
 

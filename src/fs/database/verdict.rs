@@ -1,5 +1,6 @@
-//! [`LostWriteVerdict`]: whether a database has lost a write, and what cures it. Every command that acts on
-//! the answer takes it from here, so that none destroys the cure that `boltfs check` advises.
+//! [`LostWriteVerdict`]: whether a database has lost a write, and what cures it. Every command that
+//! acts on the answer takes it from here, so that none destroys the cure that `boltfs check`
+//! advises.
 
 use std::path::Path;
 

@@ -91,9 +91,9 @@ impl Journal {
         Mover::new(Arc::clone(&self.disk), self.len)
     }
 
-    /// Continues a journal whose first `len` bytes were [read](super::JournalReader::valid_len). A journal
-    /// of format 1 is upgraded by rewriting its header: the operations mean the same in both
-    /// formats.
+    /// Continues a journal whose first `len` bytes were [read](super::JournalReader::valid_len). A
+    /// journal of format 1 is upgraded by rewriting its header: the operations mean the same in
+    /// both formats.
     ///
     /// # Errors
     /// An I/O operation fails, or the header is invalid.

@@ -11,9 +11,10 @@ use crate::fs::program::{ObjectFormat, Program, Saved};
 use crate::value::decoded::broken::{broken, format_name, may_be_gob_or_number, resized_text};
 use crate::value::decoded::decoded;
 use crate::value::editable::{self, SaveOutcome, Search, Values};
-use crate::value::text::{self, Binary, Note, Stored};
+use crate::value::int::{self, SavedMeaning};
+use crate::value::number;
+use crate::value::text::{self, Binary, SaveRule, Stored};
 use crate::value::warning::{self, Warning};
-use crate::value::{int, number};
 
 /// Like [`warnings`], for a key in a key tree.
 pub(super) fn warnings_on_key(
@@ -49,7 +50,7 @@ pub(super) fn warnings(old: Option<&[u8]>, new: &Stored<'_>) -> Vec<Warning> {
     }
 }
 
-fn warnings_on_bytes(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
+fn warnings_on_bytes(old: Option<&[u8]>, new: &[u8], note: SaveRule) -> Vec<Warning> {
     let mut warnings = warning::on_value(old, new, note);
     let Some(old) = old else {
         return warnings;
@@ -174,10 +175,10 @@ impl Form {
             return stored_of_json(content, earlier, values, search);
         }
         match (saved, earlier.into_first()) {
-            (Some(Saved::Same), Some(previous)) => Stored::new(previous, Note::Unchanged),
-            (Some(Saved::Changed(bytes)), _) => Stored::new(Cow::Owned(bytes), Note::AsWritten),
+            (Some(Saved::Same), Some(previous)) => Stored::new(previous, SaveRule::Unchanged),
+            (Some(Saved::Changed(bytes)), _) => Stored::new(Cow::Owned(bytes), SaveRule::AsWritten),
             // The object cannot be encoded. The warnings give the reason.
-            (None, _) => Stored::new(content, Note::AsWritten),
+            (None, _) => Stored::new(content, SaveRule::AsWritten),
             (Some(_), previous) => text::stored_of(content, previous),
         }
     }
@@ -227,27 +228,27 @@ fn stored_of_decimal(
 ) -> Option<Stored<'static>> {
     let (number, doubt) = match int::save(content, earlier.values(), |reach| search.siblings(reach))
     {
-        int::Saved::Other => return None,
-        int::Saved::Number { number, doubt } => (number, doubt),
-        int::Saved::OutOfRange => {
+        SavedMeaning::Other => return None,
+        SavedMeaning::Number { number, doubt } => (number, doubt),
+        SavedMeaning::OutOfRange => {
             let why = format!(
                 "--int takes numbers from 0 to {}; write others with `boltfs value --int`",
                 int::MAX
             );
             let bytes = Cow::Owned(content.to_vec());
             let binary = Some(Binary::Unencodable(why));
-            return Some(Stored { bytes, note: Note::AsWritten, binary });
+            return Some(Stored { bytes, note: SaveRule::AsWritten, binary });
         }
     };
     let bytes = Cow::Owned(number.to_be_bytes().to_vec());
     let old = earlier.values().next();
     if old == Some(&*bytes) {
-        return Some(Stored::new(bytes, Note::Unchanged));
+        return Some(Stored::new(bytes, SaveRule::Unchanged));
     }
     let old_text = old.and_then(int::shown).unwrap_or_default();
     let rounded = number::rounded(&old_text, content).map(str::to_owned);
     let binary = Binary::Number { rounded, doubt, has_newline: content.ends_with(b"\n") };
-    Some(Stored { bytes, note: Note::AsWritten, binary: Some(binary) })
+    Some(Stored { bytes, note: SaveRule::AsWritten, binary: Some(binary) })
 }
 
 /// Returns the value to store for `content` that may be the JSON of a binary value.
@@ -277,7 +278,8 @@ fn stored_of_json<'a>(
         SaveOutcome::Guessed { bytes, doubt } => (Cow::Owned(bytes), Binary::Guessed(doubt)),
         SaveOutcome::Refused(why) => (content, Binary::Unencodable(why)),
     };
-    let note = if previous.as_ref() == Some(&bytes) { Note::Unchanged } else { Note::AsWritten };
+    let note =
+        if previous.as_ref() == Some(&bytes) { SaveRule::Unchanged } else { SaveRule::AsWritten };
     Stored { bytes, note, binary: Some(binary) }
 }
 

@@ -37,7 +37,7 @@ pub struct FoundNode<'a> {
 /// Edits do not change what a position means: a base element stays where it is, hidden or not, and
 /// the number of a staged entry is never given to another one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Position {
+pub enum ListingPosition {
     /// Before the first entry.
     Start,
     /// After the base element at this offset of the file.
@@ -218,13 +218,13 @@ impl<'a> Merged<'a> {
     /// # Errors
     /// The directory's bucket is damaged, or the position is no longer readable. The iterator
     /// returns any damage that it finds later.
-    pub fn list(&self, dir: Ino, position: Position) -> Result<Listing<'a>> {
+    pub fn list(&self, dir: Ino, position: ListingPosition) -> Result<Listing<'a>> {
         let base_dir = if self.staged.is_removed(dir) { None } else { self.base.dir(dir)? };
         let before = match position {
-            Position::Start => Bound::Unbounded,
-            Position::Staged(number) => Bound::Excluded(number),
+            ListingPosition::Start => Bound::Unbounded,
+            ListingPosition::Staged(number) => Bound::Excluded(number),
             // An empty range: all new entries come before the base's.
-            Position::Base(_) => Bound::Excluded(0),
+            ListingPosition::Base(_) => Bound::Excluded(0),
         };
         let base = match base_dir {
             Some(base_dir) => Some((base_dir, self.base_elements(dir, &base_dir, position)?)),
@@ -236,7 +236,7 @@ impl<'a> Merged<'a> {
             dir,
             staged: Box::new(self.staged.new_entries(dir, before)),
             base,
-            is_in_hidden_prefix: !matches!(position, Position::Base(_)),
+            is_in_hidden_prefix: !matches!(position, ListingPosition::Base(_)),
             last_hidden_offset: None,
             disordered: false,
         })
@@ -247,9 +247,9 @@ impl<'a> Merged<'a> {
         &self,
         dir: Ino,
         base_dir: &BaseDir<'a>,
-        position: Position,
+        position: ListingPosition,
     ) -> Result<Elements<'a>> {
-        if let Position::Base(offset) = position {
+        if let ListingPosition::Base(offset) = position {
             return self.base.elements_after(base_dir, offset);
         }
         // Skip the hidden elements at the start. If the last of them cannot be read any more, the
@@ -274,7 +274,7 @@ pub struct ListEntry<'a> {
     /// The node.
     pub found: FoundNode<'a>,
     /// The position after this entry.
-    pub position: Position,
+    pub position: ListingPosition,
 }
 
 /// The entries of a directory.
@@ -322,7 +322,7 @@ impl<'a> Listing<'a> {
         Ok(found.map(|found| ListEntry {
             key: element.key,
             found,
-            position: Position::Base(element.offset),
+            position: ListingPosition::Base(element.offset),
         }))
     }
 }
@@ -332,7 +332,7 @@ impl<'a> Iterator for Listing<'a> {
 
     fn next(&mut self) -> Option<Self::Item> {
         for (number, key, ino) in self.staged.by_ref() {
-            let position = Position::Staged(number);
+            let position = ListingPosition::Staged(number);
             match self.merged.node(ino) {
                 Ok(Some(found)) => {
                     return Some(Ok(ListEntry { key, found, position }));

@@ -3,7 +3,7 @@
 
 use super::options::ViewOptions;
 use crate::fs::program;
-use crate::fs::program::step::{self, Level, Step};
+use crate::fs::program::step::{self, Step, TreeLevel};
 use crate::value::name::is_shortened;
 use crate::value::name::{MAX_PATH, NameError, NameStyle, Parent};
 
@@ -15,7 +15,7 @@ pub enum Naming {
     /// The rules for the keys of a bucket.
     Bucket(NameStyle),
     /// The rules for the entries of a key tree.
-    Steps(Level, NameStyle),
+    Steps(TreeLevel, NameStyle),
 }
 
 impl Naming {
@@ -98,7 +98,7 @@ pub fn whole_path(keys: &[impl AsRef<[u8]>], view: &ViewOptions) -> String {
     }
     let style = view.names;
     let is_tree = keys.first().is_some_and(|root| program::is_tree(root.as_ref()));
-    let mut level = Level::Root;
+    let mut level = TreeLevel::Root;
     let names = keys.iter().map(AsRef::as_ref).enumerate().map(|(depth, key)| {
         let mut name = Vec::new();
         if is_tree && depth > 0 {

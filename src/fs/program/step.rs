@@ -22,7 +22,7 @@ pub const TO_INSIDE: &[u8] = b".";
 
 /// The position of a directory in the tree, which determines how its steps are parsed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Level {
+pub enum TreeLevel {
     /// The root.
     Root,
     /// The keys without a leading slash.
@@ -31,14 +31,18 @@ pub enum Level {
     Inner,
 }
 
-impl Level {
+impl TreeLevel {
     /// Returns the level of the directory that `step` leads to.
-    pub fn after(self, step: &[u8]) -> Level {
-        if self == Level::Root && step == TO_NO_SLASH { Level::NoSlash } else { Level::Inner }
+    pub fn after(self, step: &[u8]) -> TreeLevel {
+        if self == TreeLevel::Root && step == TO_NO_SLASH {
+            TreeLevel::NoSlash
+        } else {
+            TreeLevel::Inner
+        }
     }
 
     fn is_first(self) -> bool {
-        self != Level::Inner
+        self != TreeLevel::Inner
     }
 }
 
@@ -59,11 +63,11 @@ pub enum Step<'a> {
 
 impl<'a> Step<'a> {
     /// Parses a step from a directory at `level`. Returns `None` if it is invalid.
-    pub fn read(step: &'a [u8], level: Level) -> Option<Step<'a>> {
+    pub fn read(step: &'a [u8], level: TreeLevel) -> Option<Step<'a>> {
         let rest = match (level, step) {
-            (Level::Root, TO_NO_SLASH) => return Some(Step::NoSlash),
-            (Level::Inner, TO_INSIDE) => return Some(Step::KeyInside),
-            (Level::NoSlash, _) => step,
+            (TreeLevel::Root, TO_NO_SLASH) => return Some(Step::NoSlash),
+            (TreeLevel::Inner, TO_INSIDE) => return Some(Step::KeyInside),
+            (TreeLevel::NoSlash, _) => step,
             _ => step.strip_prefix(b"/")?,
         };
         let (segment, parsed) = match rest {
@@ -72,7 +76,7 @@ impl<'a> Step<'a> {
             _ => (rest, Step::Key(rest)),
         };
         let is_single_segment =
-            !segment.contains(&b'/') && (level != Level::NoSlash || !segment.is_empty());
+            !segment.contains(&b'/') && (level != TreeLevel::NoSlash || !segment.is_empty());
         is_single_segment.then_some(parsed)
     }
 
@@ -81,9 +85,9 @@ impl<'a> Step<'a> {
         matches!(self, Step::Directory(_) | Step::NoSlash)
     }
 
-    fn to_bytes(self, level: Level) -> Vec<u8> {
+    fn to_bytes(self, level: TreeLevel) -> Vec<u8> {
         let slash: &[u8] = match level {
-            Level::NoSlash => b"",
+            TreeLevel::NoSlash => b"",
             _ => b"/",
         };
         match self {
@@ -97,7 +101,7 @@ impl<'a> Step<'a> {
 }
 
 /// Appends the name of the entry that `step` leads to from a directory at `level`.
-pub fn name_into(out: &mut Vec<u8>, step: &[u8], level: Level, style: NameStyle) {
+pub fn name_into(out: &mut Vec<u8>, step: &[u8], level: TreeLevel, style: NameStyle) {
     match Step::read(step, level) {
         Some(Step::Key(segment) | Step::Directory(segment)) => {
             names::segment_into(out, segment, level.is_first(), style);
@@ -115,7 +119,7 @@ pub fn name_into(out: &mut Vec<u8>, step: &[u8], level: Level, style: NameStyle)
 }
 
 /// Like [`name_into`], but never shortens the name.
-pub fn whole_name_into(out: &mut Vec<u8>, step: &[u8], level: Level, style: NameStyle) {
+pub fn whole_name_into(out: &mut Vec<u8>, step: &[u8], level: TreeLevel, style: NameStyle) {
     match Step::read(step, level) {
         Some(
             parsed @ (Step::Key(segment) | Step::KeyBeside(segment) | Step::Directory(segment)),
@@ -133,7 +137,7 @@ pub fn whole_name_into(out: &mut Vec<u8>, step: &[u8], level: Level, style: Name
 ///
 /// # Errors
 /// The name is not a valid file name at this level.
-pub fn of_name(name: &[u8], level: Level, style: NameStyle) -> Result<Vec<Vec<u8>>, NameError> {
+pub fn of_name(name: &[u8], level: TreeLevel, style: NameStyle) -> Result<Vec<Vec<u8>>, NameError> {
     let decoded = names::decode(name, level.is_first(), style).or_else(|e| {
         match escape_temporary_name(name) {
             Some(name) => names::decode(&name, level.is_first(), style),
@@ -149,7 +153,7 @@ pub fn of_name(name: &[u8], level: Level, style: NameStyle) -> Result<Vec<Vec<u8
             vec![Step::KeyBeside(&segment).to_bytes(level)]
         }
         Name::Inside => vec![TO_INSIDE.to_vec()],
-        Name::NoSlash if level == Level::Root => vec![TO_NO_SLASH.to_vec()],
+        Name::NoSlash if level == TreeLevel::Root => vec![TO_NO_SLASH.to_vec()],
         Name::NoSlash => return Err(NameError::NotCanonical),
         Name::Segment(KeySegment::Cut { .. }) | Name::BesideDirectory(KeySegment::Cut { .. }) => {
             Vec::new()
@@ -178,7 +182,7 @@ fn escape_temporary_name(name: &[u8]) -> Option<Vec<u8>> {
 /// directory.
 pub fn key<'a>(steps: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
     let mut key = Vec::new();
-    let mut level = Level::Root;
+    let mut level = TreeLevel::Root;
     for step in steps {
         if let Some(parsed) = Step::read(step, level) {
             key = key_below(&key, parsed, step);
@@ -210,7 +214,7 @@ pub struct StepTarget {
 }
 
 /// Returns the target of `step` from the directory at `level` with this `prefix`.
-pub fn target(prefix: &[u8], step: &[u8], level: Level) -> Option<StepTarget> {
+pub fn target(prefix: &[u8], step: &[u8], level: TreeLevel) -> Option<StepTarget> {
     let parsed = Step::read(step, level)?;
     Some(StepTarget { key: key_below(prefix, parsed, step), is_directory: parsed.is_directory() })
 }
@@ -228,12 +232,12 @@ pub fn alias(step: &[u8]) -> Option<Vec<u8>> {
 /// Returns the steps from the root to `key`.
 pub fn to_key(key: &[u8], kind: KeyKind, style: NameStyle) -> Vec<Vec<u8>> {
     let mut steps = Vec::new();
-    let mut level = Level::Root;
+    let mut level = TreeLevel::Root;
     let rest = match key.strip_prefix(b"/") {
         Some(rest) => rest,
         None => {
             steps.push(TO_NO_SLASH.to_vec());
-            level = Level::NoSlash;
+            level = TreeLevel::NoSlash;
             key
         }
     };
@@ -252,7 +256,7 @@ pub fn to_key(key: &[u8], kind: KeyKind, style: NameStyle) -> Vec<Vec<u8>> {
         if is_last && step.is_directory() {
             steps.push(TO_INSIDE.to_vec());
         }
-        level = Level::Inner;
+        level = TreeLevel::Inner;
     }
     steps
 }
@@ -260,7 +264,7 @@ pub fn to_key(key: &[u8], kind: KeyKind, style: NameStyle) -> Vec<Vec<u8>> {
 /// Returns the file path that these steps from the root lead to, without a trailing slash.
 pub fn path<'a>(steps: impl Iterator<Item = &'a [u8]>, style: NameStyle) -> Vec<u8> {
     let mut path = Vec::new();
-    let mut level = Level::Root;
+    let mut level = TreeLevel::Root;
     for step in steps {
         if !path.is_empty() {
             path.push(b'/');
@@ -305,19 +309,19 @@ mod tests {
 
     #[test]
     fn a_name_leads_back_to_its_step() {
-        let steps: [(&[u8], Level); 12] = [
-            (b"/a", Level::Root),
-            (b"/a/", Level::Inner),
-            (b"/a//", Level::Inner),
-            (b"/", Level::Inner),
-            (b"//", Level::Inner),
-            (b"///", Level::Root),
-            (b"a", Level::NoSlash),
-            (b"a/", Level::NoSlash),
-            (b"/.boltfs", Level::Root),
-            (b"/\xff\x00", Level::Inner),
-            (TO_NO_SLASH, Level::Root),
-            (TO_INSIDE, Level::Inner),
+        let steps: [(&[u8], TreeLevel); 12] = [
+            (b"/a", TreeLevel::Root),
+            (b"/a/", TreeLevel::Inner),
+            (b"/a//", TreeLevel::Inner),
+            (b"/", TreeLevel::Inner),
+            (b"//", TreeLevel::Inner),
+            (b"///", TreeLevel::Root),
+            (b"a", TreeLevel::NoSlash),
+            (b"a/", TreeLevel::NoSlash),
+            (b"/.boltfs", TreeLevel::Root),
+            (b"/\xff\x00", TreeLevel::Inner),
+            (TO_NO_SLASH, TreeLevel::Root),
+            (TO_INSIDE, TreeLevel::Inner),
         ];
         for (step, level) in steps {
             let mut name = Vec::new();
@@ -325,6 +329,6 @@ mod tests {
             let found = of_name(&name, level, NameStyle::default()).unwrap();
             assert!(found.contains(&step.to_vec()), "{step:?} {level:?}");
         }
-        assert!(of_name(b"%", Level::NoSlash, NameStyle::default()).unwrap().is_empty());
+        assert!(of_name(b"%", TreeLevel::NoSlash, NameStyle::default()).unwrap().is_empty());
     }
 }

@@ -8,7 +8,7 @@ use std::any::Any;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt;
 
-use super::step::Level;
+use super::step::TreeLevel;
 use super::undecryptable::Undecryptable;
 use crate::bolt::{Bucket, Edits, Element, Error, Result, Snapshot};
 use crate::value::warning::Warning;
@@ -125,14 +125,14 @@ pub trait Tree: Send + Sync {
         snapshot: &Snapshot,
         earlier: Option<&dyn Appended>,
         texts: &BTreeMap<&[u8], &[u8]>,
-    ) -> HashMap<Vec<u8>, Original>;
+    ) -> HashMap<Vec<u8>, OriginalRecord>;
 
     /// Reads the record that a key was copied from. Returns `None` if it is no longer readable.
     fn original<'a>(
         &'a self,
         snapshot: &'a Snapshot,
         earlier: Option<&'a dyn Appended>,
-        original: &Original,
+        original: &OriginalRecord,
     ) -> Option<LeasedValue<'a>>;
 
     /// Applies the application's server-side defaults to `value`, which replaces `before` at `key`.
@@ -178,11 +178,11 @@ pub enum Directory {
 
 impl Directory {
     /// Returns the level of the directory.
-    pub fn level(self) -> Level {
+    pub fn level(self) -> TreeLevel {
         match self {
-            Directory::Root => Level::Root,
-            Directory::NoSlash => Level::NoSlash,
-            Directory::Inner { .. } => Level::Inner,
+            Directory::Root => TreeLevel::Root,
+            Directory::NoSlash => TreeLevel::NoSlash,
+            Directory::Inner { .. } => TreeLevel::Inner,
         }
     }
 }
@@ -231,7 +231,7 @@ pub struct KeyStats {
 
 /// The record that a key was copied from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Original {
+pub struct OriginalRecord {
     /// The location of the record.
     pub place: RecordLocation,
     /// True if the record belongs to the same key.
@@ -278,7 +278,7 @@ pub trait HistorySource: Send + Sync {
     ///
     /// # Errors
     /// The revision cannot be rebuilt with certainty.
-    fn state(&self, revision: i64) -> Result<Option<Snapshot>, OpenError>;
+    fn state(&self, revision: i64) -> Result<Option<Snapshot>, OpenTreeError>;
 
     /// Returns the oldest revision that [`state`](Self::state) can rebuild. Can be equally slow.
     fn oldest(&self) -> Option<i64>;
@@ -293,7 +293,7 @@ pub trait HistorySource: Send + Sync {
 
 /// The reason why a key tree cannot be opened.
 #[derive(Debug)]
-pub enum OpenError {
+pub enum OpenTreeError {
     /// The database has no tree with this name.
     None,
     /// Too many trees are open in this mount: another one would use too much memory.
@@ -307,12 +307,14 @@ pub enum OpenError {
     },
 }
 
-impl fmt::Display for OpenError {
+impl fmt::Display for OpenTreeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            OpenError::None => "there is no such tree",
-            OpenError::TooMany => "too many revisions are open; look at this one in another mount",
-            OpenError::Refused { why, .. } => why,
+            OpenTreeError::None => "there is no such tree",
+            OpenTreeError::TooMany => {
+                "too many revisions are open; look at this one in another mount"
+            }
+            OpenTreeError::Refused { why, .. } => why,
         })
     }
 }

@@ -13,7 +13,7 @@ use super::journal_state::{self, JournalRelation, relation_of};
 use super::journal_xattr::{self, RecordedJournal};
 use super::operations::{Summary, summary};
 use super::refusals::{self, discard_advice, journal_advice};
-use super::uncommitted::{self, Relation, Uncommitted, current_state};
+use super::uncommitted::{self, JournalEvidence, Uncommitted, current_state};
 use crate::bolt::{DbFile, Map};
 use crate::fs::journal::{self, JournalReader};
 use crate::fs::vfs::JournalStorage;
@@ -59,7 +59,7 @@ fn discard_uncommitted(database: &Path) -> Result<Option<Message>> {
         return Ok(None);
     };
     let shown = journal.maybe_quote();
-    if relation != Relation::Own {
+    if relation != JournalEvidence::Own {
         return Err(Failure::new(
             format!("nothing was discarded: the edits in {shown} are for a file of another name"),
             discard_advice(&journal),

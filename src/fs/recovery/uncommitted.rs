@@ -23,12 +23,12 @@ pub struct Uncommitted {
     /// The path of the journal.
     pub journal: PathBuf,
     /// The journal's relation to the database.
-    pub relation: Relation,
+    pub relation: JournalEvidence,
 }
 
 /// The evidence that a journal belongs to a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Relation {
+pub enum JournalEvidence {
     /// The journal is named after the database, or after a hard link to it.
     Own,
     /// The journal fits, and the file that it is named after does not exist. The database records a
@@ -43,7 +43,7 @@ pub enum Relation {
 pub fn find(database: &Path) -> Option<Uncommitted> {
     let beside = path_of(database);
     if beside.symlink_metadata().is_ok() {
-        return Some(Uncommitted { journal: beside, relation: Relation::Own });
+        return Some(Uncommitted { journal: beside, relation: JournalEvidence::Own });
     }
     let others = find_other_journals(database);
     if others.has_links_elsewhere {
@@ -54,12 +54,12 @@ pub fn find(database: &Path) -> Option<Uncommitted> {
         ]));
     }
     if let Some(journal) = others.of_link {
-        return Some(Uncommitted { journal, relation: Relation::Own });
+        return Some(Uncommitted { journal, relation: JournalEvidence::Own });
     }
     let orphan = others.orphan?;
     let relation = match journal_xattr::read(database) {
-        RecordedJournal::Nothing => Relation::Unsure,
-        RecordedJournal::At(_) | RecordedJournal::Unsupported => Relation::Renamed,
+        RecordedJournal::Nothing => JournalEvidence::Unsure,
+        RecordedJournal::At(_) | RecordedJournal::Unsupported => JournalEvidence::Renamed,
     };
     Some(Uncommitted { journal: orphan, relation })
 }
@@ -69,7 +69,7 @@ pub fn warn_of_edits(database: &Path) {
     let Some(uncommitted) = find(database) else {
         return;
     };
-    if uncommitted.relation != Relation::Own {
+    if uncommitted.relation != JournalEvidence::Own {
         return warn_of_orphan(database, &uncommitted.journal);
     }
     // This waits for the commit after a plain `umount`, which removes the journal.
@@ -190,7 +190,7 @@ pub(super) fn warn_of_hidden(database: &Path, journal: &Path, snapshot: Option<&
 /// Returns the command that recovers the edits of `database` after another commit, if it has a
 /// journal that no mount uses.
 pub fn partial_recovery(database: &Path) -> Option<CommandLine> {
-    let Uncommitted { journal, relation: Relation::Own } = find(database)? else {
+    let Uncommitted { journal, relation: JournalEvidence::Own } = find(database)? else {
         return None;
     };
     (!is_in_use(&journal)).then(|| recover_command(RECOVER_PARTIAL, database, &journal))
@@ -205,14 +205,14 @@ pub fn refuse_if_journal_exists(database: &Path) -> Result<()> {
         return Ok(());
     };
     let keep = match relation {
-        Relation::Own if is_in_use(&journal) => {
+        JournalEvidence::Own if is_in_use(&journal) => {
             return Err(Failure::new(
                 format!("{} is the output of a mount that is in use", database.maybe_quote()),
                 Note::hint("give another name, or find that mount and unmount it")
                     .run(CommandLine::new("status")),
             ));
         }
-        Relation::Own => {
+        JournalEvidence::Own => {
             let how = match needed_recovery(&journal, current_state(database).as_ref()) {
                 Recovery::Partial => RECOVER_PARTIAL,
                 _ => RECOVER,
@@ -220,11 +220,11 @@ pub fn refuse_if_journal_exists(database: &Path) -> Result<()> {
             let recover = recover_command(how, database, &journal);
             vec![Note::hint("to commit them first, mount and unmount").run(recover)]
         }
-        Relation::Renamed => {
+        JournalEvidence::Renamed => {
             let first = Note::hint("commit them first, or move the journal to another directory");
             [first].into_iter().chain(both_recoveries(database, &journal)).collect()
         }
-        Relation::Unsure => {
+        JournalEvidence::Unsure => {
             warn_of_orphan(database, &journal);
             return Ok(());
         }

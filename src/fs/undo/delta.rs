@@ -41,44 +41,47 @@ impl Span {
 
 /// The content of a place in one state.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Entry<V> {
+pub(super) enum PlaceContent<V> {
     Absent,
     Value(V),
     Bucket(BucketId),
 }
 
-impl<V> Entry<V> {
+impl<V> PlaceContent<V> {
     pub fn bucket(self) -> Option<BucketId> {
-        if let Entry::Bucket(id) = self { Some(id) } else { None }
+        if let PlaceContent::Bucket(id) = self { Some(id) } else { None }
     }
 
     pub fn is_value(&self) -> bool {
-        matches!(self, Entry::Value(_))
+        matches!(self, PlaceContent::Value(_))
     }
 
     /// Takes over `other`, unless that is absent. Returns false if both are present.
-    fn join(&mut self, other: Entry<V>) -> bool {
-        if matches!(other, Entry::Absent) {
+    fn join(&mut self, other: PlaceContent<V>) -> bool {
+        if matches!(other, PlaceContent::Absent) {
             return true;
         }
-        matches!(std::mem::replace(self, other), Entry::Absent)
+        matches!(std::mem::replace(self, other), PlaceContent::Absent)
     }
 }
 
 /// A place that the commit has changed, or that leads to a change.
 #[derive(Clone, Copy)]
-pub(super) struct Place {
+pub(super) struct ChangedPlace {
     pub parent: BucketId,
     pub key: Span,
-    pub before: Entry<Span>,
+    pub before: PlaceContent<Span>,
     /// A value is known only by its [`whole_mark`](crate::fs::journal::whole_mark).
-    pub after: Entry<u64>,
+    pub after: PlaceContent<u64>,
 }
 
-impl Place {
+impl ChangedPlace {
     /// Returns false if the same bucket is here in both states.
     pub fn is_changed(&self) -> bool {
-        !matches!((self.before, self.after), (Entry::Bucket(a), Entry::Bucket(b)) if a == b)
+        !matches!(
+            (self.before, self.after),
+            (PlaceContent::Bucket(a), PlaceContent::Bucket(b)) if a == b
+        )
     }
 }
 
@@ -125,7 +128,7 @@ pub struct Delta {
     pub txid: u64,
     pub(super) record: Map,
     /// Ordered by bucket and key.
-    pub(super) places: Vec<Place>,
+    pub(super) places: Vec<ChangedPlace>,
     pub(super) buckets: Vec<BucketDelta>,
     /// All buckets, each after the bucket that has its [home](BucketDelta::home).
     pub(super) top_down: Vec<BucketId>,
@@ -167,10 +170,10 @@ impl Delta {
         for (at, place) in self.places.iter().enumerate() {
             let range = &mut self.buckets[place.parent as usize].places;
             *range = if range.end == at { range.start } else { at }..at + 1;
-            if let Entry::Bucket(id) = place.before {
+            if let PlaceContent::Bucket(id) = place.before {
                 self.buckets[id as usize].before = Some(at);
             }
-            if let Entry::Bucket(id) = place.after {
+            if let PlaceContent::Bucket(id) = place.after {
                 self.buckets[id as usize].after = Some(at);
             }
         }
@@ -185,10 +188,10 @@ impl Delta {
     }
 
     fn is_tree(&self) -> bool {
-        let has_parent = |place: &Place| {
+        let has_parent = |place: &ChangedPlace| {
             let parent = self.bucket(place.parent);
-            (place.before == Entry::Absent || !parent.is_created())
-                && (place.after == Entry::Absent || !parent.is_deleted())
+            (place.before == PlaceContent::Absent || !parent.is_created())
+                && (place.after == PlaceContent::Absent || !parent.is_deleted())
         };
         self.top_down.len() == self.buckets.len() && self.places.iter().all(has_parent)
     }
@@ -207,7 +210,7 @@ impl Delta {
 
     /// Returns the buckets whose home is `at`: the old one, and one that the commit has created.
     pub(super) fn buckets_at(&self, at: PlaceId) -> [Option<BucketId>; 2] {
-        let Place { before, after, .. } = self.places[at];
+        let ChangedPlace { before, after, .. } = self.places[at];
         [before.bucket(), after.bucket().filter(|&id| self.bucket(id).is_created())]
     }
 
@@ -235,7 +238,7 @@ impl Delta {
 struct Parser<'a> {
     record: &'a [u8],
     /// The two entries of a place may still be separate items.
-    places: Vec<Place>,
+    places: Vec<ChangedPlace>,
     buckets: Vec<BucketDelta>,
     /// The bucket of each directory number.
     numbered: Vec<BucketId>,
@@ -250,11 +253,12 @@ impl<'a> Parser<'a> {
             // These only accompany the `Stored` and the `Write` of the same key.
             Op::Create { .. } | Op::Resize { size: 0, .. } | Op::Unlink { .. } => {}
             Op::Stored { at, mark } => {
-                self.places.push(Place { after: Entry::Value(*mark), ..self.place(at)? });
+                self.places
+                    .push(ChangedPlace { after: PlaceContent::Value(*mark), ..self.place(at)? });
             }
             Op::Write { at, offset: 0, data } => {
-                let before = Entry::Value(Span::of(data, self.record)?);
-                let place = Place { before, ..self.place(at)? };
+                let before = PlaceContent::Value(Span::of(data, self.record)?);
+                let place = ChangedPlace { before, ..self.place(at)? };
                 match self.places.last_mut() {
                     Some(last) if name(last, self.record) == name(&place, self.record) => {
                         last.before.join(before).then_some(())?;
@@ -264,8 +268,8 @@ impl<'a> Parser<'a> {
             }
             Op::Directory { at, number } if *number == self.numbered.len() as u64 => {
                 if !self.linked.contains_key(&self.name(at)?) {
-                    let after = Entry::Bucket(self.add_bucket(at)?);
-                    self.places.push(Place { after, ..self.place(at)? });
+                    let after = PlaceContent::Bucket(self.add_bucket(at)?);
+                    self.places.push(ChangedPlace { after, ..self.place(at)? });
                 }
                 self.numbered.push(*self.linked.get(&self.name(at)?)?);
             }
@@ -292,9 +296,14 @@ impl<'a> Parser<'a> {
         self.numbered.get(usize::try_from(number).ok()?).copied()
     }
 
-    fn place(&self, at: &DirKey<'_>) -> Option<Place> {
+    fn place(&self, at: &DirKey<'_>) -> Option<ChangedPlace> {
         let (parent, key) = (self.bucket_of(at.dir)?, Span::of(&at.key, self.record)?);
-        Some(Place { parent, key, before: Entry::Absent, after: Entry::Absent })
+        Some(ChangedPlace {
+            parent,
+            key,
+            before: PlaceContent::Absent,
+            after: PlaceContent::Absent,
+        })
     }
 
     fn name(&self, at: &DirKey<'_>) -> Option<(BucketId, &'a [u8])> {
@@ -313,11 +322,16 @@ impl<'a> Parser<'a> {
 
     /// Sorts the places, and joins the two entries of each. The keys of a bucket are already in
     /// order, and a stable sort makes use of that.
-    fn finish(self) -> Option<(Vec<Place>, Vec<BucketDelta>)> {
+    fn finish(self) -> Option<(Vec<ChangedPlace>, Vec<BucketDelta>)> {
         let Parser { record, mut places, buckets, linked, .. } = self;
         for ((parent, key), id) in linked {
             let key = Span::of(key, record)?;
-            places.push(Place { parent, key, before: Entry::Bucket(id), after: Entry::Absent });
+            places.push(ChangedPlace {
+                parent,
+                key,
+                before: PlaceContent::Bucket(id),
+                after: PlaceContent::Absent,
+            });
         }
         places.sort_by_key(|place| name(place, record));
         let mut is_valid = true;
@@ -330,6 +344,6 @@ impl<'a> Parser<'a> {
     }
 }
 
-fn name<'a>(place: &Place, record: &'a [u8]) -> (BucketId, &'a [u8]) {
+fn name<'a>(place: &ChangedPlace, record: &'a [u8]) -> (BucketId, &'a [u8]) {
     (place.parent, place.key.within(record))
 }

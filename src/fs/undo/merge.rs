@@ -7,14 +7,14 @@
 
 use std::collections::HashSet;
 
-use super::delta::{BucketId, Delta, Entry, Place, PlaceId, ROOT};
+use super::delta::{BucketId, ChangedPlace, Delta, PlaceContent, PlaceId, ROOT};
 use super::format::entry_size;
 use crate::bolt::{Bucket, BucketRef, Element, Result, Snapshot};
 use crate::fs::journal::{BucketMark, whole_mark};
 
 /// The reason why a change is not taken back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reason {
+pub enum UndoSkipReason {
     /// A later transaction has changed the same entry.
     Changed,
     /// A later transaction has deleted a bucket above the entry.
@@ -37,7 +37,7 @@ pub(super) enum UndoDecision {
     /// The database needs no edit here.
     Unchanged,
     Restore,
-    Skip(Reason),
+    Skip(UndoSkipReason),
 }
 
 /// The counterpart in the database of a bucket of the record.
@@ -67,7 +67,7 @@ pub(super) struct MergedBucket {
 }
 
 /// The outcome of a merge, with the indexes of its [`Delta`].
-pub(super) struct Merged {
+pub(super) struct UndoDecisions {
     pub decisions: Vec<UndoDecision>,
     pub buckets: Vec<MergedBucket>,
     /// The database has all changes as the commit has left them.
@@ -87,13 +87,13 @@ pub enum DeletedMoves {
 }
 
 /// Merges the inverse of `delta` into `state`.
-pub(super) fn merge(delta: &Delta, state: &Snapshot, deleted_moves: DeletedMoves) -> Merged {
+pub(super) fn merge(delta: &Delta, state: &Snapshot, deleted_moves: DeletedMoves) -> UndoDecisions {
     let counterpart = Counterpart::New;
     let bucket = MergedBucket { counterpart, sequence: None, has_edits: false, is_blocked: false };
     let mut merge = Merge {
         delta,
         state,
-        result: Merged {
+        result: UndoDecisions {
             decisions: vec![UndoDecision::Unchanged; delta.places.len()],
             buckets: vec![bucket; delta.buckets.len()],
             is_exact: true,
@@ -107,7 +107,7 @@ pub(super) fn merge(delta: &Delta, state: &Snapshot, deleted_moves: DeletedMoves
     let places = delta.top_down.iter().flat_map(|&id| delta.places_of(id));
     for at in places.filter(|&at| delta.places[at].is_changed()) {
         let decision =
-            merge.decide(&delta.places[at]).unwrap_or(UndoDecision::Skip(Reason::Damaged));
+            merge.decide(&delta.places[at]).unwrap_or(UndoDecision::Skip(UndoSkipReason::Damaged));
         merge.result.decisions[at] = decision;
         merge.result.is_exact &= decision == UndoDecision::Restore;
         if let UndoDecision::Skip(_) = decision {
@@ -129,7 +129,7 @@ pub(super) fn merge(delta: &Delta, state: &Snapshot, deleted_moves: DeletedMoves
 struct Merge<'a> {
     delta: &'a Delta,
     state: &'a Snapshot,
-    result: Merged,
+    result: UndoDecisions,
     /// The pages that are known to be sorted, which the writer requires.
     sound_pages: HashSet<u64>,
     /// The skipped places whose dependents are not skipped yet.
@@ -151,7 +151,7 @@ impl<'a> Merge<'a> {
     }
 
     /// Returns the entry that the database has at `place`.
-    fn current(&mut self, place: &Place) -> Result<Option<Element<'a>>> {
+    fn current(&mut self, place: &ChangedPlace) -> Result<Option<Element<'a>>> {
         let Some(parent) = self.stored(place.parent) else {
             return Ok(None);
         };
@@ -173,7 +173,7 @@ impl<'a> Merge<'a> {
         }
     }
 
-    fn bucket_at(&mut self, place: &Place) -> Counterpart {
+    fn bucket_at(&mut self, place: &ChangedPlace) -> Counterpart {
         match (self.bucket(place.parent).counterpart, self.current(place)) {
             (Counterpart::Damaged, _) | (_, Err(_)) => Counterpart::Damaged,
             (_, Ok(Some(element))) if element.is_bucket() => {
@@ -185,50 +185,52 @@ impl<'a> Merge<'a> {
     }
 
     /// Decides the change at `place` by itself. The home of its bucket is already decided.
-    fn decide(&mut self, place: &Place) -> Result<UndoDecision> {
+    fn decide(&mut self, place: &ChangedPlace) -> Result<UndoDecision> {
         let delta = self.delta;
         let current = self.current(place)?;
         let value = current.filter(|element| !element.is_bucket()).map(|element| element.value);
         let is_bucket = current.is_some() && value.is_none();
         let parent = self.bucket(place.parent).counterpart;
         if matches!(parent, Counterpart::Damaged) {
-            return Ok(UndoDecision::Skip(Reason::Damaged));
+            return Ok(UndoDecision::Skip(UndoSkipReason::Damaged));
         }
-        if let (Entry::Value(mark), None) = (place.after, value) {
+        if let (PlaceContent::Value(mark), None) = (place.after, value) {
             self.deleted_values.insert(fingerprint(delta, place, mark));
         }
         match (parent, place.before) {
-            (_, Entry::Absent) if current.is_none() => return Ok(UndoDecision::Unchanged),
-            (_, Entry::Value(old)) if value == Some(delta.bytes(old)) => {
+            (_, PlaceContent::Absent) if current.is_none() => return Ok(UndoDecision::Unchanged),
+            (_, PlaceContent::Value(old)) if value == Some(delta.bytes(old)) => {
                 return Ok(UndoDecision::Unchanged);
             }
-            (Counterpart::Gone, _) => return Ok(UndoDecision::Skip(Reason::BucketGone)),
+            (Counterpart::Gone, _) => return Ok(UndoDecision::Skip(UndoSkipReason::BucketGone)),
             _ => {}
         }
         let is_as_committed = match place.after {
-            Entry::Absent => current.is_none(),
-            Entry::Value(mark) => value.map(whole_mark) == Some(mark),
+            PlaceContent::Absent => current.is_none(),
+            PlaceContent::Value(mark) => value.map(whole_mark) == Some(mark),
             // The content of a moved bucket is compared at its old place.
-            Entry::Bucket(id) if delta.bucket(id).is_moved() => is_bucket,
-            Entry::Bucket(id) if is_bucket && self.has_later_writes(id)? => {
-                return Ok(UndoDecision::Skip(Reason::NotEmpty));
+            PlaceContent::Bucket(id) if delta.bucket(id).is_moved() => is_bucket,
+            PlaceContent::Bucket(id) if is_bucket && self.has_later_writes(id)? => {
+                return Ok(UndoDecision::Skip(UndoSkipReason::NotEmpty));
             }
-            Entry::Bucket(_) => is_bucket,
+            PlaceContent::Bucket(_) => is_bucket,
         };
         // A bucket does not build on the entry that it replaces, so that entry may be gone.
         let has_room = is_as_committed || current.is_none();
         let can_restore = match place.before {
-            Entry::Bucket(id) if delta.bucket(id).is_moved() => has_room && self.fits_mark(id)?,
-            Entry::Bucket(id) if !has_room && is_bucket => {
+            PlaceContent::Bucket(id) if delta.bucket(id).is_moved() => {
+                has_room && self.fits_mark(id)?
+            }
+            PlaceContent::Bucket(id) if !has_room && is_bucket => {
                 // The deleted bucket was created again. Its old entries go into the new one.
                 self.bucket(id).counterpart = self.bucket_at(place);
                 return Ok(UndoDecision::Unchanged);
             }
-            Entry::Bucket(_) => has_room,
-            Entry::Absent | Entry::Value(_) => is_as_committed,
+            PlaceContent::Bucket(_) => has_room,
+            PlaceContent::Absent | PlaceContent::Value(_) => is_as_committed,
         };
         if !can_restore {
-            return Ok(UndoDecision::Skip(Reason::Changed));
+            return Ok(UndoDecision::Skip(UndoSkipReason::Changed));
         }
         let key = delta.bytes(place.key);
         self.result.record_size += entry_size(key, value, place.before.is_value());
@@ -255,7 +257,7 @@ impl<'a> Merge<'a> {
         Ok(!self.fits_mark(id)?)
     }
 
-    fn skip(&mut self, at: PlaceId, reason: Reason) {
+    fn skip(&mut self, at: PlaceId, reason: UndoSkipReason) {
         if self.result.decisions[at] == UndoDecision::Restore {
             self.result.decisions[at] = UndoDecision::Skip(reason);
             self.todo.push(at);
@@ -266,7 +268,7 @@ impl<'a> Merge<'a> {
     fn skip_sources_of_deleted_values(&mut self) {
         let delta = self.delta;
         for (at, place) in delta.places.iter().enumerate() {
-            let Entry::Value(old) = place.before else {
+            let PlaceContent::Value(old) = place.before else {
                 continue;
             };
             // A move deletes its source.
@@ -275,7 +277,7 @@ impl<'a> Merge<'a> {
             }
             let value = fingerprint(delta, place, whole_mark(delta.bytes(old)));
             if self.deleted_values.contains(&value) {
-                self.skip(at, Reason::MovedValueDeleted);
+                self.skip(at, UndoSkipReason::MovedValueDeleted);
             }
         }
     }
@@ -291,26 +293,26 @@ impl<'a> Merge<'a> {
             let new_place = place.before.bucket().and_then(|id| delta.bucket(id).after);
             let old_place = place.after.bucket().and_then(|id| delta.bucket(id).before);
             for end in [new_place, old_place].into_iter().flatten() {
-                self.skip(end, Reason::Dependent);
+                self.skip(end, UndoSkipReason::Dependent);
             }
-            if place.before != Entry::Absent {
+            if place.before != PlaceContent::Absent {
                 self.block_buckets_at(at);
             }
             // A move of a key creates its target, or deletes its source.
-            if let Entry::Value(old) = place.before {
+            if let PlaceContent::Value(old) = place.before {
                 let value = fingerprint(delta, place, whole_mark(delta.bytes(old)));
                 let mut holders = created.take(value);
                 if !place.after.is_value() {
                     holders.extend(overwritten.take(value));
                 }
                 for holder in holders {
-                    self.skip(holder, Reason::HoldsMovedValue);
+                    self.skip(holder, UndoSkipReason::HoldsMovedValue);
                 }
             }
             // The entry stays, so its bucket cannot be removed.
             let parent = delta.bucket(place.parent);
             if let Some(home) = parent.after.filter(|_| parent.is_created()) {
-                self.skip(home, Reason::NotEmpty);
+                self.skip(home, UndoSkipReason::NotEmpty);
             }
         }
     }
@@ -324,7 +326,7 @@ impl<'a> Merge<'a> {
                 continue;
             }
             for at in delta.places_of(id) {
-                self.skip(at, Reason::Dependent);
+                self.skip(at, UndoSkipReason::Dependent);
                 buckets.extend(delta.buckets_at(at).into_iter().flatten());
             }
         }
@@ -353,9 +355,9 @@ impl<'a> Merge<'a> {
             matches!(counterpart, Counterpart::New) || self.fits_mark(id).unwrap_or(false);
         self.result.is_exact &= is_as_committed;
         let current = match counterpart {
-            _ if is_blocked => return UndoDecision::Skip(Reason::Dependent),
-            Counterpart::Gone => return UndoDecision::Skip(Reason::BucketGone),
-            Counterpart::Damaged => return UndoDecision::Skip(Reason::Damaged),
+            _ if is_blocked => return UndoDecision::Skip(UndoSkipReason::Dependent),
+            Counterpart::Gone => return UndoDecision::Skip(UndoSkipReason::BucketGone),
+            Counterpart::Damaged => return UndoDecision::Skip(UndoSkipReason::Damaged),
             Counterpart::New => 0,
             Counterpart::Stored { at, .. } => at.sequence,
         };
@@ -369,7 +371,7 @@ impl<'a> Merge<'a> {
         } else if current < old || (is_as_committed && !keeps_entry) {
             UndoDecision::Restore
         } else {
-            UndoDecision::Skip(Reason::Changed)
+            UndoDecision::Skip(UndoSkipReason::Changed)
         }
     }
 
@@ -381,7 +383,7 @@ impl<'a> Merge<'a> {
         };
         let comes_back = |at: PlaceId| {
             self.result.decisions[at] == UndoDecision::Restore
-                && self.delta.places[at].after == Entry::Absent
+                && self.delta.places[at].after == PlaceContent::Absent
         };
         (self.stored(id)?.sequence() < old && self.delta.places_of(id).any(comes_back))
             .then_some(old)
@@ -389,7 +391,7 @@ impl<'a> Merge<'a> {
 }
 
 /// Identifies the value with `mark` at `place`. Empty values are all alike, so the key stands in.
-fn fingerprint(delta: &Delta, place: &Place, mark: u64) -> u64 {
+fn fingerprint(delta: &Delta, place: &ChangedPlace, mark: u64) -> u64 {
     if mark == whole_mark(&[]) { !whole_mark(delta.bytes(place.key)) } else { mark }
 }
 
@@ -397,9 +399,9 @@ fn fingerprint(delta: &Delta, place: &Place, mark: u64) -> u64 {
 struct Holders(Vec<(u64, Option<PlaceId>)>);
 
 impl Holders {
-    fn among(delta: &Delta, is_wanted: fn(&Place) -> bool) -> Holders {
-        let holder = |(at, place): (PlaceId, &Place)| match place.after {
-            Entry::Value(mark) if is_wanted(place) => {
+    fn among(delta: &Delta, is_wanted: fn(&ChangedPlace) -> bool) -> Holders {
+        let holder = |(at, place): (PlaceId, &ChangedPlace)| match place.after {
+            PlaceContent::Value(mark) if is_wanted(place) => {
                 Some((fingerprint(delta, place, mark), Some(at)))
             }
             _ => None,

@@ -4,8 +4,10 @@
 
 use std::borrow::Cow;
 
-use super::delta::{BucketId, Delta, Entry, PlaceId, ROOT};
-use super::merge::{Counterpart, DeletedMoves, Merged, MergedBucket, Reason, UndoDecision, merge};
+use super::delta::{BucketId, Delta, PlaceContent, PlaceId, ROOT};
+use super::merge::{
+    Counterpart, DeletedMoves, MergedBucket, UndoDecision, UndoDecisions, UndoSkipReason, merge,
+};
 use crate::bolt::{BucketEdit, Changes, Edit, Edits, Error, Result, Snapshot, Source};
 use crate::fs::overlay::diff::pending::SequenceChange;
 use crate::fs::overlay::{Change, ChangeKind, Pending, ViewOptions};
@@ -15,7 +17,7 @@ use crate::fs::vfs::BucketMove;
 pub struct UndoPlan {
     delta: Delta,
     state: Snapshot,
-    merged: Merged,
+    merged: UndoDecisions,
 }
 
 /// A change that is not taken back.
@@ -25,7 +27,7 @@ pub struct Skipped {
     /// The change.
     pub change: SkippedChange,
     /// The reason.
-    pub reason: Reason,
+    pub reason: UndoSkipReason,
 }
 
 /// The kind of a skipped change.
@@ -110,8 +112,10 @@ impl UndoPlan {
                 return None;
             };
             let change = match (delta.places[at].before, delta.places[at].after) {
-                (Entry::Absent, Entry::Bucket(id)) if delta.bucket(id).is_moved() => return None,
-                (Entry::Bucket(id), _) => {
+                (PlaceContent::Absent, PlaceContent::Bucket(id)) if delta.bucket(id).is_moved() => {
+                    return None;
+                }
+                (PlaceContent::Bucket(id), _) => {
                     delta.moved_to(id).map_or(SkippedChange::Entry, SkippedChange::Move)
                 }
                 _ => SkippedChange::Entry,
@@ -180,7 +184,7 @@ impl UndoPlan {
             let edit = match (self.edited_bucket(at), place.before) {
                 (Some(id), _) => self.bucket_edit(at, id),
                 (None, _) if !self.is_restored(at) => return None,
-                (None, Entry::Value(old)) => Ok(Edit::Put(self.delta.bytes(old).into())),
+                (None, PlaceContent::Value(old)) => Ok(Edit::Put(self.delta.bytes(old).into())),
                 (None, _) => Ok(Edit::Delete),
             };
             Some(edit.map(|edit| (self.delta.bytes(place.key).into(), edit)))
@@ -239,8 +243,10 @@ impl UndoPlan {
             _ => None,
         };
         let (kind, new) = match (old, place.before) {
-            (None, Entry::Value(new)) => (ChangeKind::Added, Some(self.delta.bytes(new))),
-            (Some(_), Entry::Value(new)) => (ChangeKind::Changed, Some(self.delta.bytes(new))),
+            (None, PlaceContent::Value(new)) => (ChangeKind::Added, Some(self.delta.bytes(new))),
+            (Some(_), PlaceContent::Value(new)) => {
+                (ChangeKind::Changed, Some(self.delta.bytes(new)))
+            }
             (Some(_), _) => (ChangeKind::Deleted, None),
             (None, _) => return Ok(None),
         };

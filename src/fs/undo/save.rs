@@ -41,7 +41,7 @@ fn is_turned_off() -> bool {
 const MIN_ENTRIES_FOR_THREAD: usize = 1000;
 
 /// The result of saving the undo record of a commit.
-pub(in crate::fs) enum UndoRecord {
+pub(in crate::fs) enum UndoRecordOutcome {
     /// This commit gets no record.
     NotWanted,
     /// The record was saved.
@@ -155,11 +155,11 @@ impl<'a> UndoRecorder<'a> {
     }
 
     /// Saves the record of the committed transaction `meta`, and deletes old records.
-    pub fn save(mut self, written: &mut CommitState, meta: Meta) -> UndoRecord {
+    pub fn save(mut self, written: &mut CommitState, meta: Meta) -> UndoRecordOutcome {
         let store = self.store;
         written.has_undo_record = false;
         if !uses_directory(store) {
-            return UndoRecord::NotWanted;
+            return UndoRecordOutcome::NotWanted;
         }
         let save = || {
             let draft = match self.drafted.take() {
@@ -178,14 +178,16 @@ impl<'a> UndoRecorder<'a> {
             }
         };
         match catch_panic(save).and_then(|result| result.map_err(|e| e.to_string())) {
-            Ok(None) => UndoRecord::NotWanted,
+            Ok(None) => UndoRecordOutcome::NotWanted,
             Ok(Some(saved)) => {
                 written.has_undo_record = true;
                 saved
             }
-            Err(why) if store.backup.is_some() => UndoRecord::Dispensable { why },
-            Err(why) if starts_from_older_state(store, written) => UndoRecord::Dispensable { why },
-            Err(why) => UndoRecord::Missing { why },
+            Err(why) if store.backup.is_some() => UndoRecordOutcome::Dispensable { why },
+            Err(why) if starts_from_older_state(store, written) => {
+                UndoRecordOutcome::Dispensable { why }
+            }
+            Err(why) => UndoRecordOutcome::Missing { why },
         }
     }
 
@@ -194,11 +196,11 @@ impl<'a> UndoRecorder<'a> {
         &self,
         written: &CommitState,
         draft: Option<Draft>,
-    ) -> Result<UndoRecord, RecordError> {
+    ) -> Result<UndoRecordOutcome, RecordError> {
         let UndoRecorder { store, replaced, .. } = *self;
         let directory = directory_of(store)?;
         if draft.is_none() && !directory::is_own(&directory) {
-            return Ok(UndoRecord::NotWanted);
+            return Ok(UndoRecordOutcome::NotWanted);
         }
         let identity = match replaced {
             // The existing records are named after the file that the commit has replaced.
@@ -235,14 +237,18 @@ impl<'a> UndoRecorder<'a> {
 
         let Some(draft) = draft else {
             update_index(&directory, index, None);
-            return Ok(UndoRecord::NotWanted);
+            return Ok(UndoRecordOutcome::NotWanted);
         };
         let record = draft.publish(&directory)?;
         update_index(&directory, index, Some(&record));
         if let Err(e) = File::open(&directory).and_then(|directory| directory.sync_all()) {
             log::debug!("cannot sync {}: {e}", directory.maybe_quote());
         }
-        if is_first { Ok(UndoRecord::FirstSaved { directory }) } else { Ok(UndoRecord::Saved) }
+        if is_first {
+            Ok(UndoRecordOutcome::FirstSaved { directory })
+        } else {
+            Ok(UndoRecordOutcome::Saved)
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::delta::{BucketDelta, Delta, Entry, PlaceId};
+use super::delta::{BucketDelta, Delta, PlaceContent, PlaceId};
 use super::directory::MAX_RECORD;
 use super::format::RecordWriter;
 use super::inverse::{RecordError, changes_key_space, write_inverse};
@@ -88,7 +88,7 @@ fn list_paths(
 ) -> String {
     let shown = |at: PlaceId| {
         let slash = match (delta.places[at].before, delta.places[at].after) {
-            (Entry::Bucket(_), _) | (Entry::Absent, Entry::Bucket(_)) => "/",
+            (PlaceContent::Bucket(_), _) | (PlaceContent::Absent, PlaceContent::Bucket(_)) => "/",
             _ => "",
         };
         format!("{}{slash}", line(&naming::shown_path(&delta.path(at), view)))

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 
 use super::{StagedSnapshot, Vfs};
 use crate::bolt::{Edit, Source};
-use crate::fs::overlay::{self, Ino, NodeKind, Position};
+use crate::fs::overlay::{self, Ino, ListingPosition, NodeKind};
 
 /// A key or bucket that a commit adds, changes or deletes.
 pub struct Affected<'a> {
@@ -60,7 +60,7 @@ impl Vfs {
         let new = self.merged(&snapshot.staged);
         let mut todo = vec![bucket];
         while let Some(dir) = todo.pop() {
-            for entry in old.list(dir, Position::Start).into_iter().flatten().flatten() {
+            for entry in old.list(dir, ListingPosition::Start).into_iter().flatten().flatten() {
                 let ino = entry.found.ino;
                 let mut value = None;
                 if entry.found.kind == NodeKind::File {

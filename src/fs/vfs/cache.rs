@@ -51,25 +51,25 @@ impl TextId {
 
 /// The result of rendering a value.
 #[derive(Clone)]
-enum Text {
+enum RenderedText {
     Rendered(Arc<[u8]>),
     /// The text is the value itself, which has this length. Finding that out can take as long as a
     /// rendering.
     AsStored(usize),
 }
 
-impl Text {
+impl RenderedText {
     fn bytes<'a>(&'a self, value: &'a [u8]) -> &'a [u8] {
         match self {
-            Text::Rendered(text) => text,
-            Text::AsStored(_) => value,
+            RenderedText::Rendered(text) => text,
+            RenderedText::AsStored(_) => value,
         }
     }
 
     fn len(&self) -> u64 {
         match self {
-            Text::Rendered(text) => text.len() as u64,
-            Text::AsStored(len) => *len as u64,
+            RenderedText::Rendered(text) => text.len() as u64,
+            RenderedText::AsStored(len) => *len as u64,
         }
     }
 
@@ -77,8 +77,8 @@ impl Text {
     /// texts.
     fn weight(&self) -> usize {
         match self {
-            Text::Rendered(text) => text.len().max(MAX_UNCACHED_TEXT),
-            Text::AsStored(_) => MAX_UNCACHED_TEXT,
+            RenderedText::Rendered(text) => text.len().max(MAX_UNCACHED_TEXT),
+            RenderedText::AsStored(_) => MAX_UNCACHED_TEXT,
         }
     }
 }
@@ -88,7 +88,7 @@ impl Text {
 /// would render a whole value. A program that reads only the start of files pins nothing.
 struct CachedText {
     id: TextId,
-    text: Text,
+    text: RenderedText,
     is_pinned: bool,
     /// Number of texts that were cached since this one was last read.
     idle_renderings: usize,
@@ -147,8 +147,10 @@ impl TextCache {
         let answer = reply(slice_for_read(&text, offset, size));
         if value.len() > MAX_UNCACHED_VALUE && text.len() > MAX_UNCACHED_TEXT {
             let text = match text {
-                Cow::Owned(text) => Text::Rendered(text.into()),
-                Cow::Borrowed(text) if std::ptr::eq(text, value) => Text::AsStored(value.len()),
+                Cow::Owned(text) => RenderedText::Rendered(text.into()),
+                Cow::Borrowed(text) if std::ptr::eq(text, value) => {
+                    RenderedText::AsStored(value.len())
+                }
                 Cow::Borrowed(_) => return answer,
             };
             self.put(id, text, read_range(offset, size));
@@ -166,16 +168,16 @@ impl TextCache {
         decode: impl FnOnce() -> Result<Vec<u8>, E>,
     ) -> Result<Arc<[u8]>, E> {
         let id = TextId::Edited(id);
-        if let Some(Text::Rendered(text)) = self.get(id, read_range(offset, size)) {
+        if let Some(RenderedText::Rendered(text)) = self.get(id, read_range(offset, size)) {
             return Ok(text);
         }
         let text: Arc<[u8]> = decode()?.into();
-        self.put(id, Text::Rendered(Arc::clone(&text)), read_range(offset, size));
+        self.put(id, RenderedText::Rendered(Arc::clone(&text)), read_range(offset, size));
         Ok(text)
     }
 
     /// Returns a cached text, of which the caller reads the bytes `read`.
-    fn get(&self, id: TextId, read: Range<u64>) -> Option<Text> {
+    fn get(&self, id: TextId, read: Range<u64>) -> Option<RenderedText> {
         let mut texts = self.texts.lock();
         let position = texts.iter().rposition(|cached| cached.id == id)?;
         let mut cached = texts.remove(position);
@@ -187,7 +189,7 @@ impl TextCache {
     }
 
     /// Caches a text that was rendered for a read of the bytes `read`.
-    fn put(&self, id: TextId, text: Text, read: Range<u64>) {
+    fn put(&self, id: TextId, text: RenderedText, read: Range<u64>) {
         let mut texts = self.texts.lock();
         texts.retain(|cached| cached.id != id);
         let weights = texts.iter().map(|cached| cached.text.weight());
@@ -222,7 +224,7 @@ pub fn slice_for_read(bytes: &[u8], offset: u64, size: usize) -> &[u8] {
 /// Cache capacity in bytes.
 const LISTING_CAPACITY: usize = 16 << 20;
 
-/// The number of stale keys that `Texts::order` may have, in addition to one for each text.
+/// The number of stale keys that `RenderedTexts::order` may have, in addition to one for each text.
 const ORDER_SLACK: usize = 64;
 
 /// The form of an object, and the offset of its value in the database.
@@ -230,17 +232,17 @@ type Key = (Form, u64);
 
 /// The most recently listed texts.
 #[derive(Default)]
-pub struct ListingCache(Mutex<Texts>);
+pub struct ListingCache(Mutex<RenderedTexts>);
 
 #[derive(Default)]
-struct Texts {
+struct RenderedTexts {
     by_key: HashMap<Key, Vec<u8>>,
     /// Insertion order. May include keys that were taken since.
     order: VecDeque<Key>,
     bytes: usize,
 }
 
-impl Texts {
+impl RenderedTexts {
     /// Returns true if `order` has too many keys of texts that were taken.
     fn has_many_stale_keys(&self) -> bool {
         let max_stale_keys = self.by_key.len() + ORDER_SLACK;

@@ -13,7 +13,7 @@ use crate::fs::overlay::{
     self, Change, ChangeFilter, Content, FileSet, Ino, LastCommit, Merged, NodeKind, Staged,
     StoreRules,
 };
-use crate::fs::program::OpenError;
+use crate::fs::program::OpenTreeError;
 use crate::fs::program::tree::KeyStats;
 use crate::host::command_line::CommandLine;
 use crate::host::terminal::logging;
@@ -375,7 +375,7 @@ impl Vfs {
     ///
     /// # Errors
     /// The key tree cannot be opened.
-    pub fn recover_bump(&self, by: i64) -> Result<bool, OpenError> {
+    pub fn recover_bump(&self, by: i64) -> Result<bool, OpenTreeError> {
         if by == 0 || self.options.view.bump.is_some() {
             return Ok(false);
         }

@@ -81,7 +81,7 @@ pub(super) fn lookup(dir: Ino, name: &[u8]) -> Option<Ino> {
 
 /// The damage found so far, without duplicates.
 #[derive(Default)]
-pub(super) struct Findings {
+pub(super) struct KnownDamage {
     /// The page ID, if any, and the description of each finding.
     pub lines: Vec<(Option<u64>, String)>,
     /// Pages that were reported.
@@ -100,7 +100,7 @@ pub(super) struct Findings {
     pub version: u64,
 }
 
-impl Findings {
+impl KnownDamage {
     /// Adds a finding.
     pub fn add(&mut self, page: Option<u64>, line: String) {
         self.lines.push((page, line));

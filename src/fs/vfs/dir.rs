@@ -9,7 +9,7 @@ use crate::bolt::limits::MAX_KEY;
 use crate::bolt::page::ELEMENT_SIZE;
 use crate::fs::journal::Op;
 use crate::fs::overlay::ino::TooManyDirectories;
-use crate::fs::overlay::{Entry, FoundNode, Ino, Naming, NodeKind, Position, Staged};
+use crate::fs::overlay::{Entry, FoundNode, Ino, ListingPosition, Naming, NodeKind, Staged};
 use crate::fs::program;
 use crate::fs::program::step::Step;
 use crate::value::name::{self, Decoded, Parent};
@@ -30,19 +30,19 @@ const STAGED_COOKIE: u64 = 1 << 62;
 const COOKIE_DOT: u64 = 1;
 pub(super) const COOKIE_DOT_DOT: u64 = 2;
 
-fn position(cookie: u64) -> Position {
+fn position(cookie: u64) -> ListingPosition {
     match cookie {
-        0..=COOKIE_DOT_DOT => Position::Start,
-        c if c & STAGED_COOKIE != 0 => Position::Staged(c & !STAGED_COOKIE),
-        offset => Position::Base(offset),
+        0..=COOKIE_DOT_DOT => ListingPosition::Start,
+        c if c & STAGED_COOKIE != 0 => ListingPosition::Staged(c & !STAGED_COOKIE),
+        offset => ListingPosition::Base(offset),
     }
 }
 
-fn cookie(position: Position) -> u64 {
+fn cookie(position: ListingPosition) -> u64 {
     match position {
-        Position::Start => COOKIE_DOT_DOT,
-        Position::Base(offset) => offset,
-        Position::Staged(number) => STAGED_COOKIE | number,
+        ListingPosition::Start => COOKIE_DOT_DOT,
+        ListingPosition::Base(offset) => offset,
+        ListingPosition::Staged(number) => STAGED_COOKIE | number,
     }
 }
 
@@ -377,7 +377,7 @@ impl Vfs {
         dir: Ino,
         entry_ref: EntryRef<'_>,
     ) -> Result<()> {
-        let listing = match self.merged(staged).list(dir, Position::Start) {
+        let listing = match self.merged(staged).list(dir, ListingPosition::Start) {
             Ok(listing) => listing,
             Err(e) if TooManyDirectories::matches(&e) => return Err(e.into()),
             Err(_) => return Ok(()),

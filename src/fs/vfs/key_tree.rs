@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::{Error, Result, Vfs, control_nodes};
 use crate::fs::overlay::merged::ListEntry;
-use crate::fs::overlay::{FoundNode, Ino, Key, NodeKind, Position, Staged};
-use crate::fs::program::{self, HistorySource, ObjectFormat, OpenError, Program, TREE, step};
+use crate::fs::overlay::{FoundNode, Ino, Key, ListingPosition, NodeKind, Staged};
+use crate::fs::program::{self, HistorySource, ObjectFormat, OpenTreeError, Program, TREE, step};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::value::name::MAX_NAME;
@@ -109,7 +109,7 @@ impl Vfs {
         let Ok(Some(bucket)) = tree.find(Ino::ROOT, bucket_name) else {
             return 0;
         };
-        let Ok(members) = tree.list(bucket.ino, Position::Start) else {
+        let Ok(members) = tree.list(bucket.ino, ListingPosition::Start) else {
             return 0;
         };
         members.flatten().filter(|member| has_started(program, &staged, member)).count()
@@ -127,13 +127,13 @@ impl Vfs {
     ///
     /// # Errors
     /// The database has no key tree, or the tree cannot be opened.
-    pub fn open_keys(&self) -> std::result::Result<(), OpenError> {
-        self.program().ok_or(OpenError::None)?;
+    pub fn open_keys(&self) -> std::result::Result<(), OpenTreeError> {
+        self.program().ok_or(OpenTreeError::None)?;
         let tree = TREE.as_bytes();
         self.base.open_tree(Ino::ROOT, tree)?;
         self.base.open_tree(Ino::BASE_ROOT, tree)?;
         self.warn_if_undecryptable();
-        self.base.latest_tree().map(drop).ok_or(OpenError::None)
+        self.base.latest_tree().map(drop).ok_or(OpenTreeError::None)
     }
 
     /// Verifies that the data at `key` of the root is not already edited through its other view.
@@ -214,14 +214,14 @@ impl Vfs {
                 self.warn_if_undecryptable();
                 Ok(())
             }
-            Err(OpenError::None) => Ok(()),
+            Err(OpenTreeError::None) => Ok(()),
             Err(e) => {
                 logging::warn(format!("{}: {e}", String::from_utf8_lossy(name)));
                 Err(match e {
-                    OpenError::Refused { damage: Some(e), .. } => Error::Damaged(e),
-                    OpenError::Refused { damage: None, .. } => Error::NoRevision,
-                    OpenError::None => Error::NotFound,
-                    OpenError::TooMany => Error::NoMemory,
+                    OpenTreeError::Refused { damage: Some(e), .. } => Error::Damaged(e),
+                    OpenTreeError::Refused { damage: None, .. } => Error::NoRevision,
+                    OpenTreeError::None => Error::NotFound,
+                    OpenTreeError::TooMany => Error::NoMemory,
                 })
             }
         }

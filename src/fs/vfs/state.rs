@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use super::cache::TextCache;
-use super::control_nodes::{self, Findings, Texts};
+use super::control_nodes::{self, KnownDamage, Texts};
 use super::journaling::journal_file::ActiveJournal;
 use super::{Error, Invalidations, Result, VfsOptions};
 use crate::bolt::check::Counts;
@@ -41,7 +41,7 @@ pub struct Vfs {
     /// The encoded form of edited objects.
     pub(super) object_cache: ObjectCache,
     /// The damage found so far.
-    pub(super) findings: Mutex<Findings>,
+    pub(super) findings: Mutex<KnownDamage>,
     /// A panic interrupted a request, so the staged tree may be inconsistent.
     pub(super) broken: AtomicBool,
     pub(super) edit_lock: EditLock,
@@ -190,18 +190,18 @@ const MAX_READER_WAIT: Duration = Duration::from_millis(20);
 
 /// The staged tree. Readers clone the outer `Arc`.
 #[derive(Default)]
-pub(super) struct SharedTree(RwLock<Arc<Tree>>);
+pub(super) struct SharedTree(RwLock<Arc<StagedHandle>>);
 
 /// The inner `Arc`, cloned by operations that keep the tree.
 #[derive(Clone, Default)]
-struct Tree(Arc<Staged>);
+struct StagedHandle(Arc<Staged>);
 
 /// A reader's reference to the tree.
-pub(super) struct TreeRef(Arc<Tree>);
+pub(super) struct TreeRef(Arc<StagedHandle>);
 
 /// Exclusive access to the tree.
 pub(super) struct TreeWriteGuard<'a> {
-    tree: RwLockWriteGuard<'a, Arc<Tree>>,
+    tree: RwLockWriteGuard<'a, Arc<StagedHandle>>,
     /// The tree that was copied. Freeing it can be slow, so it is dropped after the lock guard.
     _replaced: Option<TreeRef>,
 }
@@ -226,7 +226,7 @@ impl SharedTree {
     /// Replaces the tree. The caller holds the edit lock.
     pub fn replace(&self, tree: Arc<Staged>) {
         // The old tree is freed after the lock is released, since freeing it can be slow.
-        let old = std::mem::replace(&mut *self.0.write(), Arc::new(Tree(tree)));
+        let old = std::mem::replace(&mut *self.0.write(), Arc::new(StagedHandle(tree)));
         drop(old);
     }
 
@@ -243,7 +243,7 @@ impl SharedTree {
             }
         }
         let old_tree = self.read();
-        let copy = Arc::new(Tree(Arc::new(Staged::clone(&old_tree))));
+        let copy = Arc::new(StagedHandle(Arc::new(Staged::clone(&old_tree))));
         let mut tree = self.0.write();
         *tree = copy;
         TreeWriteGuard { tree, _replaced: Some(old_tree) }
@@ -254,7 +254,7 @@ impl Deref for TreeRef {
     type Target = Staged;
 
     fn deref(&self) -> &Staged {
-        let Tree(staged) = &*self.0;
+        let StagedHandle(staged) = &*self.0;
         staged
     }
 }

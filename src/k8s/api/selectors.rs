@@ -2,7 +2,7 @@
 //!
 //! kube-apiserver supports a few fields of each kind. Here every scalar field can be selected.
 
-use crate::k8s::schema::{Cardinality, Field, FieldType, MessageId, Schema, WellKnownType};
+use crate::k8s::schema::{Cardinality, FieldType, MessageId, Schema, SchemaField, WellKnownType};
 use crate::value::object::{Node, Value};
 
 /// The field labels of kube-apiserver that are not paths: kind, label and path.
@@ -166,7 +166,7 @@ fn zero_value(schema: &Schema, mut message: MessageId, path: &str) -> Option<&'s
 }
 
 /// Finds a field by its JSON name, also among the fields of inline messages.
-fn find_field<'s>(schema: &'s Schema, message: MessageId, name: &str) -> Option<&'s Field> {
+fn find_field<'s>(schema: &'s Schema, message: MessageId, name: &str) -> Option<&'s SchemaField> {
     schema.message(message)?.fields.iter().find_map(|candidate| match candidate.kind {
         FieldType::Message(inner) if candidate.is_inline => find_field(schema, inner, name),
         _ => (candidate.name == name).then_some(candidate),

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 
 use super::field_numbers::{CONTENT, MAP_KEY, MAP_VALUE, MAX_WELL_KNOWN, int_or_string};
 use crate::k8s::schema::{
-    Cardinality, Field, FieldType, IntType, MessageId, MessageType, Schema, WellKnownType,
+    Cardinality, FieldType, IntType, MessageId, MessageType, Schema, SchemaField, WellKnownType,
 };
 use crate::k8s::well_known_types::{Precision, write_duration, write_time};
 use crate::value::codec::protobuf::{self, Fields, Payload, WireError};
@@ -110,7 +110,7 @@ impl Decoder<'_> {
     /// Adds a field to `members`, unless JSON omits it.
     fn decode_field(
         &self,
-        field: &Field,
+        field: &SchemaField,
         values: &[Payload<'_>],
         depth: usize,
         members: &mut Vec<MapMember>,
@@ -146,7 +146,12 @@ impl Decoder<'_> {
     }
 
     /// Decodes a list or map. An empty one is null.
-    fn decode_repeated(&self, field: &Field, values: &[Payload<'_>], depth: usize) -> Result<Node> {
+    fn decode_repeated(
+        &self,
+        field: &SchemaField,
+        values: &[Payload<'_>],
+        depth: usize,
+    ) -> Result<Node> {
         if values.is_empty() {
             return Ok(Node::new(Value::Null));
         }
@@ -157,7 +162,12 @@ impl Decoder<'_> {
         Ok(Node::new(Value::List(items.collect::<Result<_>>()?)))
     }
 
-    fn decode_map(&self, field: &Field, values: &[Payload<'_>], depth: usize) -> Result<Node> {
+    fn decode_map(
+        &self,
+        field: &SchemaField,
+        values: &[Payload<'_>],
+        depth: usize,
+    ) -> Result<Node> {
         let mut members: Vec<MapMember> = Vec::with_capacity(values.len());
         for &value in values {
             let mut name = String::new();
@@ -229,7 +239,7 @@ impl Decoder<'_> {
 }
 
 /// Returns true if Go's JSON encoder omits the field.
-fn is_omitted(field: &Field, node: &Node) -> bool {
+fn is_omitted(field: &SchemaField, node: &Node) -> bool {
     let is_zero = match &node.value {
         Value::Null => true,
         Value::Bool(value) => !value,

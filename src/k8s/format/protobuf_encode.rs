@@ -12,7 +12,7 @@ use super::field_numbers::{
 use super::protobuf_decode::UNKNOWN;
 use crate::k8s::scalar::{self, type_error};
 use crate::k8s::schema::{
-    Cardinality, Field, FieldType, IntType, MessageId, MessageType, Schema, WellKnownType,
+    Cardinality, FieldType, IntType, MessageId, MessageType, Schema, SchemaField, WellKnownType,
 };
 use crate::k8s::well_known_types::{Precision, is_quantity, read_duration, read_time};
 use crate::value::codec::protobuf::{Fields, put_bytes, put_double, put_number};
@@ -133,7 +133,7 @@ impl<'t> Encoder<'t> {
     fn put_inline(
         &self,
         out: &mut Vec<u8>,
-        field: &Field,
+        field: &SchemaField,
         members: &[MapMember],
         path: &FieldPath<'_>,
     ) -> Result<()> {
@@ -153,7 +153,12 @@ impl<'t> Encoder<'t> {
     }
 
     /// Encodes the zero value of an absent field, which Kubernetes stores anyway.
-    fn put_zero_value(&self, out: &mut Vec<u8>, field: &Field, path: &FieldPath<'_>) -> Result<()> {
+    fn put_zero_value(
+        &self,
+        out: &mut Vec<u8>,
+        field: &SchemaField,
+        path: &FieldPath<'_>,
+    ) -> Result<()> {
         let empty_object = Node::new(Value::Map(Vec::new()));
         match field.kind {
             FieldType::Bytes => {}
@@ -186,7 +191,7 @@ impl<'t> Encoder<'t> {
     fn put_repeated(
         &self,
         out: &mut Vec<u8>,
-        field: &Field,
+        field: &SchemaField,
         node: &Node,
         path: &FieldPath<'_>,
     ) -> Result<()> {
@@ -258,7 +263,7 @@ impl<'t> Encoder<'t> {
 }
 
 /// Returns true if an omitted `field` is encoded as the zero value of its type.
-fn defaults_to_zero(field: &Field) -> bool {
+fn defaults_to_zero(field: &SchemaField) -> bool {
     field.shape == Cardinality::One && !field.is_pointer && !field.is_retired
 }
 

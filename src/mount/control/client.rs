@@ -16,8 +16,8 @@ use serde_json::{Map, Value, json};
 
 use super::identity::{self, Secret, Unreachable};
 use super::protocol::{
-    MAX_ANSWER_LEN, MountPhase, MountStatus, Reply, Request, Text, UnmountAnswer, UnmountFields,
-    receive, send,
+    MAX_ANSWER_LEN, MountPhase, MountStatus, Reply, Request, UnmountAnswer, UnmountFields,
+    WireMessage, receive, send,
 };
 use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::{CommitPolicy, ControlRequest};
@@ -177,8 +177,8 @@ impl Client {
                 Reply::Phase(phase) => each(phase),
                 Reply::Report { failed, message, discarded, structured } => {
                     let level = if failed { Level::Error } else { Level::Outcome };
-                    let message =
-                        structured.unwrap_or_else(|| Text::Plain(message).into_message(level));
+                    let message = structured
+                        .unwrap_or_else(|| WireMessage::Plain(message).into_message(level));
                     if self.discard && discarded == Some(false) {
                         let error = "NOT DISCARDED, because another process had unmounted first";
                         let error = Message::error(error).with(Note::detail(message.text));

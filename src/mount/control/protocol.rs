@@ -95,24 +95,28 @@ pub(crate) struct UnmountFields {
 /// A message for the user, in the form that both sides understand.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
-pub enum Text {
+pub enum WireMessage {
     /// The lines as one string, for or from an earlier release.
     Plain(String),
     /// The message, which the client colours and wraps.
     Structured(Message),
 }
 
-impl Text {
+impl WireMessage {
     /// Returns `message` in the form that the client has asked for.
-    pub fn new(message: Message, structured: bool) -> Text {
-        if structured { Text::Structured(message) } else { Text::Plain(message.to_string()) }
+    pub fn new(message: Message, structured: bool) -> WireMessage {
+        if structured {
+            WireMessage::Structured(message)
+        } else {
+            WireMessage::Plain(message.to_string())
+        }
     }
 
     /// Returns the message. A string gets `level`.
     pub fn into_message(self, level: Level) -> Message {
         match self {
-            Text::Plain(text) => Message { level, text, notes: Vec::new() },
-            Text::Structured(message) => message,
+            WireMessage::Plain(text) => Message { level, text, notes: Vec::new() },
+            WireMessage::Structured(message) => message,
         }
     }
 }
@@ -138,7 +142,7 @@ pub struct MountStatus {
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Reply {
     #[serde(rename = "damage")]
-    UnsafeEdits(Option<Text>),
+    UnsafeEdits(Option<WireMessage>),
     Report {
         /// The client exits with 1.
         failed: bool,
@@ -210,7 +214,7 @@ pub enum UnmountRefusal {
     /// The mount at this path covers it.
     Covered(Option<String>),
     /// The edits would not be committed, for this reason.
-    Strict(Text),
+    Strict(WireMessage),
     /// Another reason.
     Failed(String),
 }

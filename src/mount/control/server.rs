@@ -19,8 +19,8 @@ use serde_json::{Value, json};
 
 use super::identity::{self, Secret};
 use super::protocol::{
-    MAX_REQUEST_LEN, MountPhase, MountStatus, Reply, Request, Text, UnmountAnswer, UnmountFields,
-    UnmountRefusal, receive, send, try_send,
+    MAX_REQUEST_LEN, MountPhase, MountStatus, Reply, Request, UnmountAnswer, UnmountFields,
+    UnmountRefusal, WireMessage, receive, send, try_send,
 };
 use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::{CommitPolicy, ControlRequest};
@@ -73,7 +73,7 @@ pub trait Respond: Send + Sync {
     ///
     /// # Errors
     /// The changes cannot be read, or `each` fails.
-    fn changes(&self, each: &mut EachChange<'_>) -> Result<(), ChangesError>;
+    fn changes(&self, each: &mut SendChange<'_>) -> Result<(), ChangesError>;
 }
 
 /// The outcome of an unmount.
@@ -92,7 +92,7 @@ pub enum UnmountAttempt {
 }
 
 /// Takes one change as JSON, with its old and its new value.
-pub type EachChange<'a> = dyn FnMut(Value, [Option<&[u8]>; 2]) -> io::Result<()> + 'a;
+pub type SendChange<'a> = dyn FnMut(Value, [Option<&[u8]>; 2]) -> io::Result<()> + 'a;
 
 /// An error that kept some changes from being sent.
 #[derive(Debug)]
@@ -285,7 +285,9 @@ impl Connection<'_> {
             _ if !respond.is_alive() => self.reply(&Reply::Error("it was unmounted".to_owned())),
             Request::UnsafeEdits { structured } => {
                 let edits = respond.unsafe_edits_to_confirm();
-                self.reply(&Reply::UnsafeEdits(edits.map(|edits| Text::new(edits, structured))))
+                self.reply(&Reply::UnsafeEdits(
+                    edits.map(|edits| WireMessage::new(edits, structured)),
+                ))
             }
             Request::Status { most } => match respond.status(most) {
                 Ok(status) => self.reply(&Reply::Status(json!(status))),
@@ -357,7 +359,7 @@ impl Connection<'_> {
         if !intent.discard
             && let Some(refusal) = respond.refusal(intent.policy)
         {
-            let refusal = UnmountRefusal::Strict(Text::new(refusal, request.structured));
+            let refusal = UnmountRefusal::Strict(WireMessage::new(refusal, request.structured));
             return self.reply(&UnmountAnswer::Refused(refusal));
         }
 

@@ -16,7 +16,7 @@ use super::protocol::{
     MountPhase, MountStatus, Reply, Request, UnmountAnswer, UnmountRefusal, try_send,
 };
 use super::server::{
-    ChangesError, EachChange, Respond, Server, Socket, UnmountAttempt, UnmountRequest,
+    ChangesError, Respond, SendChange, Server, Socket, UnmountAttempt, UnmountRequest,
 };
 use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::{CommitPolicy, ControlRequest};
@@ -72,7 +72,7 @@ impl Respond for Arc<FakeMount> {
     fn status(&self, limit: usize) -> Result<MountStatus, String> {
         Ok(MountStatus { changes: vec![json!({}); limit], ..MountStatus::default() })
     }
-    fn changes(&self, each: &mut EachChange<'_>) -> Result<(), ChangesError> {
+    fn changes(&self, each: &mut SendChange<'_>) -> Result<(), ChangesError> {
         let long = vec![7; 5 << 20];
         for (number, values) in [[None, Some(&b"a\nb"[..])], [Some(&long[..]), None], [None, None]]
             .into_iter()
@@ -426,11 +426,11 @@ fn the_messages_are_those_of_earlier_releases() {
 
 #[test]
 fn a_text_is_a_string_unless_the_client_asks_for_more() {
-    use super::protocol::Text;
+    use super::protocol::WireMessage;
 
     let message = Message::warning("1 unsafe edit").with(Note::detail("b/k: emptied"));
     let received = |structured| {
-        let line = json!(Reply::UnsafeEdits(Some(Text::new(message.clone(), structured))));
+        let line = json!(Reply::UnsafeEdits(Some(WireMessage::new(message.clone(), structured))));
         let Ok(Reply::UnsafeEdits(Some(text))) = serde_json::from_value(line) else { panic!() };
         text.into_message(Level::Warning)
     };

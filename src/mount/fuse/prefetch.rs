@@ -92,7 +92,7 @@ const MAX_WAIT: Duration = Duration::from_millis(500);
 /// The files that remain to be stored for one READ.
 struct Job {
     /// The position of the file that was read.
-    around: Position,
+    around: RunPosition,
     files_left: usize,
 }
 
@@ -100,7 +100,7 @@ struct Job {
 #[derive(Clone, Copy)]
 struct Window {
     /// The position of the file that was read.
-    around: Position,
+    around: RunPosition,
     files: usize,
 }
 
@@ -177,7 +177,7 @@ struct State {
 
 impl State {
     /// Queues a job for a READ at `around`.
-    fn queue_job(&mut self, around: Position) -> Ticket {
+    fn queue_job(&mut self, around: RunPosition) -> Ticket {
         // The reader may have caught up with the stores, so the window's files may still be listed.
         let is_followed = |last: &Window| self.listed.is_within(last.files, last.around, around);
         let index = self.windows.iter().position(is_followed);
@@ -329,7 +329,7 @@ impl Prefetch {
     /// Keeps `ino` from being stored. Returns true if the file was not spent before.
     fn strike(&self, state: &mut State, ino: Ino) -> bool {
         self.abort_store(state, ino);
-        state.is_running && Directory::of(ino).is_some() && state.spent.insert(ino)
+        state.is_running && ListedDirectory::of(ino).is_some() && state.spent.insert(ino)
     }
 
     /// Makes the store of `ino` fail, if one is under way (rule 4 in the module documentation).
@@ -487,23 +487,23 @@ const MAX_LISTINGS: usize = 16;
 
 /// A directory of the base.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Directory(u32);
+pub struct ListedDirectory(u32);
 
-impl Directory {
+impl ListedDirectory {
     /// Returns the directory of `ino`; `None` for a node that is never prefetched.
-    pub fn of(ino: Ino) -> Option<Directory> {
+    pub fn of(ino: Ino) -> Option<ListedDirectory> {
         if ino.undecoded().is_some() {
             return None;
         }
         let (slot, _) = ino.element()?;
-        Some(Directory(slot << 1 | u32::from(ino.is_in_key_tree())))
+        Some(ListedDirectory(slot << 1 | u32::from(ino.is_in_key_tree())))
     }
 }
 
 /// The place of a run in the listing of its directory.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Position {
-    pub directory: Directory,
+pub struct RunPosition {
+    pub directory: ListedDirectory,
     /// Grows in listing order.
     index: u32,
 }
@@ -529,20 +529,20 @@ impl Run {
 #[derive(Default)]
 pub struct Nearest {
     pub files: Vec<Ino>,
-    runs: Vec<Position>,
+    runs: Vec<RunPosition>,
 }
 
 /// The runs of all listed directories.
 #[derive(Default)]
 pub struct Listed {
-    runs: BTreeMap<Position, Run>,
+    runs: BTreeMap<RunPosition, Run>,
     /// The index of each run, by its first file.
     indexes: BTreeMap<Ino, u32>,
     last_index: u32,
     /// The first position of the latest reply for each directory that is being listed. The kernel
     /// creates the inodes of a reply some time after it was sent, and refuses a store until then.
     /// The next request of the listing shows that they exist, and so does a READ of one of them.
-    latest_replies: VecDeque<(Ino, Position)>,
+    latest_replies: VecDeque<(Ino, RunPosition)>,
 }
 
 impl Listed {
@@ -565,12 +565,12 @@ impl Listed {
         }
         let mut first = None;
         for run in runs {
-            let Some(directory) = Directory::of(run.first) else {
+            let Some(directory) = ListedDirectory::of(run.first) else {
                 continue;
             };
             self.last_index += 1;
             let index = self.last_index;
-            let position = Position { directory, index };
+            let position = RunPosition { directory, index };
             first.get_or_insert(position);
             self.runs.insert(position, run);
             self.indexes.insert(run.first, index);
@@ -582,15 +582,15 @@ impl Listed {
     }
 
     /// Returns the position of the run that has `ino`.
-    pub fn position(&self, ino: Ino) -> Option<Position> {
-        let directory = Directory::of(ino)?;
+    pub fn position(&self, ino: Ino) -> Option<RunPosition> {
+        let directory = ListedDirectory::of(ino)?;
         let (_, &index) = self.indexes.range(..=ino).next_back()?;
-        let position = Position { directory, index };
+        let position = RunPosition { directory, index };
         (ino < self.runs.get(&position)?.end()).then_some(position)
     }
 
     /// Returns true if `a` and `b` are in one directory, with at most `count` files between them.
-    fn is_within(&self, count: usize, a: Position, b: Position) -> bool {
+    fn is_within(&self, count: usize, a: RunPosition, b: RunPosition) -> bool {
         let (low, high) = (a.min(b), a.max(b));
         let mut between = self.runs.range(low..high).filter(|&(&at, _)| at != low);
         a.directory == b.directory
@@ -599,12 +599,12 @@ impl Listed {
 
     /// Returns the runs that are nearest to `from` in its directory, on either side, until they
     /// have `count` files.
-    pub fn nearest(&self, from: Position, count: usize) -> Nearest {
-        let is_beside = |(at, _): &(&Position, &Run)| at.directory == from.directory;
+    pub fn nearest(&self, from: RunPosition, count: usize) -> Nearest {
+        let is_beside = |(at, _): &(&RunPosition, &Run)| at.directory == from.directory;
         let mut before = self.runs.range(..from).rev().take_while(is_beside).peekable();
         let after = self.runs.range((Bound::Included(from), self.end_of_known_runs(from)));
         let mut after = after.take_while(is_beside).peekable();
-        let distance = |(at, _): &(&Position, &Run)| at.index.abs_diff(from.index);
+        let distance = |(at, _): &(&RunPosition, &Run)| at.index.abs_diff(from.index);
         let mut nearest = Nearest::default();
         while nearest.files.len() < count {
             // Take the nearer of the two next runs. At equal distances, the later run wins.
@@ -624,7 +624,7 @@ impl Listed {
 
     /// Returns the end of the runs after `from` whose inodes the kernel is known to have. The
     /// kernel may not have created those of a listing's latest reply yet.
-    fn end_of_known_runs(&self, from: Position) -> Bound<Position> {
+    fn end_of_known_runs(&self, from: RunPosition) -> Bound<RunPosition> {
         let replies = self.latest_replies.iter().map(|&(_, first)| first);
         match replies.filter(|&first| first > from).min() {
             Some(first) => Bound::Excluded(first),

@@ -45,7 +45,7 @@ const FORCE_ADVICE: &str = "to compare the bytes as typed, add --force";
 const DIGITS: &[u8] = b"23456789";
 
 /// The entries that the operands of `ls` select, in ascending order.
-pub struct Listing<'a> {
+pub struct SelectedEntries<'a> {
     store: &'a Store,
     style: NameStyle,
     /// Buckets are listed themselves, not their contents.
@@ -56,7 +56,7 @@ pub struct Listing<'a> {
     pub parts: Vec<PathEntry>,
 }
 
-/// A bound with its meaning in one [`Listing`].
+/// A bound with its meaning in one [`SelectedEntries`].
 pub struct ListBound {
     end: RangeEnd,
     /// The parts that the bound falls into; empty between two parts, and all parts for a name.
@@ -73,18 +73,18 @@ pub struct ListBound {
 }
 
 /// The position of a path in a listing.
-enum Position {
+enum PathPosition {
     /// The last name is compared with the keys of these parts.
     Inside(Range<usize>),
     /// The path is that of these parts, or lies between two.
     At(Range<usize>),
 }
 
-impl<'a> Listing<'a> {
+impl<'a> SelectedEntries<'a> {
     /// Starts a listing without operands.
-    pub fn new(store: &'a Store, is_flat: bool) -> Listing<'a> {
+    pub fn new(store: &'a Store, is_flat: bool) -> SelectedEntries<'a> {
         let style = store.vfs().options().view.names;
-        Listing { store, style, is_flat, operands: Vec::new(), parts: Vec::new() }
+        SelectedEntries { store, style, is_flat, operands: Vec::new(), parts: Vec::new() }
     }
 
     /// Adds an operand, and the `entries` that it selects.
@@ -115,7 +115,7 @@ impl<'a> Listing<'a> {
     pub fn bound(&self, typed: &OsStr, end: RangeEnd, force: bool) -> Result<ListBound> {
         let typed = &*self.with_encoded_names(typed, force)?;
         let all = 0..self.parts.len();
-        let as_name = || (typed.as_encoded_bytes(), Position::Inside(all.clone()));
+        let as_name = || (typed.as_encoded_bytes(), PathPosition::Inside(all.clone()));
         let consults_keys = !force && !is_exact(self.store);
         let located = self.locate(typed);
         let is_path = located.is_some();
@@ -124,12 +124,12 @@ impl<'a> Listing<'a> {
         }
         let (name, position) = located.unwrap_or_else(as_name);
         let compared = match &position {
-            Position::Inside(parts) => &self.parts[parts.clone()],
+            PathPosition::Inside(parts) => &self.parts[parts.clone()],
             // The key does not exist, so its neighbors show the form of the keys.
-            Position::At(parts) if parts.is_empty() => {
+            PathPosition::At(parts) if parts.is_empty() => {
                 &self.parts[parts.start.saturating_sub(1)..all.end.min(parts.end + 1)]
             }
-            Position::At(_) => &[],
+            PathPosition::At(_) => &[],
         };
         let is_segment =
             !compared.is_empty() && compared.iter().all(|part| part.attr.ino.is_in_key_tree());
@@ -162,8 +162,8 @@ impl<'a> Listing<'a> {
                     !requires_bucket(typed) && (is_marked || is_exact(self.store))
                 }
             };
-        let is_inside = matches!(position, Position::Inside(_));
-        let (Position::Inside(parts) | Position::At(parts)) = position;
+        let is_inside = matches!(position, PathPosition::Inside(_));
+        let (PathPosition::Inside(parts) | PathPosition::At(parts)) = position;
         Ok(ListBound { end, parts, key, is_inside, is_path, has_namesake_outside })
     }
 
@@ -339,7 +339,7 @@ impl<'a> Listing<'a> {
     }
 
     /// Returns the last name of `typed` and its position, if `typed` is a path of this listing.
-    fn locate<'t>(&self, typed: &'t OsStr) -> Option<(&'t [u8], Position)> {
+    fn locate<'t>(&self, typed: &'t OsStr) -> Option<(&'t [u8], PathPosition)> {
         let name = path_components(typed).pop()?;
         if !typed.as_encoded_bytes().contains(&b'/') {
             return None;
@@ -352,7 +352,7 @@ impl<'a> Listing<'a> {
         Some((name, self.position(&resolve_etcd_key(self.store, typed)).or_else(without_slash)?))
     }
 
-    fn position(&self, path: &OsStr) -> Option<Position> {
+    fn position(&self, path: &OsStr) -> Option<PathPosition> {
         let (names, keys) = (path_components(path), self.path_keys(path));
         let (_, parent) = keys.split_last()?;
         // A top-level bucket is printed as `name/`. `/name` is a key that starts with a slash.
@@ -364,10 +364,10 @@ impl<'a> Listing<'a> {
             let part_keys = self.path_keys(part.path.as_ref());
             if self.shows_contents(part) {
                 if part_keys == parent {
-                    return Some(Position::Inside(index..index + 1));
+                    return Some(PathPosition::Inside(index..index + 1));
                 }
             } else if part_keys == keys && part.is_bucket() == requires_bucket(path) {
-                return Some(Position::At(index..index + 1));
+                return Some(PathPosition::At(index..index + 1));
             } else {
                 has_sibling |= part_keys.split_last().is_some_and(|(_, above)| above == parent);
             }
@@ -376,7 +376,7 @@ impl<'a> Listing<'a> {
             let spelled = operand.spelled().ok()?.map(|reading| &*reading.path);
             self.position_in_operand(spelled.unwrap_or(&operand.path), parts, &names, &keys)
         });
-        in_operand.or_else(|| has_sibling.then_some(Position::Inside(0..self.parts.len())))
+        in_operand.or_else(|| has_sibling.then_some(PathPosition::Inside(0..self.parts.len())))
     }
 
     /// Returns the position of a path that `operand`, which has selected `parts`, would print.
@@ -389,14 +389,14 @@ impl<'a> Listing<'a> {
         parts: &Range<usize>,
         names: &[&[u8]],
         keys: &[Vec<u8>],
-    ) -> Option<Position> {
+    ) -> Option<PathPosition> {
         let patterns = path_components(operand);
         let selected = &self.parts[parts.clone()];
         if names.split_last()?.1 == patterns
             && matches!(selected, [part] if self.shows_contents(part))
         {
             // The operand names the bucket that contains the path.
-            return Some(Position::Inside(parts.clone()));
+            return Some(PathPosition::Inside(parts.clone()));
         }
         if !self.has_printed_depth(&patterns, names, selected) {
             return None;
@@ -416,10 +416,10 @@ impl<'a> Listing<'a> {
         if let Some(part) = selected.get(index)
             && self.path_keys(part.path.as_ref()) == keys
         {
-            return Some(Position::At(start..start + 1));
+            return Some(PathPosition::At(start..start + 1));
         }
         // No part has this path, so the position is empty.
-        Some(Position::At(start..start))
+        Some(PathPosition::At(start..start))
     }
 
     /// Returns true if the path `names` has a depth at which the operand `patterns` can print a

@@ -1,6 +1,6 @@
 //! Stages and commits edits without a mount, with progress on the terminal.
 
-use super::{DatabaseSource, OpenedStore, State, vfs_failure};
+use super::{DatabaseSource, OpenedStore, StateToOpen, vfs_failure};
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::finish::{self, FinalAction};
 use crate::fs::commit::report::CommitReport;
@@ -28,7 +28,7 @@ pub fn edit_and_commit(
     stage: impl FnOnce(&OpenedStore) -> Result<()>,
 ) -> Result<CommitReport> {
     let source = DatabaseSource { force: policy.force, ..source.clone() };
-    let opened = source.open_editable(destination, role, State::Current)?;
+    let opened = source.open_editable(destination, role, StateToOpen::Current)?;
     let store = &opened.store;
     damage::check_before_mount(store);
     let slow_notice = SlowNotice::new();

@@ -123,7 +123,7 @@ pub fn edit(store: &Store, request: &EditRequest<'_>) -> Result<EditOutcome> {
         Ok(decided) => decided,
         Err(failure) => {
             give_up();
-            return Err(failure.with_all(editor.close(Saved::Unstored)));
+            return Err(failure.with_all(editor.close(EditorOutcome::Unstored)));
         }
     };
     let has_saved_nothing = !store.may_have_changes() && !editor.draft.is_changed();
@@ -138,10 +138,12 @@ pub fn edit(store: &Store, request: &EditRequest<'_>) -> Result<EditOutcome> {
     let report = finish_with_progress(store, action);
     let is_stored = !report.failed && !store.route().is_dry_run();
     let kept = editor.close(match ending {
-        Ending::Discard => Saved::Settled,
-        Ending::Commit if is_stored && store.vfs().committed_txid().is_some() => Saved::Settled,
-        Ending::Commit if is_stored => Saved::SameValue,
-        Ending::Commit | Ending::Keep | Ending::EditorFailed => Saved::Unstored,
+        Ending::Discard => EditorOutcome::Settled,
+        Ending::Commit if is_stored && store.vfs().committed_txid().is_some() => {
+            EditorOutcome::Settled
+        }
+        Ending::Commit if is_stored => EditorOutcome::SameValue,
+        Ending::Commit | Ending::Keep | Ending::EditorFailed => EditorOutcome::Unstored,
     });
     say(report.message.clone().with_all(kept).with_all(wait_hint));
     if report.failed {
@@ -193,7 +195,7 @@ enum Ending {
 
 /// The fate of the text that the editor has saved.
 #[derive(Clone, Copy)]
-enum Saved {
+enum EditorOutcome {
     /// The text was committed, or the user has discarded it.
     Settled,
     /// The text means the stored value, so there was nothing to commit.
@@ -236,12 +238,14 @@ impl<'a> Editor<'a> {
 
     /// Removes the editor's directory, or returns a note with its name if it may have text that the
     /// user still needs.
-    fn close(self, saved: Saved) -> Option<Note> {
+    fn close(self, saved: EditorOutcome) -> Option<Note> {
         let draft = self.draft;
         let is_needed = match saved {
-            Saved::Settled => false,
-            Saved::SameValue => draft.has_other_files(),
-            Saved::Unstored => self.was_killed || draft.is_changed() || draft.has_other_files(),
+            EditorOutcome::Settled => false,
+            EditorOutcome::SameValue => draft.has_other_files(),
+            EditorOutcome::Unstored => {
+                self.was_killed || draft.is_changed() || draft.has_other_files()
+            }
         };
         if !is_needed {
             draft.remove();

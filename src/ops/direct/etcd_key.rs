@@ -241,8 +241,8 @@ fn is_below_live_key(vfs: &Vfs, key: &[u8]) -> bool {
     slashes.any(|end| find_live(vfs, &key[..end]).is_some())
 }
 
-fn level_at(depth: usize) -> step::Level {
-    if depth == 0 { step::Level::Root } else { step::Level::Inner }
+fn level_at(depth: usize) -> step::TreeLevel {
+    if depth == 0 { step::TreeLevel::Root } else { step::TreeLevel::Inner }
 }
 
 /// Creates the directories that lead to `key`, and returns the last one with the step to the file.
@@ -256,7 +256,7 @@ fn make_directories(vfs: &Vfs, key: &[u8], kind: KeyKind) -> vfs::Result<(Ino, V
     } else {
         vfs.lookup(Ino::ROOT, TREE.as_bytes())?.ino
     };
-    let mut level = step::Level::Root;
+    let mut level = step::TreeLevel::Root;
     for step in steps {
         let mut name = Vec::new();
         step::name_into(&mut name, &step, level, style);

@@ -72,7 +72,7 @@ pub fn for_each_value(
         return pass_value(vfs, entry.attr.ino, &entry.path, each);
     }
     let mut path = entry.path_of(b"");
-    let mut stack = vec![Listing::new(entry.attr.ino, &path)];
+    let mut stack = vec![BucketListing::new(entry.attr.ino, &path)];
     let mut batch = Batch::default();
     while let Some(mut listing) = stack.pop() {
         path.truncate(listing.path_len);
@@ -85,7 +85,7 @@ pub fn for_each_value(
             Ok(BatchEnd::Full) => stack.push(listing),
             Ok(BatchEnd::Bucket { dir, name }) => {
                 path.extend([&String::from_utf8_lossy(&name), "/"]);
-                stack.extend([listing, Listing::new(dir, &path)]);
+                stack.extend([listing, BucketListing::new(dir, &path)]);
             }
             Ok(BatchEnd::Last) => {}
             Err(e) => each(if path.is_empty() { "/" } else { &path }, Err(e))?,
@@ -100,7 +100,7 @@ fn pass_value(vfs: &Vfs, ino: Ino, path: &str, each: &mut EachValue<'_>) -> Cont
 }
 
 /// A position in the listing of a bucket.
-struct Listing {
+struct BucketListing {
     dir: Ino,
     cookie: u64,
     /// The length of the bucket's path, with its slash.
@@ -109,9 +109,9 @@ struct Listing {
     can_scan: bool,
 }
 
-impl Listing {
-    fn new(dir: Ino, path: &str) -> Listing {
-        Listing { dir, cookie: 0, path_len: path.len(), can_scan: true }
+impl BucketListing {
+    fn new(dir: Ino, path: &str) -> BucketListing {
+        BucketListing { dir, cookie: 0, path_len: path.len(), can_scan: true }
     }
 }
 
@@ -142,7 +142,7 @@ impl Batch {
     fn scan(
         &mut self,
         vfs: &Vfs,
-        listing: &mut Listing,
+        listing: &mut BucketListing,
         is_wanted: &impl Fn(&[u8]) -> bool,
     ) -> Option<BatchEnd> {
         self.names.clear();
@@ -176,7 +176,7 @@ impl Batch {
     }
 
     /// Takes the next keys of `listing`. After an error, the batch has the keys before it.
-    fn list(&mut self, vfs: &Vfs, listing: &mut Listing) -> vfs::Result<BatchEnd> {
+    fn list(&mut self, vfs: &Vfs, listing: &mut BucketListing) -> vfs::Result<BatchEnd> {
         self.names.clear();
         self.name_ends.clear();
         self.inos.clear();

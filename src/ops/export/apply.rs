@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::advice::{apply_command, export_command};
-use super::changes::{self, Change, Templates};
+use super::changes::{self, ExportChange, TemplateState};
 use super::exported::ExportedDir;
 use super::git;
 use super::intent::{CommitIntent, recover_interrupted_apply};
@@ -22,7 +22,7 @@ use crate::host::terminal::printer::say;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::commit::{self, commit};
-use crate::ops::direct::{Opener, State};
+use crate::ops::direct::{Opener, StateToOpen};
 
 /// The options of `boltfs apply`.
 #[derive(Debug, Clone)]
@@ -69,7 +69,7 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
     source.view.wal = request.wal.clone();
     source.force = request.policy.force;
     let store =
-        source.open_editable(&request.destination, &StoreRole::Apply, State::Current)?.store;
+        source.open_editable(&request.destination, &StoreRole::Apply, StateToOpen::Current)?.store;
     let exported = recover_interrupted_apply(exported, &store, mode, request.wait)?;
     let staged = exported.stage()?;
     let changes = changes::list(&exported, &staged)?;
@@ -82,7 +82,8 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
     };
     // An apply that was killed after its commit has left nothing to do.
     if !comparison.is_already_applied {
-        let templates = if comparison.is_changed { Templates::Export } else { Templates::Database };
+        let templates =
+            if comparison.is_changed { TemplateState::Export } else { TemplateState::Database };
         changes::stage(&changes, &exported, &store, templates)?;
         store.add_unsafe(git::lost_bucket_warnings(&exported, &changes)?);
     }
@@ -169,7 +170,7 @@ struct Comparison {
 /// last apply is unknown.
 fn compare_with_database(
     exported: &ExportedDir,
-    changes: &[Change],
+    changes: &[ExportChange],
     store: &Store,
     request: &ApplyRequest,
 ) -> Result<Comparison> {

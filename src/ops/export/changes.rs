@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use super::exported::ExportedDir;
 use super::scan::ScanResult;
-use crate::fs::overlay::{self, ChangeFilter, ChangeKind, Content, naming};
+use crate::fs::overlay::{Change, ChangeFilter, ChangeKind, Content, naming};
 use crate::fs::program::step;
 use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
@@ -22,7 +22,7 @@ use crate::ops::direct::{etcd_key, steps, vfs_failure};
 use crate::value::warning::Warning;
 
 /// One change in the directory.
-pub struct Change {
+pub struct ExportChange {
     pub kind: ChangeKind,
     pub is_bucket: bool,
     /// The path after all moves; a bucket's ends in `/`.
@@ -39,15 +39,15 @@ pub struct Change {
 
 /// The state whose values show how to encode a new binary value.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Templates {
+pub enum TemplateState {
     /// The database, which has the exported values and may have other buckets.
     Database,
     /// The base copy, because the database may have lost the original of a copy.
     Export,
 }
 
-impl Change {
-    fn new(change: &overlay::Change<'_>, scan: &ScanResult) -> Change {
+impl ExportChange {
+    fn new(change: &Change<'_>, scan: &ScanResult) -> ExportChange {
         let pending = &change.pending;
         let view = pending.view;
         let path = naming::path_in_mount(&pending.path, view);
@@ -59,7 +59,7 @@ impl Change {
                 && view.is_encoded(value)
         };
         let steps = pending.path.iter().skip(1).map(Vec::as_slice);
-        Change {
+        ExportChange {
             kind: pending.kind,
             is_bucket: pending.bucket,
             path: path + if pending.bucket { "/" } else { "" },
@@ -83,8 +83,8 @@ impl Change {
 
     /// Returns the content to store, or `None` for a deletion. The content comes from `ours`, the
     /// base copy, because the file may have been saved again since the scan.
-    fn content(&self, ours: &Vfs, templates: Templates) -> vfs::Result<Option<Arc<Content>>> {
-        if let (Some(encoded), Templates::Export) = (&self.encoded, templates) {
+    fn content(&self, ours: &Vfs, templates: TemplateState) -> vfs::Result<Option<Arc<Content>>> {
+        if let (Some(encoded), TemplateState::Export) = (&self.encoded, templates) {
             return Ok(Some(Arc::new(encoded.clone().into())));
         }
         let content = self.entry_in(ours)?.and_then(|entry| ours.staged_content(entry.attr.ino));
@@ -101,9 +101,9 @@ impl Change {
 ///
 /// # Errors
 /// The base copy is damaged.
-pub fn list(exported: &ExportedDir, scan: &ScanResult) -> Result<Vec<Change>> {
+pub fn list(exported: &ExportedDir, scan: &ScanResult) -> Result<Vec<ExportChange>> {
     let mut changes = Vec::new();
-    let mut add = |change: overlay::Change<'_>| changes.push(Change::new(&change, scan));
+    let mut add = |change: Change<'_>| changes.push(ExportChange::new(&change, scan));
     let listed = exported.base.vfs().pending(ChangeFilter::All, &mut add);
     listed.map_err(|e| vfs_failure(&exported.base, "the changes", &e.into()))?;
     Ok(changes)
@@ -114,10 +114,10 @@ pub fn list(exported: &ExportedDir, scan: &ScanResult) -> Result<Vec<Change>> {
 /// # Errors
 /// The VFS refuses an edit.
 pub fn stage(
-    changes: &[Change],
+    changes: &[ExportChange],
     exported: &ExportedDir,
     store: &Store,
-    templates: Templates,
+    templates: TemplateState,
 ) -> Result<()> {
     let (ours, vfs) = (exported.base.vfs(), store.vfs());
     let mut sources: Vec<_> = changes.iter().filter_map(|it| it.from.as_deref()).collect();
@@ -153,7 +153,7 @@ pub fn stage(
 
 /// Stages the new, moved or changed bucket at `path`. A moved bucket waits at `interim_name`.
 fn stage_bucket(
-    change: &Change,
+    change: &ExportChange,
     path: &Path,
     interim_name: Option<&Path>,
     store: &Store,

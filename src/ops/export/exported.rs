@@ -19,7 +19,7 @@ use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::say_note;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::steps::read_failure;
-use crate::ops::direct::{DatabaseSource, Opener, State};
+use crate::ops::direct::{DatabaseSource, Opener, StateToOpen};
 
 /// An open exported directory.
 pub struct ExportedDir {
@@ -96,7 +96,7 @@ impl ExportedDir {
             OpenMode::Read => Destination::DryRun,
         };
         let select_txid = || ExportOrigin::read(&metadata_dir).ok()?.base_txid;
-        let state = State::Transaction(&select_txid);
+        let state = StateToOpen::Transaction(&select_txid);
         let base = source.open_editable(&destination, &StoreRole::ExportBase, state)?.store;
         // Another apply may have ended while this one waited.
         let origin = read_origin(&metadata_dir, directory)?;

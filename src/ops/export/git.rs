@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use super::changes::Change;
+use super::changes::ExportChange;
 use super::exported::ExportedDir;
 use crate::fs::overlay::{ChangeKind, Ino, NodeKind};
 use crate::fs::vfs::Vfs;
@@ -22,7 +22,10 @@ use crate::ops::direct::path::path_components;
 ///
 /// # Errors
 /// The exported content cannot be read.
-pub fn lost_bucket_warnings(exported: &ExportedDir, changes: &[Change]) -> Result<Vec<String>> {
+pub fn lost_bucket_warnings(
+    exported: &ExportedDir,
+    changes: &[ExportChange],
+) -> Result<Vec<String>> {
     let removed_paths: Vec<_> = changes
         .iter()
         .filter(|change| change.is_bucket && change.kind == ChangeKind::Deleted)

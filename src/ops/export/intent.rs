@@ -180,11 +180,11 @@ pub fn recover_interrupted_apply(
         origin.with_base(None).with_state_of(store)
     } else {
         match determine_outcome(&exported, store)? {
-            Outcome::NotCommitted => return Ok(exported),
-            Outcome::Unknown(doubtful_paths) => {
+            ApplyOutcome::NotCommitted => return Ok(exported),
+            ApplyOutcome::Unknown(doubtful_paths) => {
                 return Ok(ExportedDir { doubtful_paths, ..exported });
             }
-            Outcome::Committed => origin.with_base(None).with_unknown_state(),
+            ApplyOutcome::Committed => origin.with_base(None).with_unknown_state(),
         }
     };
     origin.write(&exported.metadata_dir)?;
@@ -204,7 +204,7 @@ fn rebuild_base(exported: &ExportedDir, store: &Store) -> Result<()> {
 }
 
 /// The outcome of an interrupted apply.
-enum Outcome {
+enum ApplyOutcome {
     /// The database has none of the changes.
     NotCommitted,
     /// The database has all of the changes.
@@ -222,13 +222,13 @@ enum Outcome {
 ///
 /// # Errors
 /// The database or the base copy is damaged.
-fn determine_outcome(exported: &ExportedDir, store: &Store) -> Result<Outcome> {
+fn determine_outcome(exported: &ExportedDir, store: &Store) -> Result<ApplyOutcome> {
     let base = exported.base.vfs();
     let valid_state = base.snapshot();
     let is_behind = exported.origin.is_behind;
     let was_interrupted = valid_state.newer().is_some() || is_behind;
     if exported.origin.is_current(store) || !was_interrupted {
-        return Ok(Outcome::NotCommitted);
+        return Ok(ApplyOutcome::NotCommitted);
     }
     let database = store.vfs();
     let old_base = exported.exported_view()?;
@@ -240,13 +240,13 @@ fn determine_outcome(exported: &ExportedDir, store: &Store) -> Result<Outcome> {
     let changes =
         find_changes(&old_base, new_tree, &database).map_err(|e| vfs_failure(store, "/", &e))?;
     if changes.has_none {
-        return Ok(Outcome::NotCommitted);
+        return Ok(ApplyOutcome::NotCommitted);
     }
     // If the base copy is behind, the database was compared with itself, which proves nothing.
     if changes.has_all && !is_behind {
-        return Ok(Outcome::Committed);
+        return Ok(ApplyOutcome::Committed);
     }
-    Ok(Outcome::Unknown(changes.paths))
+    Ok(ApplyOutcome::Unknown(changes.paths))
 }
 
 /// The differences between an old and a new tree, and their presence in the database.

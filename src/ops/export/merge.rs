@@ -7,7 +7,7 @@ use std::path::Path;
 use sha2::{Digest, Sha256};
 
 use super::advice::{export_command, with_view};
-use super::changes::Change;
+use super::changes::ExportChange;
 use super::exported::ExportedDir;
 use crate::fs::commit::request::CommitPolicy;
 use crate::fs::overlay::ChangeKind;
@@ -75,7 +75,7 @@ fn fingerprint(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<[u8; 32]> {
 fn source_among<'a>(
     deleted: &'a KeysByValue,
     ours: &Vfs,
-    change: &Change,
+    change: &ExportChange,
 ) -> vfs::Result<Option<&'a String>> {
     if deleted.is_empty() || change.is_bucket || change.kind == ChangeKind::Deleted {
         return Ok(None);
@@ -90,7 +90,7 @@ fn source_among<'a>(
 pub struct Merge<'a> {
     /// Ours: the base copy, with the changes of the directory staged.
     exported: &'a ExportedDir,
-    changes: &'a [Change],
+    changes: &'a [ExportChange],
     /// The common ancestor: the state that was exported.
     merge_base: Vfs,
     /// Theirs: the current database.
@@ -100,7 +100,7 @@ pub struct Merge<'a> {
 impl<'a> Merge<'a> {
     pub fn new(
         exported: &'a ExportedDir,
-        changes: &'a [Change],
+        changes: &'a [ExportChange],
         store: &'a Store,
     ) -> Result<Merge<'a>> {
         Ok(Merge { exported, changes, merge_base: exported.exported_view()?, store })
@@ -195,7 +195,7 @@ impl<'a> Merge<'a> {
         let agree = |pair: [Option<PathEntry>; 2]| {
             is_same([&ours, &theirs], pair.each_ref().map(Option::as_ref))
         };
-        let is_applied = |change: &Change| -> vfs::Result<bool> {
+        let is_applied = |change: &ExportChange| -> vfs::Result<bool> {
             if let Some(from) = &change.from
                 && !agree([lookup(&ours, from.as_ref())?, lookup(&theirs, from.as_ref())?])?
             {
@@ -219,7 +219,7 @@ impl<'a> Merge<'a> {
     pub fn conflicts(&self, policy: CommitPolicy) -> Result<Vec<PathConflict>> {
         let ours = self.exported.base.vfs();
         let changes = self.changes;
-        let is_new = |change: &&Change| {
+        let is_new = |change: &&ExportChange| {
             let is_made = matches!(change.kind, ChangeKind::Added | ChangeKind::Moved);
             change.is_bucket && is_made
         };
@@ -331,7 +331,7 @@ impl<'a> Merge<'a> {
     fn decide(
         &self,
         ours: &Vfs,
-        change: &Change,
+        change: &ExportChange,
         is_bucket_gone: bool,
         deleted_source: Option<&String>,
     ) -> vfs::Result<MergeOutcome> {

@@ -29,7 +29,7 @@ pub const HEX: &str = "bytes such as \"0x00ff\"";
 
 /// The relation of encoded JSON to its template.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Purpose {
+pub enum TemplateRelation {
     /// The JSON is the next state of the template.
     Edit,
     /// The JSON is another value, for which the template is only an example.

@@ -7,11 +7,11 @@ use std::cell::OnceCell;
 use std::collections::{HashMap, HashSet};
 
 use super::align::{JsonType, hash, match_nodes};
-use super::encode::{Edited, Encoded, HEX, Purpose, Result, TIME};
+use super::encode::{Edited, Encoded, HEX, Result, TIME, TemplateRelation};
 use super::part::{is_same_json, parse_binary};
 use super::time;
 use crate::value::gob::{
-    self, BOOL, BYTES, COMPLEX, FLOAT, Field, Gob, INT, INTERFACE, Item, STRING, Site, Type,
+    self, BOOL, BYTES, COMPLEX, FLOAT, Gob, INT, INTERFACE, Item, STRING, Site, StructField, Type,
     TypeId, UINT,
 };
 use crate::value::json::render;
@@ -59,7 +59,7 @@ impl<'a> GobTemplate<'a> {
     ///
     /// # Errors
     /// A field does not fit its type, or the result is past a limit.
-    pub fn encode(&self, node: &Node, purpose: Purpose) -> Result<Encoded> {
+    pub fn encode(&self, node: &Node, purpose: TemplateRelation) -> Result<Encoded> {
         let unchanged = || Ok(Encoded { bytes: self.raw.to_vec(), doubt: None });
         if is_same_json(&self.node, node) {
             return unchanged();
@@ -83,7 +83,7 @@ impl<'a> GobTemplate<'a> {
     }
 
     /// Returns the fields of the value, if it is a single struct.
-    pub fn struct_fields(&self) -> Option<&[Field<'a>]> {
+    pub fn struct_fields(&self) -> Option<&[StructField<'a>]> {
         let [(id, _)] = self.gob.values[..] else {
             return None;
         };
@@ -290,7 +290,7 @@ fn needs_counterpart(id: TypeId) -> bool {
 /// The stored value, indexed for encoding.
 struct Encoder<'g> {
     gob: &'g Gob<'g>,
-    purpose: Purpose,
+    purpose: TemplateRelation,
     /// The index and the type of each field, by its struct and its name.
     fields: HashMap<(TypeId, &'g str), (usize, TypeId)>,
     concrete_types: HashMap<&'g str, TypeId>,
@@ -303,7 +303,7 @@ struct Encoder<'g> {
 }
 
 impl<'g> Encoder<'g> {
-    fn new(gob: &'g Gob<'g>, purpose: Purpose) -> Encoder<'g> {
+    fn new(gob: &'g Gob<'g>, purpose: TemplateRelation) -> Encoder<'g> {
         let mut fields = HashMap::new();
         for &owner in gob.types.keys() {
             for (index, field) in gob.fields(owner).unwrap_or_default().iter().enumerate() {
@@ -457,7 +457,7 @@ impl<'g> Encoder<'g> {
             let value_start = out.len();
             let stored = stored.and_then(|stored| stored.field(index));
             at.with_member(member, |at| self.put(out, id, Site { owner, index }, at, stored))?;
-            let stays_stored = stored.is_some() && self.purpose == Purpose::Edit;
+            let stays_stored = stored.is_some() && self.purpose == TemplateRelation::Edit;
             let omits_zero = !stays_stored
                 && matches!(self.gob.types.get(&id), None | Some(Type::List { len: None, .. }));
             if omits_zero && out[value_start..].iter().all(|&byte| byte == 0) {

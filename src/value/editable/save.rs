@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use super::align::{JsonType, names};
 use super::catalog::{self, Lookup, Scope, TemplateQuery};
-use super::encode::{self, Encoded, Purpose};
+use super::encode::{self, Encoded, TemplateRelation};
 use super::gob::{self, why_not_shown};
 use super::neighbors::{Example, Neighbors, ValueType, json_type};
 use super::part::MAX_TEXT;
@@ -196,7 +196,8 @@ impl SavedFile<'_> {
             Err(e) => return template.map(|_| SaveOutcome::Refused(e.to_string())),
         };
         let template = template.or_else(|| read_unconfirmed(earlier, &node))?;
-        let outcome = SaveOutcome::of(template.encode(&node, Purpose::Edit), SaveOutcome::Encoded);
+        let outcome =
+            SaveOutcome::of(template.encode(&node, TemplateRelation::Edit), SaveOutcome::Encoded);
         if outcome.is_certain() && !self.may_be_older_record(&template, &node) {
             return Some(outcome);
         }
@@ -255,7 +256,10 @@ impl SavedFile<'_> {
             let outcome = if example.is_ambiguous {
                 SaveOutcome::no_template()
             } else {
-                SaveOutcome::of(template.encode(node, Purpose::NewValue), SaveOutcome::EncodedAlike)
+                SaveOutcome::of(
+                    template.encode(node, TemplateRelation::NewValue),
+                    SaveOutcome::EncodedAlike,
+                )
             };
             if outcome.is_certain() && self.may_be_older_record(&template, node) {
                 let proven = self.prove_by_other_value(&template, node);
@@ -334,7 +338,9 @@ impl SavedFile<'_> {
     /// Step 4.
     fn save_as_copy(&self, node: &Node) -> SaveOutcome {
         let encode_like = |value: &[u8], certain| match Template::read(value, self.values) {
-            Some(template) => SaveOutcome::of(template.encode(node, Purpose::NewValue), certain),
+            Some(template) => {
+                SaveOutcome::of(template.encode(node, TemplateRelation::NewValue), certain)
+            }
             None => SaveOutcome::no_template(),
         };
         // A lone string is more often typed than copied from another bucket and edited, unless it
@@ -379,7 +385,7 @@ impl SavedFile<'_> {
         };
         let other =
             Template::read(value, self.values).filter(|other| template.agrees_with(other))?;
-        Some(SaveOutcome::of(other.encode(node, Purpose::NewValue), certain))
+        Some(SaveOutcome::of(other.encode(node, TemplateRelation::NewValue), certain))
             .filter(SaveOutcome::is_certain)
     }
 

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
 
 use super::align::hash;
-use super::encode::{self, Encoded, Purpose};
+use super::encode::{self, Encoded, TemplateRelation};
 use super::gob::GobTemplate;
 use super::part::{Encoding, Part, View, is_same_json};
 use super::read;
@@ -73,7 +73,7 @@ impl<'a> Template<'a> {
     ///
     /// # Errors
     /// A field cannot be encoded.
-    pub fn encode(&self, node: &Node, purpose: Purpose) -> encode::Result<Encoded> {
+    pub fn encode(&self, node: &Node, purpose: TemplateRelation) -> encode::Result<Encoded> {
         match self {
             Template::Part(part) => encode::value(part, node),
             Template::Gob(gob) => gob.encode(node, purpose),

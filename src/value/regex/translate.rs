@@ -29,7 +29,7 @@ pub enum Extent {
 
 /// The options of grep(1) that change the meaning of a regex.
 #[derive(Clone, Copy)]
-pub struct Options {
+pub struct RegexOptions {
     /// `-E` and `-F`.
     pub syntax: Syntax,
     /// `-w` and `-x`.
@@ -69,7 +69,7 @@ pub struct Translation {
 }
 
 /// Translates `regex`, each line of which is an alternative.
-pub fn translate(regex: &str, options: Options) -> Result<Translation, Invalid> {
+pub fn translate(regex: &str, options: RegexOptions) -> Result<Translation, Invalid> {
     let mut translator = Translator {
         options,
         rest: "",
@@ -107,7 +107,7 @@ enum Previous {
 }
 
 struct Translator<'a> {
-    options: Options,
+    options: RegexOptions,
     /// The part of the line that is not translated yet.
     rest: &'a str,
     out: Translation,

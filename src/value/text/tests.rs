@@ -1,7 +1,7 @@
 //! Tests the conversion of saved content to a value: a row for each rule and its edge cases, and
 //! properties over random contents.
 
-use super::Note::*;
+use super::SaveRule::*;
 use super::*;
 use crate::splitmix::Rng;
 
@@ -10,7 +10,7 @@ const COMPACT: &[u8] = b"{\"id\":10501334649042878790,\"isLearner\":true}";
 const SPACED: &[u8] = b"{\"id\": 10501334649042878790, \"isLearner\": true}";
 
 /// The saved content, the previous value, the expected stored value, and the expected note.
-type Row = (&'static [u8], Option<&'static [u8]>, &'static [u8], Note);
+type Row = (&'static [u8], Option<&'static [u8]>, &'static [u8], SaveRule);
 
 const ROWS: &[Row] = &[
     // A new key.
@@ -171,7 +171,7 @@ fn only_json_in_a_known_style_is_indented() {
 fn json_that_is_nested_too_deeply_is_shown_as_stored() {
     let deep = [vec![b'['; json::MAX_DEPTH + 1], vec![b']'; json::MAX_DEPTH + 1]].concat();
     assert!(*shown(&deep) == *deep);
-    assert_eq!(stored(&deep, Some(b"[]")).note, Note::NoLongerJson);
+    assert_eq!(stored(&deep, Some(b"[]")).note, SaveRule::NoLongerJson);
     assert!(*stored(&deep, Some(b"[]")).bytes == *deep);
 }
 
@@ -216,35 +216,35 @@ fn invariants_hold_for_random_values() {
         assert_eq!(shown_len(&previous), text.len() as u64);
         for read in [&*text, &*previous] {
             let back = stored(read, Some(&previous));
-            assert_eq!((&*back.bytes, back.note), (&*previous, Note::Unchanged));
+            assert_eq!((&*back.bytes, back.note), (&*previous, SaveRule::Unchanged));
         }
         if !previous.ends_with(b"\n") {
             let with_newline = [&*previous, b"\n"].concat();
-            assert_eq!(stored(&with_newline, Some(&previous)).note, Note::Unchanged);
+            assert_eq!(stored(&with_newline, Some(&previous)).note, SaveRule::Unchanged);
         }
         for before in [None, Some(&*previous)] {
             let got = stored(&content, before);
             *notes.entry(format!("{:?}", got.note)).or_insert(0) += 1;
             match got.note {
-                Note::AsWritten => assert_eq!(*got.bytes, *content),
-                Note::NoLongerJson => assert!(content.ends_with(&got.bytes)),
-                Note::Unchanged => assert_eq!(Some(&*got.bytes), before),
-                Note::JsonCompacted => assert_eq!(*shown(&got.bytes), *content),
-                Note::NewlineLeftOff => {
+                SaveRule::AsWritten => assert_eq!(*got.bytes, *content),
+                SaveRule::NoLongerJson => assert!(content.ends_with(&got.bytes)),
+                SaveRule::Unchanged => assert_eq!(Some(&*got.bytes), before),
+                SaveRule::JsonCompacted => assert_eq!(*shown(&got.bytes), *content),
+                SaveRule::NewlineLeftOff => {
                     assert!(content.starts_with(&got.bytes) && content.len() - got.bytes.len() <= 2)
                 }
-                Note::JsonStyleKept => {
+                SaveRule::JsonStyleKept => {
                     let style = |v: &[u8]| json::inspect(v).map(|shown| shown.style.newline);
                     assert_eq!(style(&got.bytes), before.and_then(style));
                     assert!(style(&got.bytes).is_some());
                 }
-                Note::EncodingKept => assert!(content.starts_with(b"\xef\xbb\xbf")),
-                Note::LineEndsKept => {
+                SaveRule::EncodingKept => assert!(content.starts_with(b"\xef\xbb\xbf")),
+                SaveRule::LineEndsKept => {
                     assert!(content.contains(&b'\r') && !got.bytes.contains(&b'\r'))
                 }
             }
             // Saving it again changes nothing.
-            assert_eq!(stored(&shown(&got.bytes), Some(&got.bytes)).note, Note::Unchanged);
+            assert_eq!(stored(&shown(&got.bytes), Some(&got.bytes)).note, SaveRule::Unchanged);
         }
     }
     assert_eq!(notes.len(), 8, "{notes:?}");

@@ -3,7 +3,7 @@
 use super::*;
 
 fn warnings(old: Option<&[u8]>, new: &[u8]) -> Vec<String> {
-    on_value(old, new, Note::AsWritten).iter().map(|warning| warning.short().into()).collect()
+    on_value(old, new, SaveRule::AsWritten).iter().map(|warning| warning.short().into()).collect()
 }
 
 #[test]
@@ -38,11 +38,11 @@ fn normalized_line_endings_are_reported() {
 #[test]
 fn each_conversion_has_its_warning() {
     let warnings_for = |note| on_value(Some(b"y"), b"x", note);
-    assert_eq!(warnings_for(Note::NoLongerJson), [Warning::NoLongerJson]);
-    assert_eq!(warnings_for(Note::NewlineLeftOff), [Warning::NewlineLeftOff]);
-    assert_eq!(warnings_for(Note::JsonCompacted), [Warning::StoredCompact]);
-    assert_eq!(warnings_for(Note::JsonStyleKept), []);
-    let both = on_value(Some(b"{ \"a\":1 }"), b"x", Note::NewlineLeftOff);
+    assert_eq!(warnings_for(SaveRule::NoLongerJson), [Warning::NoLongerJson]);
+    assert_eq!(warnings_for(SaveRule::NewlineLeftOff), [Warning::NewlineLeftOff]);
+    assert_eq!(warnings_for(SaveRule::JsonCompacted), [Warning::StoredCompact]);
+    assert_eq!(warnings_for(SaveRule::JsonStyleKept), []);
+    let both = on_value(Some(b"{ \"a\":1 }"), b"x", SaveRule::NewlineLeftOff);
     assert_eq!(both, [Warning::NewlineLeftOff, Warning::NoLongerJson]);
 }
 
@@ -84,7 +84,7 @@ fn rewritten_escapes_and_rounded_numbers_are_reported() {
 #[test]
 fn only_a_broken_number_is_reported() {
     let is_reported = |old: &[u8], new: &[u8]| {
-        matches!(on_value(Some(old), new, Note::AsWritten)[..], [Warning::UnlikeModel(_)])
+        matches!(on_value(Some(old), new, SaveRule::AsWritten)[..], [Warning::UnlikeModel(_)])
     };
     let seven = 7u64.to_be_bytes();
     for new in [&b"12345678"[..], b"100,000\n", b"8\n", b"-1.5", b"\x08", b"", b"eight"] {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use boltfs::etcd::check::check;
-use boltfs::etcd::mvcc::append::{AppendError, AppendOptions, Appended, KeyChange, append};
+use boltfs::etcd::mvcc::append::{AppendError, AppendOptions, KeyChange, MvccAdditions, append};
 use boltfs::etcd::mvcc::index::Index;
 
 use crate::common::{Etcd, Rng, TempDir};
@@ -100,7 +100,7 @@ fn edits_are_served_with_their_revisions_versions_and_leases() {
         &index,
         &to_changes(&edits),
         AppendOptions::default(),
-        &Appended::default(),
+        &MvccAdditions::default(),
     )
     .unwrap();
     commit_to(&open_writable(&file), &snapshot, appended.edits());
@@ -139,10 +139,10 @@ fn a_second_commit_keeps_the_revisions_of_the_first() {
             .map(|(key, value)| (key.as_bytes().to_vec(), value.map(|v| v.as_bytes().to_vec())))
             .collect()
     };
-    let run = |edits: &Edits, earlier: &Appended| {
+    let run = |edits: &Edits, earlier: &MvccAdditions| {
         append(&snapshot, &index, &to_changes(edits), AppendOptions::default(), earlier).unwrap()
     };
-    let first = run(&edits(&[("a", Some("2")), ("b", None)]), &Appended::default());
+    let first = run(&edits(&[("a", Some("2")), ("b", None)]), &MvccAdditions::default());
     assert_eq!(first.revisions(), Some((revision + 1, revision + 2)));
     // Repeating the edits appends nothing.
     let edited = edits(&[("a", Some("2")), ("b", None)]);
@@ -181,7 +181,7 @@ fn a_revision_bump_marks_older_revisions_as_compacted() {
     for (name, edits, last) in
         [("with-edits", edits, revision + by + 1), ("alone", Edits::new(), revision + by)]
     {
-        let none = Appended::default();
+        let none = MvccAdditions::default();
         let appended = append(&snapshot, &index, &to_changes(&edits), options, &none).unwrap();
         assert_eq!(appended.revisions(), Some((last, last)));
         let file = dir.join(&format!("{name}.db"));
@@ -202,7 +202,7 @@ fn a_revision_bump_marks_older_revisions_as_compacted() {
     }
     for by in [0, -1] {
         let options = AppendOptions { bump: Some(by) };
-        let error = append(&snapshot, &index, &BTreeMap::new(), options, &Appended::default());
+        let error = append(&snapshot, &index, &BTreeMap::new(), options, &MvccAdditions::default());
         assert!(matches!(error, Err(AppendError::Bump(_))));
     }
 }
@@ -215,7 +215,7 @@ fn an_empty_key_and_a_revision_overflow_are_refused() {
     let index = Index::latest(&snapshot).unwrap();
     let run = |key: &[u8], bump| {
         let changes = BTreeMap::from([(key.to_vec(), KeyChange::Put(b"value"))]);
-        append(&snapshot, &index, &changes, AppendOptions { bump }, &Appended::default())
+        append(&snapshot, &index, &changes, AppendOptions { bump }, &MvccAdditions::default())
     };
     assert!(matches!(run(b"", None), Err(AppendError::EmptyKey)));
     assert!(matches!(run(b"a", Some(i64::MAX)), Err(AppendError::Exhausted)));

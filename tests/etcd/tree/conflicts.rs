@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use boltfs::bolt::Snapshot;
 use boltfs::etcd::cluster::validation::{Concern, review};
-use boltfs::etcd::mvcc::append::{AppendOptions, Appended, KeyChange, append};
+use boltfs::etcd::mvcc::append::{AppendOptions, KeyChange, MvccAdditions, append};
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::k8s::display::{ObjectForm, Saved, ShownValue, save};
 use boltfs::k8s::object::{ENCRYPTED, MAGIC};
@@ -125,7 +125,7 @@ fn a_pod_that_is_being_deleted_and_loses_a_finalizer_has_a_warning() {
     let terminating = edit_as_yaml(&running, |text| text.replacen(finalizers, &deleted, 1));
     let changes = [(key.as_bytes(), terminating.clone())];
     let index = Index::latest(&snapshot).unwrap();
-    let none = Appended::default();
+    let none = MvccAdditions::default();
     let options = AppendOptions::default();
     let appended = append(&snapshot, &index, &to_changes(&changes), options, &none).unwrap();
     commit_to(&open_writable(&file), &snapshot, appended.edits());

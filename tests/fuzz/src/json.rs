@@ -13,7 +13,7 @@ use boltfs::fs::vfs::{Vfs, VfsOptions};
 use boltfs::value::encoding::to_plain_utf8 as plain_text;
 use boltfs::value::json::{JsonStyle, MAX_SHOWN, Separators, collapse, inspect, render};
 use boltfs::value::number::rounded;
-use boltfs::value::text::{Note, is_text, shown, shown_len, stored, stored_raw};
+use boltfs::value::text::{SaveRule, is_text, shown, shown_len, stored, stored_raw};
 
 use super::common::build::{Build, paged, plain};
 use super::input::Input;
@@ -109,29 +109,29 @@ fn verify_save(content: &[u8], previous: Option<&[u8]>) {
     let now = stored(content, previous);
     let value = &*now.bytes;
     match now.note {
-        Note::AsWritten => assert_eq!(value, content),
-        Note::Unchanged => assert_eq!(Some(value), previous),
-        Note::JsonStyleKept => {
+        SaveRule::AsWritten => assert_eq!(value, content),
+        SaveRule::Unchanged => assert_eq!(Some(value), previous),
+        SaveRule::JsonStyleKept => {
             let style = inspect(previous.unwrap()).unwrap().style;
             assert_eq!(collapse(value, COMPACT), collapse(content, COMPACT));
             assert_eq!(collapse(value, style).as_deref(), Some(value));
         }
-        Note::JsonCompacted => assert_eq!(*shown(value), *content),
-        Note::NoLongerJson => {
+        SaveRule::JsonCompacted => assert_eq!(*shown(value), *content),
+        SaveRule::NoLongerJson => {
             assert!(value == content || plain_text(content).as_deref() == Some(value));
             assert!(collapse(value, COMPACT).is_none());
         }
-        Note::NewlineLeftOff => {
+        SaveRule::NewlineLeftOff => {
             let end = content.strip_prefix(value).expect("the same up to the end");
             assert!(end == b"\n" || end == b"\r\n");
         }
-        Note::EncodingKept | Note::LineEndsKept => {
+        SaveRule::EncodingKept | SaveRule::LineEndsKept => {
             assert!(is_text(value) && is_text(previous.unwrap()));
         }
     }
     // Saving the shown form of the new value changes nothing.
     let again = stored(&shown(value), Some(value)).note;
-    assert_eq!(again, Note::Unchanged);
+    assert_eq!(again, SaveRule::Unchanged);
 }
 
 /// Asserts that reads in pieces give the same content as one conversion of `value`.

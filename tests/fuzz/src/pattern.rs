@@ -1,14 +1,14 @@
 //! Any pattern of grep is compiled or refused, and its three searches agree. An input is a byte of
 //! options, the pattern, a zero byte, and a value.
 
-use boltfs::value::regex::{Extent, GrepRegex, Options, Syntax};
+use boltfs::value::regex::{Extent, GrepRegex, RegexOptions, Syntax};
 
 pub fn run(input: &[u8]) {
     let Some((&flags, rest)) = input.split_first() else {
         return;
     };
     let flags = usize::from(flags);
-    let options = Options {
+    let options = RegexOptions {
         syntax: [Syntax::Basic, Syntax::Extended, Syntax::Fixed][flags % 3],
         extent: [Extent::Any, Extent::Word, Extent::Line][flags / 3 % 3],
         ignore_case: flags / 9 % 2 == 1,

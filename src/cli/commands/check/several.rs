@@ -21,20 +21,20 @@ use crate::k8s::encryption::EncryptionKeys;
 
 /// The state of one path, from good to bad.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Health {
+enum PathHealth {
     Sound,
     Warnings,
     Unchecked,
     Damaged,
 }
 
-impl Health {
+impl PathHealth {
     fn word(self) -> &'static str {
         match self {
-            Health::Sound => "sound",
-            Health::Warnings => "with warnings",
-            Health::Unchecked => "not checked",
-            Health::Damaged => "damaged",
+            PathHealth::Sound => "sound",
+            PathHealth::Warnings => "with warnings",
+            PathHealth::Unchecked => "not checked",
+            PathHealth::Damaged => "damaged",
         }
     }
 }
@@ -42,7 +42,7 @@ impl Health {
 /// The result for one path.
 struct Row {
     path: PathBuf,
-    health: Health,
+    health: PathHealth,
     /// The line after the path.
     text: String,
     json: Value,
@@ -72,8 +72,11 @@ pub(super) fn run(
         return Ok(None);
     }
     // Reversed, because `max_by_key` returns the last of equal rows, and the first is wanted.
-    let worst =
-        rows.iter().rev().max_by_key(|row| row.health).filter(|row| row.health != Health::Sound);
+    let worst = rows
+        .iter()
+        .rev()
+        .max_by_key(|row| row.health)
+        .filter(|row| row.health != PathHealth::Sound);
     let summary = summary(&rows, worst);
     if as_json {
         let advice = json::advice_json(&summary.notes);
@@ -83,14 +86,15 @@ pub(super) fn run(
         print_report(&summary)?;
     }
     Ok(Some(match worst.map(|row| row.health) {
-        Some(Health::Damaged) => FAILURE,
-        Some(Health::Unchecked) => TROUBLE,
+        Some(PathHealth::Damaged) => FAILURE,
+        Some(PathHealth::Unchecked) => TROUBLE,
         _ => SUCCESS,
     }))
 }
 
 fn summary(rows: &[Row], worst: Option<&Row>) -> Message {
-    let kinds = [Health::Damaged, Health::Unchecked, Health::Warnings, Health::Sound];
+    let kinds =
+        [PathHealth::Damaged, PathHealth::Unchecked, PathHealth::Warnings, PathHealth::Sound];
     let mut counts = Vec::new();
     for health in kinds {
         let number = rows.iter().filter(|row| row.health == health).count();
@@ -128,19 +132,19 @@ impl Row {
                     Err(e) if may_hold_none && e.kind() == FailureKind::NoDatabaseInArchive => {
                         return None;
                     }
-                    Err(failure) => Row::failed(path, Health::Unchecked, failure.what()),
+                    Err(failure) => Row::failed(path, PathHealth::Unchecked, failure.what()),
                 }
             }
             Discovered::WithoutMetaPages(path) => {
-                Row::failed(path, Health::Damaged, "both meta pages are lost")
+                Row::failed(path, PathHealth::Damaged, "both meta pages are lost")
             }
             Discovered::DataDirectory(path) => Row::failed(
                 path,
-                Health::Unchecked,
+                PathHealth::Unchecked,
                 "an etcd data directory has a check of its own",
             ),
             Discovered::Unreadable(path, why) => {
-                Row::failed(path, Health::Unchecked, &why.to_string())
+                Row::failed(path, PathHealth::Unchecked, &why.to_string())
             }
         })
     }
@@ -150,11 +154,11 @@ impl Row {
         let (health, mut text) = if check.error_count() > 0 {
             let keys = subject(keys, "key");
             let text = format!("damaged: {}; {keys} readable", check.verdict());
-            (Health::Damaged, text)
+            (PathHealth::Damaged, text)
         } else {
             let health = match check.warning_count() {
-                0 => Health::Sound,
-                _ => Health::Warnings,
+                0 => PathHealth::Sound,
+                _ => PathHealth::Warnings,
             };
             (health, format!("{}; {}", check.verdict(), count(keys, "key")))
         };
@@ -170,7 +174,7 @@ impl Row {
         self.cluster.as_ref().is_some_and(StoredCluster::has_alarm)
     }
 
-    fn failed(path: &Path, health: Health, why: &str) -> Row {
+    fn failed(path: &Path, health: PathHealth, why: &str) -> Row {
         Row {
             path: path.to_owned(),
             health,

@@ -9,7 +9,7 @@ use std::{fmt, thread};
 
 use crate::bolt::Snapshot;
 use crate::bolt::check::Severity;
-use crate::etcd::check::{Finding, Problem, Severity as Consequence, check};
+use crate::etcd::check::{Consequence, DataFinding, Problem, check};
 use crate::etcd::cluster::layout::find_misplaced;
 use crate::etcd::is_etcd;
 use crate::etcd::mvcc::index::Index;
@@ -142,7 +142,7 @@ impl EtcdReport {
         (self.errors + self.warnings).saturating_sub(MAX_LISTED)
     }
 
-    fn add(&mut self, finding: &Finding) {
+    fn add(&mut self, finding: &DataFinding) {
         // The bbolt check has already reported unreadable pages.
         if finding.is_unreadable() {
             return;
@@ -284,7 +284,7 @@ impl EtcdReport {
 }
 
 /// Returns the element's path in a mount, with its etcd key and revision.
-fn describe_place(finding: &Finding) -> String {
+fn describe_place(finding: &DataFinding) -> String {
     let bucket = String::from_utf8_lossy(finding.bucket);
     if finding.element.is_empty() {
         return format!("bucket {bucket}");

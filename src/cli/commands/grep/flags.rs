@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ColorChoice};
 
-use crate::value::regex::{Extent, Options, Syntax};
+use crate::value::regex::{Extent, RegexOptions, Syntax};
 
 const MATCH: &str = "Match options";
 const OUTPUT: &str = "Output options";
@@ -66,7 +66,7 @@ pub struct MatchArgs {
 
 impl MatchArgs {
     /// Returns the options for compiling the regex.
-    pub fn options(&self, output: &OutputArgs) -> Options {
+    pub fn options(&self, output: &OutputArgs) -> RegexOptions {
         let syntax = if self.fixed_strings {
             Syntax::Fixed
         } else if self.extended_regexp {
@@ -82,7 +82,7 @@ impl MatchArgs {
             Extent::Any
         };
         let only_matching = output.only_matching;
-        Options { syntax, extent, ignore_case: self.ignore_case, only_matching }
+        RegexOptions { syntax, extent, ignore_case: self.ignore_case, only_matching }
     }
 
     /// Replaces an empty list of regexes, which matches no line, as GNU grep does: by the inverse

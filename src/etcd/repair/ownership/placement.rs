@@ -21,7 +21,7 @@ pub enum Ownership {
 
 /// The place of a backup in the raft log of a data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Position {
+pub enum BackupPosition {
     /// The WAL goes on from the backup's `consistent_index`, perhaps after a gap.
     Continued(Continuity),
     /// The backup has the writes of the WAL.
@@ -75,12 +75,12 @@ pub(super) struct Evidence {
 
 impl Evidence {
     /// Returns the verdict and the place. The first row that matches decides.
-    pub fn place(self, mismatch: Mismatch) -> (Ownership, Position) {
+    pub fn place(self, mismatch: Mismatch) -> (Ownership, BackupPosition) {
         use Order::{Earlier, Either, Later};
         use Ownership::{Diverged, Foreign, Own, Unproved};
         use WalPuts::{Found, Lacking, Proved, Unknown};
 
-        let (ahead, earlier) = (Position::Ahead(mismatch), Position::Earlier(mismatch));
+        let (ahead, earlier) = (BackupPosition::Ahead(mismatch), BackupPosition::Earlier(mismatch));
         match (self.order, self.puts, self.by_records) {
             (Later | Either, Proved, Unproved) => (Own, ahead),
             (Later | Either, Proved | Found, verdict) | (Later, Unknown, verdict) => {
@@ -106,8 +106,8 @@ mod tests {
     use super::*;
 
     const MISMATCH: Mismatch = Mismatch::Members(1);
-    const AHEAD: Position = Position::Ahead(MISMATCH);
-    const EARLIER: Position = Position::Earlier(MISMATCH);
+    const AHEAD: BackupPosition = BackupPosition::Ahead(MISMATCH);
+    const EARLIER: BackupPosition = BackupPosition::Earlier(MISMATCH);
 
     fn facts(order: Order, puts: WalPuts, by_records: Ownership) -> Evidence {
         let has_common_write = matches!(by_records, Own | Diverged);

@@ -8,7 +8,7 @@ use crate::etcd::datadir::diagnosis::applied_of;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::repair::audit::OtherState;
 use crate::etcd::repair::input::Input;
-use crate::etcd::repair::ownership::{Ownership, Position, Relation, relation};
+use crate::etcd::repair::ownership::{BackupPosition, Ownership, Relation, relation};
 use crate::etcd::repair::plan::{NotReplayed, Refusal};
 use crate::etcd::wal::continuity::Continuity;
 use crate::etcd::wal::read::Wal;
@@ -89,8 +89,8 @@ impl<'a> RelatedInputs<'a> {
                 if !ends_before(input, wal) {
                     relation.ownership = Ownership::Own;
                 }
-                if let Position::Earlier(mismatch) = relation.position {
-                    relation.position = Position::Ahead(mismatch);
+                if let BackupPosition::Earlier(mismatch) = relation.position {
+                    relation.position = BackupPosition::Ahead(mismatch);
                 }
             }
             let ownership = relation.ownership;
@@ -143,7 +143,8 @@ impl<'a> RelatedInputs<'a> {
                 database: &input.state,
                 is_true: input.is_true_state(),
                 guessed: input.member.iter().flat_map(|it| it.plan.report.guessed_keys()).collect(),
-                is_continued: relation.position == Position::Continued(Continuity::SharesWrites)
+                is_continued: relation.position
+                    == BackupPosition::Continued(Continuity::SharesWrites)
                     && !wal.continuing(applied).has_lost_after(applied),
             }
         };

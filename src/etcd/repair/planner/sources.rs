@@ -33,7 +33,7 @@ use crate::etcd::meta::CompactionState;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::repair::audit::{Audit, AuditEvidence, Horizon, LiveKeys};
 use crate::etcd::repair::input::Input;
-use crate::etcd::repair::ownership::{Ownership, Position};
+use crate::etcd::repair::ownership::{BackupPosition, Ownership};
 use crate::etcd::repair::plan::{Exactness, NotReplayed, StateSource, not_continued};
 use crate::etcd::repair::rebuild::inspect::inspect;
 use crate::etcd::repair::rebuild::report::{RebuildReport, Unproved, WholeState};
@@ -291,7 +291,7 @@ impl<'a> Sources<'a> {
     /// Returns the state of an input without the WAL, unless it is older than the whole raft log.
     pub fn candidate_without_replay(&self, related: Related<'_>) -> Option<Candidate> {
         let Related { input, relation } = related;
-        if let Position::Earlier(_) = relation.position {
+        if let BackupPosition::Earlier(_) = relation.position {
             return None;
         }
         let live = LiveKeys::read(&input.state).ok()?;
@@ -320,8 +320,8 @@ impl<'a> Sources<'a> {
     fn replay_backup(&self, related: Related<'_>, diagnosis: &Diagnosis) -> Result<Replay> {
         let Related { input, relation } = related;
         let continuity = match relation.position {
-            Position::Continued(continuity) => continuity,
-            Position::Ahead(mismatch) | Position::Earlier(mismatch) => {
+            BackupPosition::Continued(continuity) => continuity,
+            BackupPosition::Ahead(mismatch) | BackupPosition::Earlier(mismatch) => {
                 return Ok(Err(NotReplayed::Mismatch {
                     mismatch,
                     is_restored: self.wal.is_restored(),
@@ -629,7 +629,7 @@ impl<'a> Sources<'a> {
             auth: backups.max_by_key(|state| last_revision(state).unwrap_or(0)),
             base: base.map(|base| &base.input.state),
             is_base_of_earlier_log: base
-                .is_some_and(|base| matches!(base.relation.position, Position::Earlier(_))),
+                .is_some_and(|base| matches!(base.relation.position, BackupPosition::Earlier(_))),
             keep_later: self.options.keep_later,
         };
         let rebuilt = self.rebuilder.join(wal, options);
@@ -649,7 +649,7 @@ impl<'a> Sources<'a> {
             && rebuilt.has_base
         {
             report.base = Some(input.path.clone());
-            if relation.position != Position::Continued(Continuity::SharesWrites)
+            if relation.position != BackupPosition::Continued(Continuity::SharesWrites)
                 && Exactness::of(&report) == Exactness::Exact
             {
                 report.unproved.push(Unproved::OnlyMemberIdsMatch);
@@ -751,9 +751,9 @@ impl<'a> Sources<'a> {
     fn base_input(&self) -> Option<Related<'a>> {
         let is_base = |related: &Related<'_>| match related.relation.position {
             _ if !related.relation.fits_pages => false,
-            Position::Continued(_) | Position::Earlier(_) => true,
+            BackupPosition::Continued(_) | BackupPosition::Earlier(_) => true,
             // The pages may continue where the WAL ends.
-            Position::Ahead(mismatch) => matches!(mismatch, Mismatch::EndsEarlier { .. }),
+            BackupPosition::Ahead(mismatch) => matches!(mismatch, Mismatch::EndsEarlier { .. }),
         };
         let bases = self.inputs.true_states().into_iter().filter(is_base);
         bases.min_by_key(|related| related.is_unproved_peer(&self.wal))

@@ -125,12 +125,14 @@ impl Auth {
     }
 
     /// Returns true if the caller has a permission, given that authentication is enabled.
-    /// [`Access::LeaseKeys`] needs the root role here; other users are checked key by key.
-    pub fn permits(&self, caller: &Caller<'_>, access: Access<'_>) -> bool {
+    /// [`RequiredAccess::LeaseKeys`] needs the root role here; other users are checked key by key.
+    pub fn permits(&self, caller: &Caller<'_>, access: RequiredAccess<'_>) -> bool {
         let (kind, range) = match access {
-            Access::Admin | Access::LeaseKeys(_) => return self.is_admin(caller.user),
-            Access::Read(range) => (READ, range),
-            Access::Write(range) => (WRITE, range),
+            RequiredAccess::Admin | RequiredAccess::LeaseKeys(_) => {
+                return self.is_admin(caller.user);
+            }
+            RequiredAccess::Read(range) => (READ, range),
+            RequiredAccess::Write(range) => (WRITE, range),
         };
         caller.auth_revision >= self.revision
             && (self.is_admin(caller.user) || self.grants(caller.user, kind, range))
@@ -445,7 +447,7 @@ impl<'a> Caller<'a> {
 
 /// A permission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Access<'a> {
+pub enum RequiredAccess<'a> {
     Read(KeyRange<'a>),
     Write(KeyRange<'a>),
     /// Write access to each key that is attached to this lease.
@@ -474,7 +476,7 @@ pub enum Reads {
 /// `data`: that bounds the nesting.
 ///
 /// [`Request::read`]: crate::etcd::wal::request::Request::read
-pub fn required_access(data: &[u8], scope: Scope) -> Result<Vec<Access<'_>>, WireError> {
+pub fn required_access(data: &[u8], scope: Scope) -> Result<Vec<RequiredAccess<'_>>, WireError> {
     let mut needs = Vec::new();
     let mut fields = Fields::new(data).flatten();
     let Some(field) = fields.find(|field| !matches!(field.number, ID | HEADER)) else {
@@ -490,36 +492,36 @@ pub fn required_access(data: &[u8], scope: Scope) -> Result<Vec<Access<'_>>, Wir
         TXN => require_txn(field.bytes()?, scope, &mut needs)?,
         LEASE_REVOKE => {
             let lease = RevokeRequest::from_bytes(field.bytes()?)?.id;
-            needs.push(Access::LeaseKeys(lease));
+            needs.push(RequiredAccess::LeaseKeys(lease));
         }
         // All requests on authentication, users and roles.
-        AUTH_ENABLE..=ROLE_REVOKE_PERMISSION => needs.push(Access::Admin),
+        AUTH_ENABLE..=ROLE_REVOKE_PERMISSION => needs.push(RequiredAccess::Admin),
         _ => {}
     }
     Ok(needs)
 }
 
 /// Adds the permission for the key of a `PutRequest`.
-fn require_put<'a>(put: &PutRequest<'a>, needs: &mut Vec<Access<'a>>) {
-    needs.push(Access::Write(KeyRange::one(put.key)));
+fn require_put<'a>(put: &PutRequest<'a>, needs: &mut Vec<RequiredAccess<'a>>) {
+    needs.push(RequiredAccess::Write(KeyRange::one(put.key)));
 }
 
 /// Adds the permissions for the options of a `PutRequest`.
-fn require_put_options<'a>(put: &PutRequest<'a>, needs: &mut Vec<Access<'a>>) {
+fn require_put_options<'a>(put: &PutRequest<'a>, needs: &mut Vec<RequiredAccess<'a>>) {
     if put.lease != 0 {
-        needs.push(Access::LeaseKeys(put.lease));
+        needs.push(RequiredAccess::LeaseKeys(put.lease));
     }
     if put.prev_kv {
-        needs.push(Access::Read(KeyRange::one(put.key)));
+        needs.push(RequiredAccess::Read(KeyRange::one(put.key)));
     }
 }
 
 /// Adds the permissions for a `DeleteRangeRequest`.
-fn require_delete<'a>(delete: DeleteRequest<'a>, needs: &mut Vec<Access<'a>>) {
+fn require_delete<'a>(delete: DeleteRequest<'a>, needs: &mut Vec<RequiredAccess<'a>>) {
     let range = KeyRange { key: delete.key, end: delete.end };
-    needs.push(Access::Write(range));
+    needs.push(RequiredAccess::Write(range));
     if delete.prev_kv {
-        needs.push(Access::Read(range));
+        needs.push(RequiredAccess::Read(range));
     }
 }
 
@@ -527,12 +529,14 @@ fn require_delete<'a>(delete: DeleteRequest<'a>, needs: &mut Vec<Access<'a>>) {
 fn require_txn<'a>(
     data: &'a [u8],
     scope: Scope,
-    needs: &mut Vec<Access<'a>>,
+    needs: &mut Vec<RequiredAccess<'a>>,
 ) -> Result<(), WireError> {
     for field in Fields::new(data) {
         let field = field?;
         match field.number {
-            txn_request::COMPARE => needs.push(Access::Read(parse_compare(field.bytes()?)?.keys)),
+            txn_request::COMPARE => {
+                needs.push(RequiredAccess::Read(parse_compare(field.bytes()?)?.keys))
+            }
             txn_request::SUCCESS | txn_request::FAILURE => {
                 require_operation(field.bytes()?, scope, needs)?
             }
@@ -546,14 +550,14 @@ fn require_txn<'a>(
 fn require_operation<'a>(
     data: &'a [u8],
     scope: Scope,
-    needs: &mut Vec<Access<'a>>,
+    needs: &mut Vec<RequiredAccess<'a>>,
 ) -> Result<(), WireError> {
     for field in Fields::new(data) {
         let field = field?;
         match field.number {
             request_op::RANGE if scope.reads == Reads::Checked => {
                 let RangeRequest { key, end, .. } = RangeRequest::from_bytes(field.bytes()?)?;
-                needs.push(Access::Read(KeyRange { key, end }));
+                needs.push(RequiredAccess::Read(KeyRange { key, end }));
             }
             request_op::PUT => {
                 let request = &PutRequest::from_bytes(field.bytes()?)?;

@@ -68,7 +68,7 @@ struct Effect<'a> {
 }
 
 /// The possible effects of a request.
-struct Plan<'a> {
+struct PossibleEffects<'a> {
     effects: Vec<Effect<'a>>,
     deleted_ranges: Vec<KeyRange<'a>>,
     revokes_old_lease: bool,
@@ -78,9 +78,9 @@ struct Plan<'a> {
     requires_absent_key: bool,
 }
 
-impl Plan<'_> {
+impl PossibleEffects<'_> {
     fn new(is_accepted: Answer) -> Self {
-        Plan {
+        PossibleEffects {
             effects: Vec::new(),
             deleted_ranges: Vec::new(),
             revokes_old_lease: false,
@@ -160,8 +160,8 @@ impl<'a> Lookup<'a> for Simulation<'a, '_> {
 }
 
 impl<'a> Simulation<'a, '_> {
-    fn plan(&mut self, step: usize, encoded: &'a [u8], is_accepted: Answer) -> Plan<'a> {
-        let mut plan = Plan::new(is_accepted);
+    fn plan(&mut self, step: usize, encoded: &'a [u8], is_accepted: Answer) -> PossibleEffects<'a> {
+        let mut plan = PossibleEffects::new(is_accepted);
         match Request::read(encoded).unwrap_or(Request::Nothing) {
             Request::Grant { id, ttl } => {
                 if is_generated_lease(encoded, id) {
@@ -180,7 +180,7 @@ impl<'a> Simulation<'a, '_> {
         plan
     }
 
-    fn plan_txn(&mut self, step: usize, txn: &Txn<'a>, plan: &mut Plan<'a>) {
+    fn plan_txn(&mut self, step: usize, txn: &Txn<'a>, plan: &mut PossibleEffects<'a>) {
         let known =
             KnownOutcome { has_written: self.timeline.wrote(step) == Answer::Yes, put: None };
         let evaluation = evaluate(txn, self, known);
@@ -204,7 +204,7 @@ impl<'a> Simulation<'a, '_> {
     }
 
     /// Adds the effects of one action to `plan`.
-    fn add_effects(&self, chosen: Chosen<'a>, plan: &mut Plan<'a>) {
+    fn add_effects(&self, chosen: Chosen<'a>, plan: &mut PossibleEffects<'a>) {
         let effect = |key, put| Effect { key, put, is_chosen: chosen.is_chosen == Answer::Yes };
         match chosen.action {
             Action::Read(_) => {}
@@ -227,7 +227,7 @@ impl<'a> Simulation<'a, '_> {
         }
     }
 
-    fn plan_revoke(&mut self, id: i64, plan: &mut Plan<'a>) {
+    fn plan_revoke(&mut self, id: i64, plan: &mut PossibleEffects<'a>) {
         if self.has_lease(id) == Answer::No {
             return;
         }
@@ -252,9 +252,9 @@ impl<'a> Simulation<'a, '_> {
     }
 
     /// Decides whether the step wrote, and applies its effects.
-    fn execute(&mut self, step: usize, mut plan: Plan<'a>) -> Option<StepOutcome<'a>> {
+    fn execute(&mut self, step: usize, mut plan: PossibleEffects<'a>) -> Option<StepOutcome<'a>> {
         if plan.is_accepted == Answer::No {
-            plan = Plan::new(Answer::No);
+            plan = PossibleEffects::new(Answer::No);
         }
         self.reconcile(step, &mut plan);
         self.timeline.propagate_step(step);
@@ -301,7 +301,7 @@ impl<'a> Simulation<'a, '_> {
     }
 
     /// Exchanges conclusions between the plan and the timeline.
-    fn reconcile(&mut self, step: usize, plan: &mut Plan<'a>) {
+    fn reconcile(&mut self, step: usize, plan: &mut PossibleEffects<'a>) {
         if self.timeline.wrote(step) == Answer::Yes {
             plan.is_accepted = Answer::Yes;
         }

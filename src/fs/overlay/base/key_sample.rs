@@ -1,7 +1,7 @@
 //! A sample of the keys in a bucket, from which the bucket's key convention is inferred.
 
 use crate::fs::overlay::ino::Ino;
-use crate::fs::overlay::merged::{Merged, Position};
+use crate::fs::overlay::merged::{ListingPosition, Merged};
 use crate::fs::overlay::staged::NodeKind;
 use crate::value::leftover::is_leftover;
 
@@ -29,7 +29,7 @@ impl KeySample {
                 NodeKind::Directory => sample.buckets.push(key.to_vec()),
             }
         };
-        let listing = tree.list(dir, Position::Start).into_iter().flatten();
+        let listing = tree.list(dir, ListingPosition::Start).into_iter().flatten();
         for entry in listing.take(ENTRIES).flatten() {
             add(entry.key, entry.found.kind);
         }
@@ -86,7 +86,7 @@ pub(in crate::fs::overlay) fn sibling_buckets(
     let Some((parent, _)) = new.place(dir).filter(|(parent, _)| !parent.is_root()) else {
         return Vec::new();
     };
-    let listing = old.list(parent, Position::Start).into_iter().flatten();
+    let listing = old.list(parent, ListingPosition::Start).into_iter().flatten();
     let found = listing.take(ENTRIES).flatten().map(|entry| entry.found);
     found.filter(|it| it.kind == NodeKind::Directory && it.ino != dir).map(|it| it.ino).collect()
 }

@@ -64,7 +64,7 @@ fn merge_edits<'a>(one: Edits<'a>, other: Edits<'a>) -> Edits<'a> {
 }
 
 /// The effect of a staged entry on its base bucket.
-enum Change<'a> {
+enum EntryEffect<'a> {
     /// The database already has the same content.
     Nothing,
     /// The key or bucket is deleted.
@@ -83,24 +83,24 @@ enum Change<'a> {
 ///
 /// # Errors
 /// Damage of the base at this key.
-fn classify_entry<'a>(dir: &StagedDir<'a>, key: &[u8], entry: Entry) -> Result<Change<'a>> {
+fn classify_entry<'a>(dir: &StagedDir<'a>, key: &[u8], entry: Entry) -> Result<EntryEffect<'a>> {
     let Entry::Node { ino, .. } = entry else {
         // There is a whiteout only where the base has the key.
-        return Ok(Change::Deleted);
+        return Ok(EntryEffect::Deleted);
     };
     let base_element = dir.base_element(key, Some(entry), &mut BaseElement::default())?;
     Ok(match dir.stored_node(key, ino, base_element)? {
         // The file was left out, but the key that it replaced is still deleted.
-        StoredEntry::Nothing if base_element.is_some() => Change::Deleted,
-        StoredEntry::Nothing => Change::Nothing,
+        StoredEntry::Nothing if base_element.is_some() => EntryEffect::Deleted,
+        StoredEntry::Nothing => EntryEffect::Nothing,
         StoredEntry::Value(stored) => match base_element {
-            Some(e) if !e.is_bucket() && e.value == &*stored.bytes => Change::Nothing,
-            _ => Change::Value(stored.bytes),
+            Some(e) if !e.is_bucket() && e.value == &*stored.bytes => EntryEffect::Nothing,
+            _ => EntryEffect::Value(stored.bytes),
         },
         StoredEntry::Bucket(ino) => match dir.tree.base.element(ino)? {
-            Some(_) if dir.tree.is_at_origin(ino) => Change::SameBucket(ino),
-            Some(element) => Change::MovedBucket(ino, element),
-            None => Change::NewBucket(ino),
+            Some(_) if dir.tree.is_at_origin(ino) => EntryEffect::SameBucket(ino),
+            Some(element) => EntryEffect::MovedBucket(ino, element),
+            None => EntryEffect::NewBucket(ino),
         },
     })
 }
@@ -157,8 +157,11 @@ fn differs_from_base(tree: Merged<'_>, dir: Ino, rules: StoreRules<'_>) -> Resul
     let staged = StagedDir::new(tree, dir, rules)?;
     for (key, entry) in tree.staged.entries(dir, Bound::Unbounded) {
         match classify_entry(&staged, &key, entry)? {
-            Change::Nothing | Change::SameBucket(_) => {}
-            Change::Deleted | Change::Value(_) | Change::MovedBucket(..) | Change::NewBucket(_) => {
+            EntryEffect::Nothing | EntryEffect::SameBucket(_) => {}
+            EntryEffect::Deleted
+            | EntryEffect::Value(_)
+            | EntryEffect::MovedBucket(..)
+            | EntryEffect::NewBucket(_) => {
                 return Ok(true);
             }
         }
@@ -191,13 +194,13 @@ impl<'a> Walk<'a> {
     /// Returns the edit for the staged `entry`; `None` if the database needs none.
     fn edit(&self, dir: &StagedDir<'a>, key: &[u8], entry: Entry) -> Result<Option<Edit<'a>>> {
         let (ino, source) = match classify_entry(dir, key, entry)? {
-            Change::Nothing => return Ok(None),
-            Change::Deleted => return Ok(Some(Edit::Delete)),
-            Change::Value(bytes) => return Ok(Some(Edit::Put(bytes))),
-            Change::SameBucket(ino) if !self.changed_dirs.contains(&ino) => return Ok(None),
-            Change::SameBucket(ino) => (ino, Source::Existing),
-            Change::MovedBucket(ino, element) => (ino, Source::Moved(element)),
-            Change::NewBucket(ino) => (ino, Source::New),
+            EntryEffect::Nothing => return Ok(None),
+            EntryEffect::Deleted => return Ok(Some(Edit::Delete)),
+            EntryEffect::Value(bytes) => return Ok(Some(Edit::Put(bytes))),
+            EntryEffect::SameBucket(ino) if !self.changed_dirs.contains(&ino) => return Ok(None),
+            EntryEffect::SameBucket(ino) => (ino, Source::Existing),
+            EntryEffect::MovedBucket(ino, element) => (ino, Source::Moved(element)),
+            EntryEffect::NewBucket(ino) => (ino, Source::New),
         };
         let sequence = new_sequence(self.tree, ino)?;
         let edits = self.clone().edits(ino);

@@ -30,7 +30,7 @@ use crate::fs::overlay::key_tree::object_cache::ObjectCache;
 use crate::fs::overlay::merged::Merged;
 use crate::fs::overlay::staged::content::Content;
 use crate::fs::overlay::staged::{Entry, NodeKind};
-use crate::value::text::{Note, Stored, is_one_line};
+use crate::value::text::{SaveRule, Stored, is_one_line};
 
 /// The inputs to the decision, other than the content itself.
 #[derive(Clone, Copy)]
@@ -383,5 +383,5 @@ struct File<'k, 'a> {
 
 /// Wraps an unchanged value of the database.
 fn unchanged(value: Cow<'_, [u8]>) -> Stored<'_> {
-    Stored::new(value, Note::Unchanged)
+    Stored::new(value, SaveRule::Unchanged)
 }

@@ -26,15 +26,15 @@ const MAX_CACHED_DIRECTORIES: usize = 32;
 /// The values of the mounted state and of the last commit, by their JSON.
 #[derive(Default)]
 pub(in crate::fs::overlay) struct Templates {
-    buckets: OnceLock<Catalog<Place>>,
+    buckets: OnceLock<Catalog<TemplatePlace>>,
     /// The values of the key tree, each located by its key.
     key_tree: OnceLock<Catalog<Arc<[u8]>>>,
-    neighbors: Mutex<HashMap<Directory, Arc<Neighbors>>>,
+    neighbors: Mutex<HashMap<TemplateDirectory, Arc<Neighbors>>>,
 }
 
 /// A directory of the database.
 #[derive(PartialEq, Eq, Hash)]
-enum Directory {
+enum TemplateDirectory {
     /// The bucket whose value lies at this byte offset.
     Bucket(u64),
     /// The keys with this prefix in the key tree.
@@ -43,7 +43,7 @@ enum Directory {
 
 /// The place of a value in a bucket.
 #[derive(Clone, Copy)]
-struct Place {
+struct TemplatePlace {
     /// The index of the state.
     state: usize,
     /// The byte offset of the element.
@@ -58,7 +58,7 @@ impl Templates {
         bucket: BucketRef,
         values: Values,
     ) -> Arc<Neighbors> {
-        self.cached_neighbors(Directory::Bucket(bucket.value_offset), || {
+        self.cached_neighbors(TemplateDirectory::Bucket(bucket.value_offset), || {
             snapshot.map().steady(|| {
                 let elements = snapshot.bucket(bucket).iter().take(MAX_ENTRIES).flatten();
                 Neighbors::read(values, elements.filter(|e| !e.is_bucket()).map(|e| e.value))
@@ -75,7 +75,7 @@ impl Templates {
         values: Values,
     ) -> Arc<Neighbors> {
         let prefix = directory_prefix(key);
-        self.cached_neighbors(Directory::Prefix(prefix.to_vec()), || {
+        self.cached_neighbors(TemplateDirectory::Prefix(prefix.to_vec()), || {
             let below = tree.keys_below(snapshot, prefix).take(MAX_ENTRIES);
             let keys = below.filter(|key| directory_prefix(key) == prefix);
             Neighbors::read(values, keys.filter_map(|key| tree.value(snapshot, key)))
@@ -84,7 +84,7 @@ impl Templates {
 
     fn cached_neighbors(
         &self,
-        directory: Directory,
+        directory: TemplateDirectory,
         read: impl FnOnce() -> Neighbors,
     ) -> Arc<Neighbors> {
         if let Some(cached) = self.neighbors.lock().get(&directory) {
@@ -114,7 +114,7 @@ impl Templates {
             for (state, snapshot) in states.iter().enumerate() {
                 for_each_value(snapshot, |bucket, element| {
                     let address = Address { bucket: Some(bucket), key: element.key };
-                    let place = Place { state, offset: element.offset };
+                    let place = TemplatePlace { state, offset: element.offset };
                     catalog.add(address, element.value, place);
                 });
             }

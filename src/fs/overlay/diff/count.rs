@@ -4,7 +4,7 @@
 use super::pending::{Change, ChangeKind};
 use crate::bolt::writer::Stats;
 use crate::fs::overlay::ino::Ino;
-use crate::fs::overlay::merged::{Merged, Position};
+use crate::fs::overlay::merged::{ListingPosition, Merged};
 use crate::fs::overlay::staged::NodeKind;
 
 /// Counts `change`, a difference between the trees `old` and `new`.
@@ -37,7 +37,7 @@ fn count_deleted(stats: &mut Stats, old: Merged<'_>, new: Merged<'_>, ino: Ino) 
     let mut todo = vec![ino];
     while let Some(dir) = todo.pop() {
         stats.buckets_deleted += 1;
-        let Ok(list) = old.list(dir, Position::Start) else {
+        let Ok(list) = old.list(dir, ListingPosition::Start) else {
             continue;
         };
         // A nested bucket survives if it was moved out before `dir` was removed. `is_linked` alone

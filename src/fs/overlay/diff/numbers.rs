@@ -12,8 +12,8 @@ use crate::value::binary_number::NumberLayout;
 use crate::value::decoded::broken::may_be_gob_or_number;
 use crate::value::decoded::is_gob;
 use crate::value::int::{self, DecimalDoubt};
-use crate::value::model::{Evidence, Model, Place, UnlikeModel, numeric_input};
-use crate::value::text::{Binary, Note, Stored, is_text};
+use crate::value::model::{EvidenceStrength, Model, ModelPlace, UnlikeModel, numeric_input};
+use crate::value::text::{Binary, SaveRule, Stored, is_text};
 use crate::value::warning::Warning;
 
 /// The models for the new keys of one bucket. Each is read when the first key needs it.
@@ -28,7 +28,7 @@ pub(super) struct Models {
 }
 
 /// A new key, and the stored data around it.
-pub(super) struct NewValue<'a, 'b> {
+pub(super) struct NewKeyContext<'a, 'b> {
     pub old_tree: Merged<'a>,
     pub new_tree: Merged<'a>,
     pub sources: &'b SourceSearch<'a>,
@@ -38,7 +38,7 @@ pub(super) struct NewValue<'a, 'b> {
     pub value: &'b Stored<'b>,
 }
 
-impl NewValue<'_, '_> {
+impl NewKeyContext<'_, '_> {
     /// Adds the warnings on a number, or on text among numbers, to the other `warnings` of the value.
     pub fn review(&self, warnings: &mut Vec<Warning>) {
         let (view, Stored { bytes, binary, note }) = (self.new_tree.base.view(), self.value);
@@ -64,7 +64,7 @@ impl NewValue<'_, '_> {
             return;
         }
         let (against, in_favor): (Vec<_>, Vec<_>) =
-            [(of_sibling, Place::SiblingBucket), (of_bucket, Place::Bucket)]
+            [(of_sibling, ModelPlace::SiblingBucket), (of_bucket, ModelPlace::Bucket)]
                 .into_iter()
                 .filter_map(|(model, place)| Some((model?, place)))
                 .partition(|&(model, place)| contradicts(model, place, is_number));
@@ -76,7 +76,7 @@ impl NewValue<'_, '_> {
             unlike.needs_int = of_bucket == Some(model) && would_int_help(view, &unlike);
             // Sibling buckets may be unrelated, and raw bytes, as from `load`, are usually a copy.
             if !in_favor.is_empty() || (view.raw && of_bucket.is_none()) {
-                unlike.evidence = Evidence::Disputed;
+                unlike.evidence = EvidenceStrength::Disputed;
             }
             warnings.push(Warning::UnlikeModel(unlike));
         } else if int::read(bytes)
@@ -85,7 +85,7 @@ impl NewValue<'_, '_> {
             warnings.push(Warning::NumberInDoubt(DecimalDoubt::CopyOfText));
         } else if in_favor.is_empty() && view.shows_int() && is_decimal {
             // The file of a number ends in a newline, and a moved value keeps its bytes.
-            let is_unknown = !has_newline && *note != Note::Unchanged;
+            let is_unknown = !has_newline && *note != SaveRule::Unchanged;
             warnings.extend(is_unknown.then_some(Warning::NoModel { is_number }));
         }
     }
@@ -104,7 +104,7 @@ impl NewValue<'_, '_> {
         let model = self.model_of_bucket()?;
         // The bytes of a number can be text by chance.
         (model.layout()?.width != bytes.len())
-            .then(|| Warning::UnlikeModel(UnlikeModel::new(model, Place::Bucket, bytes)))
+            .then(|| Warning::UnlikeModel(UnlikeModel::new(model, ModelPlace::Bucket, bytes)))
     }
 
     fn model_in_sibling(&self) -> Option<Model> {
@@ -156,7 +156,7 @@ pub(super) fn review_changed(
     }
     // A longer value can be a record, which text may replace on purpose.
     let may_be_number = old.len() <= 8;
-    let is_typed_text = new.binary.is_none() && new.note != Note::Unchanged;
+    let is_typed_text = new.binary.is_none() && new.note != SaveRule::Unchanged;
     if view.shows_int()
         && may_be_number
         && is_typed_text
@@ -164,21 +164,21 @@ pub(super) fn review_changed(
         && let Some(model @ Model::Binary { .. }) = Model::of_value(old)
     {
         *warnings = vec![Warning::UnlikeModel(UnlikeModel {
-            evidence: Evidence::Certain,
+            evidence: EvidenceStrength::Certain,
             may_be_gob: is_gob(old) || may_be_gob_or_number(old),
-            ..UnlikeModel::new(model, Place::OldValue, &new.bytes)
+            ..UnlikeModel::new(model, ModelPlace::OldValue, &new.bytes)
         })];
     }
 }
 
 /// Returns true if `model` contradicts numeric input that is stored as a number, or else as text.
-fn contradicts(model: Model, place: Place, is_number: bool) -> bool {
+fn contradicts(model: Model, place: ModelPlace, is_number: bool) -> bool {
     match model {
         Model::Text => is_number,
         Model::Binary { .. } if !is_number => true,
         // `int::save` has tested the layout of the value's own bucket.
         Model::Binary { layout, .. } => {
-            place != Place::Bucket && !layout.is_some_and(NumberLayout::is_of_int)
+            place != ModelPlace::Bucket && !layout.is_some_and(NumberLayout::is_of_int)
         }
     }
 }

@@ -9,7 +9,7 @@ use std::cell::OnceCell;
 
 use super::compare::{KeyPair, Review, compare_with};
 use super::library::LibraryUse;
-use super::numbers::{self, Models, NewValue};
+use super::numbers::{self, Models, NewKeyContext};
 use super::pending::{Change, ChangeFilter, ChangeKind, ChangeVisitor, Pending, SequenceChange};
 use super::program_checks::ProgramChecks;
 use super::sequence::{self, sequence};
@@ -24,7 +24,7 @@ use crate::fs::overlay::staged::{Entry, NodeKind};
 use crate::value::codec::hex;
 use crate::value::format::Format;
 use crate::value::name::Parent;
-use crate::value::text::{Note, Stored, is_one_line, is_text};
+use crate::value::text::{SaveRule, Stored, is_one_line, is_text};
 use crate::value::warning::{IntendedKey, Library, Misfit, Warning, on_new_object};
 use crate::value::{ids, int, json, leftover};
 
@@ -319,7 +319,7 @@ impl<'a> KeyReview<'a, '_> {
         {
             return Some(source);
         }
-        if new.note == Note::Unchanged {
+        if new.note == SaveRule::Unchanged {
             return None;
         }
         self.sources.by_content(&NewKey {
@@ -345,7 +345,7 @@ impl<'a> KeyReview<'a, '_> {
         if !warnings.iter().any(Warning::is_unsafe) {
             warnings.extend(self.check_format(new));
         }
-        let value = NewValue {
+        let value = NewKeyContext {
             old_tree: self.old_tree(),
             new_tree: self.new_tree(),
             sources: self.sources,

@@ -10,7 +10,7 @@ use crate::bolt::Result;
 use crate::fs::overlay::base::key_sample::sibling_buckets;
 use crate::fs::overlay::commit::changes::new_sequence;
 use crate::fs::overlay::ino::Ino;
-use crate::fs::overlay::merged::{Merged, Position};
+use crate::fs::overlay::merged::{ListingPosition, Merged};
 use crate::fs::overlay::staged::Entry;
 use crate::value::ids;
 use crate::value::warning::Warning;
@@ -105,7 +105,8 @@ fn is_moved_from_remaining_bucket(old: Merged<'_>, new: Merged<'_>, ino: Ino) ->
 /// Returns true if the first keys of the bucket `ino` are IDs, and its sequence is 0.
 fn has_ids_without_sequence(tree: Merged<'_>, ino: Ino) -> bool {
     const SAMPLE_LEN: usize = 16;
-    let entries = tree.list(ino, Position::Start).into_iter().flatten().take(SAMPLE_LEN).flatten();
+    let entries =
+        tree.list(ino, ListingPosition::Start).into_iter().flatten().take(SAMPLE_LEN).flatten();
     matches!(sequence(tree, ino), Ok(INITIAL_SEQUENCE))
         && ids::highest_unreached(INITIAL_SEQUENCE, entries.map(|entry| entry.key)).is_some()
 }
@@ -121,7 +122,7 @@ pub(super) fn check_change(
     if sequence_after >= sequence_before {
         return None;
     }
-    let mut entries = new.list(ino, Position::Start).into_iter().flatten().flatten();
+    let mut entries = new.list(ino, ListingPosition::Start).into_iter().flatten().flatten();
     let is_reused =
         |key: &[u8]| ids::ahead_of(sequence_after, key).is_some_and(|id| id <= sequence_before);
     Some(if entries.any(|entry| is_reused(entry.key)) {
@@ -137,7 +138,7 @@ fn is_sequence_set(tree: Merged<'_>, ino: Ino) -> bool {
 }
 
 fn is_empty(tree: Merged<'_>, ino: Ino) -> bool {
-    tree.list(ino, Position::Start).is_ok_and(|mut entries| entries.next().is_none())
+    tree.list(ino, ListingPosition::Start).is_ok_and(|mut entries| entries.next().is_none())
 }
 
 /// Returns the highest ID among the staged keys of the bucket `ino`, if it is above `sequence`.

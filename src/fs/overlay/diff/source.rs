@@ -16,7 +16,7 @@ use crate::bolt::Result;
 use crate::fs::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
 use crate::fs::overlay::form::warnings;
 use crate::fs::overlay::ino::Ino;
-use crate::fs::overlay::merged::{Merged, Position};
+use crate::fs::overlay::merged::{ListingPosition, Merged};
 use crate::fs::overlay::staged::{Entry, NodeKind};
 use crate::value::decoded::is_structure;
 use crate::value::format::Format;
@@ -275,7 +275,7 @@ impl<'a> SourceSearch<'a> {
 
     /// Returns the values among the first `limit` entries of the bucket `dir` in the old tree.
     pub fn old_values(&self, dir: Ino, limit: usize) -> impl Iterator<Item = Cow<'a, [u8]>> {
-        let listing = self.old.list(dir, Position::Start).into_iter().flatten();
+        let listing = self.old.list(dir, ListingPosition::Start).into_iter().flatten();
         let files = listing.take(limit).flatten().filter(|it| it.found.kind == NodeKind::File);
         files.filter_map(move |file| {
             if self.old.staged.node(file.found.ino).is_none() {

@@ -7,7 +7,7 @@ use crate::bolt::{Result, Snapshot};
 use crate::fs::overlay::base::{Base, BaseDir, NO_SLOT};
 use crate::fs::overlay::ino::Ino;
 use crate::fs::program::tree::Tree;
-use crate::fs::program::{HistorySource, OpenError, Program, WellKnownNames};
+use crate::fs::program::{HistorySource, OpenTreeError, Program, WellKnownNames};
 
 impl Base {
     /// Returns the application that owns the database.
@@ -40,7 +40,7 @@ impl Base {
     ///
     /// # Errors
     /// `name` names a key tree that cannot be opened.
-    pub fn open_tree(&self, dir: Ino, name: &[u8]) -> Result<(), OpenError> {
+    pub fn open_tree(&self, dir: Ino, name: &[u8]) -> Result<(), OpenTreeError> {
         if !dir.is_root() {
             return Ok(());
         }
@@ -56,7 +56,7 @@ impl Base {
             self.view(),
         );
         match opened {
-            Err(OpenError::None) => Ok(()),
+            Err(OpenTreeError::None) => Ok(()),
             opened => opened,
         }
     }

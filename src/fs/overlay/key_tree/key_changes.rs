@@ -22,7 +22,7 @@ use crate::fs::program::TREE;
 use crate::fs::program::step::{self, StepTarget};
 use crate::fs::program::tree::{Appended, Finished, LeasedValue, Tree};
 use crate::value::leftover;
-use crate::value::text::{self, Note, Stored};
+use crate::value::text::{self, SaveRule, Stored};
 use crate::value::warning::Warning;
 
 /// The warning about a terminating object whose last finalizer was removed.
@@ -324,9 +324,9 @@ pub(in crate::fs::overlay) fn complete_new_keys<'a>(
             original.and_then(|original| keys.original(snapshot, earlier_records, original));
         if let Some(LeasedValue { value: stored, .. }) = record
             && !is_raw
-            && value.stored.note != Note::Unchanged
+            && value.stored.note != SaveRule::Unchanged
         {
-            value.stored = Stored::new(Cow::Borrowed(stored), Note::Unchanged);
+            value.stored = Stored::new(Cow::Borrowed(stored), SaveRule::Unchanged);
         }
         let had_lease = record.is_some_and(|record| record.lease != 0);
         if value.lease != 0 && !tree.has_lease(value.lease) {
@@ -341,7 +341,7 @@ pub(in crate::fs::overlay) fn complete_new_keys<'a>(
 /// Returns the file content that was saved for a new key.
 fn saved_text<'v>(value: &'v NewValue<'_>) -> Cow<'v, [u8]> {
     let NewValue { stored, .. } = value;
-    if stored.note == Note::JsonCompacted {
+    if stored.note == SaveRule::JsonCompacted {
         text::shown(&stored.bytes)
     } else {
         Cow::Borrowed(&stored.bytes)
@@ -365,7 +365,7 @@ pub(in crate::fs::overlay) fn finish_objects<'a>(
         let Some(value) = value else {
             continue;
         };
-        if value.stored.note == Note::Unchanged {
+        if value.stored.note == SaveRule::Unchanged {
             continue;
         }
         let committed_value =
@@ -373,7 +373,7 @@ pub(in crate::fs::overlay) fn finish_objects<'a>(
         match keys.finish(snapshot, key, &value.stored.bytes, committed_value) {
             Finished::AsWritten => {}
             Finished::Value(bytes) => {
-                value.stored = Stored::new(Cow::Owned(bytes), Note::AsWritten);
+                value.stored = Stored::new(Cow::Owned(bytes), SaveRule::AsWritten);
             }
             Finished::Removed => value.deletes_key = true,
         }

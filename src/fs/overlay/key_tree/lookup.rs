@@ -8,7 +8,7 @@ use crate::fs::overlay::merged::Merged;
 use crate::fs::overlay::naming::Naming;
 use crate::fs::overlay::staged::{Entry, NodeKind, StagedNumber};
 use crate::fs::program::names::{self, Beside};
-use crate::fs::program::step::{self, Level};
+use crate::fs::program::step::{self, TreeLevel};
 
 impl Merged<'_> {
     /// Returns the naming rules for the entries of `dir`.
@@ -22,10 +22,10 @@ impl Merged<'_> {
         }
         let level = match self.place(dir) {
             // A directory in the root of the key tree.
-            Some((parent, step)) if parent.tree().is_some() => Level::Root.after(&step),
+            Some((parent, step)) if parent.tree().is_some() => TreeLevel::Root.after(&step),
             // A directory further down.
-            Some(_) if dir.tree().is_none() => Level::Inner,
-            _ => Level::Root,
+            Some(_) if dir.tree().is_none() => TreeLevel::Inner,
+            _ => TreeLevel::Root,
         };
         Naming::Steps(level, style)
     }

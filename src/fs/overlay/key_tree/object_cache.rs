@@ -11,7 +11,7 @@ use std::sync::Arc;
 use sha2::{Digest, Sha256};
 
 use crate::fs::program::Saved;
-use crate::fs::program::tree::Original;
+use crate::fs::program::tree::OriginalRecord;
 use crate::host::sync::Mutex;
 use crate::value::warning::Warning;
 
@@ -23,7 +23,7 @@ const ENTRY_OVERHEAD: usize = 128;
 /// Encoded objects, and the latest results of validation and of the search for originals.
 #[derive(Default)]
 pub struct ObjectCache {
-    entries: Mutex<Entries>,
+    entries: Mutex<CachedObjects>,
     reviewed: Memo<Warnings>,
     originals: Memo<Originals>,
 }
@@ -63,10 +63,10 @@ impl<T> Memo<T> {
 pub type Warnings = HashMap<Vec<u8>, Vec<Warning>>;
 
 /// The original that each new key is a copy of.
-pub type Originals = HashMap<Vec<u8>, Original>;
+pub type Originals = HashMap<Vec<u8>, OriginalRecord>;
 
 #[derive(Default)]
-struct Entries {
+struct CachedObjects {
     by_hash: HashMap<[u8; 32], Saved>,
     bytes: usize,
     /// The staged [version](crate::fs::overlay::Staged::version) when the first entry was added.
@@ -80,7 +80,7 @@ impl ObjectCache {
     pub(in crate::fs::overlay) fn begin(&self, version: u64) {
         let entries = &mut *self.entries.lock();
         if entries.bytes >= CAPACITY && entries.version < version {
-            *entries = Entries::default();
+            *entries = CachedObjects::default();
         }
         if entries.bytes == 0 {
             entries.version = version;
@@ -89,7 +89,7 @@ impl ObjectCache {
 
     /// Empties the cache.
     pub fn clear(&self) {
-        *self.entries.lock() = Entries::default();
+        *self.entries.lock() = CachedObjects::default();
         *self.reviewed.0.lock() = None;
         *self.originals.0.lock() = None;
     }
@@ -129,7 +129,7 @@ impl ObjectCache {
     }
 }
 
-impl Entries {
+impl CachedObjects {
     fn put(&mut self, hash: [u8; 32], saved: &Saved) {
         if self.by_hash.contains_key(&hash) {
             return;

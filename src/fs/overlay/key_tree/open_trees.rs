@@ -15,7 +15,7 @@ use crate::bolt::{Element, Result, Snapshot};
 use crate::fs::overlay::ino::{BASE_ROOT_SLOT, Ino, MAX_TREES, ROOT_SLOT, next_slot};
 use crate::fs::overlay::options::ViewOptions;
 use crate::fs::program::tree::{Directory, Tree};
-use crate::fs::program::{HistorySource, OpenError, Program, revision_of_tree};
+use crate::fs::program::{HistorySource, OpenTreeError, Program, revision_of_tree};
 
 /// The opened trees.
 pub struct Trees {
@@ -122,19 +122,19 @@ impl Trees {
         parent: Ino,
         name: &[u8],
         view: &ViewOptions,
-    ) -> Result<(), OpenError> {
+    ) -> Result<(), OpenTreeError> {
         if self.position(parent, name).is_some() {
             return Ok(());
         }
-        let revision = revision_of_tree(name).ok_or(OpenError::None)?;
+        let revision = revision_of_tree(name).ok_or(OpenTreeError::None)?;
         // A bucket of this name would be hidden.
         let is_name_free = matches!(snapshot.root().get(name), Ok(None));
         if !is_name_free {
-            return Err(OpenError::None);
+            return Err(OpenTreeError::None);
         }
         // Only the mount's root has trees of older revisions.
         if parent != Ino::ROOT && revision.is_some() {
-            return Err(OpenError::None);
+            return Err(OpenTreeError::None);
         }
 
         // Do this before locking: reading the WAL can take long.
@@ -162,7 +162,7 @@ impl Trees {
         };
 
         let index = self.open_trees().count();
-        let place = self.opened.get(index).ok_or(OpenError::TooMany)?;
+        let place = self.opened.get(index).ok_or(OpenTreeError::TooMany)?;
         let root = Dir { ino: Ino::of_tree(index), tree: index, directory: Directory::Root };
         // Without a slot, every visit of the root reports the limit.
         let _ = self.dirs.write().add(root);

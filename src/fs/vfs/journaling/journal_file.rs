@@ -51,7 +51,7 @@ pub struct ReplacedJournal {
 
 /// Creates and removes the journal file. It has a lock of its own, since that waits for the disk,
 /// and no other lock may be held meanwhile.
-pub(in crate::fs::vfs) struct JournalFile {
+pub(in crate::fs::vfs) struct SharedJournalStorage {
     pub path: PathBuf,
     pub storage: Mutex<Box<dyn JournalStorage>>,
 }
@@ -60,7 +60,7 @@ pub(in crate::fs::vfs) struct JournalFile {
 #[derive(Default)]
 pub(in crate::fs::vfs) struct ActiveJournal {
     /// `None` if edits are not journaled.
-    pub file: Option<Arc<JournalFile>>,
+    pub file: Option<Arc<SharedJournalStorage>>,
     /// `None` until the first edit after a commit or a discard. Likewise after the mount, unless
     /// the journal of an earlier mount was resumed.
     pub journal: Option<Journal>,
@@ -87,9 +87,9 @@ pub(in crate::fs::vfs) struct ActiveJournal {
     pub unjournaled_files: HashSet<Ino>,
 }
 
-impl JournalFile {
-    pub fn new(storage: Box<dyn JournalStorage>) -> JournalFile {
-        JournalFile { path: storage.path().to_owned(), storage: Mutex::new(storage) }
+impl SharedJournalStorage {
+    pub fn new(storage: Box<dyn JournalStorage>) -> SharedJournalStorage {
+        SharedJournalStorage { path: storage.path().to_owned(), storage: Mutex::new(storage) }
     }
 
     /// Creates the file, and begins an empty journal in it.

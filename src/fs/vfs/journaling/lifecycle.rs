@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use rustix::io::Errno;
 
-use super::journal_file::{ActiveJournal, JournalFile};
+use super::journal_file::{ActiveJournal, SharedJournalStorage};
 use crate::bolt::{self, Meta, Snapshot};
 use crate::fs::journal::{self, Journal, Need, Op, Origin};
 use crate::fs::overlay::{Base, Entry, LastCommit, NodeKind, Staged, StagedNumber, stored_file};
@@ -56,7 +56,7 @@ impl Vfs {
     pub fn keep_journal(&self, storage: Box<dyn JournalStorage>, resumed: Option<Resumed>) {
         let origin = Some(self.origin(self.snapshot().meta()));
         let mut active = ActiveJournal {
-            file: Some(Arc::new(JournalFile::new(storage))),
+            file: Some(Arc::new(SharedJournalStorage::new(storage))),
             origin,
             ..ActiveJournal::default()
         };

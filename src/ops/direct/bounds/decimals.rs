@@ -4,7 +4,7 @@
 use std::cmp::Ordering;
 use std::ops::{ControlFlow, Range};
 
-use super::{DIGITS, FORCE_ADVICE, ListBound, Listing};
+use super::{DIGITS, FORCE_ADVICE, ListBound, SelectedEntries};
 use crate::bolt::live::KeyRange;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -72,7 +72,7 @@ impl DecimalKeys {
     }
 }
 
-impl Listing<'_> {
+impl SelectedEntries<'_> {
     /// Verifies that the lower and the upper bound select the same decimal keys in both orders.
     /// Only warns if a bound may be a prefix, or if the only bound is a path at which the listing
     /// starts: a script resumes with the last path that it has read.

@@ -14,7 +14,7 @@ use crate::fs::overlay::form::Earlier;
 use crate::fs::overlay::three_way::{
     self, Conflict, MergeChange, MergeFact, MergeOutcome, UserEdit,
 };
-use crate::fs::overlay::{FoundNode, Ino, Merged, NodeKind, Position, Staged};
+use crate::fs::overlay::{FoundNode, Ino, ListingPosition, Merged, NodeKind, Staged};
 use crate::fs::program::names::KeyKind;
 use crate::fs::program::step;
 use crate::fs::vfs::{Error, Result, Vfs};
@@ -541,7 +541,7 @@ impl<'m> Database<'m> {
         let tree = self.vfs.merged(&self.empty_staged);
         let is_empty_bucket = |&slot: &SlotId| match self.entry(slot) {
             Ok(Some(found)) if found.kind == NodeKind::Directory => tree
-                .list(found.ino, Position::Start)
+                .list(found.ino, ListingPosition::Start)
                 .is_ok_and(|mut entries| entries.next().is_none()),
             _ => false,
         };
@@ -580,7 +580,7 @@ impl<'m> Database<'m> {
         };
         let slots = &self.net.nodes[node].slots;
         let tree = self.vfs.merged(&self.empty_staged);
-        for entry in tree.list(dir, Position::Start)? {
+        for entry in tree.list(dir, ListingPosition::Start)? {
             let slot = slots.get(entry?.key);
             if slot.is_none_or(|&slot| self.net.slots[slot].before.is_none()) {
                 return Ok(false);

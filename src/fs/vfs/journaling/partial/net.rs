@@ -9,7 +9,7 @@ use std::mem;
 
 use crate::fs::journal::{self, DirKey, JournalReader, Op};
 use crate::fs::overlay::NodeKind;
-use crate::fs::program::step::{self, Level};
+use crate::fs::program::step::{self, TreeLevel};
 
 /// An index into [`NetResult::nodes`]. A node of the base has a higher index than its bucket.
 pub type NodeId = usize;
@@ -57,7 +57,7 @@ pub struct Slot {
 /// A directory that has a number in the journal.
 enum NumberedDir {
     Bucket(NodeId),
-    InTree { prefix: Vec<u8>, level: Level },
+    InTree { prefix: Vec<u8>, level: TreeLevel },
 }
 
 /// The net result of a journal.
@@ -199,7 +199,7 @@ impl<'a> NetResult<'a> {
         let (_, node) = self.resolve_entry(at)?;
         if at.dir == journal::ROOT && tree_name == Some(&*at.key) {
             self.tree = Some(node);
-            return Some(NumberedDir::InTree { prefix: Vec::new(), level: Level::Root });
+            return Some(NumberedDir::InTree { prefix: Vec::new(), level: TreeLevel::Root });
         }
         Some(NumberedDir::Bucket(node))
     }
