@@ -51,7 +51,7 @@ use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::say;
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::ops::job::TransactionRequest;
@@ -218,7 +218,7 @@ impl Repair {
         let mode = if is_replaced { OpenMode::Write } else { OpenMode::Read };
         let options = Options { force: self.force, ..self.options.clone() };
         let files = open::directory_files(directory, mode, &options)?;
-        let progress = Progress::shown(&self.database);
+        let progress = ProgressReporter::shown(&self.database);
         let diagnosis = files.diagnose(&files.read_wal()?, &progress);
         // No file proves that members which join would get the state of the database: the raft log
         // can lack entries that the database has applied. With a new WAL, they get a snapshot.
@@ -275,7 +275,7 @@ impl Repair {
         files: &DirectoryFiles,
         inputs: &[Input],
         recovered: Recovered,
-        progress: &Progress,
+        progress: &ProgressReporter,
     ) -> Result<RepairReport> {
         let plan = &recovered.plan;
         let invocation = self.invocation(inputs, plan);
@@ -391,7 +391,7 @@ impl Repair {
         &self,
         files: &DirectoryFiles,
         diagnosis: &Diagnosis,
-        progress: &Progress,
+        progress: &ProgressReporter,
     ) -> Result<()> {
         let Some(first_input) = self.from.first() else {
             return Ok(());
@@ -487,7 +487,7 @@ impl Repair {
         });
         let inputs = open::inputs(&paths, &self.options)?;
         for input in inputs.iter().filter(|input| input.member.is_none()) {
-            let progress = Progress::shown(&input.path);
+            let progress = ProgressReporter::shown(&input.path);
             let restore = self.restore_request(Bump::Keep);
             restore.check(&input.path, &input.state, &progress)?;
         }

@@ -41,7 +41,7 @@ use crate::fs::{damage, recovery};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::quote::Quotable;
 use crate::host::text::{plural, visible};
 use crate::ops::direct::commit::commit;
@@ -292,7 +292,7 @@ impl Undelete<'_> {
         }
         let backup = self.open_older(&path, Access::Read)?;
         // Values are copied from the backup, so its doubts count at any size.
-        backup.opened.check(&Progress::shown(&path));
+        backup.opened.check(&ProgressReporter::shown(&path));
         Ok(backup)
     }
 

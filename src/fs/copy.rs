@@ -34,7 +34,7 @@ use crate::host::file::space::{NoRoom, Room};
 use crate::host::file::xattr;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
-use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::terminal::progress::{Phase, ProgressReporter};
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 use early::EarlyCopy;
@@ -140,7 +140,7 @@ pub fn start(
     source: &DbFile,
     path: &Path,
     min_len: u64,
-    progress: &Progress,
+    progress: &ProgressReporter,
 ) -> Result<NewDatabase, CommitError> {
     resume(None, source, path, min_len, progress)
 }
@@ -154,7 +154,7 @@ pub fn resume(
     source: &DbFile,
     path: &Path,
     min_len: u64,
-    progress: &Progress,
+    progress: &ProgressReporter,
 ) -> Result<NewDatabase, CommitError> {
     let failed = cannot_create(path);
     let new = if let Some(copied) = early.and_then(|early| early.finish(source.file())) {
@@ -186,7 +186,7 @@ fn copy_content(
     new: &NewFile,
     path: &Path,
     source: &DbFile,
-    progress: &Progress,
+    progress: &ProgressReporter,
 ) -> io::Result<()> {
     let size = source.file().metadata()?;
     Room::within_memory(path).verify(size.len().min(size.blocks().saturating_mul(512)))?;
@@ -195,7 +195,7 @@ fn copy_content(
 }
 
 /// Adds the writes in the layer of `source` to `new`, a copy of the file below that layer.
-fn add_layer(new: &NewFile, source: &DbFile, progress: &Progress) -> io::Result<()> {
+fn add_layer(new: &NewFile, source: &DbFile, progress: &ProgressReporter) -> io::Result<()> {
     let mut show_progress = progress.of(Phase::Copying);
     let Some((layer, below)) = source.layer() else {
         return Ok(());
@@ -218,7 +218,7 @@ impl NewDatabase {
         self,
         model: Option<Model<'_>>,
         meta: &Meta,
-        progress: &Progress,
+        progress: &ProgressReporter,
     ) -> Result<DbFile, CommitError> {
         let NewDatabase { file, unnamed } = self;
         let place = file.path().maybe_quote();
@@ -365,7 +365,7 @@ fn renew_trailer(
     copy: &DbFile,
     meta: &Meta,
     trailer: SnapshotHash,
-    progress: &Progress,
+    progress: &ProgressReporter,
 ) -> io::Result<()> {
     if trailer == SnapshotHash::None {
         return Ok(());
@@ -384,7 +384,7 @@ fn renew_trailer(
 ///
 /// # Errors
 /// As [`unchanged`].
-pub fn back_up(source: &DbFile, path: &Path, progress: &Progress) -> failure::Result<Note> {
+pub fn back_up(source: &DbFile, path: &Path, progress: &ProgressReporter) -> failure::Result<Note> {
     unchanged(source, path, NewFileOption::Backup, progress)?;
     let shown = path.maybe_quote();
     Ok(Note::fact(format!("the database as it was before is kept in {shown}")))
@@ -398,7 +398,7 @@ pub fn unchanged(
     source: &DbFile,
     path: &Path,
     option: NewFileOption,
-    progress: &Progress,
+    progress: &ProgressReporter,
 ) -> failure::Result<()> {
     let copy = || {
         let new = NewFile::start(path).map_err(PutError::NotNamed)?;

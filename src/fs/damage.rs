@@ -33,7 +33,7 @@ use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::quote::Quotable;
 
 /// Largest database that is checked in the background, in bytes.
@@ -279,7 +279,7 @@ pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
             store.subject(&snapshot),
             report,
             store.effort(),
-            &Progress::default(),
+            &ProgressReporter::default(),
         );
         // If the file was truncated meanwhile, the findings are worthless.
         if cancelled.load(Ordering::Relaxed) || snapshot.map().cut().is_some() {

@@ -34,7 +34,7 @@ use crate::host::file::{new_file, permissions};
 use crate::host::invocation;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 
@@ -71,7 +71,7 @@ pub struct Store {
     /// The cached results of [`Store::may_have_keys_at`].
     first_segments: Mutex<HashMap<Vec<u8>, bool>>,
     /// The progress of a commit.
-    pub progress: Progress,
+    pub progress: ProgressReporter,
 }
 
 /// The user of a [`Store`].
@@ -284,7 +284,7 @@ impl Store {
             renames: Renames::default(),
             trailer: OnceLock::new(),
             first_segments: Mutex::default(),
-            progress: Progress::default(),
+            progress: ProgressReporter::default(),
         };
 
         let view = &store.vfs.options().view;

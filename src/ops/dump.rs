@@ -14,7 +14,7 @@ use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::finder::Finder;
 use crate::ops::direct::path::stored_keys;
@@ -40,7 +40,7 @@ type DumpResult<T> = std::result::Result<T, DumpError>;
 /// # Errors
 /// Content is damaged.
 pub fn examine(path: &Path, database: &LockedDatabase) -> Result<()> {
-    let progress = Progress::shown(path);
+    let progress = ProgressReporter::shown(path);
     let state = &database.snapshot;
     let report = database.doubts.check(state, &progress);
     let examination =

@@ -31,7 +31,7 @@ use crate::host::file::new_file;
 use crate::host::file::space::Room;
 use crate::host::process::signals;
 use crate::host::terminal::message::{Message, Note};
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 use crate::host::terminal::{logging, prompt};
 use crate::host::text::quote::Quotable;
 
@@ -95,7 +95,7 @@ pub struct Job {
     /// The destination, with canonical paths.
     pub destination: Destination,
     /// Shows the progress on the terminal.
-    pub progress: Progress,
+    pub progress: ProgressReporter,
     _claim: Option<OutputLock>,
 }
 
@@ -134,7 +134,7 @@ impl Job {
         signals::survive_limits();
         warn_of_edits(path);
         let claim = destination.output().map(output_lock::claim).transpose()?;
-        let progress = Progress::shown(path);
+        let progress = ProgressReporter::shown(path);
         let job = Job {
             path: path.to_owned(),
             report: source.doubts.check(&source.snapshot, &progress),

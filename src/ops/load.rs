@@ -38,7 +38,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::file::space::Room;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
-use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::terminal::progress::{Phase, ProgressReporter};
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::value::dump::write::sequence_advice;
@@ -176,7 +176,7 @@ fn write_database(path: &Path, spool: &Spool) -> std::result::Result<(), CommitE
     };
     let buckets = spool.summary.buckets;
     let keys = spool.summary.keys;
-    let progress = Progress::shown(path);
+    let progress = ProgressReporter::shown(path);
     let mut tick = progress.each(Phase::Writing, buckets + keys);
     let verify_counts = |_: &Snapshot, report: &Report| {
         let counts = &report.counts;

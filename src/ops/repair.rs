@@ -21,7 +21,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::file::side_file::backup_name;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
@@ -73,7 +73,7 @@ pub struct RepairCommit {
 /// As [`Job::start`].
 pub fn start(path: &Path, source: LockedDatabase, destination: Destination) -> Result<Job> {
     if destination.writes_database() && partial_recovery(path).is_some() {
-        let progress = Progress::default();
+        let progress = ProgressReporter::default();
         let report = snapshot_hash::check(&source.snapshot, &progress);
         if LostWriteVerdict::of(source.subject(), report, Effort::State, &progress)
             .rollback()

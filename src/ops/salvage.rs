@@ -15,7 +15,7 @@ use crate::fs::database::lost_writes::offer_larger_root;
 use crate::fs::recovery::warn_of_edits;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::quote::Quotable;
 
 /// The parameters of a salvage.
@@ -85,12 +85,12 @@ impl SalvageRequest {
     pub fn run(
         &self,
         path: &Path,
-        read: impl FnOnce(&Path, &Progress) -> Result<Salvaged>,
+        read: impl FnOnce(&Path, &ProgressReporter) -> Result<Salvaged>,
     ) -> Result<SalvagedFile> {
         let NewFiles { target, report } = self.resolve(path)?;
         let _claim = output_lock::claim(&target)?;
         warn_of_edits(path);
-        let progress = Progress::shown(path);
+        let progress = ProgressReporter::shown(path);
         let salvaged = read(&target, &progress)?;
         let Salvaged { source, new, meta, start, lost } = salvaged;
         let size = new.file.size().unwrap_or(0);

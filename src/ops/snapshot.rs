@@ -12,7 +12,7 @@ use crate::fs::copy::{self, Model};
 use crate::fs::recovery::warn_of_edits;
 use crate::host::failure::Result;
 use crate::host::terminal::message::Note;
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 
 /// The claimed path of a copy.
 pub struct Output {
@@ -52,7 +52,7 @@ impl Output {
     /// The new file cannot be written.
     pub fn publish(&self, database: &Path, verified: VerifiedCopy) -> Result<CommittedCopy> {
         let VerifiedCopy { source, new, meta, how, trailer, .. } = verified;
-        let progress = Progress::shown(database);
+        let progress = ProgressReporter::shown(database);
         let model = Model { trailer, ..Model::plain(&source) };
         let (copy, ()) = write(Target::Copy(new, model), &progress, |_| Ok((meta, ())))
             .map_err(|e| copy::failed(&self.path, &e))?;

@@ -20,7 +20,7 @@ use crate::fs::recovery::warn_of_edits;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::{Message, Note};
-use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::terminal::progress::{Phase, ProgressReporter};
 use crate::host::terminal::stdout::{print, print_report};
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
@@ -94,7 +94,7 @@ impl StatsArgs {
                 )
             })?;
         }
-        let progress = Progress::shown(&path);
+        let progress = ProgressReporter::shown(&path);
         let mut advance = progress.of(Phase::Reading);
         let stats = stats(bucket, &mut |read| advance(read, snapshot.meta().hwm));
         if snapshot.map().has_lost_any() && snapshot.map().cut().is_some() {

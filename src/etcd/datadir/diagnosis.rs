@@ -15,7 +15,7 @@ use crate::etcd::startup::{Fault, StartingSnapshot, Symptom, wal_faults};
 use crate::etcd::wal::read::Wal;
 use crate::fs::database::OpenDatabase;
 use crate::host::failure::Result;
-use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::terminal::progress::{Phase, ProgressReporter};
 
 /// The size of database and WAL up to which a diagnosis takes no noticeable time, in bytes.
 const SMALL_SIZE: u64 = 16 << 20;
@@ -146,7 +146,7 @@ impl DirectoryFiles {
     }
 
     /// Predicts etcd's start. `wal` is the result of [`read_wal`](Self::read_wal).
-    pub fn diagnose(&self, wal: &Wal<'_>, progress: &Progress) -> Diagnosis {
+    pub fn diagnose(&self, wal: &Wal<'_>, progress: &ProgressReporter) -> Diagnosis {
         let snapshot = self.starting_snapshot(wal);
         let database = self.starting_database(snapshot, wal);
         let applied_index = database.as_ref().map_or(0, |db| applied_of(&db.snapshot));
@@ -202,7 +202,7 @@ impl Diagnosis {
         &mut self,
         database: OpenDatabase,
         wal: &Wal<'_>,
-        progress: &Progress,
+        progress: &ProgressReporter,
     ) -> Option<Fault> {
         let state = &database.snapshot;
         let tick = progress.each(Phase::Checking, state.meta().hwm);

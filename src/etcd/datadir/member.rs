@@ -50,7 +50,7 @@ use crate::host::file::side_file::backup_name;
 use crate::host::file::{rename, resolve};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::quote::Quotable;
 
 /// A `member` under construction.
@@ -82,7 +82,7 @@ impl NewMember {
         source: &DbFile,
         early: Option<EarlyCopy>,
         min_len: u64,
-        progress: &Progress,
+        progress: &ProgressReporter,
     ) -> Result<NewMember, CommitError> {
         let stage =
             |place: &PathBuf| StagedDirectory::start(place).map_err(|e| cannot_make(place, e));

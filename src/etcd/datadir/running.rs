@@ -11,7 +11,7 @@ use crate::fs::copy::{self, Model, Placement};
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::file::{new_file, openers};
 use crate::host::terminal::message::Note;
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::quote::Quotable;
 
 impl DataDir {
@@ -77,7 +77,7 @@ pub fn replace_if_open(
         page_size: old_metas.map_or(new_meta.page_size, |metas| metas.page_size),
         ..*new_meta
     };
-    let no_progress = Progress::default();
+    let no_progress = ProgressReporter::default();
     let replace = || -> Result<_, CommitError> {
         let new = copy::start(&old, path, 0, &no_progress)?;
         let model =

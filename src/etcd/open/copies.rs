@@ -20,7 +20,7 @@ use crate::fs::program::wal::WalOptions;
 use crate::host::failure::Result;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::say_note;
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 
 /// Opens a temporary database with all that can be salvaged of the one at `path`.
 ///
@@ -29,7 +29,8 @@ use crate::host::terminal::progress::Progress;
 pub fn salvaged(path: &Path, options: &Options) -> Result<(Opened, SalvageLosses)> {
     let state = SalvageOptions { meta: options.state.meta, ..SalvageOptions::default() };
     let place = copy::temporary();
-    let salvaged = rebuilt_file::salvage(path, &place, state, options, &Progress::default())?;
+    let salvaged =
+        rebuilt_file::salvage(path, &place, state, options, &ProgressReporter::default())?;
     let (stand_in, lost) = salvaged::open_copy(path, &place, salvaged)?;
     let opened = Opened::from_stand_in(stand_in);
     // Replay over incomplete data would take the wrong branch of a transaction.
@@ -78,7 +79,7 @@ pub fn salvage(
     place: &Path,
     state: SalvageOptions,
     options: &Options,
-    progress: &Progress,
+    progress: &ProgressReporter,
 ) -> Result<Salvaged> {
     let is_latest = state.meta.is_none() && state.root.is_none();
     let received = if is_latest { announce_pending_snap_db(path, &options.wal) } else { None };

@@ -50,7 +50,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say_note;
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 
@@ -232,7 +232,7 @@ impl Diagnosed {
         }
 
         let wal = files.read_wal()?;
-        let progress = Progress::shown(files.directory.root());
+        let progress = ProgressReporter::shown(files.directory.root());
         if options.depth == Depth::Quick && files.is_large_and_plausible(&wal) {
             let note =
                 Note::fact("only the end of this large database was verified; to verify all");

@@ -13,7 +13,7 @@ use crate::fs::copy::early::EarlyCopy;
 use crate::fs::database;
 use crate::fs::database::doubt::{self, DatabaseDoubts};
 use crate::host::failure::Result;
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 
 /// Opens and locks the database at `path`, as [`find`](super::find) returns it, and diagnoses its
 /// data directory. Reports the [doubts](doubt) that are quick to find.
@@ -28,7 +28,7 @@ pub fn open(path: &Path, access: Access, wal: WalMode, options: &Options) -> Res
     warn_if_untested(&opened.snapshot);
     // Every other command goes on to check the database, whatever its size.
     if access.only_shows() && !opened.is_partial && doubt::is_small(&opened.snapshot) {
-        opened.check(&Progress::default());
+        opened.check(&ProgressReporter::default());
     }
     if access.writes() && !options.force {
         refuse_untested(path, &opened.snapshot)?;

@@ -14,7 +14,7 @@ use crate::etcd::repair::planner::{PlannerOptions, recover};
 use crate::fs::copy;
 use crate::fs::database::OpenMode;
 use crate::host::failure::Result;
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 
 /// Opens each of `paths`: an etcd snapshot, or a data directory, which may be damaged.
 ///
@@ -69,7 +69,7 @@ fn open_member(
 ) -> Result<Input> {
     let files = directory_files(directory, OpenMode::Read, options)?;
     let wal = files.read_wal()?;
-    let progress = Progress::shown(user_path);
+    let progress = ProgressReporter::shown(user_path);
     let recovery = PlannerOptions {
         inputs,
         include_uncommitted: options.wal.include_uncommitted,

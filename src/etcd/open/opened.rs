@@ -30,7 +30,7 @@ use crate::fs::database::{self, OpenDatabase, OpenMode};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 
@@ -112,7 +112,7 @@ impl Opened {
     }
 
     /// Checks the whole state, and reports the doubts that the check raises.
-    pub fn check(&self, progress: &Progress) -> Report {
+    pub fn check(&self, progress: &ProgressReporter) -> Report {
         self.doubts.check(&self.snapshot, progress)
     }
 

@@ -23,7 +23,7 @@ use crate::fs::database::doubt::DatabaseDoubts;
 use crate::host::failure::Result;
 use crate::host::file::resolve;
 use crate::host::file::space::Room;
-use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::terminal::progress::{Phase, ProgressReporter};
 use crate::host::text::{plural, visible};
 
 /// The page size of the new file if that of the damaged one is unknown, in bytes.
@@ -61,7 +61,7 @@ pub(super) fn salvage(
     place: &Path,
     state: SalvageOptions,
     options: &Options,
-    progress: &Progress,
+    progress: &ProgressReporter,
 ) -> Result<Salvaged> {
     let source = options.acquire(path, OpenMode::Read)?;
     if state.meta.is_none()
@@ -78,7 +78,7 @@ fn rebuild_records(
     source: &DbFile,
     place: &Path,
     likely: bool,
-    progress: &Progress,
+    progress: &ProgressReporter,
 ) -> Result<Option<Salvaged>> {
     let Ok(map) = source.map() else {
         return Ok(None);

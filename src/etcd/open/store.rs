@@ -24,7 +24,7 @@ use crate::fs::store::{CommitTarget, Store, StoreRole};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::{DatabaseSource, Purpose, StateToOpen};
 use crate::ops::job::{LockedDatabase, TransactionRequest};
@@ -313,7 +313,7 @@ impl LockedSource {
             opened.snapshot = select_transaction(opened.snapshot, txid());
         }
         if matches!(purpose, Purpose::Copy) {
-            opened.check(&Progress::shown(opened.file.path()));
+            opened.check(&ProgressReporter::shown(opened.file.path()));
         }
         Ok(LockedSource { opened, view, destination, role })
     }

@@ -18,7 +18,7 @@ use crate::fs::copy;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
 use crate::host::terminal::message::Note;
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::quote::Quotable;
 
 /// The command that creates a new cluster with the state of the chosen member.
@@ -380,7 +380,7 @@ impl RepairPlanner<'_> {
         options: &Options,
     ) -> Result<Recovered> {
         let from: Vec<_> = from.iter().map(|&other| self.paths[other].clone()).collect();
-        let progress = Progress::shown(&self.paths[member]);
+        let progress = ProgressReporter::shown(&self.paths[member]);
         let diagnosis = files.diagnose(&files.read_wal()?, &progress);
         let recovery = PlannerOptions {
             keep_later: false,

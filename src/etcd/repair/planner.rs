@@ -36,7 +36,7 @@ use crate::etcd::membership::quorum::{Quorum, RaftLog};
 use crate::etcd::meta::Cluster;
 use crate::etcd::wal::read::Wal;
 use crate::host::failure::Result;
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 pub use related::PlannerOptions;
 use related::{Goal, RelatedInputs};
 use sources::{Candidate, Sources, survey};
@@ -49,7 +49,7 @@ pub fn recover(
     files: &DirectoryFiles,
     diagnosis: &Diagnosis,
     options: PlannerOptions<'_>,
-    progress: &Progress,
+    progress: &ProgressReporter,
 ) -> Result<Recovered> {
     // The state of a member that is too damaged for a true one is a guess. A guess cannot refute a
     // true state that has reached the member's raft index and every revision on its pages.
@@ -81,7 +81,7 @@ pub fn replay_over_input(
     diagnosis: &Diagnosis,
     options: PlannerOptions<'_>,
     revision: Option<i64>,
-    progress: &Progress,
+    progress: &ProgressReporter,
 ) -> Result<Recovered> {
     let goal = Goal::Replay { revision };
     recover_from(files, diagnosis, options, options.inputs, goal, progress)
@@ -95,7 +95,7 @@ fn recover_from(
     options: PlannerOptions<'_>,
     candidates: &[Input],
     goal: Goal,
-    progress: &Progress,
+    progress: &ProgressReporter,
 ) -> Result<Recovered> {
     let wal = files.read_wal()?;
     let rebuilder = survey(files, &wal, progress);

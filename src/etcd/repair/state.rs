@@ -10,7 +10,7 @@ use crate::fs::commit::proof::prove;
 use crate::fs::commit::write::{Target, write};
 use crate::fs::copy::{self, Model};
 use crate::host::failure::Failure;
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 
 /// A recovered state.
 pub struct Recovered {
@@ -29,7 +29,11 @@ pub struct Recovered {
 ///
 /// # Errors
 /// The database is damaged, or has other keys.
-pub fn read_back(written: &Snapshot, checksum: u64, progress: &Progress) -> Result<(), Error> {
+pub fn read_back(
+    written: &Snapshot,
+    checksum: u64,
+    progress: &ProgressReporter,
+) -> Result<(), Error> {
     let has_keys = |written: &Snapshot, _: &_| match LiveKeys::read(written) {
         Ok(live) if live.checksum() == checksum => Ok(()),
         Ok(live) => Err(format!("their {} keys are not the planned ones", live.count())),
@@ -49,7 +53,7 @@ pub fn save(
     checksum: Option<u64>,
     model: &DbFile,
     target: &Path,
-    progress: &Progress,
+    progress: &ProgressReporter,
 ) -> Result<(), Failure> {
     let save = || {
         let checksum = match checksum {

@@ -14,7 +14,7 @@ use crate::fs::copy::snapshot_hash::{self, SnapshotHash};
 use crate::fs::database::doubt::DatabaseDoubts;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::quote::Quotable;
 
 /// The running verification of one snapshot.
@@ -24,7 +24,7 @@ pub(super) struct HashCheck<'a> {
     /// A wrong hash is only a warning.
     is_skipped: bool,
     /// The progress of the hash, which is shown only while the restore waits.
-    own_progress: Progress,
+    own_progress: ProgressReporter,
     verdict: OnceLock<Result<()>>,
 }
 
@@ -33,7 +33,7 @@ impl HashCheck<'_> {
     ///
     /// # Errors
     /// The hash is wrong.
-    pub fn wait(&self, progress: &Progress) -> Result<()> {
+    pub fn wait(&self, progress: &ProgressReporter) -> Result<()> {
         self.own_progress.shown_in(progress, || self.verdict().clone())
     }
 
@@ -66,14 +66,14 @@ impl Restore {
         &self,
         path: &Path,
         state: Snapshot,
-        progress: &Progress,
+        progress: &ProgressReporter,
         work: impl FnOnce(&HashCheck<'_>) -> Result<T>,
     ) -> Result<T> {
         let hash = HashCheck {
             path,
             state,
             is_skipped: self.skip_hash_check,
-            own_progress: Progress::default(),
+            own_progress: ProgressReporter::default(),
             verdict: OnceLock::new(),
         };
         thread::scope(|scope| {

@@ -33,7 +33,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::file::resolve::is_same_file;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
-use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::terminal::progress::{Phase, ProgressReporter};
 use crate::host::text::quote::Quotable;
 use crate::host::text::{plural, visible};
 
@@ -142,7 +142,7 @@ impl Restore {
         path: &Path,
         source: &mut RestoreSource,
         old_wal: &DataDir,
-        progress: &Progress,
+        progress: &ProgressReporter,
     ) -> Result<()> {
         let backup = Input {
             path: path.to_owned(),
@@ -256,7 +256,12 @@ impl Restore {
     }
 
     /// Refuses a source whose hash is wrong, or that is corrupted.
-    pub(crate) fn check(&self, path: &Path, base: &Snapshot, progress: &Progress) -> Result<()> {
+    pub(crate) fn check(
+        &self,
+        path: &Path,
+        base: &Snapshot,
+        progress: &ProgressReporter,
+    ) -> Result<()> {
         self.while_hashing(path, base.clone(), progress, |_| {
             self.check_content(path, base, progress)
         })
@@ -267,7 +272,7 @@ impl Restore {
         &self,
         path: &Path,
         base: &Snapshot,
-        progress: &Progress,
+        progress: &ProgressReporter,
     ) -> Result<()> {
         let refuse_content = || {
             if self.force {

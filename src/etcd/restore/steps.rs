@@ -32,7 +32,7 @@ use crate::fs::recovery::refuse_if_journal_exists;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::resolve::is_same_file;
 use crate::host::terminal::message::{Message, Note};
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 use crate::host::terminal::{logging, prompt};
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
@@ -69,7 +69,7 @@ impl Restore {
         let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
         let is_in_place = target.database() == path;
         let target_db = if is_in_place { None } else { self.lock_replaced(&target)? };
-        let progress = Progress::shown(&path);
+        let progress = ProgressReporter::shown(&path);
         let old_wal = self.old_wal.as_ref().map(|wal| locate_wal(wal, &target)).transpose()?;
         let mut source = self.open_source(&path, &target, old_wal.as_ref())?;
         self.while_hashing(&path, source.opened.snapshot.clone(), &progress, |hash| {
@@ -108,7 +108,7 @@ impl Restore {
         hash: Option<&HashCheck<'_>>,
         target: &DataDir,
         replaced_db: Option<&DbFile>,
-        progress: &Progress,
+        progress: &ProgressReporter,
     ) -> Result<Installed> {
         let layout = Layout::of(target)?;
         let plan = self.plan_install(path, source, target)?;
@@ -565,7 +565,7 @@ impl Restore {
             is_inexact: false,
         };
         plan.unproved_end.iter().for_each(|end| logging::warn(end.warning()));
-        let progress = Progress::shown(&self.source);
+        let progress = ProgressReporter::shown(&self.source);
         self.install(&self.source, &source, None, &target, replaced_db, &progress)
     }
 

@@ -15,7 +15,7 @@ use crate::etcd::repair::state::{Recovered, read_back};
 use crate::fs::commit::errors::{kind_of, write_advice};
 use crate::host::failure::Failure;
 use crate::host::terminal::message::{Message, Note};
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::visible::line;
 
 /// The state of a new `member`.
@@ -68,7 +68,7 @@ pub fn write_member(
     state: &NewState<'_>,
     layout: &Layout,
     cluster: &NewCluster,
-    progress: &Progress,
+    progress: &ProgressReporter,
 ) -> Result<HiddenMember, CommitError> {
     // The keys of the source are read while the copy is written.
     let (written, keys) = thread::scope(|scope| {
@@ -92,7 +92,7 @@ fn write_database(
     state: &NewState<'_>,
     layout: &Layout,
     cluster: &NewCluster,
-    progress: &Progress,
+    progress: &ProgressReporter,
 ) -> Result<(NewMember, Meta), CommitError> {
     let new_member = NewMember::start(layout, state.file, None, 0, progress)?;
     let disk = new_member.database();

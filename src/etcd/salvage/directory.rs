@@ -13,7 +13,7 @@ use crate::fs::commit::output_lock;
 use crate::fs::database::OpenMode;
 use crate::host::failure::Result;
 use crate::host::terminal::logging;
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 use crate::ops::salvage::report::{self, key_json};
 use crate::ops::salvage::{NewFiles, SalvageRequest};
 
@@ -53,7 +53,7 @@ pub fn salvage_directory(
     };
     let _claim = output_lock::claim(&target)?;
     let model = diagnosed.files.database.as_ref().unwrap_or(&recovered.file);
-    let progress = Progress::shown(source);
+    let progress = ProgressReporter::shown(source);
     let checksum = Some(recovered.checksum);
     save(&recovered.file, checksum, model, &target, &progress)?;
     if let Some(report_path) = &report {
@@ -105,5 +105,5 @@ fn report_on(recovered: &Recovered, database: &Path, output: &Path) -> Value {
 /// The copy cannot be written, or differs from the state.
 pub fn save_opened(opened: &Opened, target: &Path) -> Result<()> {
     let model = opened.original.as_ref().unwrap_or(&opened.file);
-    save(&opened.file, None, model, target, &Progress::shown(target))
+    save(&opened.file, None, model, target, &ProgressReporter::shown(target))
 }

@@ -10,7 +10,7 @@ use crate::bolt::salvage::{Options, Start};
 use crate::etcd::repair::rebuild;
 use crate::etcd::{is_etcd, open};
 use crate::host::command_line::CommandLine;
-use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::terminal::progress::{Phase, ProgressReporter};
 
 /// The salvage that saves the most of a damaged database file.
 pub struct Forecast<'a> {
@@ -30,7 +30,7 @@ impl<'a> Forecast<'a> {
         let meta = options.state.meta;
         let map = state.map();
         let rebuilt = if meta.is_none() && open::directory_with_wal(path, options).is_none() {
-            let progress = Progress::shown(path);
+            let progress = ProgressReporter::shown(path);
             let tick = progress.each(Phase::Searching, rebuild::Rebuilder::pages(map));
             map.steady(|| rebuild::salvage::salvage(map, true, &tick))
         } else {
@@ -69,7 +69,7 @@ impl<'a> Forecast<'a> {
         let Ok(mut start) = map.steady(|| Start::find(map, Options::default())) else {
             return readable;
         };
-        let progress = Progress::shown(self.path);
+        let progress = ProgressReporter::shown(self.path);
         let tick = progress.each(Phase::Searching, self.state.meta().hwm.saturating_mul(4));
         let mut search = map.steady(|| Search::new(map, &start, &tick));
         if !examination.has(Kind::RootKey) {

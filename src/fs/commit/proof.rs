@@ -31,7 +31,7 @@ use parking_lot::Mutex;
 use crate::bolt::check::{Report, Severity, check, check_changed_since};
 use crate::bolt::{CommitError, Committed, Disk, Error, Map, Meta, PageSet, Snapshot};
 use crate::fs::journal::{self, MARKED};
-use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::terminal::progress::{Phase, ProgressReporter};
 
 /// An additional check of an undamaged new state. The error describes the problem.
 pub type ExtraCheck<'a> = dyn Fn(&Snapshot, &Report) -> Result<(), String> + Sync + 'a;
@@ -48,7 +48,7 @@ pub fn accept_all(_now: &Snapshot, _report: &Report) -> Result<(), String> {
 pub fn prove(
     now: &Snapshot,
     extra_check: &ExtraCheck<'_>,
-    progress: &Progress,
+    progress: &ProgressReporter,
 ) -> Result<Report, Error> {
     let mut show_progress = progress.of(Phase::Checking);
     let report = check(now, Default::default(), &mut |position| {
@@ -103,7 +103,7 @@ pub fn cause_of(e: &Error) -> String {
 pub struct VerifyingDisk<'a> {
     disk: &'a dyn Disk,
     extra_check: &'a ExtraCheck<'a>,
-    progress: &'a Progress,
+    progress: &'a ProgressReporter,
     mounted: Option<Mounted<'a>>,
     state: Mutex<State>,
 }
@@ -182,7 +182,7 @@ impl<'a> VerifyingDisk<'a> {
     pub fn empty(
         disk: &'a dyn Disk,
         extra_check: &'a ExtraCheck<'a>,
-        progress: &'a Progress,
+        progress: &'a ProgressReporter,
     ) -> VerifyingDisk<'a> {
         VerifyingDisk { disk, extra_check, progress, mounted: None, state: Mutex::default() }
     }
@@ -193,7 +193,7 @@ impl<'a> VerifyingDisk<'a> {
         base: &Snapshot,
         report: &Report,
         extra_check: &'a ExtraCheck<'a>,
-        progress: &'a Progress,
+        progress: &'a ProgressReporter,
     ) -> VerifyingDisk<'a> {
         let verifying = VerifyingDisk::empty(disk, extra_check, progress);
         verifying.state.lock().protected = vec![ProtectedState::new(base.meta(), report)];
@@ -207,7 +207,7 @@ impl<'a> VerifyingDisk<'a> {
         base: &'a Snapshot,
         report: &'a Report,
         prior: Option<&Committed>,
-        progress: &'a Progress,
+        progress: &'a ProgressReporter,
     ) -> VerifyingDisk<'a> {
         let mut verifying = VerifyingDisk::over(disk, base, report, &accept_all, progress);
         verifying.mounted = Some(Mounted { base, report });
@@ -386,7 +386,7 @@ mod tests {
         let file = OpenMode::Write.open(&path).unwrap();
         let base = Snapshot::open(file.map().unwrap(), OpenOptions::default()).unwrap();
         let report = check(&base, Default::default(), &mut |_| {});
-        let progress = Progress::default();
+        let progress = ProgressReporter::default();
         let disk = VerifyingDisk::mounted(&file, &base, &report, None, &progress);
         let size = u64::from(base.meta().page_size);
         let refusal_text = |written: io::Result<()>| {

@@ -16,7 +16,7 @@ use super::errors::Panicked;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Metas};
 use crate::fs::copy::{self, Model, NewDatabase};
 use crate::host::process::panic_message;
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 
 /// The file that gets a transaction.
 pub enum Target<'a> {
@@ -35,7 +35,7 @@ pub enum Target<'a> {
 /// See the [table](self).
 pub fn write<T>(
     target: Target<'_>,
-    progress: &Progress,
+    progress: &ProgressReporter,
     transaction: impl FnOnce(&DbFile) -> Result<(Meta, T), CommitError>,
 ) -> Result<(DbFile, T), CommitError> {
     let (new, model) = match target {
@@ -131,7 +131,7 @@ mod tests {
         let path = directory.path().join("db");
         drop(database::create(&path).unwrap());
         let file = OpenMode::Write.open(&path).unwrap();
-        let progress = Progress::default();
+        let progress = ProgressReporter::default();
 
         let early = write::<()>(Target::InPlace(&file), &progress, |_| panic!("at once"));
         assert!(matches!(early, Err(CommitError::NotCommitted(_))));

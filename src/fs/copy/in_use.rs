@@ -22,7 +22,7 @@ use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::space;
 use crate::host::terminal::message::Note;
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::quote::Quotable;
 
 /// Default time limit of a walk that misses commits.
@@ -139,7 +139,7 @@ fn verify(
     copy: &DbFile,
     source: &Map,
     doubts: &DatabaseDoubts,
-    progress: &Progress,
+    progress: &ProgressReporter,
 ) -> std::result::Result<(), Error> {
     let map = copy.map().map_err(|e| Error::io("map the copy", e))?;
     let state = Snapshot::open(map, OpenOptions::default())?;

@@ -22,7 +22,7 @@ use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::{openers, space};
 use crate::host::terminal::message::Note;
-use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::terminal::progress::{Phase, ProgressReporter};
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 
@@ -49,7 +49,7 @@ pub(super) struct Original {
     is_local: bool,
     /// The file has no name, so no other file can take its place.
     is_deleted: bool,
-    pub progress: Progress,
+    pub progress: ProgressReporter,
 }
 
 /// One attempt to copy an [`Original`].
@@ -108,7 +108,13 @@ impl Original {
             return Err(remote::in_use_failure(path));
         }
         let is_idle = is_unlocked && openers::find_writer(file.file(), path).is_none();
-        Ok(Original { file, is_idle, is_local, is_deleted, progress: Progress::shown(path) })
+        Ok(Original {
+            file,
+            is_idle,
+            is_local,
+            is_deleted,
+            progress: ProgressReporter::shown(path),
+        })
     }
 
     fn is_replaced(&self) -> bool {

@@ -21,7 +21,7 @@ use crate::fs::program::Program;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::space::Room;
 use crate::host::terminal::message::Note;
-use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::terminal::progress::{Phase, ProgressReporter};
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 
@@ -158,7 +158,7 @@ pub fn salvage(
     place: &Path,
     state: Options,
     program: &dyn Program,
-    progress: &Progress,
+    progress: &ProgressReporter,
 ) -> Result<Salvaged> {
     let path = &source.path().to_owned();
     let map = database::map(&source)?;
@@ -252,7 +252,7 @@ fn may_choose_root(state: Options, examination: Option<&Examination>) -> bool {
 fn keys_on_current_pages(
     state: &Snapshot,
     examination: &Examination,
-    progress: &Progress,
+    progress: &ProgressReporter,
 ) -> Option<u64> {
     let subject = Subject { state, program: None, is_chosen: false };
     let Cure::RollBack(rollback) = choose_cure(subject, examination, progress) else {
@@ -272,7 +272,7 @@ struct Job<'a> {
     /// Any further keys lie below an unconfirmed root, or below a page that an earlier state shows to
     /// be stale.
     max_in_place: u64,
-    progress: &'a Progress,
+    progress: &'a ProgressReporter,
 }
 
 /// The new database.

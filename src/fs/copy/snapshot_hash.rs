@@ -10,7 +10,7 @@
 
 use crate::bolt::check::{self, Kind, Options, Report};
 use crate::bolt::{Metas, Snapshot};
-use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::terminal::progress::{Phase, ProgressReporter};
 use sha2::{Digest, Sha256};
 
 /// Length of the hash in bytes.
@@ -67,7 +67,7 @@ fn is_binary(byte: u8) -> bool {
 }
 
 /// Verifies the hash at the end of the file. Reads all of an etcd snapshot.
-pub fn of(snapshot: &Snapshot, progress: &Progress) -> SnapshotHash {
+pub fn of(snapshot: &Snapshot, progress: &ProgressReporter) -> SnapshotHash {
     match split_trailer(snapshot) {
         None => SnapshotHash::None,
         Some((content, hash)) if hash_of(content, progress) == *hash => SnapshotHash::Right,
@@ -76,7 +76,7 @@ pub fn of(snapshot: &Snapshot, progress: &Progress) -> SnapshotHash {
 }
 
 /// Returns the hash that belongs at the end of a snapshot with this content.
-pub fn hash_of(content: &[u8], progress: &Progress) -> [u8; LEN] {
+pub fn hash_of(content: &[u8], progress: &ProgressReporter) -> [u8; LEN] {
     /// Number of bytes between two progress reports.
     const CHUNK_LEN: usize = 16 << 20;
     let mut show_progress = progress.of(Phase::Hashing);
@@ -166,7 +166,7 @@ fn looks_like_hash(bytes: &[u8; LEN]) -> bool {
 }
 
 /// Checks the whole database, including the hash of an etcd snapshot.
-pub fn check(snapshot: &Snapshot, progress: &Progress) -> Report {
+pub fn check(snapshot: &Snapshot, progress: &ProgressReporter) -> Report {
     let mut show_progress = progress.of(Phase::Checking);
     check::check(snapshot, check_options(), &mut |position| {
         show_progress(position.done, position.pages);
@@ -181,7 +181,7 @@ pub fn check_options() -> Options {
 /// Returns the finding of a check about the hash of an etcd snapshot; `None` if it is not a
 /// snapshot.
 fn describe_trailer(snapshot: &Snapshot) -> Option<(Kind, String)> {
-    let (kind, text) = match of(snapshot, &Progress::default()) {
+    let (kind, text) = match of(snapshot, &ProgressReporter::default()) {
         SnapshotHash::None => return None,
         SnapshotHash::Right if len_before_appended_bytes(snapshot).is_some() => (
             Kind::Trailing,

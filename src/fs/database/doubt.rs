@@ -20,7 +20,7 @@ use crate::fs::database::advice::salvage_command;
 use crate::host::command_line::CommandLine;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::quote::Quotable;
 
 /// The size of the pages in use up to which a check takes no noticeable time, in bytes.
@@ -153,7 +153,7 @@ impl DatabaseDoubts {
     }
 
     /// Checks all of `state`, adds the doubts that the check raises, and returns its report.
-    pub fn check(&self, state: &Snapshot, progress: &Progress) -> Report {
+    pub fn check(&self, state: &Snapshot, progress: &ProgressReporter) -> Report {
         let report = snapshot_hash::check(state, progress);
         self.add_from_check(state, &report);
         report

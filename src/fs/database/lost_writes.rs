@@ -11,7 +11,7 @@ use crate::bolt::{Map, Metas, Snapshot, salvage};
 use crate::fs::program::Program;
 use crate::host::command_line::CommandLine;
 use crate::host::terminal::message::Note;
-use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::terminal::progress::{Phase, ProgressReporter};
 use crate::host::text::plural::count;
 use crate::value::dump::path::push_name;
 use crate::value::name::Parent;
@@ -33,7 +33,7 @@ pub fn examine(
     state: &Snapshot,
     program: Option<&dyn Program>,
     report: Report,
-    progress: &Progress,
+    progress: &ProgressReporter,
 ) -> Examination {
     let mut examination = find_stale_pages(state, program, report);
     search_other_roots(&mut examination, state, program, progress);
@@ -45,7 +45,7 @@ pub(super) fn search_other_roots(
     examination: &mut Examination,
     state: &Snapshot,
     program: Option<&dyn Program>,
-    progress: &Progress,
+    progress: &ProgressReporter,
 ) {
     // A far larger tree under another root suggests lost writes, unless the application shrinks its
     // tree regularly. The only known program, etcd, deletes most records at every compaction.
@@ -169,7 +169,7 @@ pub fn offer_larger_root(
     map: &Map,
     taken: u64,
     keys: u64,
-    progress: &Progress,
+    progress: &ProgressReporter,
 ) -> Option<Note> {
     let tick = progress.each(
         Phase::Searching,

@@ -11,7 +11,7 @@ use crate::bolt::check::{Report, Severity};
 use crate::bolt::lost_writes::{self, Cure, Examination, Rollback};
 use crate::bolt::meta::other_slot;
 use crate::fs::program::Program;
-use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::terminal::progress::{Phase, ProgressReporter};
 
 /// The amount that is read, after the check, of a state that shows no sign of damage. After the
 /// first sign, all tests run.
@@ -60,7 +60,7 @@ impl LostWriteVerdict {
         subject: Subject<'_>,
         report: Report,
         effort: Effort,
-        progress: &Progress,
+        progress: &ProgressReporter,
     ) -> LostWriteVerdict {
         let Subject { state, program, .. } = subject;
         if effort == Effort::Minimal && !doubt::is_small(state) && !shows_damage(state, &report) {
@@ -109,7 +109,11 @@ fn shows_damage(state: &Snapshot, report: &Report) -> bool {
 }
 
 /// Returns the way from the examined `subject` to a usable database.
-pub fn choose_cure(subject: Subject<'_>, examination: &Examination, progress: &Progress) -> Cure {
+pub fn choose_cure(
+    subject: Subject<'_>,
+    examination: &Examination,
+    progress: &ProgressReporter,
+) -> Cure {
     let Subject { state, program, is_chosen } = subject;
     if is_chosen && examination.has_only_zeroed_values() {
         return Cure::ReplaceValues;

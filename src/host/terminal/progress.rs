@@ -61,9 +61,9 @@ pub type Listener = Arc<dyn Fn(Phase, u8) + Send + Sync>;
 
 /// Reports progress to a listener. The default has none.
 #[derive(Default)]
-pub struct Progress(Mutex<Option<Listener>>);
+pub struct ProgressReporter(Mutex<Option<Listener>>);
 
-impl Progress {
+impl ProgressReporter {
     /// Runs `work`, with its progress reported to `listener`.
     pub fn during<T>(&self, listener: Listener, work: impl FnOnce() -> T) -> T {
         /// Removes the listener on drop, even if the work panics.
@@ -79,7 +79,7 @@ impl Progress {
     }
 
     /// Runs `work`, with this progress reported to the listener of `other`.
-    pub fn shown_in<T>(&self, other: &Progress, work: impl FnOnce() -> T) -> T {
+    pub fn shown_in<T>(&self, other: &ProgressReporter, work: impl FnOnce() -> T) -> T {
         let listener = other.0.lock().clone();
         match listener {
             Some(listener) => self.during(listener, work),
@@ -88,12 +88,12 @@ impl Progress {
     }
 
     /// Returns a reporter that shows progress on the terminal, for the database at `path`.
-    pub fn shown(path: &Path) -> Progress {
+    pub fn shown(path: &Path) -> ProgressReporter {
         let line = Mutex::new(ProgressLine::new(path));
         let listener: Listener = Arc::new(move |phase, percent| {
             line.lock().show(phase, percent);
         });
-        Progress(Mutex::new(Some(listener)))
+        ProgressReporter(Mutex::new(Some(listener)))
     }
 
     /// Returns a callback that takes the completed and the total amount of work. Each percentage is
@@ -217,7 +217,7 @@ mod tests {
 
     #[test]
     fn each_percentage_is_reported_once_and_only_to_a_listener() {
-        let progress = Progress::default();
+        let progress = ProgressReporter::default();
         progress.of(Phase::Copying)(1, 2);
         let reported = Arc::new(Mutex::new(Vec::new()));
         let listener = Arc::clone(&reported);

@@ -13,7 +13,7 @@ use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
-use crate::host::terminal::progress::{self, Phase, Progress};
+use crate::host::terminal::progress::{self, Phase, ProgressReporter};
 use crate::host::text::visible::line;
 use crate::ops::diff::Printer;
 use crate::ops::direct::compare::{for_each_difference_with_progress, is_same_entry, sequence};
@@ -43,7 +43,7 @@ pub fn print_differences(
     let old = old_store.vfs();
     let new = new_store.vfs();
 
-    let progress = Progress::shown(new_store.path());
+    let progress = ProgressReporter::shown(new_store.path());
     let mut on_compared = progress_counter(&progress, &new);
     let old_objects = object_view(old_store, view);
     let new_objects = object_view(new_store, view);
@@ -106,7 +106,7 @@ pub fn stored_view(view: &ViewOptions) -> ViewOptions {
 
 /// Returns a function that adds up the compared bytes of `vfs`, and reports them to `progress`. The
 /// total is an estimate: it includes free pages and the unused parts of pages.
-fn progress_counter<'p>(progress: &'p Progress, vfs: &Vfs) -> impl FnMut(u64) + use<'p> {
+fn progress_counter<'p>(progress: &'p ProgressReporter, vfs: &Vfs) -> impl FnMut(u64) + use<'p> {
     let total = vfs.snapshot().meta().bytes_in_use().unwrap_or(u64::MAX);
     let mut compared_bytes = 0u64;
     let mut report = progress.of(Phase::Comparing);

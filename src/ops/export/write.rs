@@ -30,7 +30,7 @@ use crate::host::file::space::{NoRoom, Room};
 use crate::host::process::signals::Interrupt;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
-use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::terminal::progress::{Phase, ProgressReporter};
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::ops::direct::compare::sequence;
@@ -204,7 +204,7 @@ fn write_export(
     // The base copy already includes the writes of the WAL.
     base.view.wal = Default::default();
     let base = base.open_to_read()?;
-    let progress = Progress::shown(store.path());
+    let progress = ProgressReporter::shown(store.path());
     let on_written = progress.each(Phase::Exporting, elements);
     let mut export = Export {
         store: &base,

@@ -32,7 +32,7 @@ use crate::fs::program::wal::WalOptions;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
 use crate::host::terminal::message::{Message, Note, NoteKind};
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 use crate::host::terminal::stdout::{print, print_report};
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
@@ -83,7 +83,7 @@ impl DirectoryVerdict {
         options: &Options,
     ) -> Result<DirectoryVerdict> {
         let wal = files.read_wal()?;
-        let progress = Progress::shown(path);
+        let progress = ProgressReporter::shown(path);
         let diagnosis = files.diagnose(&wal, &progress);
         let database = diagnosis.database.as_ref().map(|db| db.snapshot.clone());
         if diagnosis.faults.is_empty() {
@@ -142,7 +142,7 @@ impl DirectoryVerdict {
         }
         let mut result = match open::to_check(path, options) {
             Ok(opened) => {
-                let report = snapshot_hash::check(&opened.snapshot, &Progress::shown(path));
+                let report = snapshot_hash::check(&opened.snapshot, &ProgressReporter::shown(path));
                 super::json::report_json(
                     path,
                     &opened.snapshot,

@@ -23,7 +23,7 @@ use crate::fs::recovery::warn_of_edits;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::{Message, Note, NoteKind};
-use crate::host::terminal::progress::Progress;
+use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::k8s::encryption::EncryptionKeys;
@@ -57,7 +57,7 @@ impl FileCheck {
         let file = opened.file;
         let state = opened.snapshot;
         warn_of_edits(file.path());
-        let progress = Progress::shown(path);
+        let progress = ProgressReporter::shown(path);
         let program = program_of(&state);
         let subject = Subject { state: &state, program, is_chosen: options.state.meta.is_some() };
         let report = snapshot_hash::check(&state, &progress);
@@ -349,7 +349,7 @@ impl Situation<'_> {
             // A salvage compares the roots with its own result.
             _ => return None,
         };
-        let progress = Progress::shown(self.path);
+        let progress = ProgressReporter::shown(self.path);
         lost_writes::offer_larger_root(self.path, state.map(), state.meta().root, keys, &progress)
     }
 

@@ -48,7 +48,7 @@ use crate::fs::copy;
 use crate::fs::database::OpenDatabase;
 use crate::host::failure::Result;
 use crate::host::file::space::Room;
-use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::terminal::progress::{Phase, ProgressReporter};
 
 /// A source to try.
 enum Attempt<'a> {
@@ -71,7 +71,7 @@ pub struct Sources<'a> {
     inputs: &'a RelatedInputs<'a>,
     goal: Goal,
     options: PlannerOptions<'a>,
-    progress: &'a Progress,
+    progress: &'a ProgressReporter,
     /// The `consistent_index` of the database, or 0 if it is unreadable.
     database_index: u64,
     /// The WAL begins at entry 1, but the database is older: etcd has started a new WAL beside it.
@@ -93,7 +93,7 @@ impl<'a> Sources<'a> {
         inputs: &'a RelatedInputs<'a>,
         options: PlannerOptions<'a>,
         wal: &Wal<'a>,
-        progress: &'a Progress,
+        progress: &'a ProgressReporter,
     ) -> Sources<'a> {
         Sources {
             rebuilder,
@@ -582,7 +582,11 @@ impl<'a> Sources<'a> {
 }
 
 /// Surveys the pages of the database.
-pub fn survey<'a>(files: &'a DirectoryFiles, wal: &Wal<'a>, progress: &Progress) -> Rebuilder<'a> {
+pub fn survey<'a>(
+    files: &'a DirectoryFiles,
+    wal: &Wal<'a>,
+    progress: &ProgressReporter,
+) -> Rebuilder<'a> {
     let tick = progress.each(Phase::Searching, Rebuilder::pages(&files.map));
     let wal = wal.continuing(applied_of_database(files));
     Rebuilder::new(&files.map, &wal, &tick)
