@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use self::report::{MemberDirectory, MemberVerdict, MembersReport, table_notes};
-use super::directory::{self, StartOutlook};
+use super::directory;
 use super::json::advice_json;
-use crate::bolt::{OpenOptions, Snapshot};
+use crate::bolt::Snapshot;
 use crate::cli::exit::{FAILURE, SUCCESS, TROUBLE};
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
 use crate::etcd::is_etcd;
@@ -164,32 +164,43 @@ fn examine<'a>(
     options: &open::Options,
 ) -> Result<ExaminedMember<'a>> {
     let diagnosis = directory::DirectoryVerdict::examine_files(path, files, options)?;
-    // If the WAL has gaps, select its last run of entries.
-    let wal = files.read_wal()?.continuing(u64::MAX);
-    let wal = files.wal.is_some().then_some(wal);
-    let open_options = OpenOptions { meta: None, allow_truncated: true };
-    let open_damaged = || Snapshot::open(files.map.clone(), open_options).ok();
-    let database =
-        database.get_or_init(|| diagnosis.database.or_else(open_damaged).filter(is_etcd));
-    let causes: Vec<_> = diagnosis.faults.iter().map(|fault| fault.cause.clone()).collect();
-    let is_complete = diagnosis.plan.as_ref().is_none_or(|plan| plan.is_complete());
-    let (health, verdict) = if causes.is_empty() {
-        let start = diagnosis.start.as_ref();
-        let obstacle = start.map(StartOutlook::describe_obstacle).unwrap_or_default();
-        let alarms = start.map(StartOutlook::alarms).unwrap_or_default();
-        (Health::Intact, MemberVerdict::Sound { obstacle, alarms })
-    } else if is_complete {
-        (Health::Repairable, MemberVerdict::Damaged(causes))
-    } else {
-        (Health::Lossy, MemberVerdict::Damaged(causes))
+    let (health, verdict) = health_of(&diagnosis);
+    let wal = match files.wal {
+        // If the WAL has gaps, select its last run of entries.
+        Some(_) => Some(files.read_wal()?.continuing(u64::MAX)),
+        None => None,
     };
-    let plan = diagnosis.plan.as_ref();
-    let doubts = plan.map_or(&[][..], |plan| &plan.report.unproved);
+    // A damaged database may still show its raft index and its members.
+    let database =
+        database.get_or_init(|| diagnosis.database.or_else(|| files.peek()).filter(is_etcd));
+    let doubts = match &diagnosis.plan {
+        Some(plan) => plan.report.unproved.as_slice(),
+        None => &[],
+    };
     Ok(ExaminedMember {
         state: MemberState::new(wal, database.as_ref(), health, doubts),
         verdict,
         plan: diagnosis.plan,
     })
+}
+
+/// Returns the condition by which a member is ranked, and the verdict that is printed for it.
+fn health_of(diagnosis: &directory::DirectoryVerdict) -> (Health, MemberVerdict) {
+    if diagnosis.is_sound() {
+        let (obstacle, alarms) = match &diagnosis.start {
+            Some(start) => (start.describe_obstacle(), start.alarms()),
+            None => (Vec::new(), Vec::new()),
+        };
+        return (Health::Intact, MemberVerdict::Sound { obstacle, alarms });
+    }
+    let causes = diagnosis.faults.iter().map(|fault| fault.cause.clone()).collect();
+    if let Some(plan) = &diagnosis.plan
+        && !plan.is_complete()
+    {
+        // Without the other members, a repair may lose writes that this one had.
+        return (Health::Lossy, MemberVerdict::Damaged(causes));
+    }
+    (Health::Repairable, MemberVerdict::Damaged(causes))
 }
 
 fn pairs(count: usize) -> impl Iterator<Item = [usize; 2]> {

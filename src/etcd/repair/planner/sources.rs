@@ -639,23 +639,29 @@ impl<'a> Sources<'a> {
         let rebuilt = self.rebuilder.join(wal, options);
         // A state that ends early is audited against the evidence up to its own end.
         let has_horizon = rebuilt.report.cut.is_some() || rebuilt.wal_revision < rebuilt.revision;
-        let earlier_evidence = has_horizon.then(|| {
-            self.evidence.up_to(Horizon {
+        let earlier_evidence;
+        let evidence = if has_horizon {
+            earlier_evidence = self.evidence.up_to(Horizon {
                 revision: rebuilt.revision,
                 entry: rebuilt.last_entry,
                 wal_revision: rebuilt.wal_revision,
-            })
-        });
+            });
+            &earlier_evidence
+        } else {
+            self.evidence
+        };
 
         let mut content = rebuilt.content;
         let mut report = rebuilt.report;
-        if let Some(Related { input, relation }) = base
-            && rebuilt.has_base
-        {
+        // The join leaves the base out if it needs none, or has no write after the base.
+        let used_base = if rebuilt.has_base { base } else { None };
+        if let Some(Related { input, relation }) = used_base {
             report.base = Some(input.path.clone());
             if relation.position != BackupPosition::Continued(Continuity::SharesWrites)
                 && Exactness::of(&report) == Exactness::Exact
             {
+                // The state is exact only if the WAL continues the base, and no common write shows
+                // that.
                 report.unproved.push(Unproved::OnlyMemberIdsMatch);
             }
         }
@@ -668,7 +674,7 @@ impl<'a> Sources<'a> {
         }
 
         if Exactness::of(&report) == Exactness::Mixture && !self.options.keep_later {
-            let used_base = base.filter(|_| rebuilt.has_base);
+            // The cluster never had this state, so the report offers an older one that it had.
             report.whole_state = self.whole_state(used_base.map(|base| base.input));
         }
 
@@ -683,12 +689,14 @@ impl<'a> Sources<'a> {
             self.write_with_cluster_state(&content, last_index)?;
         let compact_revision = CompactionState::read(&snapshot).revision();
         live.revision = compact_revision.max(newest_revision);
-        let evidence = earlier_evidence.as_ref().unwrap_or(self.evidence);
         let candidate =
             Candidate::new(StateSource::Pages, &file, &snapshot, &live, report, evidence);
-        // A state that ends early has none of the last requests, whatever the options.
-        let is_cut = candidate.report.cut.is_some();
-        let unproved_end = UnprovedEnd::of(wal, committed, last_index, None).filter(|_| !is_cut);
+        let unproved_end = if candidate.report.cut.is_some() {
+            // A state that ends early has none of the last requests, whatever the options.
+            None
+        } else {
+            UnprovedEnd::of(wal, committed, last_index, None)
+        };
         Ok(Candidate { unproved_end, ..candidate })
     }
 
