@@ -5,10 +5,9 @@ use super::transcript::transcripts;
 transcripts! {
     page: "README.md",
     not_run: [
-        // The tests in cli::installed run scripts/install.
+        // The tests in cli::installed run scripts/install. scripts/test-bare runs the demo and the
+        // tests.
         "cargo build --release",
-        // This block runs these tests. scripts/test-bare runs its two scripts.
-        "scripts/demo",
         // scripts/test-release runs the static binary in an empty root.
         "scripts/release",
     ],
