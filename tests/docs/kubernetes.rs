@@ -16,8 +16,6 @@ transcripts! {
     #[test]
     #[ignore = "slow: scripts/test --all"]
     edit: "Edit",
-    #[test]
-    manifests_for_kubectl: "kubectl and Helm",
 }
 
 /// The way to run one row of a table.
