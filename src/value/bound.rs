@@ -190,7 +190,8 @@ fn is_number(key: &[u8]) -> bool {
 }
 
 /// Returns true if `numbers`, the binary keys of `sample`, have one width, and `bound` is a number
-/// of another. The first bytes of a time or of a hash are a proper bound.
+/// of another. The first bytes of a time or of a hash are a proper bound. So are all `00`, all `ff`,
+/// and a whole key followed by `00`.
 fn has_other_width(bound: &[u8], numbers: &[&[u8]], sample: &[Vec<u8>]) -> bool {
     let width = numbers.first().map_or(0, |key| key.len());
     let is_uniform =

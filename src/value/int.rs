@@ -148,6 +148,9 @@ impl Siblings {
     }
 
     /// Returns true if `number`, a value among these others, may be no big-endian integer.
+    ///
+    /// The number itself decides, unless three or more other values overrule it. For zero, one other
+    /// value suffices.
     pub fn doubt_order_of(self, number: u64) -> bool {
         /// Fewer values can be unrelated settings.
         const MIN_WITNESSES: usize = 3;

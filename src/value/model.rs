@@ -3,7 +3,8 @@
 //!
 //! 1. the old value;
 //! 2. the value of the same key in a sibling bucket below the top level;
-//! 3. two or more values of the bucket that are all decimals, or binary and of one length.
+//! 3. two or more values of the bucket that are all decimals, or binary and of one length. With
+//!    `--raw` or `load`, the bucket needs three such values.
 //!
 //! The model never changes the stored bytes. It only shows that the application would misread them.
 

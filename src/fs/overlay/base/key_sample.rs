@@ -77,7 +77,8 @@ impl KeySample {
 }
 
 /// Returns the first buckets that `old` has beside the bucket `dir` of `new`. A top-level bucket
-/// gets none, because such buckets have nothing in common.
+/// gets none, because such buckets have nothing in common. Only the first [`ENTRIES`] entries of the
+/// parent are read.
 pub(in crate::fs::overlay) fn sibling_buckets(
     old: Merged<'_>,
     new: Merged<'_>,

@@ -171,6 +171,8 @@ pub(super) fn nearest_value(snapshot: &Snapshot, bucket: BucketRef, key: &[u8]) 
 
 /// Counts the numbers among the first values of `bucket`, and those on both sides of `key`. The
 /// value of `key` does not count.
+///
+/// The sample has the first 256 entries, or 16 with [`Reach::Near`], and 8 on each side of the key.
 pub(in crate::fs) fn siblings(
     snapshot: &Snapshot,
     bucket: BucketRef,

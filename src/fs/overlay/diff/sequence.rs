@@ -82,6 +82,8 @@ pub(super) fn highest_id_in_unused(old: Merged<'_>, new: Merged<'_>, ino: Ino) -
 /// The job 1 is moved from `pending` to the empty bucket `done`: the application takes its IDs from
 /// `pending`. Or `users/carol/posts` gets the post 9, and the buckets beside it have such IDs without a
 /// sequence. Both are wrong for an application that starts to use the sequence of this bucket later.
+///
+/// The second case needs two or more sibling buckets with keys, and all of them must have such IDs.
 fn has_ids_from_elsewhere(old: Merged<'_>, new: Merged<'_>, ino: Ino) -> bool {
     let created = new.staged.entries(ino, Bound::Unbounded).filter(|(_, entry)| match *entry {
         Entry::Node { ino, .. } => !is_moved_from_remaining_bucket(old, new, ino),

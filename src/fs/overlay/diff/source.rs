@@ -238,7 +238,7 @@ impl<'a> SourceSearch<'a> {
     }
 
     /// Returns the format of the first values that the bucket `dir` has in the old tree, if there
-    /// are several and they have one.
+    /// are two or more and they have one.
     pub fn common_format(&self, dir: Ino) -> Option<Format> {
         let first_values = || self.old_values(dir, MAX_VALUES_PER_BUCKET);
         // A protobuf message need not have the text by which the format is detected.
