@@ -138,6 +138,7 @@ mod tests {
         assert_eq!(available(Path::new("/nonexistent")), None);
     }
 
+    // Proves T460.
     #[test]
     fn the_cgroup_v2_with_the_least_room_decides() {
         let with_pod_usage = |stat| {

@@ -55,7 +55,8 @@ pub(super) struct Paging {
 
 struct RandomMap {
     bytes: Mmap,
-    /// The length in bytes of the longest run that is requested as a whole.
+    /// The length in bytes of the longest run that is requested as a whole: a quarter of the
+    /// memory, up to [`MAX_REQUESTED_RUN`].
     max_run: usize,
 }
 
@@ -327,6 +328,7 @@ mod tests {
         }
     }
 
+    // Proves T460.
     #[test]
     fn files_share_the_room_and_the_maps_of_one_file_count_once() {
         // Other tests may hold claims, which are small in comparison.

@@ -254,6 +254,7 @@ fn an_etcd_snapshot_is_read_once_for_each_pass_as_root() {
     assert_reads_ahead("check", &reads);
 }
 
+// Proves T460.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_file_that_fits_keeps_the_read_ahead_of_the_kernel_as_root() {
