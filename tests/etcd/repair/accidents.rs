@@ -364,7 +364,7 @@ fn has_keys_of_emptied_member(state: &State) -> bool {
     state.keys().any(|key| key.contains("/emptied-written/"))
 }
 
-// Proves K327.
+// Proves K236.
 #[test]
 fn a_member_that_only_the_cluster_id_ties_is_no_base_without_force() {
     let mut judge = Judge::new();
@@ -390,7 +390,7 @@ fn a_member_that_only_the_cluster_id_ties_is_no_base_without_force() {
     judge.finish();
 }
 
-// Proves K327.
+// Proves K236.
 #[test]
 fn an_older_member_that_records_tie_is_still_a_base() {
     let mut judge = Judge::new();

@@ -45,7 +45,7 @@ fn cluster_with_dropped_write() -> Option<Cluster> {
     is_dropped.then_some(cluster)
 }
 
-// Proves K445.
+// Proves K402.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_repair_names_the_write_that_a_forced_start_has_dropped() {
@@ -56,7 +56,7 @@ fn a_repair_names_the_write_that_a_forced_start_has_dropped() {
     assert!(!report.contains("nothing is lost"), "{report}");
 }
 
-// Proves K310, K446.
+// Proves K310, K405.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn members_with_equal_ids_are_sides_unless_one_is_a_copy() {
@@ -81,7 +81,7 @@ fn members_with_equal_ids_are_sides_unless_one_is_a_copy() {
     assert_eq!(rows, [("one", "1 key, first /one"), ("two", "1 key, first /two")], "{report}");
 }
 
-// Proves K310, K447.
+// Proves K310, K401.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn any_of_equal_sides_is_kept_and_its_peer_url_can_be_corrected() {
