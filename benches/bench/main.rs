@@ -1,8 +1,10 @@
-//! Measures boltfs next to the same files on tmpfs, the real bbolt, and etcd's tools.
+//! Measures boltfs next to the same files on tmpfs and behind bindfs, the real bbolt, and etcd's
+//! tools.
 //!
 //! Run by `scripts/bench`, which builds what this needs. Each row measures its contestants in turn,
 //! several rounds in one run, and prints the medians and their ratio. Nothing here passes or fails.
 
+mod bindfs;
 #[path = "../../tests/common/cgroup.rs"]
 mod cgroup;
 mod cold;
@@ -17,6 +19,7 @@ mod measure;
 mod micro;
 mod mount;
 mod mounts;
+mod page;
 mod report;
 mod runner;
 #[allow(dead_code)]
@@ -70,10 +73,11 @@ const GROUPS: &[fn(&data::Place, &mut runner::Runner<'_>)] = &[
     micro::rendering,
 ];
 
-const USAGE: &str = "usage: scripts/bench [--quick] [--rounds N] [--only TEXT]… [--dir DIR] \
-                     [--etcd-size MIB] [--markdown FILE] [--svg FILE]
+const USAGE: &str = "usage: scripts/bench [--quick] [--page] [--rounds N] [--only TEXT]… \
+                     [--dir DIR] [--etcd-size MIB] [--markdown FILE] [--svg FILE]
 
   --quick        a tenth of the keys and three rounds: to try it out
+  --page         only the rows that benches/README.md shows
   --rounds N     measure each contestant N times (default: 7)
   --only TEXT    only the rows whose name has TEXT in it
   --dir DIR      the directory for the databases (default: target/bench); needs 25 GB
@@ -84,6 +88,7 @@ const USAGE: &str = "usage: scripts/bench [--quick] [--rounds N] [--only TEXT]�
 
 struct Options {
     quick: bool,
+    page: bool,
     rounds: usize,
     only: Vec<String>,
     dir: PathBuf,
@@ -95,6 +100,7 @@ struct Options {
 fn options() -> Option<Options> {
     let mut options = Options {
         quick: false,
+        page: false,
         rounds: 0,
         only: Vec::new(),
         dir: PathBuf::from("target/bench"),
@@ -107,6 +113,7 @@ fn options() -> Option<Options> {
         match arg.as_str() {
             "--bench" => {} // cargo's own
             "--quick" => options.quick = true,
+            "--page" => options.page = true,
             "--rounds" => options.rounds = args.next()?.parse().ok()?,
             "--only" => options.only.push(args.next()?),
             "--dir" => options.dir = args.next()?.into(),
@@ -134,12 +141,22 @@ fn main() {
     let dir = options.dir.canonicalize().unwrap();
     let place = data::Place::new(dir, options.quick, options.etcd_mib);
     let mut results = Vec::new();
+    let wanted = |name: &str| {
+        let is_named = options.only.iter().any(|only| name.contains(only.as_str()));
+        (options.only.is_empty() || is_named) && (!options.page || page::shows(name))
+    };
     for group in GROUPS {
-        let wanted = |name: &str| {
-            options.only.is_empty() || options.only.iter().any(|only| name.contains(only.as_str()))
-        };
         let mut runner = runner::Runner::new(options.rounds, &wanted, &mut results);
         group(&place, &mut runner);
+    }
+    if options.page {
+        // A row of time can bring a row of memory or of bytes read with it.
+        results.retain(|outcome| page::shows(&outcome.name));
+        for row in page::rows().filter(|row| wanted(row)) {
+            if !results.iter().any(|outcome| page::is_same_row(row, &outcome.name)) {
+                eprintln!("scripts/bench: this row of the page was not measured: {row}");
+            }
+        }
     }
     let table = report::markdown(&results, options.rounds);
     println!("\n{table}");

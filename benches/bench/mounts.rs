@@ -1,7 +1,8 @@
-//! Benchmarks of common tools in a mount, compared with the same files on tmpfs.
+//! Benchmarks of common tools in a mount, compared with the same files on tmpfs and behind bindfs.
 
+use super::bindfs::Bindfs;
 use super::data::{Freelist, Place};
-use super::measure::{sh, time, time_and_watch};
+use super::measure::{Sample, sh, time, time_and_watch};
 use super::mount::{BOLTFS, Mount, run};
 use super::runner::{Metric, Runner, text, thousand};
 use std::fs;
@@ -10,6 +11,105 @@ use std::process::Command;
 
 /// A word that no value has.
 pub const NOWHERE: &str = "no-such-text";
+
+/// Times `work` on a path of the tmpfs directory, through a new mount of bindfs.
+fn time_in_bindfs(place: &Place, path: &Path, work: impl FnOnce(&Path)) -> Sample {
+    let mount = Bindfs::new(place);
+    time(None, || work(&mount.path_of(path)))
+}
+
+/// Measures `read` on the bucket of `database` and on the same files. Each mount is cold.
+fn reading_row(
+    place: &Place,
+    runner: &mut Runner<'_>,
+    name: &str,
+    database: &Path,
+    read: &dyn Fn(&Path),
+) {
+    let files = place.files(database);
+    runner.mount_row(
+        name,
+        &mut || {
+            let mount = Mount::new(database, &[]);
+            time(Some(mount.pid), || read(&mount.bucket()))
+        },
+        &mut || time(None, || read(&files)),
+        &mut || time_in_bindfs(place, &files, read),
+    );
+}
+
+/// Like [`reading_row`], but each run of a baseline gets its own copy of the files.
+fn editing_row(
+    place: &Place,
+    runner: &mut Runner<'_>,
+    name: &str,
+    database: &Path,
+    edit: &dyn Fn(&Path),
+) {
+    let files = place.files(database);
+    let copy = place.shm("copy");
+    let in_copy = |measure: &dyn Fn() -> Sample| {
+        run(Command::new("cp").arg("-r").arg(&files).arg(&copy));
+        let sample = measure();
+        run(Command::new("rm").arg("-rf").arg(&copy));
+        sample
+    };
+    runner.mount_row(
+        name,
+        &mut || {
+            let mount = Mount::new(database, &[]);
+            time(Some(mount.pid), || edit(&mount.bucket()))
+        },
+        &mut || in_copy(&|| time(None, || edit(&copy))),
+        &mut || in_copy(&|| time_in_bindfs(place, &copy, edit)),
+    );
+}
+
+/// Measures `create` on a path that does not exist. In a mount of boltfs, that path is `new`.
+fn creating_row(
+    place: &Place,
+    runner: &mut Runner<'_>,
+    name: &str,
+    new: &str,
+    create: &dyn Fn(&Path),
+) {
+    let database = place.usual();
+    let copy = place.shm("copy");
+    let clean_up = |sample: Sample| {
+        run(Command::new("rm").arg("-r").arg(&copy));
+        sample
+    };
+    runner.mount_row(
+        name,
+        &mut || {
+            let mount = Mount::new(&database, &[]);
+            time(Some(mount.pid), || create(&mount.path().join(new)))
+        },
+        &mut || clean_up(time(None, || create(&copy))),
+        &mut || clean_up(time_in_bindfs(place, &copy, create)),
+    );
+}
+
+/// Measures `work` on the usual bucket and on `files`, in mounts in which it has already run.
+fn second_run_row(
+    place: &Place,
+    runner: &mut Runner<'_>,
+    name: &str,
+    files: &Path,
+    work: &dyn Fn(&Path),
+) {
+    work(files);
+    let mount = Mount::new(&place.usual(), &[]);
+    work(&mount.bucket());
+    let bindfs = Bindfs::new(place);
+    work(&bindfs.path_of(files));
+    runner.mount_row(
+        name,
+        &mut || time(Some(mount.pid), || work(&mount.bucket())),
+        &mut || time(None, || work(files)),
+        &mut || time(None, || work(&bindfs.path_of(files))),
+    );
+}
 
 pub fn searching(place: &Place, runner: &mut Runner<'_>) {
     let keys = thousand(place.keys);
@@ -20,26 +120,20 @@ pub fn searching(place: &Place, runner: &mut Runner<'_>) {
         return;
     }
     let database = place.usual();
-    let files = text(&place.files(&database));
-    let grep = |dir: &str| sh(&format!("grep -r {NOWHERE} {dir}"));
+    let grep = |dir: &Path| sh(&format!("grep -r {NOWHERE} {}", text(dir)));
     let cold = |options: &[&str]| {
         let mount = Mount::new(&database, options);
-        time(Some(mount.pid), || grep(&text(&mount.bucket())))
+        time(Some(mount.pid), || grep(&mount.bucket()))
     };
-    runner.row(&first, &mut || cold(&[]), Some(("tmpfs", &mut || time(None, || grep(&files)))));
+    reading_row(place, runner, &first, &database, &grep);
     runner.row(
         &prefetch,
         &mut || cold(&[]),
         Some(("-o noprefetch", &mut || cold(&["-o", "noprefetch"]))),
     );
-    let mount = Mount::new(&database, &[]);
-    let bucket = text(&mount.bucket());
-    grep(&bucket);
-    runner.row(
-        &again,
-        &mut || time(Some(mount.pid), || grep(&bucket)),
-        Some(("tmpfs", &mut || time(None, || grep(&files)))),
-    );
+    if runner.wants(&[&again]) {
+        second_run_row(place, runner, &again, &place.files(&database), &grep);
+    }
 }
 
 pub fn ripgrep(place: &Place, runner: &mut Runner<'_>) {
@@ -48,36 +142,18 @@ pub fn ripgrep(place: &Place, runner: &mut Runner<'_>) {
         if !runner.wants(&[&name]) {
             continue;
         }
-        let database = place.usual();
-        let files = text(&place.files(&database));
         // With --binary, rg searches to the end of a value that has a NUL byte, as grep does.
-        let rg = |dir: &str| sh(&format!("{command} --no-config --binary {NOWHERE} {dir}"));
-        runner.row(
-            &name,
-            &mut || {
-                let mount = Mount::new(&database, &[]);
-                time(Some(mount.pid), || rg(&text(&mount.bucket())))
-            },
-            Some(("tmpfs", &mut || time(None, || rg(&files)))),
-        );
+        let rg =
+            |dir: &Path| sh(&format!("{command} --no-config --binary {NOWHERE} {}", text(dir)));
+        reading_row(place, runner, &name, &place.usual(), &rg);
     }
 }
 
 pub fn listing(place: &Place, runner: &mut Runner<'_>) {
     let name = format!("ls -U of {} keys", thousand(place.keys));
     if runner.wants(&[&name]) {
-        let database = place.usual();
-        let files = text(&place.files(&database));
-        runner.row(
-            &name,
-            &mut || {
-                let mount = Mount::new(&database, &[]);
-                time(Some(mount.pid), || {
-                    sh(&format!("ls -U {}", text(&mount.bucket())));
-                })
-            },
-            Some(("tmpfs", &mut || time(None, || sh(&format!("ls -U {files}"))))),
-        );
+        let ls = |dir: &Path| sh(&format!("ls -U {}", text(dir)));
+        reading_row(place, runner, &name, &place.usual(), &ls);
     }
 }
 
@@ -93,17 +169,8 @@ pub fn looking(place: &Place, runner: &mut Runner<'_>) {
         return;
     }
     let database = place.large();
-    let files = text(&place.files(&database));
     for (name, line) in &rows {
-        runner.row(
-            name,
-            &mut || {
-                let mount = Mount::new(&database, &[]);
-                let line = line.replace("DIR", &text(&mount.bucket()));
-                time(Some(mount.pid), || sh(&line))
-            },
-            Some(("tmpfs", &mut || time(None, || sh(&line.replace("DIR", &files))))),
-        );
+        reading_row(place, runner, name, &database, &|dir| sh(&line.replace("DIR", &text(dir))));
     }
 }
 
@@ -112,22 +179,8 @@ pub fn removing(place: &Place, runner: &mut Runner<'_>) {
     if !runner.wants(&[&name]) {
         return;
     }
-    let database = place.usual();
-    let files = place.files(&database);
-    let copy = place.shm("copy");
-    runner.row(
-        &name,
-        &mut || {
-            let mount = Mount::new(&database, &[]);
-            time(Some(mount.pid), || {
-                sh(&format!("rm -r {}", text(&mount.bucket())));
-            })
-        },
-        Some(("tmpfs", &mut || {
-            run(Command::new("cp").arg("-r").arg(&files).arg(&copy));
-            time(None, || sh(&format!("rm -r {}", text(&copy))))
-        })),
-    );
+    let rm = |dir: &Path| sh(&format!("rm -r {} || exit 2", text(dir)));
+    editing_row(place, runner, &name, &place.usual(), &rm);
 }
 
 pub fn copying(place: &Place, runner: &mut Runner<'_>) {
@@ -135,22 +188,9 @@ pub fn copying(place: &Place, runner: &mut Runner<'_>) {
     if !runner.wants(&[&name]) {
         return;
     }
-    let database = place.usual();
-    let files = place.files(&database);
-    let copy = place.shm("copy");
-    let cp = |to: &Path| sh(&format!("cp -r {} {}", text(&files), text(to)));
-    runner.row(
-        &name,
-        &mut || {
-            let mount = Mount::new(&database, &[]);
-            time(Some(mount.pid), || cp(&mount.path().join("new")))
-        },
-        Some(("tmpfs", &mut || {
-            let sample = time(None, || cp(&copy));
-            fs::remove_dir_all(&copy).unwrap();
-            sample
-        })),
-    );
+    let files = place.files(&place.usual());
+    let cp = |to: &Path| sh(&format!("cp -r {} {} || exit 2", text(&files), text(to)));
+    creating_row(place, runner, &name, "new", &cp);
 }
 
 pub fn replacing(place: &Place, runner: &mut Runner<'_>) {
@@ -160,22 +200,8 @@ pub fn replacing(place: &Place, runner: &mut Runner<'_>) {
         return;
     }
     let database = place.database("json", keys, 200);
-    let files = place.files(&database);
-    let copy = place.shm("copy");
     let sed = |dir: &Path| sh(&format!("cd {} && sed -i s/item/part/ * || exit 2", text(dir)));
-    runner.row(
-        &name,
-        &mut || {
-            let mount = Mount::new(&database, &[]);
-            time(Some(mount.pid), || sed(&mount.bucket()))
-        },
-        Some(("tmpfs", &mut || {
-            run(Command::new("cp").arg("-r").arg(&files).arg(&copy));
-            let sample = time(None, || sed(&copy));
-            fs::remove_dir_all(&copy).unwrap();
-            sample
-        })),
-    );
+    editing_row(place, runner, &name, &database, &sed);
 }
 
 pub fn keeping(place: &Place, runner: &mut Runner<'_>) {
@@ -193,28 +219,13 @@ pub fn keeping(place: &Place, runner: &mut Runner<'_>) {
         let (up, name) = up.zip(name).unwrap();
         sh(&format!("tar c -C {} {}", text(up), name.display()));
     };
-    runner.row(
-        &tar,
-        &mut || {
-            let mount = Mount::new(&database, &[]);
-            time(Some(mount.pid), || pack(&mount.bucket()))
-        },
-        Some(("tmpfs", &mut || time(None, || pack(&files)))),
-    );
+    reading_row(place, runner, &tar, &database, &pack);
     if !runner.wants(&[&rsync]) {
         return;
     }
     let sync = |to: &Path| sh(&format!("rsync -a {}/ {}", text(&files), text(to)));
-    let mount = Mount::new(&database, &[]);
     let copy = place.shm("copy");
-    let target = mount.bucket();
-    sync(&target);
-    sync(&copy);
-    runner.row(
-        &rsync,
-        &mut || time(Some(mount.pid), || sync(&target)),
-        Some(("tmpfs", &mut || time(None, || sync(&copy)))),
-    );
+    second_run_row(place, runner, &rsync, &copy, &sync);
     fs::remove_dir_all(&copy).unwrap();
 }
 
@@ -226,23 +237,10 @@ pub fn large_value(place: &Place, runner: &mut Runner<'_>) {
         return;
     }
     let blob = place.blob(place.large);
-    let usual = place.usual();
-    let copy = place.shm("copy");
     let dd = |from: &Path, to: &Path| {
-        sh(&format!("dd bs=1M status=none if={} of={}", text(from), text(to)));
+        sh(&format!("dd bs=1M status=none if={} of={} || exit 2", text(from), text(to)));
     };
-    runner.row(
-        &write,
-        &mut || {
-            let mount = Mount::new(&usual, &[]);
-            time(Some(mount.pid), || dd(&blob, &mount.bucket().join("large")))
-        },
-        Some(("tmpfs", &mut || {
-            let sample = time(None, || dd(&blob, &copy));
-            fs::remove_file(&copy).unwrap();
-            sample
-        })),
-    );
+    creating_row(place, runner, &write, "bucket-000000/large", &|to| dd(&blob, to));
     let database = place.disk(&format!("large-value-{}.db", place.large));
     if !database.exists() {
         let new = place.disk("large-value.new");
@@ -253,14 +251,15 @@ pub fn large_value(place: &Place, runner: &mut Runner<'_>) {
         drop(mount);
         fs::rename(&new, &database).unwrap();
     }
-    runner.row(
+    runner.mount_row(
         &read,
         &mut || {
             let mount = Mount::new(&database, &[]);
             let file = mount.bucket().join("large");
             time(Some(mount.pid), || dd(&file, Path::new("/dev/null")))
         },
-        Some(("tmpfs", &mut || time(None, || dd(&blob, Path::new("/dev/null"))))),
+        &mut || time(None, || dd(&blob, Path::new("/dev/null"))),
+        &mut || time_in_bindfs(place, &blob, |file| dd(file, Path::new("/dev/null"))),
     );
 }
 

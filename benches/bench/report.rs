@@ -37,16 +37,22 @@ fn ratio(value: f64) -> String {
 /// Formats the results as a table, headed by a description of the machine.
 pub fn markdown(results: &[Outcome], rounds: usize) -> String {
     let mut text = format!("{}; medians of {rounds} interleaved rounds\n\n", machine());
-    text.push_str("| operation | boltfs | baseline | ratio | CPU ratio |\n");
-    text.push_str("| --- | ---: | ---: | ---: | ---: |\n");
+    text.push_str(
+        "| operation | boltfs | baseline | ratio | CPU ratio | bindfs | ratio to bindfs |\n",
+    );
+    text.push_str("| --- | ---: | ---: | ---: | ---: | ---: | ---: |\n");
     for outcome in results {
         let baseline = match &outcome.baseline {
             Some((label, sample)) => format!("{label} {}", outcome.shown(sample)),
             None => String::new(),
         };
+        let (bindfs, bindfs_ratio) = match &outcome.bindfs {
+            Some(bindfs) => (seconds(bindfs.seconds), ratio(bindfs.ratio)),
+            None => Default::default(),
+        };
         let _ = writeln!(
             text,
-            "| {} | {} | {baseline} | {} | {} |",
+            "| {} | {} | {baseline} | {} | {} | {bindfs} | {bindfs_ratio} |",
             outcome.name,
             outcome.shown(&outcome.ours),
             ratio(outcome.ratio),
@@ -77,8 +83,10 @@ fn machine() -> String {
         text.lines().next().map(str::to_owned)
     };
     let grep = first_line("grep", "--version").unwrap_or_default();
+    let bindfs = first_line("bindfs", "--version").unwrap_or_default();
     format!(
-        "{model}, {cores} cores, {memory:.0} GiB, Linux {}, {grep}, load {load} at the end",
+        "{model}, {cores} cores, {memory:.0} GiB, Linux {}, {grep}, {bindfs}, load {load} at the \
+         end",
         kernel.trim()
     )
 }

@@ -22,6 +22,14 @@ pub struct Outcome {
     /// The median of the ratios of each round, not the ratio of the medians.
     pub ratio: f64,
     pub cpu_ratio: f64,
+    /// The second baseline of an operation in a mount.
+    pub bindfs: Option<Comparison>,
+}
+
+/// The median time of a baseline, and the median ratio of the time of boltfs to that time.
+pub struct Comparison {
+    pub seconds: f64,
+    pub ratio: f64,
 }
 
 /// Measures rows, in turn within each round.
@@ -58,9 +66,32 @@ impl<'a> Runner<'a> {
         if !self.wants(&[name]) {
             return;
         }
-        let (label, baseline) = baseline.unzip();
-        let (mine, theirs) = self.measure(name, ours, baseline);
-        self.add(name, Metric::Time, &mine, label.map(|label| (label, &theirs[..])));
+        if let Some((label, baseline)) = baseline {
+            let [mine, theirs] = self.measure(name, [ours, baseline]);
+            self.add(name, Metric::Time, &mine, Some((label, &theirs)));
+        } else {
+            let [mine] = self.measure(name, [ours]);
+            self.add(name, Metric::Time, &mine, None);
+        }
+    }
+
+    /// Measures the time of an operation in a mount, on tmpfs, and behind bindfs.
+    pub fn mount_row(
+        &mut self,
+        name: &str,
+        ours: Contestant<'_>,
+        tmpfs: Contestant<'_>,
+        bindfs: Contestant<'_>,
+    ) {
+        if !self.wants(&[name]) {
+            return;
+        }
+        let [mine, tmpfs, bindfs] = self.measure(name, [ours, tmpfs, bindfs]);
+        self.add(name, Metric::Time, &mine, Some(("tmpfs", &tmpfs)));
+        self.results.last_mut().unwrap().bindfs = Some(Comparison {
+            seconds: median(bindfs.iter().map(|s| s.wall)),
+            ratio: median(mine.iter().zip(&bindfs).map(|(a, b)| a.wall / b.wall)),
+        });
     }
 
     /// Like [`row`](Self::row), and adds a second row with the bytes read from the disk.
@@ -70,36 +101,28 @@ impl<'a> Runner<'a> {
         ours: Contestant<'_>,
         (label, baseline): (&'static str, Contestant<'_>),
     ) {
-        let (mine, theirs) = self.measure(name, ours, Some(baseline));
+        let [mine, theirs] = self.measure(name, [ours, baseline]);
         self.add(name, Metric::Time, &mine, Some((label, &theirs)));
         self.add(&format!("{name}: bytes read"), Metric::Read, &mine, Some((label, &theirs)));
     }
 
-    /// Returns the samples of `ours` and of the baseline, one for each round.
-    fn measure(
+    /// Returns the samples of each contestant, one for each round.
+    fn measure<const N: usize>(
         &self,
         name: &str,
-        ours: Contestant<'_>,
-        mut baseline: Option<Contestant<'_>>,
-    ) -> (Vec<Sample>, Vec<Sample>) {
+        contestants: [Contestant<'_>; N],
+    ) -> [Vec<Sample>; N] {
         eprint!("{name} ");
-        let mut mine = Vec::new();
-        let mut theirs = Vec::new();
+        let mut samples = [const { Vec::new() }; N];
         for round in 0..self.rounds {
-            // The second contestant finds warmer caches, so the order alternates.
-            if round % 2 == 0 {
-                mine.push(ours());
-            }
-            if let Some(baseline) = &mut baseline {
-                theirs.push(baseline());
-            }
-            if round % 2 == 1 {
-                mine.push(ours());
+            // A later contestant finds warmer caches, so the order rotates.
+            for turn in (0..N).map(|turn| (round + turn) % N) {
+                samples[turn].push(contestants[turn]());
             }
             eprint!(".");
         }
         eprintln!();
-        (mine, theirs)
+        samples
     }
 
     /// Adds a row whose samples the caller has taken.
@@ -132,6 +155,7 @@ impl<'a> Runner<'a> {
             ratio: ratio(of),
             cpu_ratio: if metric == Metric::Read { f64::NAN } else { ratio(|s| s.cpu) },
             baseline: baseline.map(|(label, samples)| (label, medians(samples))),
+            bindfs: None,
         });
     }
 }
