@@ -1,12 +1,13 @@
 //! Compacts and defragments the database of an etcd that is down, and clears its NOSPACE alarm.
 
+mod cluster;
 pub mod remaining_values;
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::datadir::notices::Inherited;
+use self::cluster::{is_member_of_several, online_compaction};
 use super::directory::DataDir;
 use super::meta::{AlarmKind, Cluster};
 use super::mvcc::compact::{CompactError, CompactionPlan, plan};
@@ -184,16 +185,6 @@ impl EtcdCompaction {
 /// that the others refuse. Its WAL is left to etcd, which knows what the others have committed.
 fn stays_in_cluster(path: &Path, destination: &Destination, state: &Snapshot) -> bool {
     destination.output().is_none() && is_member_of_several(path, state)
-}
-
-/// Returns true if the database at `path` is in the data directory of a member that has peers.
-fn is_member_of_several(path: &Path, state: &Snapshot) -> bool {
-    DataDir::of_database(path).is_some() && Cluster::read(state).members.len() > 1
-}
-
-/// Returns the etcdctl command that compacts all members of a running cluster at `revision`.
-fn online_compaction(state: &Snapshot, revision: i64) -> String {
-    Inherited::of(state).etcdctl(&format!("compact {revision}"))
 }
 
 /// Says how a member of several keeps the same compact revision as its peers.

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::{is_member_of_several, online_compaction};
+use super::cluster::{is_member_of_several, online_compaction};
 use crate::bolt::Snapshot;
 use crate::etcd::datadir::notices::deleted_values_remain;
 use crate::etcd::directory::DataDir;
