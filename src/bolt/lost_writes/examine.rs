@@ -294,7 +294,8 @@ fn other_state(state: &Snapshot) -> Option<Snapshot> {
     Snapshot::open(state.map().clone(), options).ok()
 }
 
-/// Returns true if nothing in the file contradicts the root page of `state`, which has plain keys.
+/// Returns true if the freelist or the `other` state confirms the root page of `state`, which has
+/// plain keys.
 ///
 /// For example, the root of transaction 9 has the plain key `version` and the bucket `users`. If
 /// the root of transaction 8 has `users` too, the key counts as the application's own. If that root
@@ -323,7 +324,7 @@ fn is_plausible_root(state: &Snapshot, other: Option<&Snapshot>, tests: &Examina
 
     // The two root pages agree, but both may be stale leaves of one bucket.
     if meta.freelist != NO_FREELIST && !tests.is_freelist_lost() {
-        // The pages that a stale root cuts off would show as a leak.
+        // The pages that a stale root cuts off would show as a leak, which has its own finding.
         return true;
     }
     if common.iter().any(Element::is_bucket) {

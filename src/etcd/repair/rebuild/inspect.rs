@@ -176,6 +176,7 @@ fn has_stale_top<'a>(
     }
     let pages = PageSurvey::read(file, &|| {}).records_without_tree(file);
     let steps = Steps::read(wal, u64::MAX);
+    // The lost end of a shorter WAL could hide a later put of the same value.
     let wal_reaches_root = wal.last_entry().is_some_and(|last| last.index >= root.applied);
     for stored in &pages.records {
         if let Some(gap) = leading_gap
