@@ -115,9 +115,11 @@ fn a_journal_of_0_6_0_or_later_is_recovered() {
 
 /// The mount had `--int`, which a recovery adopts from the journal.
 #[test]
-fn a_journal_of_0_8_0_encodes_its_numbers_again() {
-    for options in ["--recover", "--recover --int", "--recover-partial"] {
-        let lines = format!("boltfs {options} --values all db mnt; boltfs umount mnt");
-        assert_commits_the_edits_of("0.8.0", &killed_mount("0.8.0"), &lines);
+fn a_journal_of_0_8_0_or_later_encodes_its_numbers_again() {
+    for version in ["0.8.0", "0.9.0"] {
+        for options in ["--recover", "--recover --int", "--recover-partial"] {
+            let lines = format!("boltfs {options} --values all db mnt; boltfs umount mnt");
+            assert_commits_the_edits_of(version, &killed_mount(version), &lines);
+        }
     }
 }

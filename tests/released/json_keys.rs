@@ -50,3 +50,8 @@ fn the_json_keys_of_0_7_0_are_printed() {
 fn the_json_keys_of_0_8_0_are_printed() {
     assert_keys_are_printed("0.8.0", include_str!("0.8.0/json-keys.txt"));
 }
+
+#[test]
+fn the_json_keys_of_0_9_0_are_printed() {
+    assert_keys_are_printed("0.9.0", include_str!("0.9.0/json-keys.txt"));
+}
