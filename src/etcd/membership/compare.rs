@@ -625,7 +625,7 @@ impl<'a> MemberState<'a> {
     }
 
     /// Returns true if the member `id` is removed at the committed index.
-    pub fn has_removed(&self, id: u64) -> bool {
+    fn has_removed(&self, id: u64) -> bool {
         let in_raft = |wal| committed_members(&self.cluster, wal);
         self.cluster.removed.contains(&id)
             || self.wal.as_ref().is_some_and(|wal| in_raft(wal).has_removed(id))

@@ -89,8 +89,6 @@ pub struct MemberDirectory<'a> {
     pub verdict: MemberVerdict,
     /// The members among which this one must find a quorum.
     electorate: Electorate,
-    /// The member knows that its cluster has removed it, and so casts no vote.
-    is_removed: bool,
 }
 
 impl<'a> MemberDirectory<'a> {
@@ -116,7 +114,6 @@ impl<'a> MemberDirectory<'a> {
             compact_revision: state.cluster.compaction.revision(),
             verdict,
             electorate: state.electorate(),
-            is_removed: state.id().is_some_and(|id| state.has_removed(id)),
         }
     }
 }
@@ -163,7 +160,7 @@ impl MembersReport<'_> {
     /// Returns true if the healthy members can elect a leader, which may lack committed writes.
     fn has_healthy_majority(&self, choice: &Choice) -> bool {
         let healthy_ids: BTreeSet<u64> = (0..self.directories.len())
-            .filter(|&number| self.is_healthy(number) && !self.directories[number].is_removed)
+            .filter(|&number| self.is_healthy(number))
             .filter_map(|number| self.directories[number].id)
             .collect();
         self.directories[choice.member].electorate.is_quorum(&healthy_ids)
