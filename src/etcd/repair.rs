@@ -228,7 +228,7 @@ impl Repair {
             let wal = files.read_wal()?;
             let obstacle = diagnosis.database.as_ref().and_then(|database| {
                 let outlook = Outlook::of(&files.directory, &database.snapshot, &wal);
-                ServingObstacle::of(&outlook, &self.arguments())
+                ServingObstacle::of(&outlook, &self.arguments(), self.output.is_some())
             });
             let note = if self.output.is_some() {
                 None

@@ -53,6 +53,10 @@ fn a_member_whose_only_peer_is_gone_gets_the_steps_to_a_new_cluster() {
     for alarm in ["--force", "warning", "hint", "never"] {
         assert!(!check.contains(alarm), "{check}");
     }
+    let copied = exits(&cluster.case, 0, "repair m0 --output copy.db");
+    let to_output = printed_after(&copied, "make a new cluster of it").strip_prefix("boltfs ");
+    assert_contains(&exits_unchanged(&cluster.case, "m0", 1, to_output.unwrap()), "Repaired");
+
     let [compare, alone, start] = recover_alone(&cluster, &truth).try_into().unwrap();
     assert_contains(&compare, "boltfs check DIR1 DIR2");
     assert_contains(&alone, "--force-new-cluster");
