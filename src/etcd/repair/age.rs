@@ -7,12 +7,12 @@ use std::collections::HashMap;
 
 use super::audit::requests::{NO_LEASE, request_of};
 use crate::bolt::{Map, OpenOptions, Snapshot};
-use crate::etcd::meta::{Cluster, CompactionState};
+use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::mvcc::history::records;
 use crate::etcd::mvcc::record::Record;
 use crate::etcd::wal::read::Wal;
-use crate::etcd::wal::request::{Put, PutCondition};
+use crate::etcd::wal::request::{Put, PutCondition, Request};
 
 /// Returns true if `state` is older than the first entry of `wal`.
 ///
@@ -31,7 +31,7 @@ pub fn precedes_wal(state: &Snapshot, wal: &Wal<'_>) -> bool {
     if first_run.first <= applied.saturating_add(1) {
         return false;
     }
-    !has_most_puts(state, wal)
+    share_of_puts(state, wal) != PutShare::Most
 }
 
 /// Returns the revision of the database in `map` if it [precedes](precedes_wal) `wal`, as a backup
@@ -44,78 +44,130 @@ pub fn outdated_revision(map: &Map, wal: &Wal<'_>) -> Option<i64> {
     last_revision(&state).ok()
 }
 
-/// Returns the puts of the committed entries, in raft order.
-fn committed_puts<'a>(wal: &Wal<'a>) -> Vec<(Put<'a>, PutCondition)> {
+/// The share of a WAL's committed puts that a state has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PutShare {
+    /// More than half of all puts, or of the updates under `mod = N`.
+    Most,
+    /// At most half. The others may have failed, or a compaction may have removed their records.
+    Few,
+    /// At most half, and the state is from before one of the others.
+    EndsEarly,
+}
+
+/// Looks for the committed puts of `wal` in `state`.
+pub fn share_of_puts(state: &Snapshot, wal: &Wal<'_>) -> PutShare {
+    let mut stored = StoredPuts::read(state);
     let mut puts = Vec::new();
     for entry in wal.all_entries().filter(|entry| entry.index <= wal.hard_state.commit) {
-        if let Some((_, request)) = request_of(entry)
-            && let Some(txn) = request.into_txn()
-        {
+        let Some((_, request)) = request_of(entry) else {
+            continue;
+        };
+        stored.may_have_refused |= matches!(request, Request::Alarm { .. } | Request::Auth(_));
+        if let Some(txn) = request.into_txn() {
             txn.visit_puts(&mut |put, condition| puts.push((put, condition)));
         }
     }
-    puts
-}
 
-/// Returns true if `state` has more than half of the committed puts of `wal`.
-pub fn has_most_puts(state: &Snapshot, wal: &Wal<'_>) -> bool {
-    let mut stored = StoredPuts::read(state);
-    let puts = committed_puts(wal);
-    let mut found = 0;
-    let mut total = puts.len();
+    let mut all = Tally::default();
+    // Revisions decide these puts, so they can show a later state that has compacted the others.
+    let mut updates = Tally::default();
     // For each key, the puts since the last one that was found.
     let mut unknown_puts: HashMap<&[u8], usize> = HashMap::new();
+    let mut has_ended = false;
     for (put, condition) in puts {
-        match stored.take(put, condition) {
-            Presence::Found => {
-                found += 1;
-                if stored.is_compacted {
-                    // A compaction removes the overwritten values, so those puts do not count.
-                    total -= unknown_puts.remove(put.key).unwrap_or(0);
-                }
+        // A state that has not reached one put has reached no later one, whatever its values.
+        let presence = if has_ended { Presence::NotReached } else { stored.take(put, condition) };
+        all.add(presence);
+        if let PutCondition::ModRevision(_) = condition {
+            updates.add(presence);
+        }
+        match presence {
+            Presence::Found if stored.is_compacted => {
+                // A compaction removes the overwritten values, so those puts do not count.
+                all.missing -= unknown_puts.remove(put.key).unwrap_or(0);
             }
+            Presence::Found | Presence::Repeated => {}
             Presence::Unknown => *unknown_puts.entry(put.key).or_default() += 1,
-            // A state that has not reached this put has reached no later one, whatever its values.
-            Presence::NotReached => break,
+            Presence::NotReached => has_ended = true,
         }
     }
-    found > total / 2
+    if all.found > all.missing || updates.found > updates.missing {
+        PutShare::Most
+    } else if has_ended {
+        PutShare::EndsEarly
+    } else {
+        PutShare::Few
+    }
 }
 
 /// The trace of one put in a state.
+#[derive(Clone, Copy)]
 enum Presence {
     /// The state has the put, or a later write of its key.
     Found,
+    /// The state has the value, but only in records that earlier puts explain.
+    Repeated,
     /// The put may have failed, or a compaction may have removed its record.
     Unknown,
     /// The state is from before the put.
     NotReached,
 }
 
+#[derive(Default)]
+struct Tally {
+    found: usize,
+    missing: usize,
+}
+
+impl Tally {
+    fn add(&mut self, presence: Presence) {
+        match presence {
+            Presence::Found => self.found += 1,
+            Presence::Unknown | Presence::NotReached => self.missing += 1,
+            Presence::Repeated => {}
+        }
+    }
+}
+
+/// The numbers of records and of puts with one key and value.
+#[derive(Default)]
+struct ValueCounts {
+    records: usize,
+    puts: usize,
+    /// The puts whose record the state must have, if it has reached them.
+    certain_puts: usize,
+}
+
 /// The records of a state, by key and value.
 #[derive(Default)]
 struct StoredPuts<'a> {
-    /// The number of records with each key and value that no put has explained yet.
-    unexplained: HashMap<(&'a [u8], &'a [u8]), usize>,
+    values: HashMap<(&'a [u8], &'a [u8]), ValueCounts>,
     /// The revision of the last record of each key.
     last_revisions: HashMap<&'a [u8], i64>,
     is_compacted: bool,
+    /// An alarm or a missing permission may have stopped any put.
+    may_have_refused: bool,
 }
 
 impl<'a> StoredPuts<'a> {
     fn read(state: &'a Snapshot) -> StoredPuts<'a> {
-        let is_compacted = CompactionState::read(state).compact_revision().is_some();
-        let mut stored = StoredPuts { is_compacted, ..StoredPuts::default() };
+        let cluster = Cluster::read(state);
+        let mut stored = StoredPuts {
+            is_compacted: cluster.compaction.compact_revision().is_some(),
+            may_have_refused: cluster.auth || !cluster.alarms.is_empty(),
+            ..StoredPuts::default()
+        };
         for Record { key, kv } in records(state).flatten() {
             stored.last_revisions.insert(kv.key, key.revision.main);
             if !key.is_tombstone {
-                *stored.unexplained.entry((kv.key, kv.value)).or_default() += 1;
+                stored.values.entry((kv.key, kv.value)).or_default().records += 1;
             }
         }
         stored
     }
 
-    /// Looks for `put`. Each record is found only once.
+    /// Looks for `put`, the next one in raft order. Each record is found only once.
     fn take(&mut self, put: Put<'a>, condition: PutCondition) -> Presence {
         if let PutCondition::ModRevision(read_revision) = condition {
             // The client has read the key at this revision, so revisions decide and values do not.
@@ -125,17 +177,24 @@ impl<'a> StoredPuts<'a> {
                 _ => Presence::Unknown,
             };
         }
-        if let Some(records) = self.unexplained.get_mut(&(put.key, put.value))
-            && *records > 0
-        {
-            *records -= 1;
-            return Presence::Found;
-        }
         // etcd refuses a put whose lease has ended, or that keeps a part of a missing key.
         let may_have_failed = condition != PutCondition::None
+            || self.may_have_refused
             || put.lease != NO_LEASE
             || put.ignore_value
             || put.ignore_lease;
-        if may_have_failed || self.is_compacted { Presence::Unknown } else { Presence::NotReached }
+        let is_certain = !may_have_failed && !self.is_compacted;
+        let Some(counts) = self.values.get_mut(&(put.key, put.value)) else {
+            return if is_certain { Presence::NotReached } else { Presence::Unknown };
+        };
+        counts.puts += 1;
+        counts.certain_puts += usize::from(is_certain);
+        if counts.certain_puts > counts.records {
+            Presence::NotReached
+        } else if counts.puts > counts.records {
+            Presence::Repeated
+        } else {
+            Presence::Found
+        }
     }
 }

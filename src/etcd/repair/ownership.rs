@@ -14,9 +14,9 @@
 
 mod placement;
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap};
 
-use super::age::has_most_puts;
+use super::age::{PutShare, share_of_puts};
 use super::audit::pages::visit_records;
 use super::audit::requests::{NO_LEASE, Write, request_of};
 use crate::bolt::{Map, Snapshot};
@@ -25,8 +25,9 @@ use crate::etcd::mvcc::history::{is_guess, records};
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::{KeyValue, Record};
 use crate::etcd::wal::continuity::{self, Continuity, Mismatch};
+use crate::etcd::wal::entry::RaftEntry;
 use crate::etcd::wal::read::Wal;
-use crate::etcd::wal::request::{CompareOperator, CompareTarget, Request};
+use crate::etcd::wal::request::{CompareOperator, CompareTarget, Put, PutCondition, Request};
 use crate::k8s::object;
 pub use placement::{BackupPosition, Ownership};
 use placement::{Evidence, Order, WalPuts};
@@ -360,8 +361,8 @@ impl<'a> Comparison<'a> {
     ///
     /// Example: a cluster was restored from the backup, and its new WAL has 32 puts. The backup has
     /// the values of the last 12, which are settings that the application has put again. The answer
-    /// is wrong for a later backup that has overwritten and compacted the other 20, if no page is
-    /// left to show that.
+    /// is wrong for a backup from after a further restore that has overwritten and compacted the
+    /// other 20, if no page is left to show that.
     fn has_only_repeated_values(&self, backup: &Snapshot, puts: WalPuts, wal: &Wal<'_>) -> bool {
         let counts_as_later = match puts {
             WalPuts::Proved | WalPuts::Found => true,
@@ -379,7 +380,13 @@ impl<'a> Comparison<'a> {
             // The backup has compacted every revision of the pages, and so may lack most puts.
             return false;
         }
-        !has_most_puts(backup, wal)
+        match share_of_puts(backup, wal) {
+            PutShare::Most => false,
+            // A backup with the WAL's member is usually of the same raft log, so it takes a proof
+            // to overrule its later raft index.
+            PutShare::Few => !self.shares_member,
+            PutShare::EndsEarly => true,
+        }
     }
 
     fn classify(&self, puts: &FoundPuts, order: Order) -> WalPuts {
@@ -399,14 +406,17 @@ impl<'a> Comparison<'a> {
     /// Looks for the committed puts of `wal` among the records of the backup.
     fn find_puts(&self, wal: &Wal<'_>) -> FoundPuts {
         let records = self.records.iter();
-        let values: HashSet<_> = records.map(|own| (own.kv.key, own.kv.value)).collect();
+        // The records are in revision order, so each value keeps its last revision.
+        let revisions: HashMap<_, _> =
+            records.map(|own| ((own.kv.key, own.kv.value), own.key.revision.main)).collect();
         let mut puts = FoundPuts::default();
-        for entry in wal.all_entries() {
-            let write = Write::of(entry).filter(|write| write.index <= wal.hard_state.commit);
-            let Some(put) = write.and_then(|write| write.puts.first().copied()) else {
+        for entry in wal.all_entries().filter(|entry| entry.index <= wal.hard_state.commit) {
+            let Some((put, condition)) = first_put(entry) else {
                 continue;
             };
-            if values.contains(&(put.key, put.value)) {
+            if let Some(&revision) = revisions.get(&(put.key, put.value))
+                && condition.allows(revision)
+            {
                 puts.found += 1;
                 puts.missed_at_end = 0;
                 puts.lacks_certain_put = false;
@@ -420,6 +430,16 @@ impl<'a> Comparison<'a> {
         }
         puts
     }
+}
+
+/// Returns the first put in the request of `entry`, with its condition.
+fn first_put(entry: RaftEntry<'_>) -> Option<(Put<'_>, PutCondition)> {
+    let (_, request) = request_of(entry)?;
+    let mut first = None;
+    request.into_txn()?.visit_puts(&mut |put, condition| {
+        first.get_or_insert((put, condition));
+    });
+    first
 }
 
 /// The numbers of a WAL's puts that a backup has, and lacks. A put that a compaction can have

@@ -232,8 +232,12 @@ impl<'a> Walk<'a> {
                 Operation::Put(put) => puts.push(*put),
                 other => has_deletion |= matches!(other, Operation::Delete(_)),
             });
-            has_newest_put |=
-                newest.is_some_and(|kv| puts.iter().any(|put| may_have_produced(put, &kv)));
+            if let Some(newest) = newest {
+                transaction.visit_puts(&mut |put, condition| {
+                    has_newest_put |=
+                        may_have_produced(&put, &newest) && condition.allows(newest.mod_revision);
+                });
+            }
             // Beyond the limit the walk refutes nothing, and only looks for the newest key.
             if self.deleted_ranges.len() > MAX_RANGES {
                 if has_newest_put {

@@ -173,6 +173,51 @@ fn a_backup_from_after_a_restore_is_newer_despite_its_low_raft_index() {
     assert_eq!(failure_of(&dirs, "--from newer.db", &truth), None);
 }
 
+// Proves K452.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn updates_after_a_restore_do_not_tie_the_old_raft_index_to_the_new_wal() {
+    let toggle = |etcd: &Gateway, count: usize| {
+        for n in 0..count {
+            update(etcd, &format!("/switch{}", n % 5), ["on", "off"][n % 2]);
+        }
+    };
+    let dirs = DataDirs::stopped_after(&[], |etcd| {
+        toggle(&Gateway::new(etcd), 20);
+        save(etcd, "nightly.db");
+    });
+    dirs.sh("rm -r d");
+    dirs.restore("nightly.db", "d");
+    let etcd = dirs.start("d");
+    toggle(&Gateway::new(&etcd), 65);
+    let truth = read_keys(&Gateway::new(&etcd));
+    etcd.stop();
+    dirs.sh("rm d/member/snap/db");
+    assert_eq!(failure_of(&dirs, "--from nightly.db", &truth), None);
+}
+
+// Proves K452.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_later_backup_of_a_restored_cluster_stays_later_if_it_has_compacted_most_puts() {
+    let dirs = DataDirs::new();
+    let work = |etcd: &Gateway| {
+        overwrite_keys(etcd);
+        put(etcd, "/today", "new");
+    };
+    lose_database(&dirs, Break::Restore, work, put_settings);
+    dirs.copy("d", "later");
+    dirs.sh("head -c -32 last.db >later/member/snap/db");
+    let etcd = dirs.start("later");
+    let gateway = Gateway::new(&etcd);
+    fill(&gateway, 0..20);
+    compact(&gateway);
+    save(&etcd, "newer.db");
+    let truth = read_keys(&gateway);
+    etcd.stop();
+    assert_eq!(failure_of(&dirs, "--from newer.db", &truth), None);
+}
+
 // Proves K40.
 #[test]
 #[ignore = "slow: scripts/test --all"]
