@@ -50,7 +50,7 @@ transcripts! {
 fn the_repair_that_check_prints_is_the_next_command() {
     let page = super::read_page("docs/etcd-recovery.md");
     let advice: Vec<_> = page.match_indices(": boltfs repair ").collect();
-    assert_eq!(advice.len(), 3);
+    assert_eq!(advice.len(), 5);
     for (start, _) in advice {
         let rest = &page[start + ": ".len()..];
         let next_command = rest.lines().find_map(|line| line.strip_prefix("$ "));

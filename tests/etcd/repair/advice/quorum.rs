@@ -53,7 +53,7 @@ fn a_member_whose_only_peer_is_gone_gets_the_steps_to_a_new_cluster() {
     for alarm in ["--force", "warning", "hint", "never"] {
         assert!(!check.contains(alarm), "{check}");
     }
-    let copied = exits(&cluster.case, 0, "repair m0 --output copy.db");
+    let copied = exits(&cluster.case, 0, "repair m0 --output copy.db --force");
     let to_output = printed_after(&copied, "make a new cluster of it").strip_prefix("boltfs ");
     assert_contains(&exits_unchanged(&cluster.case, "m0", 1, to_output.unwrap()), "Repaired");
 
