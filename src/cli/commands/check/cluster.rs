@@ -45,7 +45,11 @@ impl NamelessMembers {
         }
         let subject = count(self.members.len() as u64, "member");
         let list = self.list(describe_member);
+        let are_learners = self.members.iter().all(|member| member.is_learner);
         let mut notes = match self.meaning {
+            MissingName::NeverStarted if are_learners => {
+                vec![Note::fact(format!("{subject} never started: {list}"))]
+            }
             MissingName::NeverStarted => {
                 vec![Note::warning(format!("{subject} never started: {list}"))]
             }
@@ -56,7 +60,7 @@ impl NamelessMembers {
                 ),
             ],
         };
-        if self.members.iter().all(|member| member.is_learner) {
+        if are_learners {
             notes.push(Note::detail("a learner does not count for the quorum"));
         } else {
             let voters = count(self.voters as u64, "voting member");

@@ -500,7 +500,7 @@ impl StartOutlook {
         if self.outlook.is_forced {
             notes.extend([
                 Note::warning("`etcd --force-new-cluster` has ended before its first election"),
-                Note::hint("do not start this member as it is; for the steps").run(steps),
+                Note::fact("do not start this member as it is; this prints the steps").run(steps),
             ]);
         } else {
             // The member is probably healthy, so this note is no hint.
