@@ -156,8 +156,8 @@ fn the_runbook_for_lost_quorum_keeps_every_write_of_the_last_member() {
     let acknowledged = run_under_load(&Gateway::new(&members[0]), 200, || drop(members));
     cluster.sh("rm -r m1 m2");
 
-    let [copy, check, repair] = recipe("2. Lost quorum", "m0").try_into().unwrap();
-    cluster.sh(&format!("{copy}; {check}"));
+    let [copy, check, steps, repair] = recipe("2. Lost quorum", "m0").try_into().unwrap();
+    cluster.sh(&format!("{copy}; {check}; {steps}"));
     // The lost members may have had later writes.
     let repaired = cluster.case.sh(&repair);
     assert_eq!(repaired.code(), Some(1), "{repaired}");

@@ -198,10 +198,10 @@ fn a_restore_in_place_restores_quorum_without_an_edit() {
 #[ignore = "slow: scripts/test --all"]
 fn the_runbook_restores_a_quorum_lost_to_a_member_that_never_started() {
     let dirs = etcd_without_quorum();
-    let [copy, check, repair] = recipe("2. Lost quorum", "d").try_into().unwrap();
+    let [copy, check, repair, new_cluster] = recipe("2. Lost quorum", "d").try_into().unwrap();
     dirs.sh(&copy);
     assert_contains(&dirs.refused(&check), "boltfs repair d");
-    dirs.sh(&repair);
+    dirs.sh(&format!("{repair}; {new_cluster}"));
     let etcd = dirs.start("d");
     etcd.ask(&["put", "/after", "1"]);
     assert_eq!(key_names(&etcd), ["/a/1", "/a/2", "/after"]);
