@@ -48,8 +48,8 @@ pub struct Mismatch<'a> {
 ///
 /// For example, the keys are the IDs 1 to 500 as 8-byte big-endian numbers, and the bound is the
 /// text `10`. Its bytes, `0x3130`, are above every ID, so the user probably means
-/// `0x000000000000000a`. That is wrong if the bucket also has a few text keys such as `10-old`, and
-/// the user means those.
+/// `0x000000000000000a`. This conclusion is wrong if the bucket also has a few text keys such as
+/// `10-old`, and the user means those.
 pub fn mismatch<'a>(
     bound: &[u8],
     spelling: Spelling,

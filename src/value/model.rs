@@ -1,10 +1,9 @@
 //! The *model* of a value: the stored data that show whether a number belongs there as text or in
-//! binary. The model is the first of these that exists:
+//! binary. The model is the old value. A new key has up to two models, which can disagree:
 //!
-//! 1. the old value;
-//! 2. the value of the same key in a sibling bucket below the top level;
-//! 3. two or more values of the bucket that are all decimals, or binary and of one length. With
-//!    `--raw` or `load`, the bucket needs three such values.
+//! - the value of the same key in a sibling bucket below the top level;
+//! - two or more values of the bucket that are all decimals, or binary and of one length. With
+//!   `--raw` or `load`, the bucket needs three such values.
 //!
 //! The model never changes the stored bytes. It only shows that the application would misread them.
 

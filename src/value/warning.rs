@@ -728,7 +728,8 @@ pub fn on_value(old: Option<&[u8]>, new: &[u8], note: SaveRule) -> Vec<Warning> 
 /// Returns true if an application that reads `old` as a binary number would probably misread `new`.
 ///
 /// For example, `old` is the number 7 in 8 bytes, and `new` is the text `42`. The application
-/// probably expects 8 bytes again. That is wrong if it stores values of any type under this key.
+/// probably expects 8 bytes again. This conclusion is wrong if it stores values of any type under
+/// this key.
 fn may_break_number(old: &[u8], new: &[u8]) -> bool {
     if old.len() != new.len() && binary_number::is_likely_number(old) {
         // A binary number has a fixed width.

@@ -299,8 +299,8 @@ fn other_state(state: &Snapshot) -> Option<Snapshot> {
 ///
 /// For example, the root of transaction 9 has the plain key `version` and the bucket `users`. If
 /// the root of transaction 8 has `users` too, the key counts as the application's own. If that root
-/// has only `accounts`, the newer root page counts as stale. That is wrong if transaction 9 has
-/// really replaced every top-level name.
+/// has only `accounts`, the newer root page counts as stale. This conclusion is wrong if
+/// transaction 9 has really replaced every top-level name.
 fn is_plausible_root(state: &Snapshot, other: Option<&Snapshot>, tests: &Examination) -> bool {
     const MAX_COMPARED: usize = 1000;
     let meta = state.meta();

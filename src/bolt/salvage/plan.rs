@@ -384,8 +384,8 @@ impl<'a> Salvage<'a> {
 /// Returns the freelist if it can identify orphaned pages, which are neither reachable nor free.
 ///
 /// For example, branch page 7 is zeroed, and the leaves 8 and 9 are neither reachable nor free.
-/// Both leaves then count as content of the state. That is wrong for a leaf that was already leaked
-/// before page 7 was lost.
+/// Both leaves then count as content of the state. This conclusion is wrong for a leaf that was
+/// already leaked before page 7 was lost.
 fn freelist_for_orphans<'s>(survey: &Survey<'_>, start: &'s Start) -> Option<&'s PageSet> {
     let free = start.free.as_ref()?;
     if survey.holes.is_empty() {

@@ -151,7 +151,7 @@ impl<'a> Versions<'a> {
     ///
     /// For example, the bucket `tenants/acme` links to page 12, a leaf with only the buckets `acme`
     /// and `globex`. Page 12 then counts as a version of `tenants`, and not as the content of
-    /// `acme`. That is wrong if the application really has a bucket `tenants/acme/acme`.
+    /// `acme`. This conclusion is wrong if the application really has a bucket `tenants/acme/acme`.
     pub fn is_ancestor(&self, top: &Page<'a>, names: &[&[u8]]) -> bool {
         if self.roots.iter().any(|root| root.offset() == top.offset()) {
             return true;

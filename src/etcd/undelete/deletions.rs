@@ -163,7 +163,8 @@ fn deletion_ranges(
 /// deletion.
 ///
 /// For example, `/locks/a` was put with lease 7 and deleted at revision 90, and lease 7 no longer
-/// exists. The key counts as expired. That is wrong if a user deleted it before the lease ended.
+/// exists. The key counts as expired. This conclusion is wrong if a user deleted it before the
+/// lease ended.
 fn is_bookkeeping(
     history: &History<'_>,
     key: &[u8],
@@ -258,8 +259,9 @@ impl<'a> Deletion<'a> {
     ///
     /// For example, the history that was rebuilt from the WAL begins at revision 1000, and the only
     /// change of a namespace is its tombstone at revision 1040. kube-apiserver marks a namespace
-    /// before it deletes it, so the deletion is taken to have begun before the history. That is
-    /// wrong if `etcdctl del` has deleted the key, because that command writes no mark.
+    /// before it deletes it, so the deletion is taken to have begun before the history. This
+    /// conclusion is wrong if `etcdctl del` has deleted the key, because that command writes no
+    /// mark.
     fn may_begin_before_history(&self, history: &History<'_>) -> bool {
         let first = &self.first;
         if first.is_inferred {

@@ -264,8 +264,8 @@ fn is_new_work(history: &History<'_>, key: &[u8], revision: Revision) -> bool {
 ///
 /// For example, the first timestamp among the puts between two deletions is 10:00:01, and the last
 /// is 10:00:09. These 8 seconds exceed [`MAX_PAUSE`], so the deletions belong to different bursts.
-/// That is wrong if the puts were simultaneous, and came from nodes whose clocks differ by 8
-/// seconds. A pause during which no put sets a timestamp is not found.
+/// This conclusion is wrong if the puts were simultaneous, and came from nodes whose clocks differ
+/// by 8 seconds. A pause during which no put sets a timestamp is not found.
 fn has_pause(history: &History<'_>, puts: &[(Revision, &[u8])]) -> bool {
     let time = |&(revision, key): &(Revision, &[u8])| time_of_put(history, key, revision);
     let Some(first) = puts.iter().take(MAX_SEARCHED_PUTS).find_map(time) else {

@@ -76,8 +76,8 @@ impl OwnMount {
     /// `max_request` is at least the size of the largest FUSE request.
     ///
     /// For example, the mount is still in the mount table after a wait of 100 ms, and `statvfs`
-    /// fails with ENOTCONN. The connection then counts as aborted. That is wrong if `umount -f`
-    /// needs more than 100 ms to remove an idle mount.
+    /// fails with ENOTCONN. The connection then counts as aborted. This conclusion is wrong if
+    /// `umount -f` needs more than 100 ms to remove an idle mount.
     pub fn was_aborted(&self, mount: &Mount, max_request: usize) -> bool {
         let connection = self.connection.lock().clone();
         let Some(connection) = connection else {

@@ -126,8 +126,8 @@ impl<'a> ReportBuilder<'_, '_, 'a> {
     /// For example, the last record of a key is a put of revision 300 on a free page, the last
     /// compaction was at 500, and the WAL does not name the key. If a leaf has revisions 290 and
     /// 310 but not 300, a compaction has removed the put, and the key counts as deleted. If no page
-    /// suggests a removal, the key is kept, with [`KeyDoubt::FreePage`]. That is wrong if the key
-    /// was deleted at revision 400, and the compaction has removed the tombstone.
+    /// suggests a removal, the key is kept, with [`KeyDoubt::FreePage`]. This conclusion is wrong
+    /// if the key was deleted at revision 400, and the compaction has removed the tombstone.
     fn final_state(
         &self,
         name: &'a [u8],

@@ -272,8 +272,8 @@ impl<'a> ZeroedValues<'a> {
 ///
 /// For example, pages have 4,096 bytes, and a value of 10,000 bytes reaches its first overflow page
 /// at offset 4,000. Bytes 4,000 to 8,095 are zeros, and bytes 3,999 and 8,096 are not. Unless the
-/// WAL puts exactly this value, or the application pads its values, the page counts as zeroed. That
-/// is wrong if the application wrote those zeros, and they fill the page by chance.
+/// WAL puts exactly this value, or the application pads its values, the page counts as zeroed. This
+/// conclusion is wrong if the application wrote those zeros, and they fill the page by chance.
 fn find_zeroed_value<'a>(
     file: &RawFile<'a>,
     wal: &Wal<'a>,

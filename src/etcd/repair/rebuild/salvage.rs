@@ -122,7 +122,8 @@ pub fn salvage<'a>(
 ///
 /// For example, the last compaction was at revision 100, the B+tree ends at revision 500, and
 /// another page has revision 501. No compaction can have removed that record, so the last leaf
-/// counts as stale. That is wrong if the other page is from a commit that did not finish.
+/// counts as stale. This conclusion is wrong if the other page is from a commit that did not
+/// finish.
 fn has_stale_page(pages: &PageRecords<'_>, verdicts: &[RecordDecision], compacted: i64) -> bool {
     pages.records.iter().zip(verdicts).any(|(candidate, &verdict)| {
         !candidate.is_in_tree

@@ -386,8 +386,8 @@ impl<'f, 'a> Grafts<'f, 'a> {
     /// For example, a lost branch page was for the revisions from 1000 up to 5000. The last
     /// compaction was at 800, and the WAL begins at 6000. Two free pages begin with the same key
     /// and end before 5000. One has 40 leaves, and scores 40. The other has 50 leaves and 1 lost
-    /// child, and scores 50 - 16 = 34. The first is taken. That is the worse choice if the second
-    /// is the newer version, and has lost its child in the same power failure.
+    /// child, and scores 50 - 16 = 34. The first is taken. The first page is the worse choice if
+    /// the second is the newer version, and has lost its child in the same power failure.
     fn take_best_page(&mut self, from: Option<&[u8]>, to: Option<&[u8]>) -> Option<u64> {
         let from = RecordKey::from_bytes(from?).ok()?;
         let to = to.and_then(|to| RecordKey::from_bytes(to).ok());

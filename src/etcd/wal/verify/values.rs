@@ -95,8 +95,8 @@ impl Match<'_> {
 /// The module's comment has the three rules. As an example of rule 2, the records of revisions 101,
 /// 102 and 103 are witnesses. The record of `k` at revision 110 has `abd`, and the only put of `k`
 /// has `abc`. The WAL reaches back to the witnesses, so it has the put of revision 110, and the
-/// value has changed. That is wrong if all four records are older than the WAL, and the puts that
-/// match the witnesses are failed repetitions of earlier requests.
+/// value has changed. This conclusion is wrong if all four records are older than the WAL, and the
+/// puts that match the witnesses are failed repetitions of earlier requests.
 pub fn find_changed<'a>(
     wal: &Wal<'a>,
     records: &Records<'a>,

@@ -46,7 +46,8 @@ fn open_bucket(base: &Base, dir: Ino) -> Option<Bucket<'_>> {
 /// Returns the library that keeps its records in `bucket`, which is the directory `dir`.
 ///
 /// For example, the bucket `User` belongs to bolthold if `_index:User:Email` is next to it, or if
-/// its first 8 keys are gob. That is wrong for an application that encodes its keys as gob itself.
+/// its first 8 keys are gob. This conclusion is wrong for an application that encodes its keys as
+/// gob itself.
 fn find_owner(base: &Base, dir: Ino, bucket: Bucket<'_>) -> Option<Library> {
     let (parent, name) = base.origin(dir)?;
     if has_bucket_with_prefix(bucket, STORM_METADATA) {

@@ -397,7 +397,8 @@ impl<'m, 'a> Merge<'m, 'a> {
     ///
     /// For example, the user has deleted `a`, whose value was `42`, and has written `42` to `b`. If
     /// the write is skipped, the index leads from `42` to `a`, and the deletion is skipped too.
-    /// That is wrong if `b` is no copy and equals `a` by chance; `a` is then kept needlessly.
+    /// This conclusion is wrong if `b` is no copy and equals `a` by chance; `a` is then kept
+    /// needlessly.
     fn index_originals(&self) -> HashMap<Fingerprint, Vec<SlotId>> {
         let net = self.net;
         let mut originals = HashMap::<_, Vec<_>>::new();
