@@ -38,6 +38,11 @@ impl NamelessMembers {
         }
     }
 
+    /// Returns true if one of the members is a learner.
+    pub fn has_learner(&self) -> bool {
+        self.members.iter().any(|member| member.is_learner)
+    }
+
     /// Names the members, and says what they mean for the quorum.
     pub fn notes(&self) -> Vec<Note> {
         if self.members.is_empty() {

@@ -179,8 +179,10 @@ impl DirectoryVerdict {
             plan.outcome()
         );
         let causes = self.faults.iter().map(|fault| Note::error(&fault.cause));
-        // The cause of a lost quorum names the members already.
-        let nameless = self.nameless.iter().filter(|_| !self.faults.iter().any(is_lost_quorum));
+        // The cause of a lost quorum names the voters already, but no learner.
+        let names_voters = self.faults.iter().any(is_lost_quorum);
+        let nameless =
+            self.nameless.iter().filter(|members| !names_voters || members.has_learner());
         Message::outcome(verdict)
             .with_all(self.prediction(path).map(Note::detail))
             .with_all(causes)
@@ -541,9 +543,9 @@ impl StartOutlook {
                 vec![Note::hint("to free space and clear the alarm").run(compact)]
             }
             AlarmKind::NoSpace => vec![
-                Note::step("find the lowest revision of all members; this one's is printed by")
+                Note::step("print the revision of each member; on this one")
                     .run(compact.clone().flag("--dry-run")),
-                Note::step("free space on each member, with that revision; on this one")
+                Note::step("free space on each member, with the lowest as REV; on this one")
                     .run(compact.placeholder_option("--revision", "REV")),
                 Note::step("start the members, and run").run(DISARM),
             ],

@@ -9,8 +9,8 @@ use crate::common::case::Case;
 use crate::common::process::{free_url, wait_until};
 use crate::etcd::datadir::cluster::Cluster;
 use crate::etcd::repair::{
-    assert_exact, boltfs, exits, exits_unchanged, fill, printed_after, put, read_keys, save,
-    set_alarm,
+    assert_exact, boltfs, exits, exits_unchanged, fill, printed_after, printed_command, put,
+    read_keys, save, set_alarm,
 };
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;
@@ -35,6 +35,22 @@ fn recover_alone(cluster: &Cluster, truth: &Keys) -> Vec<String> {
     assert_exact(truth, &read_keys(&Gateway::new(&etcd)));
     put(&Gateway::new(&etcd), "/written", "x");
     steps.lines().filter_map(|line| line.strip_prefix("hint: ")).map(str::to_owned).collect()
+}
+
+/// Starts `m0` with `--force-new-cluster`, and kills it when it has removed its two peers.
+fn interrupt_forced_start(cluster: &Cluster) {
+    // Each write is committed to the database at once, and the election is at least 50 s away.
+    let flags = [
+        "--force-new-cluster",
+        "--backend-batch-limit=1",
+        "--election-timeout=50000",
+        "--initial-election-tick-advance=false",
+    ];
+    let forced = Etcd::launch(&cluster.case.join("m0"), "m0", &cluster.peers[0], &flags);
+    wait_until("etcd removes its peers", Duration::from_secs(120), || {
+        forced.log().matches("removed member").count() >= 2
+    });
+    forced.kill();
 }
 
 // Proves K450.
@@ -73,22 +89,35 @@ fn a_forced_start_that_ends_before_its_election_still_needs_the_peers() {
     let truth = read_keys(&Gateway::new(&members[0]));
     members.into_iter().for_each(Etcd::stop);
 
-    // Each write is committed to the database at once, and the election is at least 50 s away.
-    let flags = [
-        "--force-new-cluster",
-        "--backend-batch-limit=1",
-        "--election-timeout=50000",
-        "--initial-election-tick-advance=false",
-    ];
-    let forced = Etcd::launch(&cluster.case.join("m0"), "m0", &cluster.peers[0], &flags);
-    wait_until("etcd removes its peers", Duration::from_secs(120), || {
-        forced.log().matches("removed member").count() >= 2
-    });
-    forced.kill();
+    interrupt_forced_start(&cluster);
 
     assert_eq!(json_of(&cluster.case, "check m0")["data_directory"]["peers_needed"], 1);
     let hints = recover_alone(&cluster, &truth);
     assert_contains(hints.last().unwrap(), "replace this one");
+}
+
+// Proves K40, K451.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn an_interrupted_forced_start_does_not_cure_a_voter_that_never_started() {
+    let cluster = Cluster::new(&[]);
+    let first = cluster.start(0);
+    fill(&Gateway::new(&first), 0..5);
+    let truth = read_keys(&Gateway::new(&first));
+    let learner = first.add_member("m1", &cluster.peers[1], &["--learner"]);
+    let voter = first.add_member("m2", &cluster.peers[2], &[]);
+    first.stop();
+    let report = exits(&cluster.case, 1, "check m0");
+    for added in [learner, voter] {
+        assert_contains(&report, added.split_whitespace().nth(1).unwrap());
+    }
+
+    interrupt_forced_start(&cluster);
+    let report = exits(&cluster.case, 1, "check m0");
+    cluster.sh(printed_command(&report, "boltfs repair"));
+    let etcd = cluster.start(0);
+    assert_exact(&truth, &read_keys(&Gateway::new(&etcd)));
+    put(&Gateway::new(&etcd), "/written", "x");
 }
 
 // Proves K451.
