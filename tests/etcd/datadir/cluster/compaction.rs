@@ -119,3 +119,29 @@ fn the_hints_of_check_under_nospace_compact_all_members_at_one_revision() {
     members[0].ask(&["alarm", "disarm"]);
     assert_passes_corruption_check(&members);
 }
+
+/// Follows docs/troubleshooting.md, after the member has started without the printed compaction.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_alarm_after_a_skipped_compaction_can_be_cleared() {
+    let (cluster, [first, second, third]) = checked_cluster();
+    third.stop();
+    first.wait_until_healthy();
+    put_keys(&first, "/b", 1);
+    let report = cluster.sh("boltfs etcd compact m2");
+    let third = cluster.launch(2);
+    let has_alarm = || first.ctl(&["alarm", "list"]).text().contains("CORRUPT");
+    wait_until("the leader raises the alarm", WAIT_LIMIT, has_alarm);
+
+    third.stop();
+    // A check that is under way can still raise the alarm, so wait for one without that member.
+    let checks = || -> usize {
+        let logs = first.log() + &second.log();
+        logs.matches(r#""number-of-peers-checked":1"#).count()
+    };
+    let before = checks();
+    wait_until("the leader has checked its other peer", WAIT_LIMIT, || checks() > before);
+    first.ask(&["alarm", "disarm"]);
+    follow_hints(&cluster, &report, &first);
+    assert_passes_corruption_check(&[first, second, cluster.launch(2)]);
+}

@@ -129,8 +129,12 @@ fn the_spare_segment_makes_room_for_a_compaction_unless_it_has_data_as_root() {
          done
          grep -oP '^hint: .*: \K(rm|boltfs) .*' out | sh -ex
          boltfs check small/d
-         cp -a --sparse=always small/d cured"#,
+         cp -a --sparse=always small/d cured
+         grep -oP 'drops the old revisions: \Kboltfs .*' out | sh -ex
+         test $(stat -c %s small/d/member/snap/db) -lt 2000000
+         cp -a --sparse=always small/d compacted"#,
     );
     output.expect_success();
     assert_eq!(dirs.keys_served("cured").len(), 1);
+    assert_eq!(dirs.keys_served("compacted"), dirs.keys_served("cured"));
 }
