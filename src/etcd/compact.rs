@@ -110,8 +110,7 @@ impl EtcdCompaction {
         verify_etcd(&path, base)?;
         job.guard_original()?;
         let plan = plan(base, self.revision).map_err(|e| plan_failure(&path, &e))?;
-        let alarms = Cluster::read(base).alarms;
-        let has_alarm = alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace);
+        let has_alarm = Cluster::read(base).has_nospace_alarm();
         let defrag = Defragmentation { base, plan: &plan, disarm: has_alarm && !keeps_alarm };
         let size_before = file.file().metadata().map_or(0, |metadata| metadata.len());
         let output = destination.output();
@@ -120,6 +119,9 @@ impl EtcdCompaction {
             notes.extend(peer_notes(&defrag, output));
         }
         notes.extend(alarm_notes(&defrag));
+        if defrag.disarm && output.is_none() {
+            notes.extend(notes_on_new_members(&path));
+        }
         let effect = if output.is_none() && gains_nothing(&defrag) {
             CompactionEffect::NothingToDo
         } else if destination == Destination::DryRun {
@@ -276,6 +278,24 @@ fn alarm_notes(defrag: &Defragmentation<'_>) -> Vec<Note> {
         notes.extend([Note::warning(warning), Note::hint(hint).run("etcdctl alarm disarm")]);
     }
     notes
+}
+
+/// Warns if a member that joins later would miss the end of the alarm. Until the first raft snapshot,
+/// such a member gets no database, and applies the raft log from its first entry.
+fn notes_on_new_members(path: &Path) -> Vec<Note> {
+    let Some(directory) = DataDir::of_database(path) else {
+        return Vec::new();
+    };
+    if directory.newest_snap_file().is_some() {
+        return Vec::new();
+    }
+    vec![
+        Note::warning(
+            "the WAL keeps the alarm, so a member that you add would miss all later puts",
+        ),
+        Note::hint("before you add a member, stop etcd and run")
+            .run(CommandLine::on("repair", directory.root()).flag("--force-new-cluster")),
+    ]
 }
 
 fn plan_failure(path: &Path, e: &CompactError) -> Failure {

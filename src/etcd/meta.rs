@@ -151,6 +151,11 @@ pub struct Cluster {
 }
 
 impl Cluster {
+    /// Returns true if any member has raised the NOSPACE alarm.
+    pub fn has_nospace_alarm(&self) -> bool {
+        self.alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace)
+    }
+
     /// Reads the cluster metadata.
     pub fn read(snapshot: &Snapshot) -> Cluster {
         Cluster::from_entries(|bucket| {

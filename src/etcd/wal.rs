@@ -13,6 +13,7 @@
 //! | `answer`, `timeline` | answers and revisions that are only partly known |
 //! | `evaluate` | the operations of a request that etcd executes, for all modules below |
 //! | `buckets`, `keys`, `alarms` | the state of the database during a replay |
+//! | [`disarm`] | the end of an alarm that was cleared in the database alone |
 //! | `apply` | etcd's state machine, with permissions and the differences between releases |
 //! | `verdicts` | the requests that etcd has refused, if the WAL cannot be replayed |
 //! | [`replay`] | applies the entries that the database lacks |
@@ -22,11 +23,12 @@
 //!
 //! WAL bytes are untrusted input, like database bytes. This module opens no files.
 
-mod alarms;
+pub(crate) mod alarms;
 pub(crate) mod answer;
 pub(crate) mod apply;
 pub(crate) mod buckets;
 pub mod continuity;
+pub mod disarm;
 pub mod entry;
 pub(crate) mod evaluate;
 pub mod frame;

@@ -5,6 +5,7 @@
 mod accidents;
 mod advice;
 mod audit;
+mod cleared_alarm;
 mod clusters;
 pub mod damage;
 mod false_alarms;

@@ -65,7 +65,13 @@ impl DirectoryFiles {
     /// # Errors
     /// As [`WalFiles::read`].
     pub fn read_wal(&self) -> Result<Wal<'_>> {
-        self.wal.as_ref().map_or(Ok(Wal::default()), WalFiles::read)
+        let Some(wal) = &self.wal else {
+            return Ok(Wal::default());
+        };
+        match self.peek() {
+            Some(database) => wal.read_beside(&database),
+            None => wal.read(),
+        }
     }
 
     /// Opens the database, even if it is truncated. Returns `None` if it is unreadable.

@@ -237,7 +237,7 @@ impl WalHistory {
             return Ok(None);
         };
         let losses = replayed.map().losses();
-        let wal = self.files.read()?;
+        let wal = self.files.read_beside(replayed)?;
         let revision = last_revision(replayed).map_err(|e| not_applied(path, &e))?;
         let rebuilt = RebuiltRevisions::new(
             CompactedDatabase::read(replayed, &cluster, revision),

@@ -9,7 +9,8 @@ use std::time::SystemTime;
 
 use nix::fcntl::{FcntlArg, fcntl};
 
-use crate::bolt::Map;
+use crate::bolt::{Map, Snapshot};
+use crate::etcd::wal::disarm::OfflineDisarms;
 use crate::etcd::wal::entry::Metadata;
 use crate::etcd::wal::read::{Segment, Wal};
 use crate::host::failure::{Failure, Result};
@@ -36,6 +37,8 @@ pub struct WalFiles {
     files: Vec<SegmentFile>,
     /// The records, once they were read.
     parsed: OnceLock<Wal<'static>>,
+    /// The disarms that only the database shows, once they were looked for.
+    disarms: OnceLock<OfflineDisarms>,
 }
 
 /// One mapped segment.
@@ -101,6 +104,7 @@ impl WalFiles {
             directory: directory.to_owned(),
             files,
             parsed: OnceLock::new(),
+            disarms: OnceLock::new(),
         })
     }
 
@@ -135,6 +139,16 @@ impl WalFiles {
         wal.snap_file = self.snap_file.as_deref();
         self.verify()?;
         Ok(wal)
+    }
+
+    /// Like [`read`](Self::read), and adds the [disarms](OfflineDisarms) that only the member's
+    /// `database` shows.
+    ///
+    /// # Errors
+    /// As [`verify`](Self::verify).
+    pub fn read_beside(&self, database: &Snapshot) -> Result<Wal<'_>> {
+        let wal = self.read()?;
+        Ok(self.disarms.get_or_init(|| OfflineDisarms::proved_by(database, &wal)).add_to(wal))
     }
 
     /// Returns the member ID and cluster ID of the writer, from the start of each segment. Both are

@@ -23,6 +23,7 @@ use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::meta::{Cluster, CompactionState};
 use crate::etcd::mvcc::index::{Index, IndexError};
 use crate::etcd::mvcc::record::{KeyValue, Record};
+use crate::etcd::wal::alarms::may_have_refused;
 use crate::etcd::wal::apply::auth::Auth;
 use crate::etcd::wal::read::{IndexRange, Wal};
 use history::lacks_users;
@@ -340,7 +341,7 @@ impl<'a> AuditEvidence<'a> {
         };
         // Under an alarm, any put may have been refused.
         if let Some(last_index) = last_index
-            && cluster.alarms.is_empty()
+            && !may_have_refused(&cluster, &self.wal)
         {
             comparison.compare_wal(certain_puts(&self.wal, last_index, &Auth::read(database)));
         }

@@ -18,6 +18,7 @@
 //!
 //! The files of the directory are only read.
 
+mod alarm;
 mod related;
 mod sources;
 
@@ -98,27 +99,55 @@ fn recover_from(
     progress: &ProgressReporter,
 ) -> Result<Recovered> {
     let wal = files.read_wal()?;
-    let rebuilder = survey(files, &wal, progress);
+    let recover =
+        |wal: &Wal<'_>| recover_over(files, wal, diagnosis, options, candidates, goal, progress);
+    let mut recovered = recover(&wal)?;
+    let disarms = alarm::unproved_disarms(&recovered, files, &wal, candidates, progress);
+    let requests = disarms.requests();
+    if requests == 0 {
+        return Ok(recovered);
+    }
+    let doubt = if options.keep_later {
+        recovered = recover(&disarms.add_to(wal))?;
+        Unproved::AlarmMayHaveLasted { requests }
+    } else {
+        Unproved::AlarmMayHaveEnded { requests }
+    };
+    recovered.plan.report.unproved.push(doubt);
+    Ok(recovered)
+}
+
+/// Like [`recover_from`], for one reading of the directory's `wal`.
+fn recover_over(
+    files: &DirectoryFiles,
+    wal: &Wal<'_>,
+    diagnosis: &Diagnosis,
+    options: PlannerOptions<'_>,
+    candidates: &[Input],
+    goal: Goal,
+    progress: &ProgressReporter,
+) -> Result<Recovered> {
+    let rebuilder = survey(files, wal, progress);
     let received = files.received.iter().map(|file| file.database.snapshot.map());
     let received: Vec<_> = received.collect();
     // The records of a foreign or recreated database say nothing about the history of the WAL.
     let own_database =
         if diagnosis.is_foreign || rebuilder.is_recreated { None } else { Some(&files.map) };
-    let related = RelatedInputs::new(candidates, own_database, &received, &wal, goal);
+    let related = RelatedInputs::new(candidates, own_database, &received, wal, goal);
     let usable = related.usable.iter().map(|usable| usable.input.clone());
     let inputs: Vec<_> = usable.collect();
-    let evidence = AuditEvidence::read(&files.map, &received, &wal, &related.witnesses(&wal));
-    let peers = peer_logs(options.inputs, &wal);
-    let mut sources = Sources::new(files, rebuilder, &evidence, &related, options, &wal, progress);
+    let evidence = AuditEvidence::read(&files.map, &received, wal, &related.witnesses(wal));
+    let peers = peer_logs(options.inputs, wal);
+    let mut sources = Sources::new(files, rebuilder, &evidence, &related, options, wal, progress);
     // The replay of a state writes raft's membership to its database.
     if let Some(input) = options.inputs.iter().find(|input| input.member.is_some()) {
-        let log = files.raft_log(&wal, &[]);
+        let log = files.raft_log(wal, &[]);
         let logs = peers.iter().copied().chain([&log]);
         let quorum = Quorum::new(logs, &Cluster::read(&input.state).members);
         sources.peer_commit_index = quorum.committed_index(&log);
     }
     let mut best = sources.candidate_for(goal, diagnosis)?;
-    let own_log = files.raft_log(&wal, &best.report.unproved);
+    let own_log = files.raft_log(wal, &best.report.unproved);
     let mut source_log = &own_log;
     // A replay was asked for one particular state, so no input may replace its result.
     if goal == Goal::Best {
@@ -136,13 +165,13 @@ fn recover_from(
 
     let index = applied_of(&best.snapshot);
     let logs = peers.iter().copied().chain([&own_log]);
-    let abandoned = abandoned_members(&wal);
+    let abandoned = abandoned_members(wal);
     let mut raft_members = Cluster::read(&best.snapshot).members;
     add_abandoned(&mut raft_members, &abandoned);
     let quorum = Quorum::new(logs, &raft_members);
-    let mut members = files.members(&best.snapshot, &wal, &inputs);
+    let mut members = files.members(&best.snapshot, wal, &inputs);
     add_abandoned(&mut members, &abandoned);
-    let member_id = infer_member_id(&wal, &quorum.voters, &peers);
+    let member_id = infer_member_id(wal, &quorum.voters, &peers);
     let others = Peers::of(&members, member_id);
     let other_members = others.possibly_ahead().count();
     update_quorum_doubts(&mut best.report.unproved, &quorum, &others, source_log, index);
@@ -162,14 +191,14 @@ fn recover_from(
         member_id,
         members,
         other_members,
-        v2_keys: files.directory.count_v2_keys(&wal),
+        v2_keys: files.directory.count_v2_keys(wal),
         report: best.report,
         audit: best.audit,
         unclaimed_volumes: best.unclaimed_volumes,
         unproved_end: best.unproved_end,
         dropped_writes: Vec::new(),
         compared: compared_directories(files, options.inputs),
-        may_be_side: other_members > peers.len() || is_forced(&wal),
+        may_be_side: other_members > peers.len() || is_forced(wal),
         served,
         highest_revision: served_revision.max(evidence.revision()),
         inputs: usable_paths.chain(contradicted_paths).cloned().collect(),
@@ -178,9 +207,9 @@ fn recover_from(
     };
     // In any other state, a missing write can have other causes.
     if plan.is_true_state() && !matches!(goal, Goal::Replay { revision: Some(_) }) {
-        plan.dropped_writes = dropped_writes(&wal, &best.snapshot);
+        plan.dropped_writes = dropped_writes(wal, &best.snapshot);
     }
-    plan.refusals = collect_refusals(&plan, files, diagnosis, &related, &wal);
+    plan.refusals = collect_refusals(&plan, files, diagnosis, &related, wal);
     Ok(Recovered { plan, file: best.file, snapshot: best.snapshot, checksum: best.checksum })
 }
 

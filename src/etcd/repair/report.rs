@@ -7,6 +7,7 @@ use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
 use super::plan::{Invocation, Plan};
+use super::rebuild::report::Unproved;
 use crate::etcd::datadir::notices;
 use crate::etcd::directory::DataDir;
 use crate::etcd::restore::Installed;
@@ -138,6 +139,11 @@ impl Reporter<'_> {
                 Note::hint(format!("{}, before etcd starts", self.plan.backup_advice()))
                     .run(command),
             );
+        }
+        let is_alarm = |doubt: &Unproved| matches!(doubt, Unproved::AlarmMayHaveEnded { .. });
+        if self.plan.report.unproved.iter().any(is_alarm) {
+            let command = self.repeat_command(|command| command.flag("--keep-later"));
+            offers.push(Note::hint("if the alarm was cleared, before etcd starts").run(command));
         }
         offers.extend(self.offer_of_whole_state());
         let mut steps = Vec::from_iter(self.step_into_place.clone());

@@ -167,6 +167,7 @@ impl Restore {
         let options = PlannerOptions {
             inputs: std::slice::from_ref(&backup),
             include_uncommitted: self.wal.include_uncommitted,
+            keep_later: self.wal.keep_later,
             ..PlannerOptions::default()
         };
         let diagnosis = files.diagnose(&wal, progress);

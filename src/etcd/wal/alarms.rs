@@ -3,10 +3,13 @@
 use std::collections::BTreeSet;
 
 use super::buckets::Buckets;
+use super::entry::EntryData;
+use super::read::Wal;
 use super::request::{Operation, Request};
 use crate::etcd::buckets::ALARM_BUCKET;
-use crate::etcd::meta::{Alarm, AlarmKind};
-use crate::etcd::proto::AlarmMember;
+use crate::etcd::meta::{Alarm, AlarmKind, Cluster};
+use crate::etcd::proto::{AlarmMember, raft_request};
+use crate::value::codec::protobuf::Fields;
 
 /// The active alarms, as member ID and alarm type.
 pub(in crate::etcd) struct Alarms {
@@ -52,8 +55,7 @@ impl Alarms {
         has_put
     }
 
-    /// Returns true if every release of etcd refuses the request now. NOSPACE refuses lease grants
-    /// and puts, whichever branch the comparisons choose; keys can still be deleted.
+    /// Returns true if every release of etcd refuses the request now.
     pub fn refuses(&self, request: &Request<'_>) -> bool {
         let is_change = matches!(
             request,
@@ -64,17 +66,58 @@ impl Alarms {
                 | Request::Grant { .. }
                 | Request::Revoke(_)
         );
-        let needs_space = || match request {
-            Request::Put(_) | Request::Grant { .. } => true,
-            Request::Transaction(transaction) => transaction
-                .success
-                .iter()
-                .chain(&transaction.failure)
-                .any(|operation| matches!(operation, Operation::Put(_))),
-            _ => false,
-        };
         is_change
             && (self.is_active(AlarmKind::Corrupt)
-                || self.is_active(AlarmKind::NoSpace) && needs_space())
+                || self.is_active(AlarmKind::NoSpace) && needs_space(request))
     }
+}
+
+/// Returns true if NOSPACE refuses the request: a lease grant or a put, whichever branch the
+/// comparisons choose. Keys can still be deleted.
+pub(super) fn needs_space(request: &Request<'_>) -> bool {
+    match request {
+        Request::Put(_) | Request::Grant { .. } => true,
+        Request::Transaction(transaction) => transaction
+            .success
+            .iter()
+            .chain(&transaction.failure)
+            .any(|operation| matches!(operation, Operation::Put(_))),
+        _ => false,
+    }
+}
+
+/// An entry that raises or disarms an alarm.
+pub(super) struct AlarmChange {
+    /// The raft index.
+    pub index: u64,
+    pub alarm: Alarm,
+    pub is_raised: bool,
+}
+
+/// Iterates over the changes of alarms in all runs of `wal`. Other requests are not parsed.
+pub(super) fn alarm_requests(wal: &Wal<'_>) -> impl Iterator<Item = AlarmChange> {
+    wal.all_entries().filter_map(|entry| {
+        let EntryData::Request(data) = entry.content else {
+            return None;
+        };
+        Fields::new(data)
+            .map_while(Result::ok)
+            .find(|field| field.number == raft_request::ALARM)?;
+        let Ok(Request::Alarm { on, member, kind }) = Request::read(data) else {
+            return None;
+        };
+        let alarm = Alarm { member, kind: AlarmKind::of(kind) };
+        Some(AlarmChange { index: entry.index, alarm, is_raised: on })
+    })
+}
+
+/// Returns true if an alarm may have refused the last requests of `wal` that a database with the
+/// state `cluster` has applied. An alarm that only the WAL shows was cleared at an unknown time.
+pub(in crate::etcd) fn may_have_refused(cluster: &Cluster, wal: &Wal<'_>) -> bool {
+    if !cluster.alarms.is_empty() {
+        return true;
+    }
+    let applied = cluster.consistent_index.unwrap_or(0);
+    let last_change = alarm_requests(wal).take_while(|change| change.index <= applied).last();
+    last_change.is_some_and(|change| change.is_raised)
 }

@@ -16,6 +16,7 @@ use std::collections::{BinaryHeap, HashSet};
 use std::fmt;
 use std::ops::RangeInclusive;
 
+use super::alarms::may_have_refused;
 use super::answer::Answer;
 use super::apply::auth::{Auth, Caller};
 use super::apply::rules::minor_version_of;
@@ -200,7 +201,7 @@ impl<'a> Walk<'a> {
             base,
             index,
             auth: Auth::read(base),
-            can_refuse_all: !cluster.alarms.is_empty() || is_before_3_5 && is_disarmed,
+            can_refuse_all: may_have_refused(cluster, wal) || is_before_3_5 && is_disarmed,
             has_revocation: false,
             put_keys: HashSet::new(),
             deleted_keys: HashSet::new(),

@@ -1,5 +1,6 @@
 //! Reads the segment files of a WAL as raft entries, and continues after damage.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
@@ -55,6 +56,8 @@ pub struct Wal<'a> {
     /// The first entry may have been applied to an existing database: damage before the first
     /// election may have destroyed the record of a restore.
     has_unknown_start: bool,
+    /// The requests that are read in place of empty entries, by raft index.
+    fillings: BTreeMap<u64, &'a [u8]>,
 }
 
 /// The raft indexes from `first` up to and including `last`.
@@ -343,11 +346,17 @@ impl<'a> Wal<'a> {
         Wal { has_unknown_start: true, ..self.clone() }
     }
 
+    /// Reads the empty entry `index` as `request` from now on. The files do not change.
+    pub(super) fn fill_empty_entry(&mut self, index: u64, request: &'a [u8]) {
+        self.fillings.insert(index, request);
+    }
+
     /// Returns the parsed records over `segments`, which must be the same files, or none.
     pub fn with_segments<'s>(&self, segments: Vec<Segment<'s>>) -> Wal<'s> {
         Wal {
             segments,
             snap_file: None,
+            fillings: BTreeMap::new(),
             damage: self.damage.clone(),
             snapshots: self.snapshots.clone(),
             forced_cuts: self.forced_cuts.clone(),
@@ -436,7 +445,13 @@ impl<'a> Wal<'a> {
     }
 
     fn entry_at(&self, location: &Location) -> Option<RaftEntry<'a>> {
-        RaftEntry::read(self.data_at(location)?).ok()
+        let mut entry = RaftEntry::read(self.data_at(location)?).ok()?;
+        if entry.content == EntryData::Request(&[])
+            && let Some(request) = self.fillings.get(&entry.index)
+        {
+            entry.content = EntryData::Request(request);
+        }
+        Some(entry)
     }
 
     fn data_at(&self, location: &Location) -> Option<&'a [u8]> {

@@ -7,7 +7,7 @@ use crate::etcd::proto::{
     PutRequest, RaftRequest, RangeRequest, RevokeRequest, V2Request, VersionRequest, compare,
     raft_request, request_op, txn_request,
 };
-use crate::value::codec::protobuf::{Field, Fields, Payload, WireError};
+use crate::value::codec::protobuf::{Field, Fields, Payload, WireError, put_bytes};
 
 /// An `etcdserverpb.InternalRaftRequest`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -369,6 +369,14 @@ impl<'a> Request<'a> {
     pub fn is_v2(data: &[u8]) -> bool {
         parse_v2(data).is_some() || parse_v2(RaftRequest::from_bytes_lossy(data).v2).is_some()
     }
+}
+
+/// Returns the data of a raft entry that disarms an alarm.
+pub(super) fn encode_disarm(member: u64, kind: u64) -> Vec<u8> {
+    let request = AlarmRequest { action: ALARM_DEACTIVATE, member, kind };
+    let mut data = Vec::new();
+    put_bytes(&mut data, raft_request::ALARM, &request.to_bytes());
+    data
 }
 
 /// Parses a v2 `etcdserverpb.Request`. etcd 3.4 and 3.5 write it without the `InternalRaftRequest`

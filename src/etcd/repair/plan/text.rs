@@ -425,7 +425,9 @@ impl Plan {
             losses.push(LossClause::AnyLaterWrite);
         }
         for doubt in &self.report.unproved {
-            if let Unproved::Uncommitted { requests } = *doubt {
+            if let Unproved::Uncommitted { requests } | Unproved::AlarmMayHaveEnded { requests } =
+                *doubt
+            {
                 losses.push(LossClause::SkippedRequests(requests));
             }
         }

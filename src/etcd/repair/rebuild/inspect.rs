@@ -15,6 +15,7 @@ use crate::bolt::Map;
 use crate::bolt::bucket::BucketRef;
 use crate::bolt::raw::RawFile;
 use crate::etcd::mvcc::record::Record;
+use crate::etcd::wal::alarms::may_have_refused;
 use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::request::{Operation, Put, PutCondition, Request};
@@ -88,7 +89,7 @@ pub(super) fn inspect_root<'a>(
         compacted: root.compacted,
         leases: buckets.lease_ids(),
         auth: buckets.auth(),
-        has_alarm: !buckets.cluster().alarms.is_empty(),
+        has_alarm: may_have_refused(&buckets.cluster(), wal),
     };
     verifier
         .changed_values(wal, Some(&applied))

@@ -275,6 +275,25 @@ pub enum Unproved {
         /// The number of requests.
         requests: u64,
     },
+    /// etcd has restarted under a NOSPACE alarm, and no file shows whether the alarm had ended.
+    #[error(
+        "etcd has restarted after a NOSPACE alarm; if `boltfs etcd compact` had cleared the alarm, \
+         etcd has applied {}, which --keep-later keeps",
+        plural::count(*.requests, "later request")
+    )]
+    AlarmMayHaveEnded {
+        /// The number of requests that were left out.
+        requests: u64,
+    },
+    /// `--keep-later` has applied the requests of [`AlarmMayHaveEnded`](Self::AlarmMayHaveEnded).
+    #[error(
+        "the result includes {} that etcd may have refused under a NOSPACE alarm",
+        plural::count(*.requests, "request")
+    )]
+    AlarmMayHaveLasted {
+        /// The number of requests.
+        requests: u64,
+    },
     /// Entries in the middle of the WAL are unreadable.
     #[error(
         "the WAL has lost {} from raft index {first} on, and their writes may be lost",

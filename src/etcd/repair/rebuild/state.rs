@@ -146,6 +146,14 @@ impl<'a> Rebuilder<'a> {
         self.survey.roots.first().map_or(0, |root| root.applied)
     }
 
+    /// Returns true if the newest root has the NOSPACE alarm.
+    pub fn has_nospace_alarm(&self) -> bool {
+        let Some(root) = self.survey.roots.first() else {
+            return false;
+        };
+        root.small_buckets(&self.file).intact.cluster().has_nospace_alarm()
+    }
+
     /// Returns the highest revision that a page shows, or 0.
     pub fn last_revision(&self) -> i64 {
         self.survey.last_revision

@@ -16,6 +16,6 @@ pub(in crate::etcd) struct AppliedState {
     pub leases: HashSet<i64>,
     /// The users and roles.
     pub auth: Auth,
-    /// An alarm is active, so etcd may have refused any request.
+    /// An alarm is or was active, so etcd may have refused any request.
     pub has_alarm: bool,
 }

@@ -1,0 +1,164 @@
+//! Finds a NOSPACE alarm that was cleared in the database, while etcd was stopped.
+//!
+//! `boltfs etcd compact` does that for a lone member. The WAL then raises the alarm and never disarms
+//! it, so a replay would refuse every later put. The alarm can only have ended at a restart of etcd,
+//! which begins with the empty entry of a new leader. That entry is read as the missing request.
+
+use std::collections::{BTreeSet, HashMap};
+
+use super::alarms::{AlarmChange, alarm_requests, needs_space};
+use super::entry::EntryData;
+use super::read::Wal;
+use super::request::{Request, encode_disarm};
+use crate::bolt::Snapshot;
+use crate::etcd::membership::members::members_from_wal;
+use crate::etcd::meta::{AlarmKind, Cluster};
+use crate::etcd::mvcc::history::records;
+
+/// A restart of a lone member while its WAL has the alarm raised.
+#[derive(Debug, Clone, Copy)]
+pub struct Restart {
+    /// The index of the new leader's empty entry.
+    pub index: u64,
+    /// The last entry before the next restart, or before the alarm is raised again.
+    pub last_index: u64,
+    /// A later entry raises the alarm again. A full etcd sends such entries during an alarm too.
+    pub is_raised_again: bool,
+    /// The number of entries up to `last_index` that the alarm would refuse.
+    requests: u64,
+    /// The last entry that has raised the alarm before the restart.
+    raised_at: u64,
+}
+
+/// The restarts at which a NOSPACE alarm has ended, or may have.
+#[derive(Debug, Default)]
+pub struct OfflineDisarms {
+    /// In raft order.
+    pub restarts: Vec<Restart>,
+    /// The encoded request that disarms the alarm.
+    request: Vec<u8>,
+}
+
+impl OfflineDisarms {
+    /// Finds the restarts whose writes depend on a disarm that `wal` lacks.
+    pub fn possible(wal: &Wal<'_>) -> OfflineDisarms {
+        let changes = alarm_requests(wal).filter(|change| change.alarm.kind == AlarmKind::NoSpace);
+        let changes: Vec<_> = changes.collect();
+        let Some(last) = changes.last() else {
+            return OfflineDisarms::default();
+        };
+        let request = encode_disarm(last.alarm.member, last.alarm.kind.number());
+        let mut restarts = restarts_under_alarm(wal, &changes);
+        restarts.retain(|restart| restart.requests > 0);
+        if let Some(first) = restarts.first()
+            && let Some(members) = members_from_wal(wal, first.index, None)
+            && !members.is_only_voter(wal.metadata.member)
+        {
+            // A member of several keeps its alarm, and its new terms are ordinary elections.
+            restarts.clear();
+        }
+        OfflineDisarms { restarts, request }
+    }
+
+    /// Finds the restarts at which the alarm had ended, according to the `database` beside `wal`.
+    ///
+    /// Example: the alarm is raised at entry 50, etcd restarts at 60 and at 70, and the database has
+    /// no alarm. If it has a value that only entry 75 puts, but none that only the entries 61 to 69
+    /// put, the result is 70. If a compaction has removed the values of those entries, 70 is too
+    /// late. A replay then ends below the revision of the database, and is refuted.
+    pub fn proved_by(database: &Snapshot, wal: &Wal<'_>) -> OfflineDisarms {
+        let cluster = Cluster::read(database);
+        let Some(applied) = cluster.consistent_index else {
+            return OfflineDisarms::default();
+        };
+        let mut disarms = OfflineDisarms::possible(wal);
+        if cluster.has_nospace_alarm() {
+            disarms.restarts.retain(|restart| restart.is_raised_again && restart.index <= applied);
+        }
+        // A database from before the alarm says nothing about its end.
+        disarms.restarts.retain(|restart| restart.raised_at <= applied);
+        if !disarms.restarts.is_empty() {
+            let with_records = disarms.restarts_with_records(database, wal);
+            disarms.restarts.retain(|it| it.index > applied || with_records.contains(&it.index));
+        }
+        disarms
+    }
+
+    /// Returns the number of requests that etcd has applied only if the alarm had ended.
+    pub fn requests(&self) -> u64 {
+        self.restarts.iter().map(|restart| restart.requests).sum()
+    }
+
+    /// Returns `wal` with a disarm at the first of the restarts after each activation.
+    pub fn add_to<'a>(&'a self, mut wal: Wal<'a>) -> Wal<'a> {
+        for restarts in self.restarts.chunk_by(|a, b| a.raised_at == b.raised_at) {
+            wal.fill_empty_entry(restarts[0].index, &self.request);
+        }
+        wal
+    }
+
+    /// Returns the index of each restart whose entries alone put a value that `database` has.
+    fn restarts_with_records(&self, database: &Snapshot, wal: &Wal<'_>) -> BTreeSet<u64> {
+        let mut sources = HashMap::new();
+        for entry in wal.all_entries() {
+            if let EntryData::Request(data) = entry.content
+                && let Some(txn) = Request::read_or_unknown(data).into_txn()
+            {
+                let restart = self.restart_before(entry.index);
+                txn.visit_puts(&mut |put, _| {
+                    let source = sources.entry((put.key, put.value)).or_insert(restart);
+                    if *source != restart {
+                        // Clients repeat a put that etcd has refused.
+                        *source = None;
+                    }
+                });
+            }
+        }
+        let puts = records(database).flatten().filter(|record| !record.key.is_tombstone);
+        puts.filter_map(|put| *sources.get(&(put.kv.key, put.kv.value))?).collect()
+    }
+
+    /// Returns the index of the restart to which the entry `index` belongs.
+    fn restart_before(&self, index: u64) -> Option<u64> {
+        let position = self.restarts.partition_point(|restart| restart.last_index < index);
+        let restart = self.restarts.get(position)?;
+        (restart.index <= index).then_some(restart.index)
+    }
+}
+
+/// Lists the restarts at which the alarm may have ended. `changes` are those of NOSPACE in `wal`.
+fn restarts_under_alarm(wal: &Wal<'_>, changes: &[AlarmChange]) -> Vec<Restart> {
+    let mut restarts = Vec::new();
+    let mut term = 0;
+    for entry in wal.all_entries() {
+        let index = entry.index;
+        let is_new_term = std::mem::replace(&mut term, entry.term) < entry.term;
+        let (earlier, later) = changes.split_at(changes.partition_point(|it| it.index <= index));
+        let Some(raised_at) = earlier.last().filter(|it| it.is_raised).map(|it| it.index) else {
+            continue;
+        };
+        if later.first().is_some_and(|next| !next.is_raised) {
+            // etcdctl disarms only an active alarm, so the alarm has lasted until then.
+            continue;
+        }
+        let EntryData::Request(data) = entry.content else {
+            continue;
+        };
+        if is_new_term && data.is_empty() {
+            let is_raised_again = !later.is_empty();
+            restarts.push(Restart {
+                index,
+                last_index: index,
+                is_raised_again,
+                requests: 0,
+                raised_at,
+            });
+        } else if let Some(restart) = restarts.last_mut()
+            && restart.raised_at == raised_at
+        {
+            restart.last_index = index;
+            restart.requests += u64::from(needs_space(&Request::read_or_unknown(data)));
+        }
+    }
+    restarts
+}

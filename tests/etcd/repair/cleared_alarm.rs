@@ -1,0 +1,204 @@
+//! `boltfs etcd compact` clears NOSPACE in the database of a lone member, but not in its WAL.
+
+use serde_json::json;
+
+use super::damage::MemberFiles;
+use super::{
+    assert_exact, assert_healthy, call, fill, printed_after, put, read, read_keys, save, set_alarm,
+    wrong_values,
+};
+use crate::common::Etcd;
+use crate::common::process::free_url;
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::DataDirs;
+use crate::etcd::support::gateway::{Gateway, text};
+use crate::etcd::support::keys::Keys;
+
+/// Sends puts that etcd writes to its WAL, and then refuses. Clients retry the last one.
+fn send_refused_puts(etcd: &Etcd, key: &str) {
+    for key in [key, "/retried"] {
+        let request = json!({"key": text(key), "value": text("v")});
+        assert_eq!(Gateway::new(etcd).call("kv/put", &request).unwrap(), None);
+    }
+}
+
+/// Creates `nightly.db`, and `d` with the alarm. etcd has had `restarts` that did not help.
+fn with_alarm(restarts: usize) -> DataDirs {
+    let dirs = DataDirs::stopped_after(&[], |etcd| {
+        let gateway = Gateway::new(etcd);
+        fill(&gateway, 0..20);
+        save(etcd, "nightly.db");
+        fill(&gateway, 20..30);
+        set_alarm(&gateway, "ACTIVATE", "NOSPACE");
+        send_refused_puts(etcd, "/refused");
+    });
+    for restart in 0..restarts {
+        let etcd = dirs.start("d");
+        send_refused_puts(&etcd, &format!("/refused{restart}"));
+        etcd.stop();
+    }
+    dirs
+}
+
+/// Lets etcd write in two runs, and saves `last.db`. Returns the last keys.
+fn keep_writing(dirs: &DataDirs) -> Keys {
+    let mut keys = Keys::default();
+    for numbers in [30..60, 60..90] {
+        let etcd = dirs.start("d");
+        let gateway = Gateway::new(&etcd);
+        put(&gateway, "/retried", "v");
+        fill(&gateway, numbers);
+        save(&etcd, "last.db");
+        keys = read_keys(&gateway);
+        etcd.stop();
+    }
+    keys
+}
+
+// Proves K453.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_database_shows_at_which_restart_the_alarm_has_ended() {
+    for restarts in [0, 1] {
+        let dirs = with_alarm(restarts);
+        dirs.sh("boltfs etcd compact d");
+        assert_healthy(&dirs.case, "d");
+        let truth = keep_writing(&dirs);
+        assert_healthy(&dirs.case, "d");
+
+        dirs.exits(0, "etcd restore nightly.db restored --wal d");
+        assert_exact(&truth, &dirs.keys_served("restored"));
+        MemberFiles(dirs.case.join("d")).zero_pages_with("value085");
+        dirs.exits(0, "repair d");
+        assert_exact(&truth, &dirs.keys_served("d"));
+    }
+}
+
+// Proves K453.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_key_from_after_the_alarm_can_be_undeleted_after_a_compaction() {
+    let dirs = with_alarm(0);
+    dirs.sh("boltfs etcd compact d");
+    let truth = keep_writing(&dirs);
+    let etcd = dirs.start("d");
+    let gateway = Gateway::new(&etcd);
+    etcd.ask(&["del", "/app/k040"]);
+    let revision = put(&gateway, "/retried", "v");
+    call(&gateway, "kv/compaction", json!({"revision": revision, "physical": true}));
+    etcd.stop();
+    dirs.exits(0, "etcd undelete d /app/k040");
+    assert_eq!(wrong_values(&truth, &dirs.keys_served("d")), [""; 0]);
+}
+
+// Proves K453.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn without_a_database_the_later_puts_are_reported_and_can_be_kept() {
+    let dirs = with_alarm(0);
+    dirs.sh("boltfs etcd compact d");
+    let truth = keep_writing(&dirs);
+    dirs.sh("rm d/member/snap/db; mv d lost");
+    for options in ["", "--from nightly.db"] {
+        dirs.copy("lost", "d");
+        let report = dirs.exits(1, &format!("repair d {options}"));
+        assert_contains(&report, "62 later requests are left out");
+        let command = printed_after(&report, "if the alarm was cleared, before etcd starts");
+        dirs.sh(&format!("rm -rf NEWDIR; not {command}"));
+        assert_eq!(wrong_values(&truth, &dirs.keys_served("NEWDIR")), [""; 0]);
+    }
+    dirs.exits(1, "etcd restore nightly.db restored --wal lost --keep-later");
+    assert_eq!(wrong_values(&truth, &dirs.keys_served("restored")), [""; 0]);
+    dirs.exits(0, "repair lost --from last.db --keep-later");
+    assert_exact(&truth, &dirs.keys_served("lost"));
+}
+
+// Proves K453.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn an_alarm_that_has_outlasted_a_restart_leaves_a_repair_exact() {
+    let dirs = with_alarm(1);
+    let truth = dirs.keys_if_started("d").unwrap();
+    dirs.copy("d", "active");
+    MemberFiles(dirs.case.join("active")).zero_meta_pages();
+    dirs.exits(0, "repair active");
+    assert_exact(&truth, &dirs.keys_if_started("active").unwrap());
+
+    dirs.start("d").ask(&["alarm", "disarm"]);
+    let truth = keep_writing(&dirs);
+    dirs.sh("rm d/member/snap/db");
+    dirs.exits(0, "repair d");
+    assert_exact(&truth, &dirs.keys_served("d"));
+}
+
+/// Raises the alarm again, and clears it with etcdctl. Returns the keys.
+fn refill_and_cure_online(dirs: &DataDirs, work: impl FnOnce(&Etcd)) -> Keys {
+    let etcd = dirs.start("d");
+    let gateway = Gateway::new(&etcd);
+    work(&etcd);
+    set_alarm(&gateway, "ACTIVATE", "NOSPACE");
+    let (keys, revision) = read(&gateway);
+    etcd.ask(&["compact", "--physical", &revision.to_string()]);
+    etcd.ask(&["alarm", "disarm"]);
+    etcd.stop();
+    keys
+}
+
+// Proves K453.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_disarm_of_a_second_alarm_does_not_hide_the_end_of_the_first() {
+    let dirs = with_alarm(0);
+    dirs.sh("boltfs etcd compact d");
+    let truth = refill_and_cure_online(&dirs, |etcd| fill(&Gateway::new(etcd), 30..60));
+    dirs.exits(0, "etcd restore nightly.db restored --wal d");
+    assert_exact(&truth, &dirs.keys_served("restored"));
+    dirs.sh("rm d/member/snap/db");
+    assert_contains(&dirs.exits(1, "check d"), "30 later requests are left out");
+    dirs.exits(1, "repair d --keep-later");
+    assert_eq!(wrong_values(&truth, &dirs.keys_served("d")), [""; 0]);
+
+    // Without the offline compaction, the WAL has the same kinds of entries.
+    let dirs = with_alarm(0);
+    let truth = refill_and_cure_online(&dirs, |etcd| send_refused_puts(etcd, "/again"));
+    dirs.sh("rm d/member/snap/db");
+    dirs.exits(0, "repair d --keep-later");
+    assert_exact(&truth, &dirs.keys_served("d"));
+}
+
+/// Starts etcd on `d`, and checks that a new member gets all of its keys.
+fn assert_new_member_gets_all_keys(dirs: &DataDirs) {
+    let first = dirs.start("d");
+    let peer = free_url();
+    first.add_member("two", &peer, &[]);
+    let cluster = format!("--initial-cluster=one={},two={peer}", dirs.peer);
+    let flags = [&cluster[..], "--initial-cluster-state=existing"];
+    let second = Etcd::launch(&dirs.case.join("two"), "two", &peer, &flags);
+    second.wait_until_healthy();
+    assert_eq!(read(&Gateway::new(&second)), read(&Gateway::new(&first)));
+}
+
+// Proves K453.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_member_that_joins_after_the_advised_repair_gets_the_later_puts() {
+    let dirs = with_alarm(0);
+    let report = dirs.sh("boltfs etcd compact d");
+    keep_writing(&dirs);
+    dirs.sh(printed_after(&report, "stop etcd and run"));
+    assert_new_member_gets_all_keys(&dirs);
+}
+
+// Proves K453.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn after_a_raft_snapshot_a_new_member_needs_no_repair() {
+    let dirs = DataDirs::stopped_after(&["--snapshot-count=20"], |etcd| {
+        fill(&Gateway::new(etcd), 0..30);
+        set_alarm(&Gateway::new(etcd), "ACTIVATE", "NOSPACE");
+    });
+    let report = dirs.sh("boltfs etcd compact d");
+    assert!(!report.contains("boltfs repair"), "{report}");
+    keep_writing(&dirs);
+    assert_new_member_gets_all_keys(&dirs);
+}
