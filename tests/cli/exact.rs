@@ -89,6 +89,41 @@ fn bounds_compare_bytes() {
     }
 }
 
+// Proves U351.
+#[test]
+fn a_decimal_that_is_no_number_is_refused_with_int() {
+    let case = case_with(&[
+        ("b/0x0000000000000001", r#""text":"id""#),
+        ("b/0x0100000000000000", r#""text":"binary""#),
+        ("chats/-100", r#""text":"first""#),
+        ("chats/-200", r#""text":"second""#),
+    ]);
+    case.sh_ok(
+        "cp db before
+         for n in -880 72057594037927936 99999999999999999999; do
+             for bound in --to=$n --from=$n --to=b/$n --to=010 --to=1e+06; do
+                 not boltfs ls --exact --int db b $bound >listed
+                 [ ! -s listed ]
+             done
+             not boltfs put --exact --int db b/$n </dev/null
+             not boltfs rm --exact --int -f db b/$n
+             not boltfs mv --exact --int db b/1 b/$n
+             not boltfs mkdir --exact --int -p db b/$n/c
+         done
+         cmp db before
+         [ $(boltfs ls --exact --int db b --to 72057594037927935) = b/1 ]
+         [ $(boltfs ls --exact --int db chats --from chats/-200) = chats/-200 ]
+         [ $(boltfs ls --exact --int db chats --to=-150 --force) = chats/-100 ]
+         boltfs ls --exact --int db chats | boltfs rm --exact --int db --files-from -",
+    );
+    let refusal = case.sh("boltfs cat --exact --int db b/72057594037927936").expect_failure();
+    assert_eq!(case.value("chats", "-100"), None);
+    case.sh_ok("printf text | boltfs put --exact db b/72057594037927936");
+    let names = refusal.stderr.lines().filter_map(|line| Some(line.split_once("is written ")?.1));
+    let read = |name| case.sh_ok(&format!("boltfs cat --exact --int db b/{name}")).text();
+    assert_eq!(names.map(read).collect::<Vec<_>>(), ["binary", "text"]);
+}
+
 // Proves U353.
 #[test]
 fn the_old_value_and_the_sequence_still_stop_strict() {

@@ -16,6 +16,7 @@ use std::ffi::{OsStr, OsString};
 use std::ops::Range;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
+use super::exact::not_a_number;
 use super::operand::Operand;
 use super::path::{
     PathEntry, find_exact, is_exact, path_components, requires_bucket, resolve_etcd_key, tree_name,
@@ -136,6 +137,9 @@ impl<'a> SelectedEntries<'a> {
         let mut key = key_of_name(name, is_segment, self.style).map_err(|next| {
             Failure::new(format!("{} is not the name of a key", typed.maybe_quote()), next)
         })?;
+        if !force && self.style.int && is_exact(self.store) {
+            self.verify_number(name, is_path.then_some(typed))?;
+        }
         if !force && is_segment && is_etcd_path(name) {
             return Err(Failure::new(
                 format!("{} {} is not a path of this listing", flag(end), typed.maybe_quote()),
@@ -165,6 +169,22 @@ impl<'a> SelectedEntries<'a> {
         let is_inside = matches!(position, PathPosition::Inside(_));
         let (PathPosition::Inside(parts) | PathPosition::At(parts)) = position;
         Ok(ListBound { end, parts, key, is_inside, is_path, has_namesake_outside })
+    }
+
+    /// Refuses a `name` such as `-5`, `010` or `1e+06`, unless the bound is the `path` of an existing
+    /// key. Text sorts after every number of `--int`, so `--to -5` would select them all.
+    fn verify_number(&self, name: &[u8], path: Option<&OsStr>) -> Result<()> {
+        let is_numeric = String::from_utf8_lossy(name).trim().parse().is_ok_and(f64::is_finite);
+        let is_in_key_tree = self.parts.iter().all(|part| part.attr.ino.is_in_key_tree());
+        if !is_numeric || int::parse(name).is_some() || is_in_key_tree {
+            return Ok(());
+        }
+        if let Some(path) = path
+            && find_exact(self.store, path)?.is_some()
+        {
+            return Ok(());
+        }
+        Err(not_a_number(name, "correct the bound; only if the keys are text, add --force"))
     }
 
     /// Returns the bound `typed` with names in place of spellings, if that is a path of this listing.

@@ -12,15 +12,17 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStringExt;
 
 use super::etcd_key::{of_listed_path, path_below_tree};
-use super::path::{PathEntry, lookup_below, tree_name};
+use super::path::{PathEntry, find_exact, lookup_below, path_components, tree_name};
 use super::vfs_failure;
 use crate::fs::program::is_tree;
 use crate::fs::program::names::{KeyKind, NO_SLASH};
 use crate::fs::store::Store;
 use crate::fs::vfs::Vfs;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::value::dump::path::{PathError, decode_name};
+use crate::value::int;
 use crate::value::name::{NameStyle, Parent};
 
 /// The meaning of an operand. The entry need not exist.
@@ -78,7 +80,11 @@ impl ExactPath {
         let path = if tree_name(store).is_some() && is_tree(first.as_bytes()) {
             parse_in_tree(first.to_owned(), rest)
         } else {
-            parse_stored(text, store.vfs().options().view.names)
+            let style = store.vfs().options().view.names;
+            if style.int {
+                verify_numbers(store, typed)?;
+            }
+            parse_stored(text, style)
         };
         path.map_err(|why| refuse(&why.to_string(), why.hint()))
     }
@@ -145,6 +151,34 @@ impl ExactPath {
         };
         key.rsplit(|&byte| byte == b'/').next()
     }
+}
+
+/// Verifies that each decimal in the path `typed` is a number of `--int`. The exception is an existing
+/// text key, because listings print its name.
+fn verify_numbers(store: &Store, typed: &OsStr) -> Result<()> {
+    let names = path_components(typed);
+    let is_out_of_range = |name: &&[u8]| int::is_decimal(name) && int::parse(name).is_none();
+    let Some(depth) = names.iter().rposition(is_out_of_range) else {
+        return Ok(());
+    };
+    if find_exact(store, &OsString::from_vec(names[..=depth].join(&b'/')))?.is_some() {
+        return Ok(());
+    }
+    let name = names[depth];
+    let escaped = format!("%{:02X}{}", name[0], name[1..].escape_ascii());
+    Err(not_a_number(name, &format!("the key with this text is written {escaped}")))
+}
+
+/// Returns the refusal of a numeric `name` that is no number of `--int`. `way_to_text` is the advice
+/// for a user who means the text.
+pub(super) fn not_a_number(name: &[u8], way_to_text: &str) -> Failure {
+    let text = String::from_utf8_lossy(name);
+    let what = format!("{text:?} is not a number of --int: a plain decimal from 0 to {}", int::MAX);
+    let Ok(number) = text.trim().parse::<u64>() else {
+        return Failure::new(what, way_to_text);
+    };
+    Failure::new(what, Note::hint(format!("this number in 8 bytes is written {number:#018x}")))
+        .with(Note::hint(way_to_text))
 }
 
 fn parse_stored(path: &str, style: NameStyle) -> Result<ExactPath, PathError> {
