@@ -22,7 +22,7 @@ use super::survey::{ROOT_BUCKET, Survey};
 use super::versions::Versions;
 use crate::bolt::map::Map;
 use crate::bolt::meta::{Meta, Metas};
-use crate::bolt::page::NO_PAGE;
+use crate::bolt::page::{FIRST_DATA_PAGE, NO_PAGE};
 use crate::bolt::snapshot::Snapshot;
 
 /// Number of pages past the high-water marks that are searched. If meta pages were lost, the last
@@ -89,6 +89,8 @@ pub struct Search<'a> {
     metas: Vec<Meta>,
     /// The root below which no page is suspected of being stale.
     trusted_root: Option<u64>,
+    /// Holes below the trusted root are filled by guesses too.
+    fills_all_holes: bool,
 }
 
 impl<'a> Search<'a> {
@@ -101,7 +103,13 @@ impl<'a> Search<'a> {
         let catalog = Catalog::of(start.pages(map), tick);
         let trusted_root = roots::trusted_root(&catalog, &metas);
         let roots = roots::find(&catalog, &metas, trusted_root);
-        Search { catalog, roots, metas, trusted_root }
+        Search { catalog, roots, metas, trusted_root, fills_all_holes: false }
+    }
+
+    /// Lets [`mix`](Self::mix) fill the hole of a bad block from any state of the file.
+    #[cfg(feature = "cli")]
+    pub(crate) fn fill_all_holes(&mut self) {
+        self.fills_all_holes = true;
     }
 
     /// Returns true if a freelist page accounts for the faultless tree below `root`.
@@ -160,6 +168,27 @@ impl<'a> Search<'a> {
         }
     }
 
+    /// Returns true if only the meta pages are lost, and the tree below `root` has no fault.
+    ///
+    /// Zeros cover the first 8 KiB of a file without a freelist. In two old root pages, the link of
+    /// `users` leads to pages that bbolt has reused for another bucket. Those two would outvote the
+    /// intact `users`, although no lost write destroys both meta pages. The rule is wrong if `root` is
+    /// itself an old root page, whose stale links all lead to whole trees.
+    fn lacks_only_metas(&self, root: u64) -> bool {
+        let pages = self.catalog.pages;
+        let Some(tree) = self.catalog.get(root).filter(|_| self.metas.is_empty()) else {
+            return false;
+        };
+        // Another zeroed page may have been the last root page, or have damaged its tree.
+        let is_zeroed = |pgid: u64| {
+            let page = pages.map.chunks(pages.page_size).nth(pgid as usize);
+            page.is_some_and(|bytes| bytes.iter().all(|&byte| byte == 0))
+        };
+        tree.is_faultless
+            && !(FIRST_DATA_PAGE..tree.pages.end).any(is_zeroed)
+            && Survey::of(pages, root, None, &|| ()).disputed.is_empty()
+    }
+
     /// Plans the best mixture, and hands it to `then`. `is_accounted` means that the freelist of
     /// `start` agrees with its tree.
     pub fn mix<T>(
@@ -172,7 +201,7 @@ impl<'a> Search<'a> {
         let is_trusted = self.trusted_root == Some(start.root);
         // A truncated file lacks pages of both meta pages' states, and needs older ones.
         let is_truncated = self.metas.iter().any(|meta| meta.hwm > self.catalog.pages.end);
-        let avoids_guesses = is_trusted && !is_truncated;
+        let avoids_guesses = is_trusted && !is_truncated && !self.fills_all_holes;
 
         let mut roots = self.roots.clone();
         if avoids_guesses {
@@ -183,7 +212,8 @@ impl<'a> Search<'a> {
         roots.sort_by_key(|root| std::cmp::Reverse(root.txid));
         let others: Vec<_> =
             roots.iter().map(|root| root.page).filter(|&page| page != start.root).collect();
-        let mut versions = Versions::from_roots(&self.catalog, &others, is_accounted || is_trusted);
+        let trusts_buckets = is_accounted || is_trusted || self.lacks_only_metas(start.root);
+        let mut versions = Versions::from_roots(&self.catalog, &others, trusts_buckets);
         if !avoids_guesses {
             versions.add_loose_pages();
         }

@@ -67,7 +67,8 @@ pub struct SalvageArgs {
     #[arg(long, value_name = "PAGE", conflicts_with = "meta")]
     root: Option<u64>,
 
-    /// Also restore etcd records that are probably, not certainly, live; guess the root of a truncated file
+    /// Also restore etcd records that are probably, not certainly, live; guess the root of a truncated file,
+    /// and the keys of a zeroed page
     #[arg(long)]
     likely: bool,
 

@@ -149,7 +149,7 @@ impl SalvageLosses {
 }
 
 /// Salvages the selected `state` of the locked database `source` into an unnamed file for `place`.
-/// No older content is mixed into a database of `program`.
+/// No older content is mixed into a state of `program` that a meta page names.
 ///
 /// # Errors
 /// The database cannot be read, has no usable root, or the new file cannot be written.
@@ -195,12 +195,15 @@ pub fn salvage(
     let examination = examination.as_ref();
     let mut job = Job { place, examination, is_verified, map: &map, max_in_place, progress };
 
-    // The search below may fill gaps with older values. That guess is never made for etcd.
+    // The search below may fill gaps with older values. A known state of etcd gets no such guess.
     let written = if owner.is_some() || examination.is_some_and(has_sound_tree) {
         // Read errors here are not lost: the next pass meets them again.
         job.write(map.steady(|| Salvage::plan(&map, &start, None, &tick)), &start)
     } else {
         let mut search = map.steady(|| Search::new(&map, &start, &tick));
+        if state.likely {
+            search.fill_all_holes();
+        }
         if may_choose_root(state, examination) {
             // The names of a known application's buckets are evidence too.
             let is_known = state_at(&map, start.root).is_some_and(|state| program.owns(&state));

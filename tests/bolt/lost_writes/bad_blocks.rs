@@ -191,6 +191,63 @@ fn one_zeroed_page_among_large_values_gives_no_key_that_never_existed() {
     assert_floor("salvaged files", salvages, Floor { quick: 3, full: 40 });
 }
 
+/// Returns a database without a freelist, whose buckets have often changed their pages.
+fn with_busy_buckets(rng: &mut Rng) -> Database {
+    const NAMES: [&str; 4] = ["docs", "orders", "tokens", "users"];
+    let db = Database::without_freelist();
+    let mut history = vec![NAMES.map(bucket).to_vec()];
+    for step in 0..60 {
+        let mut edits = Vec::new();
+        for _ in 0..rng.range(1, 9) {
+            let name = *rng.pick(&NAMES);
+            let key = format!("{name}{:03}-{step}", rng.below(1000));
+            edits.push(put(name, &key, &format!("{step:200}")));
+        }
+        history.push(edits);
+    }
+    Oracle::shared().edit(&db.directory.join("db"), &history, db.options).unwrap();
+    db
+}
+
+// Proves R183.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn an_intact_tree_without_meta_pages_is_copied_as_it_is() {
+    seeded(0xb10c_2000, 160, |_, rng| {
+        let db = Database::without_freelist();
+        Oracle::shared().edit(&db.directory.join("db"), &tenant_history(rng), db.options).unwrap();
+        let (intact, root) = (db.content("db"), db.state().meta().root);
+        db.zero(0);
+        db.zero(1);
+        let output = db.boltfs(&format!("salvage db OUT --root {root}"));
+        assert!(keys_of(&db.content("OUT")) == keys_of(&intact), "{output}");
+    });
+}
+
+// Proves R183.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn likely_looks_in_older_states_for_a_bucket_whose_top_page_is_zeroed() {
+    let mut gains = 0;
+    seeded(0xb10c_3000, 160, |_, rng| {
+        let db = with_busy_buckets(rng);
+        let intact = db.content("db");
+        let intact = keys_of(&intact);
+        db.zero(db.root_of("users"));
+        let count_right_keys = |name: &str, options: &str| {
+            let output = db.boltfs(&format!("salvage db {name}{options}"));
+            let saved = db.content(name);
+            let saved = keys_of(&saved);
+            assert!(saved == intact || output.code() == Some(1), "{output}");
+            saved.iter().filter(|key| intact.contains(key)).count()
+        };
+        if count_right_keys("guessed", " --likely") > count_right_keys("certain", "") {
+            gains += 1;
+        }
+    });
+    assert_floor("files with more right keys", gains, Floor { quick: 1, full: 4 });
+}
+
 /// Returns a database whose last commit has deleted the token `leaked`.
 fn with_revoked_token() -> Database {
     let db = Database::new();
