@@ -200,7 +200,7 @@ fn call(gateway: &Gateway, path: &str, request: Value) -> Value {
 
 /// Writes a key, and returns the new revision.
 #[track_caller]
-fn put(gateway: &Gateway, key: &str, value: impl AsRef<[u8]>) -> i64 {
+pub(super) fn put(gateway: &Gateway, key: &str, value: impl AsRef<[u8]>) -> i64 {
     let request = json!({"key": text(key), "value": text(value)});
     number(&call(gateway, "kv/put", request)["header"]["revision"])
 }
@@ -214,7 +214,7 @@ fn fill(gateway: &Gateway, numbers: std::ops::Range<usize>) {
     }
 }
 
-fn set_alarm(gateway: &Gateway, action: &str, kind: &str) {
+pub(super) fn set_alarm(gateway: &Gateway, action: &str, kind: &str) {
     let status = call(gateway, "maintenance/status", json!({}));
     let member = &status["header"]["member_id"];
     let request = json!({"action": action, "memberID": member, "alarm": kind});

@@ -5,6 +5,7 @@ mod compare;
 mod follower;
 #[cfg(feature = "mount")]
 mod never_started;
+mod obstacles;
 mod uncommitted;
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
