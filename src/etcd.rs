@@ -14,6 +14,7 @@
 //! | [`release`], [`upgrade`] | the release that the files belong to; what a later one rejects |
 //! | [`directory`], `datadir` | the layout of a data directory; its files, and a new `member` |
 //! | `open` | opens the database of any command, with the WAL if there is one |
+//! | `verdict` | whether etcd will work from a data directory, or from those of several members |
 //! | [`repair`], `restore`, [`salvage`] | the recovery of a damaged directory or database |
 //! | `compact`, [`redact`], [`undelete`], `api` | the commands of those names, and `etcd shell` |
 
@@ -40,6 +41,7 @@ pub mod startup;
 pub mod tree;
 pub mod undelete;
 pub mod upgrade;
+pub(crate) mod verdict;
 pub mod wal;
 
 use buckets::{KEY_BUCKET, META_BUCKET, REMOVED_BUCKET, bucket};

@@ -1,12 +1,14 @@
 //! etcd's data directory: the WAL next to the database, the replacement of `member` by a commit or
 //! a restore, and the key files of encrypted objects.
 
+pub mod access;
 pub mod broken_segment;
 pub mod commit;
 pub mod deleted;
 pub mod diagnosis;
 pub mod displaced;
 pub mod exchange;
+pub mod full_disk;
 mod generations;
 pub mod history;
 mod identity;
@@ -14,7 +16,6 @@ pub mod key_files;
 pub mod layer;
 pub mod member;
 pub mod notices;
-pub mod outlook;
 pub mod path;
 pub mod running;
 mod snap_files;

@@ -13,7 +13,6 @@
 //! | `volumes` | the Kubernetes volumes whose claim a mixture lacks |
 //! | `plan` | the outcome as a value and as text, and the command that runs it |
 //! | `continuation`, `sides` | the repair that `check` advises for several members; how their sides differ |
-//! | `obstacle` | the next steps for an undamaged directory from which etcd cannot serve |
 //! | `state`, `report`, `full_disk` | writes and verifies the result; the messages |
 
 mod age;
@@ -22,7 +21,6 @@ pub(crate) mod continuation;
 mod dropped;
 mod full_disk;
 pub(crate) mod input;
-mod obstacle;
 mod old_member;
 pub mod ownership;
 pub(crate) mod plan;
@@ -37,13 +35,13 @@ use std::path::{Path, PathBuf};
 
 use super::datadir::diagnosis::{Diagnosis, DirectoryFiles};
 use super::datadir::member::{backups_of, recreate_if_lost};
-use super::datadir::outlook::Outlook;
 use super::directory::DataDir;
 use super::mvcc::append::last_revision;
 use super::open::{self, Options};
 use super::program::Etcd;
 use super::restore::{Bump, InstallingCommand, MemberOptions, Restore};
 use super::salvage::forecast::Forecast;
+use super::verdict::SoundDirectory;
 use crate::etcd::datadir::exchange::{self, MemberOperation};
 use crate::fs::commit::destination::NewFileOption;
 use crate::fs::copy;
@@ -60,7 +58,6 @@ use crate::ops::job::TransactionRequest;
 use crate::ops::repair;
 pub use crate::ops::repair::{RepairCommit, RepairedFile, Trust};
 use input::Input;
-pub use obstacle::ServingObstacle;
 use old_member::OldMemberOffer;
 use ownership::Ownership;
 use plan::{
@@ -105,8 +102,8 @@ pub enum Repaired {
         /// True if owners or modes in its data directory were corrected, or would be without
         /// `--dry-run`.
         corrected_access: bool,
-        /// The reason why etcd cannot serve from that directory all the same.
-        obstacle: Option<ServingObstacle>,
+        /// The verdict on that directory.
+        directory: Option<Box<SoundDirectory>>,
     },
     /// The plan was not run, or its result was not put in place.
     Stopped {
@@ -159,7 +156,7 @@ impl Repaired {
 /// The outcome of the first step, which looks at a data directory as a whole.
 enum DirectoryOutcome {
     /// The directory needs no new `member`.
-    Sound { corrected_access: bool, obstacle: Option<ServingObstacle> },
+    Sound { corrected_access: bool, verdict: Box<SoundDirectory> },
     /// The directory needs a new `member`, and has a plan for that.
     Planned(Repaired),
 }
@@ -172,12 +169,12 @@ impl Repair {
     /// message says otherwise. Owners and modes in a data directory may have been corrected, and a
     /// backup may remain. A failure after a plan was made is [`Repaired::Stopped`] instead.
     pub fn run(&self) -> Result<Repaired> {
-        let (corrected_access, obstacle) =
+        let (corrected_access, directory) =
             match open::whole_directory(&self.database, &self.options) {
                 // The directory is unlocked again before its database is opened as a file.
                 Some(directory) => match self.repair_directory(directory)? {
-                    DirectoryOutcome::Sound { corrected_access, obstacle } => {
-                        (corrected_access, obstacle)
+                    DirectoryOutcome::Sound { corrected_access, verdict } => {
+                        (corrected_access, Some(verdict))
                     }
                     DirectoryOutcome::Planned(repaired) => return Ok(repaired),
                 },
@@ -211,8 +208,13 @@ impl Repair {
         Ok(Repaired::File {
             file: Box::new(repair::repair(job, &request, salvage)?),
             corrected_access,
-            obstacle,
+            directory,
         })
+    }
+
+    /// Returns the next steps for the obstacles that this repair has left in a sound `directory`.
+    pub fn advice_on(&self, directory: &SoundDirectory) -> Vec<Note> {
+        directory.advice_after_repair(&self.arguments(), self.output.is_some())
     }
 
     /// Diagnoses `directory`, and gives it a new `member` if it needs one.
@@ -225,14 +227,14 @@ impl Repair {
         let diagnosis = files.diagnose(&files.read_wal()?, &progress);
         // No file proves that members which join would get the state of the database: the raft log
         // can lack entries that the database has applied. With a new WAL, they get a snapshot.
-        if diagnosis.faults.is_empty() && !self.force_new_cluster {
+        if let Some(database) = diagnosis.sound_database()
+            && !self.force_new_cluster
+        {
             self.refuse_unused_name()?;
             self.refuse_unused_inputs(&files, &diagnosis, &progress)?;
             let wal = files.read_wal()?;
-            let obstacle = diagnosis.database.as_ref().and_then(|database| {
-                let outlook = Outlook::of(&files.directory, &database.snapshot, &wal);
-                ServingObstacle::of(&outlook, &self.arguments(), self.output.is_some())
-            });
+            let verdict =
+                Box::new(SoundDirectory::of(&self.database, &files.directory, database, &wal));
             let note = if self.output.is_some() {
                 None
             } else if self.dry_run {
@@ -244,7 +246,7 @@ impl Repair {
                 say(note.as_str());
             }
             let corrected_access = note.is_some();
-            return Ok(DirectoryOutcome::Sound { corrected_access, obstacle });
+            return Ok(DirectoryOutcome::Sound { corrected_access, verdict });
         }
 
         self.refuse_existing_output()?;

@@ -21,6 +21,7 @@ use crate::etcd::datadir::key_files::read_keys_for;
 use crate::etcd::datadir::path::directory_refusal;
 use crate::etcd::directory::{PathKind, classify};
 use crate::etcd::open;
+use crate::etcd::verdict::{self, DirectoryVerdict};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging;
@@ -152,32 +153,31 @@ impl CheckArgs {
     /// Checks a single database file or data directory. Returns the exit status.
     fn check_one(&self, options: &open::Options, keys: &Arc<EncryptionKeys>) -> Result<u8> {
         let path = &*self.database;
-        let directory = directory::DirectoryVerdict::examine(path, options)?;
-        if let Some(verdict) = &directory
-            && !verdict.is_sound()
-        {
-            verdict.print(path, options, self.json)?;
-            return Ok(ERRORS);
-        }
-
-        let mut check = FileCheck::run(path, options, keys)?;
-        // Damaged pages crash etcd whatever its records hold, so advice on records would mislead.
-        if check.examination.count(Severity::Error) == 0 {
-            if let Some(verdict) = &directory
-                && let Some(start) = &verdict.start
-            {
-                check.outlook = start.headline(&check.etcd);
-                check.advice.extend(start.conclude(&mut check.etcd));
-            } else if check.alteration.is_none() && check.etcd.errors + check.etcd.warnings > 0 {
-                let has_skipped = directory::has_skipped_entries(path, &check.state, options);
-                check.advice.extend(check.etcd.advice(path, has_skipped));
+        let directory = match DirectoryVerdict::examine(path, options)? {
+            Some(DirectoryVerdict::Damaged(damaged)) => {
+                if self.json {
+                    print(&format!("{:#}\n", directory::damage_json(path, &damaged, options)))?;
+                } else {
+                    print_report(&directory::damage_report(path, &damaged))?;
+                }
+                return Ok(ERRORS);
             }
+            Some(DirectoryVerdict::Sound(sound)) => Some(sound),
+            None => None,
+        };
+
+        let mut check = FileCheck::run(path, options, keys, directory)?;
+        // Damaged pages crash etcd whatever its records hold, so advice on records would mislead.
+        let is_intact = check.examination.count(Severity::Error) == 0 && check.alteration.is_none();
+        if is_intact && check.directory.is_none() && check.etcd.errors + check.etcd.warnings > 0 {
+            let has_skipped = verdict::has_skipped_entries(path, &check.state, options);
+            check.advice.extend(check.etcd.advice(path, has_skipped));
         }
 
         if self.json {
             let mut result = json::file_json(path, &check);
-            if let Some(verdict) = directory {
-                verdict.add_to(path, &mut result);
+            if let Some(sound) = &check.directory {
+                result["data_directory"] = directory::sound_json(sound);
             }
             print(&format!("{result:#}\n"))?;
         } else if self.verbose > 0 {

@@ -1,6 +1,5 @@
 //! The `boltfs etcd` subcommands, which work on etcd's MVCC key space without a mount.
 
-pub mod check;
 mod compact;
 mod database_args;
 mod decode;

@@ -120,13 +120,15 @@ impl RepairArgs {
         let warnings = HeldWarnings::start();
         let result = repair.run();
         match &result {
-            Ok(Repaired::File { file, obstacle: Some(obstacle), .. }) => {
+            Ok(Repaired::File { file, directory, .. }) => {
                 let mut message = describe_file_repair(file).with_all(warnings.take());
-                message.text.push_str(&format!(", but {}", obstacle.reason));
-                say(message.with_all(obstacle.hints.clone()));
-            }
-            Ok(Repaired::File { file, .. }) => {
-                say(describe_file_repair(file).with_all(warnings.take()))
+                if let Some(directory) = directory
+                    && let Some(effects) = directory.lasting_effects()
+                {
+                    message.text.push_str(&format!(", but {effects}"));
+                    message = message.with_all(repair.advice_on(directory));
+                }
+                say(message);
             }
             // Standard output is for the JSON alone.
             Ok(Repaired::Done { report, .. }) if self.json => say(&report.summary),

@@ -203,6 +203,12 @@ impl DirectoryFiles {
 }
 
 impl Diagnosis {
+    /// Returns the database that etcd starts with, if the directory has no fault.
+    pub fn sound_database(&self) -> Option<&Snapshot> {
+        let database = self.database.as_ref()?;
+        self.faults.is_empty().then_some(&database.snapshot)
+    }
+
     /// Compares the database that etcd starts with and `wal`. Returns its fault, if any.
     fn examine(
         &mut self,

@@ -33,8 +33,8 @@ use std::time::SystemTime;
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 
+use super::access::{EtcdUser, KEPT_MODE_BITS};
 use super::displaced::Displaced;
-use super::outlook::{EtcdUser, KEPT_MODE_BITS};
 use super::running;
 use super::wal_files::{GUARD, WalFiles};
 use crate::bolt::{CommitError, DbFile, Error, Meta};

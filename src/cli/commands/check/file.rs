@@ -9,11 +9,12 @@ use crate::bolt::Snapshot;
 use crate::bolt::check::{Finding, Findings, Kind, Place, Severity};
 use crate::bolt::lost_writes::{Cure, Examination, HintKind, Rollback, lacks_only_freelist};
 use crate::bolt::repair::Plan;
-use crate::cli::commands::etcd::check::{EtcdFindingKind, EtcdReport};
 use crate::cli::programs::program_of;
 use crate::etcd::is_etcd;
 use crate::etcd::open::{self, Options};
 use crate::etcd::salvage::forecast::Forecast;
+use crate::etcd::verdict::SoundDirectory;
+use crate::etcd::verdict::records::{EtcdFindingKind, EtcdReport};
 use crate::fs::commit::lost_commit::damaged_newer_meta;
 use crate::fs::copy::snapshot_hash;
 use crate::fs::database::advice::{Alteration, copy_again, read_only_mount_command};
@@ -41,18 +42,22 @@ pub(super) struct FileCheck {
     pub alteration: Option<Alteration>,
     /// The state of the content, and the next steps.
     pub advice: Vec<Note>,
-    /// The end of the first line for a data directory: whether etcd will work.
-    pub outlook: String,
-    /// The file is checked as a part of its data directory.
-    is_in_data_directory: bool,
+    /// The verdict on the data directory, if the file is checked as a part of one.
+    pub directory: Option<Box<SoundDirectory>>,
 }
 
 impl FileCheck {
-    /// Checks the database at `path`. The lock is held meanwhile.
+    /// Checks the database at `path`, and completes the verdict on its `directory`. The lock is held
+    /// meanwhile.
     ///
     /// # Errors
     /// The file cannot be opened or locked, or was truncated during the check.
-    pub fn run(path: &Path, options: &Options, keys: &Arc<EncryptionKeys>) -> Result<FileCheck> {
+    pub fn run(
+        path: &Path,
+        options: &Options,
+        keys: &Arc<EncryptionKeys>,
+        mut directory: Option<Box<SoundDirectory>>,
+    ) -> Result<FileCheck> {
         let opened = open::to_check(path, options)?;
         let file = opened.file;
         let state = opened.snapshot;
@@ -64,7 +69,7 @@ impl FileCheck {
         let LostWriteVerdict { examination, cure } =
             LostWriteVerdict::of(subject, report, Effort::File, &progress);
         drop(progress);
-        let is_in_data_directory = open::whole_directory(path, options).is_some();
+        let is_in_data_directory = directory.is_some();
         let alteration = Alteration::of_state(&state).filter(|_| !is_in_data_directory);
         if state.map().has_lost_any() && state.map().cut().is_some() {
             let shown = path.maybe_quote();
@@ -87,17 +92,16 @@ impl FileCheck {
             Some(alteration) => advice.push(alteration.cure(path, state.map().len())),
             None => advice.extend(situation.advice(&cure)),
         }
-        Ok(FileCheck {
-            advice,
-            cluster,
-            outlook: String::new(),
-            alteration,
-            etcd: EtcdReport::check(&state, keys).unwrap_or_default(),
-            is_in_data_directory,
-            state,
-            examination,
-            cure,
-        })
+        let etcd = match &mut directory {
+            // Damaged pages crash etcd whatever its records hold, so advice on records would mislead.
+            Some(directory) if examination.count(Severity::Error) == 0 => {
+                directory.check_records(&state, keys);
+                advice.extend(directory.advice());
+                directory.findings()
+            }
+            _ => EtcdReport::check(&state, keys).unwrap_or_default(),
+        };
+        Ok(FileCheck { state, examination, cure, etcd, cluster, alteration, advice, directory })
     }
 
     pub fn error_count(&self) -> u64 {
@@ -147,7 +151,7 @@ impl FileCheck {
     pub fn report(&self, path: &Path) -> Message {
         let mut findings = self.findings();
         // Notes on the file format do not concern etcd.
-        if self.is_in_data_directory {
+        if self.directory.is_some() {
             findings.retain(|line| line.severity > Severity::Note);
         }
         if self.error_count() + self.warning_count() == 0 {
@@ -179,8 +183,11 @@ impl FileCheck {
         let shown = path.maybe_quote();
         let verdict = self.verdict();
         // The numbers of the file lack the writes in the WAL.
-        if self.is_in_data_directory {
-            return format!("{shown}: {verdict}{}", self.outlook);
+        if let Some(directory) = &self.directory {
+            if self.examination.count(Severity::Error) > 0 {
+                return format!("{shown}: {verdict}");
+            }
+            return format!("{shown}: {verdict}{}", directory.headline());
         }
         let counts = &self.examination.report.counts;
         let buckets = count(counts.buckets + counts.inline_buckets, "bucket");

@@ -127,7 +127,7 @@ impl Row {
         let may_hold_none = matches!(database, Discovered::Archive(_));
         Some(match database {
             Discovered::Database(path) | Discovered::Archive(path) => {
-                match FileCheck::run(path, options, keys) {
+                match FileCheck::run(path, options, keys, None) {
                     Ok(check) => Row::checked(path, check),
                     Err(e) if may_hold_none && e.kind() == FailureKind::NoDatabaseInArchive => {
                         return None;

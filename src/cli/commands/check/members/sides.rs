@@ -1,16 +1,17 @@
 //! The report on members that are no longer one cluster: one row for each side.
 
-use super::report::{MembersReport, table_notes};
+use super::report::{steps_into_place, table_notes};
 use crate::etcd::membership::compare::SeparationCause;
 use crate::etcd::repair::continuation::RepairCommand;
 use crate::etcd::repair::sides::SideData;
+use crate::etcd::verdict::cluster::ClusterVerdict;
 use crate::host::command_line::CommandLine;
 use crate::host::terminal::message::{Message, Note, NoteKind};
 use crate::host::text::plural::count;
 use crate::host::text::visible;
 
 /// Returns the verdict on the sides of `report`, with the next steps.
-pub fn describe(report: &MembersReport<'_>) -> Message {
+pub fn describe(report: &ClusterVerdict<'_>) -> Message {
     let comparison = &report.comparison;
     let unrelated = unrelated_pairs(report);
     let mut warnings = Vec::from_iter(unrelated.iter().map(|pair| {
@@ -51,7 +52,7 @@ pub fn describe(report: &MembersReport<'_>) -> Message {
 }
 
 /// Says how many keys or values the choice of a side gives up, as the end of a clause.
-fn describe_lack(report: &MembersReport<'_>) -> String {
+fn describe_lack(report: &ClusterVerdict<'_>) -> String {
     let lacks = report.repairs.iter().flat_map(|repair| &repair.data).map(|data| data.lacking);
     match lacks.max() {
         None | Some(0) => String::new(),
@@ -61,7 +62,7 @@ fn describe_lack(report: &MembersReport<'_>) -> String {
 
 /// Returns a side and its number of keys, if all sides have the same data. The side has the highest
 /// revision, so that no client sees the revision go back.
-fn any_of_equal_sides<'a>(report: &'a MembersReport<'_>) -> Option<(&'a RepairCommand, u64)> {
+fn any_of_equal_sides<'a>(report: &'a ClusterVerdict<'_>) -> Option<(&'a RepairCommand, u64)> {
     let are_equal =
         report.repairs.iter().all(|it| it.data.as_ref().is_some_and(SideData::lacks_nothing));
     let repair =
@@ -69,7 +70,7 @@ fn any_of_equal_sides<'a>(report: &'a MembersReport<'_>) -> Option<(&'a RepairCo
     are_equal.then_some((repair, repair.data.as_ref()?.keys))
 }
 
-fn cause(report: &MembersReport<'_>) -> &'static str {
+fn cause(report: &ClusterVerdict<'_>) -> &'static str {
     match report.comparison.separations.first().map(|separation| separation.cause) {
         Some(SeparationCause::Removed) => {
             "one has removed another, as etcd --force-new-cluster does"
@@ -82,7 +83,7 @@ fn cause(report: &MembersReport<'_>) -> &'static str {
 }
 
 fn table(
-    report: &MembersReport<'_>,
+    report: &ClusterVerdict<'_>,
     purpose: &str,
     commands: impl Iterator<Item = String>,
 ) -> Vec<Note> {
@@ -108,8 +109,8 @@ fn describe_own(data: &SideData) -> String {
 }
 
 /// Returns the command that keeps the side of `repair`.
-fn command(report: &MembersReport<'_>, repair: &RepairCommand) -> String {
-    let Some(steps) = report.steps_into_place([repair.directory]) else {
+fn command(report: &ClusterVerdict<'_>, repair: &RepairCommand) -> String {
+    let Some(steps) = steps_into_place(report, [repair.directory]) else {
         return repair.command.to_string();
     };
     let commands = steps.into_iter().filter_map(|step| step.command);
@@ -117,7 +118,7 @@ fn command(report: &MembersReport<'_>, repair: &RepairCommand) -> String {
 }
 
 /// Returns the warnings on the repair of each side, and on the members that belong to none.
-fn caveats(report: &MembersReport<'_>) -> Vec<Note> {
+fn caveats(report: &ClusterVerdict<'_>) -> Vec<Note> {
     let mut notes = Vec::new();
     for (choice, repair) in report.sides().filter(|(_, repair)| !repair.caveats.is_empty()) {
         notes.push(Note::warning(format!("the side of {}:", report.list(&choice.side))));
@@ -134,7 +135,7 @@ fn caveats(report: &MembersReport<'_>) -> Vec<Note> {
 }
 
 /// Returns the pairs of chosen members whose sides share no history.
-fn unrelated_pairs(report: &MembersReport<'_>) -> Vec<[usize; 2]> {
+fn unrelated_pairs(report: &ClusterVerdict<'_>) -> Vec<[usize; 2]> {
     let mut pairs = Vec::new();
     for (choice, repair) in report.sides() {
         let later = repair.unrelated.iter().filter(|&&other| other > choice.member);
@@ -144,7 +145,7 @@ fn unrelated_pairs(report: &MembersReport<'_>) -> Vec<[usize; 2]> {
 }
 
 /// Returns true if two members have different raft logs from their first entry on.
-fn have_other_logs(report: &MembersReport<'_>, [one, other]: [usize; 2]) -> bool {
+fn have_other_logs(report: &ClusterVerdict<'_>, [one, other]: [usize; 2]) -> bool {
     let separations = report.comparison.separations.iter();
     let mut pairs = separations.filter(|it| it.cause.is_other_log()).map(|it| it.members);
     pairs.any(|pair| pair == [one, other] || pair == [other, one])

@@ -1,4 +1,4 @@
-//! The etcd part of `boltfs check`: findings about etcd's records, and advice.
+//! The check of etcd's records and Kubernetes objects, in a database file or a data directory.
 
 use std::borrow::Cow;
 use std::mem::{Discriminant, discriminant};
@@ -49,7 +49,7 @@ pub enum EtcdFindingKind {
 }
 
 /// One finding about etcd's records.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct EtcdFinding {
     /// The kind.
     pub kind: EtcdFindingKind,
@@ -71,7 +71,7 @@ impl fmt::Display for EtcdFinding {
 }
 
 /// The result of checking etcd's records.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct EtcdReport {
     /// The first findings.
     pub findings: Vec<EtcdFinding>,
@@ -122,19 +122,21 @@ impl EtcdReport {
         Some(report)
     }
 
-    /// Says what the gravest finding means for the cluster, as a clause.
-    pub fn effect(&self) -> Option<String> {
-        let objects = self.kubernetes_errors + self.placement_errors;
-        if self.errors > objects {
-            Some("etcd may not start, because a record is corrupt".to_owned())
-        } else if objects > 0 {
-            Some(format!(
-                "etcd will start, but kube-apiserver cannot use {}",
-                plural::count(objects, "object")
-            ))
-        } else {
-            (self.warnings > 0).then(|| "etcd will start, but serves inconsistent data".to_owned())
-        }
+    /// Returns the number of errors that affect only kube-apiserver.
+    pub(super) fn unusable_objects(&self) -> u64 {
+        self.kubernetes_errors + self.placement_errors
+    }
+
+    /// Adds a finding about the data directory as a whole.
+    pub(super) fn add_of_directory(
+        &mut self,
+        severity: Severity,
+        kind: EtcdFindingKind,
+        text: String,
+    ) {
+        self.errors += u64::from(severity == Severity::Error);
+        self.warnings += u64::from(severity == Severity::Warning);
+        self.findings.push(EtcdFinding { kind, severity, place: None, text });
     }
 
     /// Returns the number of errors and warnings that are counted, but not listed.
