@@ -40,9 +40,10 @@ use super::upgrade::{Blocker, blockers};
 use super::wal::alarms::ends_alarm;
 use super::wal::entry::EntryData;
 use super::wal::read::Wal;
+use super::wal::replay::count_requests_after;
 use super::wal::request::Request;
+use crate::bolt::Snapshot;
 use crate::bolt::check::Severity;
-use crate::bolt::{OpenOptions, Snapshot};
 use crate::fs::database::OpenMode;
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::Result;
@@ -162,26 +163,6 @@ fn is_lost_quorum(fault: &Fault) -> bool {
     matches!(fault.symptom, Symptom::NoQuorum)
 }
 
-/// Returns true if `wal` ends with entries that are not known to be committed.
-fn has_uncommitted(database: &Snapshot, wal: &Wal<'_>) -> bool {
-    let limit = committed_limit(database, wal, ReplayOptions::default()).entry;
-    limit.zip(wal.last_entry()).is_some_and(|(limit, last)| last.index > limit)
-}
-
-/// Returns true if an edit of `database`, the file at `path`, would skip entries of its WAL. An
-/// unreadable WAL has none: the edit reports that itself.
-pub fn has_skipped_entries(path: &Path, database: &Snapshot, options: &Options) -> bool {
-    // The edit starts from the current state, whichever one was checked.
-    let options = Options { state: OpenOptions::default(), ..options.clone() };
-    let root = open::directory_with_wal(path, &options);
-    let Some(directory) = open::whole_directory(root.as_deref().unwrap_or(path), &options) else {
-        return false;
-    };
-    open::directory_files(directory, OpenMode::Read, &options)
-        .and_then(|files| Ok(has_uncommitted(database, &files.read_wal()?)))
-        .unwrap_or(false)
-}
-
 /// The conditions under which etcd serves from a directory that has all its data.
 pub struct SoundDirectory {
     /// The directory, as the user gave it.
@@ -190,8 +171,8 @@ pub struct SoundDirectory {
     obstacles: Vec<Obstacle>,
     /// The result of [`check_records`](Self::check_records).
     records: EtcdReport,
-    /// The WAL ends with entries that are not known to be committed.
-    has_skipped_entries: bool,
+    /// The number of WAL entries that an edit keeps only with `--include-uncommitted`.
+    skipped_entries: u64,
     /// The database or the WAL is on a read-only mount.
     is_read_only: bool,
     /// `etcd --force-new-cluster` has removed members in the WAL, and no client has written since.
@@ -239,13 +220,14 @@ impl SoundDirectory {
 
         let version = Version::of_directory(Some(database), wal);
         let start = directory.starting_snapshot(Some(database), wal);
+        let committed = committed_limit(database, wal, ReplayOptions::default()).entry;
         // This member has a WAL, so it has started.
         let own_id = peers.own.as_ref().map(|own| own.id);
         SoundDirectory {
             path: path.to_owned(),
             obstacles,
             records: EtcdReport::default(),
-            has_skipped_entries: has_uncommitted(database, wal),
+            skipped_entries: committed.map_or(0, |index| count_requests_after(wal, index)),
             is_read_only: is_read_only(&directory.snap()) || is_read_only(directory.wal()),
             is_forced: !abandoned_members(wal).is_empty(),
             has_torn_end: wal.has_torn_end(),
@@ -302,7 +284,7 @@ impl SoundDirectory {
 
     /// Returns the warnings about an upgrade of etcd.
     pub fn upgrade_warnings(&self) -> Vec<UpgradeWarning<'_>> {
-        UpgradeWarning::all(&self.blockers, &self.peers, &self.path, self.has_skipped_entries)
+        UpgradeWarning::all(&self.blockers, &self.peers, &self.path, self.skipped_entries > 0)
     }
 
     /// Returns the newest release that is known to start from the directory. etcd upgrades by one

@@ -21,7 +21,7 @@ use crate::etcd::datadir::key_files::read_keys_for;
 use crate::etcd::datadir::path::directory_refusal;
 use crate::etcd::directory::{PathKind, classify};
 use crate::etcd::open;
-use crate::etcd::verdict::{self, DirectoryVerdict};
+use crate::etcd::verdict::DirectoryVerdict;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging;
@@ -169,9 +169,8 @@ impl CheckArgs {
         let mut check = FileCheck::run(path, options, keys, directory)?;
         // Damaged pages crash etcd whatever its records hold, so advice on records would mislead.
         let is_intact = check.examination.count(Severity::Error) == 0 && check.alteration.is_none();
-        if is_intact && check.directory.is_none() && check.etcd.errors + check.etcd.warnings > 0 {
-            let has_skipped = verdict::has_skipped_entries(path, &check.state, options);
-            check.advice.extend(check.etcd.advice(path, has_skipped));
+        if is_intact && check.directory.is_none() {
+            check.advice.extend(check.etcd.advice(path, check.has_skipped_entries));
         }
 
         if self.json {

@@ -64,7 +64,7 @@ impl SoundDirectory {
 
     /// Returns the prediction and the next steps of `check` for this directory alone.
     pub fn advice(&self) -> Vec<Note> {
-        let mut advice = self.records.advice(&self.path, self.has_skipped_entries);
+        let mut advice = self.records.advice(&self.path, self.skipped_entries > 0);
         let upgrade_warnings = self.upgrade_warnings();
         let cures = upgrade_warnings.iter().map(UpgradeWarning::cure);
         if self.obstacle_to_start().is_some() {

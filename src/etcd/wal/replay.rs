@@ -158,11 +158,7 @@ pub fn replay_assuming<'a>(
     set_consistent_index(&mut state, applied, last);
 
     let is_at_revision = limit.revision.is_some_and(|last| state.revision >= last);
-    let uncommitted = if is_at_revision {
-        0
-    } else {
-        wal.after(last.index).filter(carries_request).count() as u64
-    };
+    let uncommitted = if is_at_revision { 0 } else { count_requests_after(wal, last.index) };
     Ok(Replayed {
         base,
         records: state.records,
@@ -243,6 +239,11 @@ fn changes_cluster_state(entry: &RaftEntry<'_>) -> bool {
                 | Request::Auth(_))
         ),
     }
+}
+
+/// Counts the entries that a replay up to the raft `index` skips, without those that change nothing.
+pub(in crate::etcd) fn count_requests_after(wal: &Wal<'_>, index: u64) -> u64 {
+    wal.after(index).filter(carries_request).count() as u64
 }
 
 /// Returns false for an entry that changes nothing, such as the empty one of a new leader.
