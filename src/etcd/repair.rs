@@ -32,6 +32,7 @@ pub(crate) mod state;
 mod volumes;
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use super::datadir::diagnosis::{Diagnosis, DirectoryFiles};
 use super::datadir::member::{backups_of, recreate_if_lost};
@@ -233,8 +234,9 @@ impl Repair {
             self.refuse_unused_name()?;
             self.refuse_unused_inputs(&files, &diagnosis, &progress)?;
             let wal = files.read_wal()?;
-            let verdict =
+            let mut verdict =
                 Box::new(SoundDirectory::of(&self.database, &files.directory, database, &wal));
+            verdict.check_records(database, &Arc::default());
             let note = if self.output.is_some() {
                 None
             } else if self.dry_run {

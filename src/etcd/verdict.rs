@@ -43,7 +43,7 @@ use super::wal::read::Wal;
 use super::wal::replay::count_requests_after;
 use super::wal::request::Request;
 use crate::bolt::Snapshot;
-use crate::bolt::check::Severity;
+use crate::bolt::check::{Findings, Severity};
 use crate::fs::database::OpenMode;
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::Result;
@@ -167,7 +167,7 @@ fn is_lost_quorum(fault: &Fault) -> bool {
 pub struct SoundDirectory {
     /// The directory, as the user gave it.
     path: PathBuf,
-    /// The obstacles; none if etcd serves all requests from this directory alone.
+    /// The obstacles by rank; none if etcd serves all requests from this directory alone.
     obstacles: Vec<Obstacle>,
     /// The result of [`check_records`](Self::check_records).
     records: EtcdReport,
@@ -204,11 +204,11 @@ impl SoundDirectory {
         let peers = electorate.peers_of(wal.metadata.member);
 
         let mut obstacles = Vec::new();
-        obstacles.extend(Inaccessible::find(directory).map(Obstacle::Inaccessible));
         if is_removed {
             obstacles.push(Obstacle::Removed);
         }
         obstacles.extend(FullDisk::find(directory, wal, applied_index).map(Obstacle::FullDisk));
+        obstacles.extend(Inaccessible::find(directory).map(Obstacle::Inaccessible));
         let alarms = alarms_after_replay(cluster.alarms.clone(), wal, applied_index);
         obstacles.extend(alarms.into_iter().map(Obstacle::Alarm));
         let needed = peers.needed_for_quorum();
@@ -217,6 +217,7 @@ impl SoundDirectory {
         if !is_removed && voters > 0 && needed > 0 {
             obstacles.push(Obstacle::NeedsPeers { needed, voters });
         }
+        obstacles.sort_by_key(Obstacle::rank);
 
         let version = Version::of_directory(Some(database), wal);
         let start = directory.starting_snapshot(Some(database), wal);
@@ -241,7 +242,24 @@ impl SoundDirectory {
     /// Reads all records of the directory's `database`, and adds the obstacles among them.
     pub fn check_records(&mut self, database: &Snapshot, keys: &Arc<EncryptionKeys>) {
         self.records = EtcdReport::check(database, keys).unwrap_or_default();
-        self.obstacles.splice(..0, Obstacle::of_records(&self.records));
+        self.obstacles.extend(Obstacle::of_records(&self.records));
+        self.obstacles.sort_by_key(Obstacle::rank);
+    }
+
+    /// Adds the first error that a check of the database's pages has found.
+    pub fn add_page_findings(&mut self, findings: &Findings) {
+        if let Some(error) = findings.iter().find(|finding| finding.severity() == Severity::Error) {
+            self.obstacles.push(Obstacle::CorruptPage(format!("{}: {}", error.place, error.text)));
+            self.obstacles.sort_by_key(Obstacle::rank);
+        }
+    }
+
+    /// Returns the error that [`add_page_findings`](Self::add_page_findings) has added.
+    pub fn corrupt_page(&self) -> Option<&str> {
+        self.obstacles.iter().find_map(|obstacle| match obstacle {
+            Obstacle::CorruptPage(error) => Some(error.as_str()),
+            _ => None,
+        })
     }
 
     /// Returns the findings in the records, followed by those in the directory.
@@ -265,8 +283,7 @@ impl SoundDirectory {
 
     /// Returns the obstacle that the user must clear first, before etcd can run at all.
     fn obstacle_to_start(&self) -> Option<&Obstacle> {
-        let blocking = self.obstacles.iter().filter(|obstacle| obstacle.prevents_start());
-        blocking.min_by_key(|obstacle| matches!(obstacle, Obstacle::Inaccessible(_)))
+        self.obstacles.first().filter(|obstacle| obstacle.prevents_start())
     }
 
     fn needs_peers(&self) -> bool {

@@ -191,7 +191,7 @@ fn assert_healthy(case: &Case, arguments: &str) {
 
 /// Sends a request that etcd must accept.
 #[track_caller]
-fn call(gateway: &Gateway, path: &str, request: Value) -> Value {
+pub(super) fn call(gateway: &Gateway, path: &str, request: Value) -> Value {
     gateway
         .call(path, &request)
         .expect("etcd answers")

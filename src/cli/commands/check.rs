@@ -17,7 +17,7 @@ use super::args::{KeyFileArgs, LockArgs, SnapshotArgs, WalArgs};
 use crate::bolt::OpenOptions;
 use crate::bolt::check::Severity;
 use crate::etcd::datadir::deleted;
-use crate::etcd::datadir::key_files::read_keys_for;
+use crate::etcd::datadir::key_files::{read_keys, read_keys_for};
 use crate::etcd::datadir::path::directory_refusal;
 use crate::etcd::directory::{PathKind, classify};
 use crate::etcd::open;
@@ -113,7 +113,12 @@ impl CheckArgs {
                     Note::hint("check each alone").run(CommandLine::on("check", running)),
                 ));
             }
-            return members::run(&paths, &options, self.json);
+            // The choice of a member needs no key.
+            let keys = read_keys(&self.keys.key_files).unwrap_or_else(|failure| {
+                logging::warn(Message::warning(failure.what()).with_all(failure.notes().to_vec()));
+                Arc::default()
+            });
+            return members::run(&paths, &options, &keys, self.json);
         }
 
         let path = &*self.database;

@@ -28,49 +28,40 @@ impl SoundDirectory {
         match self.obstacles.first() {
             None if self.has_torn_end => "; etcd will start, without a torn last write".to_owned(),
             None => format!("{lead}, and etcd will start"),
-            Some(obstacle @ Obstacle::CorruptRecord) => format!("; {}", obstacle.effect()),
             Some(obstacle @ Obstacle::UnusableObjects(_)) => {
                 format!("; etcd will start, but {}", obstacle.effect())
             }
             Some(Obstacle::InconsistentRecords) => {
                 "; etcd will start, but serves inconsistent data".to_owned()
             }
-            Some(obstacle @ Obstacle::Inaccessible(_)) => {
-                format!("{lead}, but {}", obstacle.effect())
+            Some(_) if self.obstacles.iter().any(Obstacle::is_in_data) => {
+                format!("; {}", join_effects(self.obstacles.iter().collect()))
             }
-            Some(
-                Obstacle::Removed
-                | Obstacle::FullDisk(_)
-                | Obstacle::Alarm(_)
-                | Obstacle::NeedsPeers { .. },
-            ) => {
-                format!("{lead}, but {}", self.lasting_effects().unwrap_or_default())
-            }
+            Some(_) => format!("{lead}, but {}", join_effects(self.obstacles.iter().collect())),
         }
     }
 
     /// Joins the effects of the obstacles that a repair does not clear, if there are any.
     pub fn lasting_effects(&self) -> Option<String> {
         let mut lasting: Vec<_> = self.obstacles.iter().collect();
-        lasting.retain(|obstacle| !matches!(obstacle, Obstacle::Inaccessible(_)));
-        lasting.dedup_by_key(|obstacle| discriminant(*obstacle));
-        if matches!(lasting.first()?, Obstacle::Removed) {
-            // Nothing else matters for a member that cannot rejoin.
-            lasting.truncate(1);
-        }
-        let effects: Vec<_> = lasting.into_iter().map(Obstacle::effect).collect();
-        Some(effects.join(", and "))
+        lasting.retain(|obstacle| {
+            !matches!(obstacle, Obstacle::Inaccessible(_) | Obstacle::CorruptPage(_))
+        });
+        (!lasting.is_empty()).then(|| join_effects(lasting))
     }
 
     /// Returns the prediction and the next steps of `check` for this directory alone.
     pub fn advice(&self) -> Vec<Note> {
+        if self.corrupt_page().is_some() {
+            // That page crashes etcd whatever its records hold, so advice on records would mislead.
+            return self.steps_before_start();
+        }
         let mut advice = self.records.advice(&self.path, self.skipped_entries > 0);
         let upgrade_warnings = self.upgrade_warnings();
         let cures = upgrade_warnings.iter().map(UpgradeWarning::cure);
         if self.obstacle_to_start().is_some() {
-            if self.records.errors == 0 {
-                advice.clear();
-            }
+            // The facts about the records assume that etcd gets as far as reading them.
+            advice.retain(|note| note.kind != NoteKind::Note);
             advice.extend(self.nameless.notes());
             advice.extend(cures);
             advice.extend(self.steps_before_start());
@@ -97,18 +88,15 @@ impl SoundDirectory {
         };
         // The user may only be checking a backup, so the move is no hint.
         let displaced = DataDir::at(&self.path).displaced().map(|it| it.step_into_place());
-        let start = match self.obstacles.first() {
-            None | Some(Obstacle::Alarm(_) | Obstacle::NeedsPeers { .. }) => {
-                Some(if self.is_read_only {
-                    format!("{shown} is on a read-only mount; etcd will start from a writable copy")
-                } else if displaced.is_some() {
-                    "after that move, etcd will start".to_owned()
-                } else {
-                    format!("etcd will start from {shown}")
-                })
-            }
-            // The advice on any other obstacle has its own prediction.
-            Some(_) => None,
+        let start = if self.obstacles.iter().any(Obstacle::is_in_data) {
+            // The advice on the records has its own prediction.
+            None
+        } else if self.is_read_only {
+            Some(format!("{shown} is on a read-only mount; etcd will start from a writable copy"))
+        } else if displaced.is_some() {
+            Some("after that move, etcd will start".to_owned())
+        } else {
+            Some(format!("etcd will start from {shown}"))
         };
         let mut notes = Vec::from_iter(displaced.map(|step| Note { kind: NoteKind::Note, ..step }));
         let clauses: Vec<_> = start.into_iter().chain(releases).collect();
@@ -205,16 +193,14 @@ impl SoundDirectory {
         notes
     }
 
-    /// Lists the active alarms, and gives advice on one of them. Any other alarm takes precedence
-    /// over NOSPACE, because `boltfs etcd compact` clears only that one.
+    /// Lists the active alarms, and gives advice on the gravest one.
     fn describe_alarms(&self) -> Vec<Note> {
         let alarms = self.alarms();
         let Some(first) = alarms.first() else {
             return Vec::new();
         };
-        let worst = alarms.iter().find(|alarm| alarm.kind != AlarmKind::NoSpace);
         let mut notes = vec![warning_of_alarms(&alarm_kinds(&alarms))];
-        notes.extend(self.alarm_advice(worst.unwrap_or(first)));
+        notes.extend(self.alarm_advice(first));
         notes
     }
 
@@ -245,6 +231,23 @@ impl SoundDirectory {
         }
     }
 
+    /// Returns the hints for the time when this member runs again, together with its peers. An edit
+    /// of the stopped member would make a new cluster of it.
+    pub fn steps_after_start(&self) -> Vec<Note> {
+        let mut hints = Vec::new();
+        if !self.alarms().is_empty() {
+            hints.push(Note::hint("when they run, clear the alarm").run(DISARM));
+        }
+        if self.records.unusable_objects() > 0 {
+            // The check has read the database without the WAL, which may have replaced the object.
+            let purpose = "when they run, save a snapshot, check it, and delete each object that is \
+                           still unusable";
+            let delete = Note::hint(purpose).run("etcdctl del KEY");
+            hints.extend(self.records.with_advice_on_key_file(vec![delete]));
+        }
+        hints
+    }
+
     /// Returns the next steps after a repair that has left [some obstacle](Self::lasting_effects).
     /// `invocation` is the user's repair, and `has_output` is true if that has `--output`.
     pub fn advice_after_repair(&self, invocation: &Invocation<'_>, has_output: bool) -> Vec<Note> {
@@ -255,7 +258,13 @@ impl SoundDirectory {
         let purpose = self.obstacles.iter().find_map(|obstacle| match obstacle {
             Obstacle::FullDisk(_) => Some("for the steps that make room"),
             Obstacle::Alarm(_) => Some("for the steps that clear the alarm"),
-            _ => None,
+            Obstacle::CorruptRecord
+            | Obstacle::UnusableObjects(_)
+            | Obstacle::InconsistentRecords => Some("to see these records"),
+            Obstacle::Removed
+            | Obstacle::Inaccessible(_)
+            | Obstacle::CorruptPage(_)
+            | Obstacle::NeedsPeers { .. } => None,
         });
         let mut hints = Vec::from_iter(purpose.map(|purpose| Note::hint(purpose).run(check)));
         hints.extend(self.steps_to_quorum(invocation, has_output));
@@ -284,6 +293,17 @@ impl SoundDirectory {
             with_quorum,
         ]
     }
+}
+
+/// Joins the effects of `obstacles`, which are sorted by rank. Only the first alarm is named.
+fn join_effects(mut obstacles: Vec<&Obstacle>) -> String {
+    obstacles.dedup_by_key(|obstacle| discriminant(*obstacle));
+    if let [Obstacle::Removed, ..] = obstacles[..] {
+        // Nothing else matters for a member that cannot rejoin.
+        obstacles.truncate(1);
+    }
+    let effects: Vec<_> = obstacles.into_iter().map(Obstacle::effect).collect();
+    effects.join(", and ")
 }
 
 /// Returns the kinds of the `alarms`, each once.

@@ -3,6 +3,7 @@
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use super::advice::alarm_kinds;
 use super::nameless::NamelessMembers;
@@ -18,9 +19,12 @@ use crate::etcd::meta::AlarmKind;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::open;
 use crate::etcd::repair::continuation::{RepairCommand, RepairPlanner};
+use crate::fs::copy::snapshot_hash;
 use crate::fs::database::OpenMode;
 use crate::host::failure::{Failure, FailureKind, Result};
+use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::quote::Quotable;
+use crate::k8s::encryption::EncryptionKeys;
 
 /// The facts about one directory. A field is `None` if the file that has it is unreadable.
 pub struct MemberDirectory<'a> {
@@ -131,11 +135,15 @@ pub struct ClusterVerdict<'a> {
 }
 
 impl<'a> ClusterVerdict<'a> {
-    /// Checks and compares the data directories `paths`.
+    /// Checks and compares the data directories `paths`. `keys` decrypt Kubernetes objects.
     ///
     /// # Errors
     /// The paths are not the data directories of different members.
-    pub fn examine(paths: &'a [PathBuf], options: &open::Options) -> Result<ClusterVerdict<'a>> {
+    pub fn examine(
+        paths: &'a [PathBuf],
+        options: &open::Options,
+        keys: &Arc<EncryptionKeys>,
+    ) -> Result<ClusterVerdict<'a>> {
         let directories =
             paths.iter().map(|path| open::find_member(path)).collect::<Result<Vec<_>>>()?;
         if let Some([a, b]) = pairs(paths.len()).find(|&[a, b]| directories[a] == directories[b]) {
@@ -178,7 +186,8 @@ impl<'a> ClusterVerdict<'a> {
         for (number, verdict) in verdicts.into_iter().enumerate() {
             directories.push(MemberDirectory::new(&paths[number], &members, number, verdict));
         }
-        let cluster = ClusterVerdict::compare(&planner, &members, directories)?;
+        let mut cluster = ClusterVerdict::compare(&planner, &members, directories)?;
+        cluster.check_representatives(&members, keys);
         for wal in files.iter().flatten().flat_map(|files| &files.wal) {
             wal.verify()?;
         }
@@ -209,6 +218,35 @@ impl<'a> ClusterVerdict<'a> {
         Ok(ClusterVerdict { cluster_id, directories, comparison, repairs })
     }
 
+    /// Checks the pages and records of one member of each side. The comparison has shown that the
+    /// others have the same MVCC records.
+    fn check_representatives(&mut self, members: &[MemberState<'_>], keys: &Arc<EncryptionKeys>) {
+        for choice in &self.comparison.choices {
+            let number = self.representative(choice);
+            let directory = &mut self.directories[number];
+            if let Ok(DirectoryVerdict::Sound(sound)) = &mut directory.verdict
+                && let Some(database) = members[number].database
+            {
+                let pages =
+                    snapshot_hash::check(database, &ProgressReporter::shown(directory.path));
+                sound.add_page_findings(&pages.findings);
+                sound.check_records(database, keys);
+            }
+        }
+    }
+
+    /// Returns the member whose alarms and records stand for the side of `choice`. That is the chosen
+    /// member, unless it is to be replaced while the healthy ones start.
+    pub fn representative(&self, choice: &Choice) -> usize {
+        if self.is_healthy(choice.member) || !self.has_quorum(choice) {
+            return choice.member;
+        }
+        let healthy = choice.side.iter().copied().filter(|&number| self.is_healthy(number));
+        healthy
+            .max_by_key(|&number| self.directories[number].committed_index)
+            .unwrap_or(choice.member)
+    }
+
     /// Returns the thing to do with the members. No obstacle turns a start into a repair: a bad
     /// object is on every member, and a full disk may hold only copies of the directories.
     pub fn outcome(&self) -> ClusterOutcome<'_> {
@@ -227,18 +265,15 @@ impl<'a> ClusterVerdict<'a> {
         }
     }
 
-    /// Returns an obstacle to the start of any member, or else one of the chosen member, whose raft
-    /// log the others follow.
+    /// Returns an obstacle to the start of any member, or else the first of the representative.
     fn gravest_obstacle(&self, choice: &Choice) -> Option<&Obstacle> {
         let mut sound = self.directories.iter().filter_map(MemberDirectory::sound);
         if let Some(obstacle) = sound.find_map(SoundDirectory::obstacle_to_start) {
             return Some(obstacle);
         }
-        let obstacles = self.directories[choice.member].sound()?.obstacles.iter();
+        let obstacles = &self.directories[self.representative(choice)].sound()?.obstacles;
         // The members have quorum.
-        let remaining =
-            obstacles.filter(|obstacle| !matches!(obstacle, Obstacle::NeedsPeers { .. }));
-        remaining.min_by_key(|obstacle| obstacle.effect())
+        obstacles.iter().find(|obstacle| !matches!(obstacle, Obstacle::NeedsPeers { .. }))
     }
 
     /// Returns true if a member is damaged, is an older copy, or has diverged.

@@ -4,7 +4,7 @@ use super::records::{EtcdFindingKind, EtcdReport};
 use crate::bolt::check::Severity;
 use crate::etcd::datadir::access::Inaccessible;
 use crate::etcd::datadir::full_disk::FullDisk;
-use crate::etcd::meta::Alarm;
+use crate::etcd::meta::{Alarm, AlarmKind};
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
@@ -17,14 +17,16 @@ pub enum Obstacle {
     FullDisk(FullDisk),
     /// etcd's user cannot open some files.
     Inaccessible(Inaccessible),
+    /// The database file has this error outside of etcd's records, for example in its freelist.
+    CorruptPage(String),
     /// etcd cannot decode a record that it reads at its start.
     CorruptRecord,
+    /// This alarm is active after the replay of the WAL.
+    Alarm(Alarm),
     /// kube-apiserver cannot decode, decrypt or find this number of objects.
     UnusableObjects(u64),
     /// Records contradict each other, and etcd serves them as they are.
     InconsistentRecords,
-    /// This alarm is active after the replay of the WAL.
-    Alarm(Alarm),
     /// A quorum takes `needed` of the other `voters`.
     NeedsPeers { needed: usize, voters: usize },
 }
@@ -44,6 +46,34 @@ impl Obstacle {
         }
     }
 
+    /// Returns the position in the order in which the user has to clear the obstacles.
+    pub(super) fn rank(&self) -> u8 {
+        match self {
+            Obstacle::Removed => 0,
+            Obstacle::FullDisk(_) => 1,
+            Obstacle::Inaccessible(_) => 2,
+            Obstacle::CorruptPage(_) => 3,
+            Obstacle::CorruptRecord => 4,
+            // `boltfs etcd compact` clears only NOSPACE.
+            Obstacle::Alarm(alarm) if alarm.kind != AlarmKind::NoSpace => 5,
+            Obstacle::Alarm(_) => 6,
+            Obstacle::UnusableObjects(_) => 7,
+            Obstacle::InconsistentRecords => 8,
+            Obstacle::NeedsPeers { .. } => 9,
+        }
+    }
+
+    /// Returns true if the obstacle is an error in the pages or records of the database.
+    pub(super) fn is_in_data(&self) -> bool {
+        matches!(
+            self,
+            Obstacle::CorruptPage(_)
+                | Obstacle::CorruptRecord
+                | Obstacle::UnusableObjects(_)
+                | Obstacle::InconsistentRecords
+        )
+    }
+
     /// Returns true if etcd cannot run, whatever its database holds.
     pub(super) fn prevents_start(&self) -> bool {
         matches!(self, Obstacle::Removed | Obstacle::FullDisk(_) | Obstacle::Inaccessible(_))
@@ -57,6 +87,7 @@ impl Obstacle {
             }
             Obstacle::FullDisk(_) => "the disk is too full for etcd".to_owned(),
             Obstacle::Inaccessible(_) => "etcd has no permission to open its files".to_owned(),
+            Obstacle::CorruptPage(_) => "etcd may not start, because a page is corrupt".to_owned(),
             Obstacle::CorruptRecord => "etcd may not start, because a record is corrupt".to_owned(),
             Obstacle::UnusableObjects(objects) => {
                 format!("kube-apiserver cannot use {}", count(*objects, "object"))
@@ -93,7 +124,8 @@ impl Obstacle {
                 }
             }
             // The check that has found these obstacles lists their findings.
-            Obstacle::CorruptRecord
+            Obstacle::CorruptPage(_)
+            | Obstacle::CorruptRecord
             | Obstacle::UnusableObjects(_)
             | Obstacle::InconsistentRecords => {}
             // These are no errors of the files.

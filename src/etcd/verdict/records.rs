@@ -223,7 +223,11 @@ impl EtcdReport {
     /// Returns the effect of the findings and the next step; nothing if there are no findings.
     /// `has_skipped` is true if the WAL has skipped entries, which an edit must keep.
     pub fn advice(&self, path: &Path, has_skipped: bool) -> Vec<Note> {
-        let mut advice = self.advice_on_records(path, has_skipped);
+        self.with_advice_on_key_file(self.advice_on_records(path, has_skipped))
+    }
+
+    /// Qualifies the `advice` to remove objects, which may only lack their encryption key.
+    pub(super) fn with_advice_on_key_file(&self, mut advice: Vec<Note>) -> Vec<Note> {
         if self.key_errors == 0 {
             return advice;
         }

@@ -14,7 +14,7 @@ use crate::etcd::is_etcd;
 use crate::etcd::open::{self, Options};
 use crate::etcd::salvage::forecast::Forecast;
 use crate::etcd::verdict::SoundDirectory;
-use crate::etcd::verdict::records::{EtcdFindingKind, EtcdReport};
+use crate::etcd::verdict::records::{EtcdFinding, EtcdFindingKind, EtcdReport};
 use crate::fs::commit::lost_commit::damaged_newer_meta;
 use crate::fs::copy::snapshot_hash;
 use crate::fs::database::advice::{Alteration, copy_again, read_only_mount_command};
@@ -96,13 +96,13 @@ impl FileCheck {
             None => advice.extend(situation.advice(&cure)),
         }
         let etcd = match &mut directory {
-            // Damaged pages crash etcd whatever its records hold, so advice on records would mislead.
-            Some(directory) if examination.count(Severity::Error) == 0 => {
+            Some(directory) => {
+                directory.add_page_findings(&examination.report.findings);
                 directory.check_records(&state, keys);
                 advice.extend(directory.advice());
                 directory.findings()
             }
-            _ => EtcdReport::check(&state, keys).unwrap_or_default(),
+            None => EtcdReport::check(&state, keys).unwrap_or_default(),
         };
         Ok(FileCheck {
             state,
@@ -197,9 +197,6 @@ impl FileCheck {
         let verdict = self.verdict();
         // The numbers of the file lack the writes in the WAL.
         if let Some(directory) = &self.directory {
-            if self.examination.count(Severity::Error) > 0 {
-                return format!("{shown}: {verdict}");
-            }
             return format!("{shown}: {verdict}{}", directory.headline());
         }
         let counts = &self.examination.report.counts;
@@ -250,11 +247,8 @@ impl FileCheck {
             is_consequence: false,
         });
         let of_records = self.etcd.findings.iter().map(|finding| Line {
-            kind: LineKind::Etcd(finding.kind),
-            severity: finding.severity,
-            place: finding.place.clone(),
-            text: finding.text.clone(),
             is_consequence: examination.is_tree_damaged(),
+            ..Line::of_etcd(finding)
         });
         let alteration = self.alteration_line().into_iter();
         let lines = alteration.chain(of_pages).chain(hints).chain(of_records);
@@ -562,6 +556,16 @@ pub(super) struct Line {
 }
 
 impl Line {
+    pub fn of_etcd(finding: &EtcdFinding) -> Line {
+        Line {
+            kind: LineKind::Etcd(finding.kind),
+            severity: finding.severity,
+            place: finding.place.clone(),
+            text: finding.text.clone(),
+            is_consequence: false,
+        }
+    }
+
     fn note(&self) -> Note {
         let kind = match self.severity {
             Severity::Error => NoteKind::Error,
@@ -578,7 +582,7 @@ impl Line {
 
 /// Returns the first finding of each kind, with the number of the others. Errors come first, and
 /// among them the causes.
-fn summarize(lines: &[Line]) -> Vec<Note> {
+pub(super) fn summarize(lines: &[Line]) -> Vec<Note> {
     struct Group<'a> {
         first: &'a Line,
         others: u64,

@@ -5,10 +5,12 @@ mod sides;
 
 use std::fmt::Display;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use serde_json::{Value, json};
 
 use self::report::{advice_on_repair, advice_on_start, advice_while_running, table_notes};
+use super::file::{Line, summarize};
 use super::json::advice_json;
 use crate::cli::exit::{FAILURE, SUCCESS, TROUBLE};
 use crate::etcd::membership::compare::{
@@ -17,26 +19,34 @@ use crate::etcd::membership::compare::{
 use crate::etcd::open;
 use crate::etcd::repair::continuation::RepairCommand;
 use crate::etcd::verdict::DirectoryVerdict;
+use crate::etcd::verdict::advice::warning_of_alarms;
 use crate::etcd::verdict::cluster::{ClusterOutcome, ClusterVerdict, MemberDirectory};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::terminal::message::{Message, Note, NoteKind};
 use crate::host::terminal::stdout::{print, print_report};
 use crate::host::text::plural::count;
 use crate::host::text::visible;
+use crate::k8s::encryption::EncryptionKeys;
 
 /// Checks and compares the data directories `paths`, and prints the member to continue with.
 /// Returns the exit status.
 ///
 /// # Errors
 /// The paths are not the data directories of different members.
-pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8> {
+pub fn run(
+    paths: &[PathBuf],
+    options: &open::Options,
+    keys: &Arc<EncryptionKeys>,
+    json: bool,
+) -> Result<u8> {
     if options.wal.dir.is_some() {
         return Err(Failure::new(
             "--wal-dir names the WAL of one member, but several directories were given",
             "copy each member's WAL to member/wal in its directory, or link it there",
         ));
     }
-    let report = ClusterVerdict::examine(paths, options)?;
+    let report = ClusterVerdict::examine(paths, options, keys)?;
     if json {
         print(&format!("{:#}\n", report_json(&report)))?;
     } else {
@@ -137,6 +147,8 @@ fn advice(report: &ClusterVerdict<'_>) -> Message {
         }
         ClusterOutcome::Repair { choice, repair } => advice_on_repair(report, choice, repair),
     };
+    let advice =
+        advice.with_all(report.sides().flat_map(|(choice, _)| describe_findings(report, choice)));
     // Several sides can have the same members.
     let mut nameless: Vec<_> =
         report.sides().map(|(choice, _)| report.nameless(choice).notes()).collect();
@@ -147,6 +159,36 @@ fn advice(report: &ClusterVerdict<'_>) -> Message {
         // A repair resets the members.
         _ => advice,
     }
+}
+
+/// Returns the alarms and findings of the member that stands for the side of `choice`. None of them
+/// is an error of the comparison.
+fn describe_findings(report: &ClusterVerdict<'_>, choice: &Choice) -> Vec<Note> {
+    let number = report.representative(choice);
+    let directory = &report.directories[number];
+    let Some(sound) = directory.sound() else {
+        return Vec::new();
+    };
+    let lines: Vec<_> = sound.findings().findings.iter().map(Line::of_etcd).collect();
+    let mut notes = Vec::from_iter(sound.corrupt_page().map(Note::warning));
+    notes.extend(summarize(&lines));
+    let has_steps = notes.iter().any(|note| note.kind != NoteKind::Note);
+    let alarms = directory.alarms();
+    if !alarms.is_empty() {
+        notes.push(warning_of_alarms(&alarms));
+    }
+    let shown = report.quoted_path(number);
+    for note in &mut notes {
+        note.text = format!("{shown}: {}", note.text);
+        if note.kind == NoteKind::Error {
+            note.kind = NoteKind::Warning;
+        }
+    }
+    if has_steps {
+        let check = CommandLine::on("check", directory.path).flag("-v");
+        notes.push(Note::fact(format!("to list and explain the findings in {shown}")).run(check));
+    }
+    notes
 }
 
 fn format_cell(value: Option<impl Display>) -> String {

@@ -99,6 +99,10 @@ fn the_peers_for_quorum_and_a_removed_member_are_named() {
     third.wait_for_exit();
     assert_contains(&exits(case, 1, "check m2"), "was removed");
     assert_contains(&exits(case, 0, "repair m2"), "was removed");
+    drop((first, second));
+    let comparison = case.boltfs(&["check", "m2", "m0", "m1"]).text();
+    assert_contains(&comparison, "removed");
+    assert!(!comparison.contains("will work"), "{comparison}");
 }
 
 // Proves K332.

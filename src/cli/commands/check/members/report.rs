@@ -7,7 +7,6 @@ use crate::etcd::membership::quorum::Reach;
 use crate::etcd::meta::AlarmKind;
 use crate::etcd::repair::continuation::RepairCommand;
 use crate::etcd::verdict::SoundDirectory;
-use crate::etcd::verdict::advice::{DISARM, warning_of_alarms};
 use crate::etcd::verdict::cluster::{ClusterVerdict, MemberDirectory};
 use crate::etcd::verdict::obstacle::Obstacle;
 use crate::host::command_line::CommandLine;
@@ -23,33 +22,47 @@ pub fn advice_on_start(
     repair: &RepairCommand,
     obstacle: Option<&Obstacle>,
 ) -> Message {
-    let outlook = match obstacle {
-        None => "the cluster will work".to_owned(),
-        Some(Obstacle::Removed | Obstacle::FullDisk(_) | Obstacle::Inaccessible(_)) => {
-            "etcd cannot start on every member".to_owned()
-        }
-        Some(obstacle) => obstacle.effect(),
-    };
+    let representative = &report.directories[report.representative(choice)];
     let sound = report.directories.iter().filter_map(MemberDirectory::sound);
     let mut notes: Vec<_> = sound.flat_map(SoundDirectory::steps_before_start).collect();
-    notes.extend(describe_alarms(report, choice));
+    let after_hints = "then start the members; their data needs no repair";
+    let (outlook, action) = match obstacle {
+        None => ("the cluster will work".to_owned(), "start the members; no repair is needed"),
+        Some(Obstacle::Removed | Obstacle::FullDisk(_) | Obstacle::Inaccessible(_)) => {
+            ("etcd cannot start on every member".to_owned(), after_hints)
+        }
+        Some(obstacle @ (Obstacle::CorruptPage(_) | Obstacle::CorruptRecord)) => {
+            notes.push(Note::hint(format!(
+                "check each member alone; if a quorum passes, replace the others after the start: \
+                 for each, {}",
+                how_to_replace()
+            )));
+            (
+                obstacle.effect(),
+                "start the members that pass; without a quorum, fix one member first",
+            )
+        }
+        Some(obstacle @ Obstacle::Alarm(_)) => (obstacle.effect(), after_hints),
+        Some(
+            obstacle @ (Obstacle::UnusableObjects(_)
+            | Obstacle::InconsistentRecords
+            | Obstacle::NeedsPeers { .. }),
+        ) => (obstacle.effect(), "start the members; a repair would not change these records"),
+    };
+    if representative.alarms().contains(&AlarmKind::NoSpace) {
+        notes.extend(hints_to_compact(report, choice));
+    }
+    let after_start =
+        representative.sound().map(SoundDirectory::steps_after_start).unwrap_or_default();
     let (healthy, others): (Vec<_>, Vec<_>) =
         (0..report.directories.len()).partition(|&number| report.is_healthy(number));
     let started = healthy.iter().copied().filter(|&n| n != repair.directory);
     let steps_into_place = steps_into_place(report, started.chain([repair.directory]));
     if others.is_empty() {
-        let action = if obstacle.is_none() {
-            "start the members; no repair is needed"
-        } else {
-            "then start the members; their data needs no repair"
-        };
         let verdict = format!("{outlook}; the members are sound, and have all committed writes");
         notes.push(describe_lead(report, choice));
         let next = steps_into_place.unwrap_or_else(|| vec![Note::hint(action)]);
-        return Message::outcome(verdict)
-            .with_all(notes)
-            .with_all(next)
-            .with_all(hint_to_disarm(report, choice));
+        return Message::outcome(verdict).with_all(notes).with_all(next).with_all(after_start);
     }
     let (healthy, others) = (report.list(&healthy), report.list(&others));
     let verdict =
@@ -67,7 +80,7 @@ pub fn advice_on_start(
                 how_to_replace()
             )),
         ]);
-        notes.extend(hint_to_disarm(report, choice));
+        notes.extend(after_start);
     }
     Message::outcome(verdict).with_all(notes)
 }
@@ -90,7 +103,6 @@ pub fn advice_on_repair(
     let next = steps_into_place(report, [repair.directory])
         .unwrap_or_else(|| vec![Note::hint("stop all members, and run").run(&repair.command)]);
     Message::outcome(format!("{problem}; continue with {shown}: {result}"))
-        .with_all(describe_alarms(report, choice))
         .with_all(describe_choice(report, choice, repair))
         .with_all(next)
 }
@@ -184,23 +196,6 @@ pub fn steps_into_place(
     Some(steps)
 }
 
-/// Warns of the active alarms of the member of `choice`, whose raft log the others follow. A
-/// repair prints its own advice on them.
-fn describe_alarms(report: &ClusterVerdict<'_>, choice: &Choice) -> Vec<Note> {
-    let alarms = report.directories[choice.member].alarms();
-    if alarms.is_empty() {
-        return Vec::new();
-    }
-    let mut notes = vec![warning_of_alarms(&alarms)];
-    if !report.has_quorum(choice) {
-        return notes;
-    }
-    if alarms.contains(&AlarmKind::NoSpace) {
-        notes.extend(hints_to_compact(report, choice));
-    }
-    notes
-}
-
 /// Returns the compaction of each healthy member, at the lowest revision of any. A member that
 /// is compacted further than its leader fails etcd's periodic corruption check.
 fn hints_to_compact(report: &ClusterVerdict<'_>, choice: &Choice) -> Vec<Note> {
@@ -216,12 +211,6 @@ fn hints_to_compact(report: &ClusterVerdict<'_>, choice: &Choice) -> Vec<Note> {
         hints.push(Note::hint("before the start, free space").run(compact));
     }
     hints
-}
-
-/// Returns the last hint for members that can start: the one that clears their alarms.
-fn hint_to_disarm(report: &ClusterVerdict<'_>, choice: &Choice) -> Option<Note> {
-    let has_alarm = !report.directories[choice.member].alarms().is_empty();
-    has_alarm.then(|| Note::hint("when they run, clear the alarm").run(DISARM))
 }
 
 /// Says what is missing after the `repair` of `choice`.
