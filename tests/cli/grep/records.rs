@@ -166,12 +166,13 @@ fn small_buckets_need_no_system_call_each_and_threads_are_optional() {
 fn a_truncation_during_a_scan_prints_no_zeros_as_data() {
     let json = generated(Bulk { kind: "json", keys: 2000, value: 20_000, ..Bulk::default() });
     let etcd = config_maps(2000, 20_000);
-    let commands: [(&Case, &[&str], i32); 5] = [
+    let commands: [(&Case, &[&str], i32); 6] = [
         (&json, &["grep", "-a", "cut", ""], 2),
         (&json, &["grep", "-a", "--decoded", "cut", ""], 2),
         (&json, &["cat", "cut", "*/*"], 1),
         (&etcd, &["grep", "-ah", "cut", "", ".etcd"], 2),
         (&etcd, &["etcd", "get", "cut"], 2),
+        (&etcd, &["etcd", "get", "--apply", "cut"], 2),
     ];
     for (case, args, status) in commands {
         case.sh_ok("cp db cut");

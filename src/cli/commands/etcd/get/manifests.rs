@@ -21,7 +21,7 @@ use crate::k8s::object_key::Roots;
 /// Maximum number of keys in a list.
 const MAX_LISTED: usize = 10;
 
-/// Prints one stream for `kubectl apply -f -`.
+/// Prints one stream for `kubectl apply -f -`. Ends early if the file is truncated meanwhile.
 pub(super) fn print(
     manifests: &Manifests,
     snapshot: &Snapshot,
@@ -29,12 +29,17 @@ pub(super) fn print(
     form: ObjectForm,
 ) -> Result<()> {
     let mut out = queued_stdout(Backlog::Values);
+    let losses = snapshot.map().losses();
     let mut write_all = || {
         for object in manifests.objects(snapshot, index) {
+            let text = write(&object, form);
+            if snapshot.map().has_lost_since(losses) {
+                break;
+            }
             if form == ObjectForm::Yaml {
                 out.write_all(b"---\n")?;
             }
-            out.write_all(&write(&object, form))?;
+            out.write_all(&text)?;
         }
         out.flush()
     };
