@@ -14,6 +14,7 @@
 //! | e4af2fd | 0.7.0 | `0.7.0`: the same without the rendering; its undo records are from `0.6.0/undo/commits.sh` |
 //! | ba320b2 | 0.8.0 | `0.8.0`: the same; its journal and export (format 5) also have `--int` |
 //! | 70aef49 | 0.9.0 | `0.9.0`: the same |
+//! | c079a46 | 1.0.0 | `1.0.0`: the same |
 
 // Quick tier: needs bbolt.
 mod dumps;

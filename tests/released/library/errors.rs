@@ -1,7 +1,9 @@
 //! Errors: a match without a wildcard goes on compiling.
 
+use std::collections::HashSet;
 use std::io;
 
+use boltfs::bolt::error::ErrorKind;
 use boltfs::bolt::meta::MetaError;
 use boltfs::bolt::{CommitError, Damage, EditError, Error, Limit, OpenError, Result};
 
@@ -18,6 +20,39 @@ fn every_error_can_be_told_apart() {
     let error = CommitError::from(Error::Limit(Limit::FileSize));
     assert_eq!(commit_error_kind(&error), "limit");
     assert!(!error.is_committed());
+}
+
+#[test]
+fn an_error_has_one_of_the_kinds_of_1_0_0() {
+    use ErrorKind::*;
+    let kinds = HashSet::from([
+        Locked,
+        NoSuchFile,
+        NoSuchBucket,
+        AlreadyExists,
+        NotADatabase,
+        Unsupported,
+        Corrupted,
+        Changed,
+        NeedsRollback,
+        AfterCommit,
+        OutcomeUnknown,
+        NeedsReopen,
+        ReadOnly,
+        InvalidEdit,
+        LimitExceeded,
+        Io,
+        Other,
+    ]);
+    for (error, kind) in [
+        (Error::other("mine"), Other),
+        (Error::page(7, Damage::Zeroed), Corrupted),
+        (Error::edit(b"k", EditError::EmptyKey), InvalidEdit),
+        (Error::Limit(Limit::FileSize), LimitExceeded),
+        (OpenError::Empty.into(), NotADatabase),
+    ] {
+        assert_eq!(kinds.get(&error.kind()).copied(), Some(kind));
+    }
 }
 
 fn commit_error_kind(error: &CommitError) -> &'static str {

@@ -96,6 +96,10 @@ fn a_check_reports_its_findings() {
         panic!("unexpected report");
     };
     check_findings(&findings);
+    let borrowed: std::slice::Iter<'_, Finding> = IntoIterator::into_iter(&findings);
+    assert_eq!(borrowed.len(), 1);
+    let owned: std::vec::IntoIter<Finding> = findings.into_iter();
+    assert_eq!(owned.len(), 1);
     let free: FreePages = free.unwrap();
     assert!(!free.intersects(&reachable) && dangling.is_empty());
     let OtherMeta { slot, state } = other.unwrap();
