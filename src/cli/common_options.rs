@@ -40,7 +40,8 @@ impl CommonOptions {
         CommonOptions(options.cloned().collect())
     }
 
-    fn contain(&self, arg: &Arg) -> bool {
+    /// Returns true if `arg` is a common option.
+    pub fn contain(&self, arg: &Arg) -> bool {
         let is_same = |common: &Arg| {
             common.get_id() == arg.get_id()
                 && common.get_help() == arg.get_help()
@@ -64,11 +65,16 @@ impl CommonOptions {
     }
 }
 
-/// Returns the spellings of an option, and the name of its value.
-fn usage(arg: &Arg) -> String {
+/// Returns the spellings of an option, such as `-n/--dry-run`.
+pub fn spellings(arg: &Arg) -> String {
     let short = arg.get_short().map(|letter| format!("-{letter}"));
     let long = arg.get_long().map(|name| format!("--{name}"));
-    let names = Vec::from_iter(short.into_iter().chain(long)).join("/");
+    Vec::from_iter(short.into_iter().chain(long)).join("/")
+}
+
+/// Returns the spellings of an option, and the name of its value.
+fn usage(arg: &Arg) -> String {
+    let names = spellings(arg);
     match arg.get_value_names() {
         Some([value]) if arg.get_action().takes_values() => format!("{names} <{value}>"),
         _ => names,
@@ -76,7 +82,7 @@ fn usage(arg: &Arg) -> String {
 }
 
 /// Returns the paragraph of a command's help that names `groups`, with an empty line after it.
-pub fn paragraph<'a>(groups: impl Iterator<Item = &'a Group>) -> String {
+pub fn paragraph(groups: &[Group]) -> String {
     let mut lines = Vec::new();
     for Group { name, options } in groups {
         let mut line = format!("  {name:9}");

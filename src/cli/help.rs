@@ -1,9 +1,11 @@
 //! The top-level help: an example and the commands by task, on one screen (`-h`) or in full
 //! (`--help`).
 
+mod screen;
+
 use std::ffi::OsString;
 
-use clap::{Arg, Command, CommandFactory};
+use clap::{Arg, ArgAction, Command, CommandFactory};
 
 use super::args::Cli;
 use super::commands::args::RANGE_HEADING;
@@ -37,6 +39,11 @@ Open:
 const OTHER_HELP: &str = "\
 The commands on one screen: boltfs -h
 The details of each option: man boltfs, or boltfs generate man | man -l -";
+
+/// The commands that only imitate another one, each list with its model. `--help` gives them one
+/// line together.
+const ALIASES: [(&[&str], &str); 2] =
+    [(&["du", "info"], "as stats"), (&["buckets", "keys", "get"], "as in the bbolt command")];
 
 /// A heading of the help, and the names of the options below it, separated by spaces.
 type Section = (&'static str, &'static str);
@@ -73,9 +80,13 @@ pub fn definition() -> Command {
         short_list.push_str(&format!("\n{group:8}{names}"));
         long_list.push_str(&format!("\n\n{group}:"));
         for Entry { name, about } in entries {
-            long_list.push_str(&format!("\n  {name:13}  {about}"));
+            if !ALIASES.iter().any(|(names, _)| names.contains(&name.as_str())) {
+                long_list.push_str(&format!("\n  {name:13}  {about}"));
+            }
         }
     }
+    let aliases = ALIASES.map(|(names, model)| format!("{} ({model})", names.join(", ")));
+    long_list.push_str(&format!("\n\nAliases: {}", aliases.join("; ")));
     let options_help = format!("Flags as words, comma-separated: {}", mount_options::list(&boltfs));
     boltfs
         .mut_arg("options", |options| options.help(options_help))
@@ -91,10 +102,10 @@ pub fn definition_for(boltfs: Command, args: &[OsString]) -> Command {
         return boltfs;
     }
     let common = CommonOptions::collect();
-    let boltfs = boltfs.mut_subcommands(|command| naming_common_options(command, &common));
     if !args.iter().any(|arg| arg == "--help") {
-        return boltfs;
+        return boltfs.mut_subcommands(|command| with_short_help(command, "boltfs", args, &common));
     }
+    let boltfs = boltfs.mut_subcommands(|command| naming_common_options(command, &common));
     // clap's long help takes three lines for each option, so this is the short help of a copy.
     let summary = |arg: &Arg| arg.clone().hide_short_help(false).long_help(None);
     let copy = Command::new("boltfs")
@@ -109,18 +120,40 @@ pub fn definition_for(boltfs: Command, args: &[OsString]) -> Command {
         .after_long_help(format!("{options}\n{examples}\n\n{OTHER_HELP}"))
 }
 
-/// Replaces the common options in the help of `command` by a list of their names.
+/// Gives `command` the help for `-h`, if `args` name it. `parent` has the words before its name.
+fn with_short_help(
+    command: Command,
+    parent: &str,
+    args: &[OsString],
+    common: &CommonOptions,
+) -> Command {
+    let name = command.get_name();
+    // In `ls`, `tree` and `grep`, `-h` asks for help only if it stands alone.
+    let has_other_meaning = command.is_disable_help_flag_set() && args != [name, "-h"];
+    if has_other_meaning || !args.iter().any(|arg| arg == name) {
+        return command;
+    }
+    let words = format!("{parent} {name}");
+    if command.has_subcommands() {
+        return command.mut_subcommands(|inner| with_short_help(inner, &words, args, common));
+    }
+    let without_etcd = command
+        .clone()
+        .mut_args(|arg| if arg.get_help_heading() == Some(ETCD.0) { arg.hide(true) } else { arg });
+    command.override_help(screen::short_help(&without_etcd, &words, common)).mut_args(|arg| {
+        if arg.get_short() == Some('h') { arg.action(ArgAction::HelpShort) } else { arg }
+    })
+}
+
+/// Replaces the common options in the long help of `command` by a list of their names.
 fn naming_common_options(command: Command, common: &CommonOptions) -> Command {
     if command.has_subcommands() {
         return command.mut_subcommands(|inner| naming_common_options(inner, common));
     }
     let (command, groups) = common.take_from(command);
-    let short_end = command.get_after_help().cloned().unwrap_or_default();
-    let long_end = command.get_after_long_help().cloned().unwrap_or_else(|| short_end.clone());
-    let general = groups.iter().filter(|group| !ETCD.0.starts_with(&group.name));
-    command
-        .after_help(format!("{}{short_end}", paragraph(general)))
-        .after_long_help(format!("{}{long_end}", paragraph(groups.iter())))
+    let end = command.get_after_long_help().or(command.get_after_help());
+    let end = format!("{}{}", paragraph(&groups), end.cloned().unwrap_or_default());
+    command.after_long_help(end)
 }
 
 /// Puts the options that `command` shares with other commands under headings.
@@ -140,9 +173,7 @@ fn with_sections(command: Command) -> Command {
         of_mount(ACCESS),
         Some(ETCD),
     ];
-    under_headings(command, sections.iter().flatten()).mut_args(|arg| {
-        if arg.get_help_heading() == Some(ETCD.0) { arg.hide_short_help(true) } else { arg }
-    })
+    under_headings(command, sections.iter().flatten())
 }
 
 /// Returns [`COMMIT`] if `command` has all of its options. Elsewhere their names mean other things.

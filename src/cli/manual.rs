@@ -171,7 +171,7 @@ fn notes_on(words: &str) -> &'static str {
 
 /// Returns the text at the end of a command's help, as the Markdown section EXAMPLES.
 fn examples(command: &Command) -> String {
-    let Some(help) = command.get_after_help() else {
+    let Some(help) = command.get_after_long_help().or(command.get_after_help()) else {
         return String::new();
     };
     // Markdown needs an empty line before an indented block.

@@ -90,7 +90,8 @@ pub struct MountFlags {
     #[arg(short = 'n', long, conflicts_with_all = ["create", "recover", "discard"])]
     pub dry_run: bool,
 
-    /// Commit as boltfs umount --force does, and edit a damaged etcd data directory as it is
+    /// Commit even if that loses data or breaks etcd or kube-apiserver, and edit a damaged etcd
+    /// data directory without repairing it (boltfs umount --help lists the cases)
     #[arg(long, hide_short_help = true)]
     pub force: bool,
 

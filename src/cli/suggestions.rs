@@ -82,7 +82,8 @@ fn interpret_command(command: &Command, rest: &[OsString], boltfs: &Command) -> 
     let rest = if name == "grep" { &spell_out_only_matching(command, rest) } else { rest };
     // With a database, `-h` means what it does in ls(1) and grep(1).
     if command.is_disable_help_flag_set() && asks_for_help(command, rest) {
-        return Meaning::Run(vec![name.into(), "--help".into()]);
+        let flag = if rest.iter().any(|arg| arg == "--help") { "--help" } else { "-h" };
+        return Meaning::Run(vec![name.into(), flag.into()]);
     }
     detect_joined_path(command, rest)
         .or_else(|| detect_missing_output(command, rest))
@@ -366,8 +367,8 @@ fn move_options_after_command(
     boltfs: &Command,
 ) -> Meaning {
     let name = command.get_name();
-    if before.iter().any(|arg| arg == "-h" || arg == "--help") {
-        return Meaning::Run(vec![name.into(), "--help".into()]);
+    if let Some(flag) = before.iter().find(|&arg| arg == "-h" || arg == "--help") {
+        return Meaning::Run(vec![name.into(), flag.clone()]);
     }
     match before.iter().find(|arg| !is_known_option(arg, command, boltfs)) {
         None if name != "grep" => Meaning::Run([&[name.into()], before, rest].concat()),

@@ -6,6 +6,7 @@ use boltfs::bolt::meta::{META_LEN, Metas};
 use boltfs::bolt::page::HEADER;
 
 use crate::common::case::{Case, assert_failed};
+use crate::common::commands::LIST_COMMANDS;
 
 /// Adds the bucket `users`, with the IDs 1 to 3 and the sequence 20.
 fn case_with_users() -> Case {
@@ -95,10 +96,9 @@ fn empty_json_is_stored_without_its_newline() {
 #[ignore = "slow: scripts/test --all"]
 fn every_dry_run_has_the_short_option_unless_that_is_taken() {
     let case = Case::new();
-    let list = "boltfs --help | sed -n '/^Look:/,/^Usage:/s/^  //p' | sed 's/  .*//'";
     let mut dry_runs = 0;
     // The empty name stands for a mount.
-    for name in case.sh_ok(list).text().lines().chain([""]) {
+    for name in case.sh_ok(LIST_COMMANDS).text().lines().chain([""]) {
         let help = case.sh_ok(&format!("boltfs {name} --help")).text();
         let has_option = |start| help.lines().any(|line| line.trim().starts_with(start));
         dry_runs += usize::from(has_option("-n, --dry-run") || help.contains("-n/--dry-run"));

@@ -9,6 +9,7 @@ use boltfs::bolt::page::HEADER;
 use sha2::{Digest, Sha256};
 
 use crate::common::case::Case;
+use crate::common::commands::LIST_COMMANDS;
 
 /// The command as `--help` lists it (`mount` for none), and a line that opens `db` once.
 pub const TABLE: &[(&str, &str)] = &[
@@ -123,8 +124,7 @@ fn assert_every_command_warns(damage: fn(&mut Vec<u8>), warning: &str) {
 
 #[test]
 fn each_command_has_a_row() {
-    let help = "boltfs --help | sed -n '/^Look:/,/^Usage:/s/^  //p' | sed 's/  .*//'";
-    let help = Case::new().sh_ok(help).text();
+    let help = Case::new().sh_ok(LIST_COMMANDS).text();
     let commands: BTreeSet<_> = help.lines().chain(["mount"]).collect();
     let rows = TABLE.iter().map(|(name, _)| *name);
     assert_eq!(commands, rows.chain(WITHOUT_ROW).collect());

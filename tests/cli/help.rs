@@ -9,10 +9,12 @@ use crate::common::mount::boltfs;
 pub fn listed_commands() -> BTreeSet<String> {
     let help = boltfs().arg("--help").run().expect_success().text();
     let (_, groups) = help.split_once("\nLook:\n").unwrap();
-    let (groups, _) = groups.split_once("\nUsage:").unwrap();
+    let (groups, rest) = groups.split_once("\nAliases: ").unwrap();
+    let aliases = rest.lines().next().unwrap().split([',', ';']);
+    let aliases = aliases.filter_map(|alias| alias.split_whitespace().next());
     let names = groups.lines().filter_map(|line| line.strip_prefix("  ")?.split("  ").next());
     let mut commands = BTreeSet::new();
-    for name in names {
+    for name in names.chain(aliases) {
         assert!(commands.insert(name.to_owned()), "{name} is listed twice");
     }
     commands
@@ -101,10 +103,59 @@ fn both_helps_list_edit_and_grep() {
     }
 }
 
-/// Returns the headings of the options in a help, each with the lines that name its options.
-fn option_sections(command: &str, flag: &str) -> Vec<(String, Vec<String>)> {
+/// Returns the help that `flag` prints for `command`.
+fn help_of(command: &str, flag: &str) -> String {
     let words: Vec<_> = command.split_whitespace().collect();
-    let help = boltfs().args(&words).arg(flag).run().expect_success().text();
+    boltfs().args(&words).arg(flag).run().expect_success().text()
+}
+
+fn names_option(help: &str, option: &str) -> bool {
+    help.split([' ', ',', '/', '[', '\n']).any(|word| word == option)
+}
+
+#[test]
+fn the_short_help_of_every_command_fits_on_a_screen() {
+    for command in listed_commands().into_iter().chain(["etcd".to_owned()]) {
+        let help = help_of(&command, "-h");
+        assert!(help.lines().count() <= 24, "{help}");
+        assert!(help.lines().all(|line| line.chars().count() <= 80), "{help}");
+        assert!(help.contains(&format!("\nUsage: boltfs {command} ")), "{help}");
+        assert!(command == "etcd" || help.contains("\nExample: "), "{help}");
+    }
+}
+
+#[test]
+fn the_short_help_names_every_option_that_the_long_help_describes() {
+    let mut named = 0;
+    for command in listed_commands() {
+        let help = help_of(&command, "-h");
+        let mut sections = option_sections(&command);
+        sections.retain(|(heading, _)| heading != "etcd options");
+        for line in sections.iter().flat_map(|(_, lines)| lines) {
+            if line.contains("--verbose") || line.contains("--help") {
+                continue;
+            }
+            let option = line.split([' ', ',', '[']).next().unwrap();
+            assert!(names_option(&help, option), "{option}: {help}");
+            named += 1;
+        }
+    }
+    assert!(named > 150, "{named}");
+}
+
+#[test]
+fn with_a_database_the_short_flag_means_what_it_does_in_ls_and_grep() {
+    application().sh_ok(
+        r#"head -c 2048 /dev/zero | boltfs put db settings/large
+           boltfs ls -h -l db settings | grep '2 KiB.*large'
+           boltfs tree -h -l db | grep '2 KiB.*large'
+           [ "$(boltfs grep -h db small settings)" = 'A small blog' ]"#,
+    );
+}
+
+/// Returns the headings of the options in `--help`, each with the lines that name its options.
+fn option_sections(command: &str) -> Vec<(String, Vec<String>)> {
+    let help = help_of(command, "--help");
     let mut sections = vec![(String::new(), Vec::new())];
     for line in help.lines().skip_while(|line| !line.starts_with("Usage:")) {
         if line.starts_with("  -") || line.starts_with("      --") {
@@ -127,7 +178,7 @@ fn the_options_for_etcd_come_last_and_only_in_the_long_help() {
     let mut with_section = 0;
     // The empty name stands for a mount.
     for command in listed_commands().into_iter().chain([String::new()]) {
-        let mut long = option_sections(&command, "--help");
+        let mut long = option_sections(&command);
         if command.starts_with("etcd ") {
             continue;
         }
@@ -135,10 +186,12 @@ fn the_options_for_etcd_come_last_and_only_in_the_long_help() {
             assert!(lines.iter().all(is_for_etcd), "{command}: {lines:?}");
             with_section += 1;
         }
-        // In `ls`, `tree` and `grep`, -h has another meaning.
-        let has_no_short_help = ["ls", "tree", "grep"].contains(&&*command);
-        let short = if has_no_short_help { Vec::new() } else { option_sections(&command, "-h") };
-        for (heading, lines) in long.iter().chain(&short) {
+        let short = help_of(&command, "-h");
+        for option in FOR_ETCD.split(' ') {
+            let is_range = command == "ls" && option == "--from";
+            assert!(is_range || !names_option(&short, option), "{option}: {short}");
+        }
+        for (heading, lines) in &long {
             let is_range = heading == "Range options";
             assert!(is_range || !lines.iter().any(is_for_etcd), "{command}, {heading}: {lines:?}");
             assert!(lines.len() <= 12, "{command}, {heading}: {lines:?}");

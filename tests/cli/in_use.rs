@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use crate::common::case::{Case, while_in_use};
+use crate::common::commands::LIST_COMMANDS;
 use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::{Node, Options, Oracle, Rng, Tree};
 
@@ -73,8 +74,7 @@ const HINT: &str = "to read a copy meanwhile";
 
 #[test]
 fn each_command_has_a_row() {
-    let help = "boltfs --help | sed -n '/^Look:/,/^Usage:/s/^  //p' | sed 's/  .*//'";
-    let help = Case::new().sh_ok(help).text();
+    let help = Case::new().sh_ok(LIST_COMMANDS).text();
     let rows = READERS.iter().map(|(name, _)| *name).chain(OTHERS);
     assert_eq!(help.lines().collect::<BTreeSet<_>>(), rows.collect());
 }

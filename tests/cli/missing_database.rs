@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::common::case::Case;
+use crate::common::commands::LIST_COMMANDS;
 
 /// The command as `--help` lists it (empty for a mount), and its arguments. `$db` does not exist.
 const TABLE: &[(&str, &str)] = &[
@@ -61,8 +62,7 @@ const WITHOUT_ROW: [&str; 6] = ["create", "generate", "key", "load", "name", "va
 
 #[test]
 fn each_command_has_a_row() {
-    let help = "boltfs --help | sed -n '/^Look:/,/^Usage:/s/^  //p' | sed 's/  .*//'";
-    let help = Case::new().sh_ok(help).text();
+    let help = Case::new().sh_ok(LIST_COMMANDS).text();
     let rows = TABLE.iter().map(|(name, _)| *name).chain(WITHOUT_ROW);
     assert_eq!(help.lines().chain([""]).collect::<BTreeSet<_>>(), rows.collect());
 }

@@ -1,6 +1,7 @@
 //! A path means the same for every command.
 
 use crate::common::case::{Case, assert_failed};
+use crate::common::commands::LIST_COMMANDS;
 use crate::common::{Oracle, Tree};
 
 /// Each command that takes a path, with a script that succeeds only if it has found the bucket `$B`
@@ -106,10 +107,10 @@ fn a_spelling_that_nothing_prints_names_no_key() {
 #[test]
 fn the_table_has_every_command_that_takes_a_path() {
     let case = Case::new();
-    let script = r#"for command in $(boltfs --help | sed -n '/^Look:/,/^Usage:/s/^  \([a-z]*\)  .*/\1/p'); do
+    let script = r#"for command in $(grep -v "^etcd "); do
             if boltfs $command --help | grep -E '^Usage: .*[[<](PATH|BUCKET|FROM)[]>]' >&2; then echo $command; fi
         done"#;
-    let commands = case.sh_ok(script).text();
+    let commands = case.sh_ok(&format!("{LIST_COMMANDS} | {script}")).text();
     assert!(commands.lines().count() >= 10, "{commands}");
     // The paths of `check` are more databases.
     for command in commands.lines().filter(|&command| command != "check") {

@@ -7,6 +7,7 @@
 pub mod build;
 pub mod case;
 pub mod cgroup;
+pub mod commands;
 pub mod commits;
 pub mod disk;
 pub mod environment;

@@ -38,16 +38,17 @@ pub struct ViewArgs {
     #[arg(long)]
     pub raw: bool,
 
-    /// With all: show and edit gob, protobuf, MessagePack and Go times as JSON
+    /// all: show and edit gob, protobuf, MessagePack and Go times as JSON; json: the same without
+    /// gob; binary (default): show them as stored
     ///
     /// JSON after a binary prefix is shown too. A protobuf message is an object by field number.
     /// Saved JSON is encoded again: an unchanged value keeps its bytes, and an edit that cannot be
-    /// encoded is refused. json is the same without gob. The default, binary, shows these values as
-    /// they are stored.
+    /// encoded is refused.
     #[arg(
         long,
         value_name = "FORM",
         value_parser = values_parser(),
+        hide_possible_values = true,
         conflicts_with = "raw"
     )]
     pub values: Option<Values>,

@@ -22,18 +22,20 @@ use crate::ops::export::status;
 /// field if boltfs can decode them. Other values are shown in hex, or by length and SHA-256 if they
 /// are long. Exit status: 0 no differences, 1 differences, 2 error.
 #[derive(Debug, Args)]
+#[command(override_usage = "boltfs diff [OPTIONS] <MOUNTPOINT>\n       \
+    boltfs diff [OPTIONS] <OLD> <NEW>")]
 #[command(after_help = "Example: boltfs diff mnt; boltfs diff db1 db2")]
 #[command(mut_arg("raw", |raw| raw.requires("new")))]
 #[command(mut_arg("name_style", |names| names.requires("new")))]
 #[command(mut_arg("name_option", |names| names.requires("new")))]
 #[command(mut_arg("snapshot", |snapshot| snapshot.requires("new")))]
 pub struct DiffArgs {
-    /// Mount point, directory created by boltfs export, or database
-    #[arg(value_name = "MOUNTPOINT")]
+    /// Mount point, directory created by boltfs export, or the old database
+    #[arg(value_name = "MOUNTPOINT|OLD")]
     old: PathBuf,
 
-    /// A second database, to compare with the first
-    #[arg(value_name = "DB")]
+    /// The new database, to compare with OLD
+    #[arg(value_name = "NEW")]
     new: Option<PathBuf>,
 
     /// Show only the number of changed lines and bytes

@@ -30,16 +30,17 @@ const AFTER_HELP: &str = r#"Each line is one of:
 
 Example: boltfs dump db | boltfs load copy.db"#;
 
+const ETCD_HELP: &str = "For etcd: a path such as /app/x, and the output of boltfs ls -R --json DB \
+    .etcd, are stored as new revisions of etcd's keys. Encrypted objects need the \
+    --encryption-config of DB. In an existing database, MVCC records (bucket key) need --force.";
+
 /// Create or fill a database from JSON Lines
 ///
 /// Reads the output of boltfs dump, or lines with a path and a value in any order, and stores them
 /// in one transaction. Missing buckets are created. In an existing database, other keys are kept
-/// and no sequence is lowered; etcd's MVCC records (bucket key) need --force there. A path such as
-/// /app/x, and the output of boltfs ls -R --json DB .etcd, are stored as new revisions of etcd's
-/// keys. Encrypted objects need the --encryption-config of DB. Exit status: 0 done; 1 nothing was
-/// written.
+/// and no sequence is lowered. Exit status: 0 done; 1 nothing was written.
 #[derive(Debug, Args)]
-#[command(after_help = AFTER_HELP)]
+#[command(after_help = AFTER_HELP, after_long_help = format!("{AFTER_HELP}\n\n{ETCD_HELP}"))]
 pub struct LoadArgs {
     /// Database to create or fill
     #[arg(value_name = "DB")]

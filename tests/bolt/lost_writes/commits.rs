@@ -9,6 +9,7 @@ use super::power_cuts::replay;
 use super::workloads::{Workload, record};
 use super::{Database, bucket, put, users};
 use crate::common::case::{Case, assert_failed};
+use crate::common::commands::LIST_COMMANDS;
 use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::tier::scaled;
 use crate::common::{Options, Oracle, Tree};
@@ -42,8 +43,7 @@ const READERS: &str = "buckets cat check create diff discard du dump export gene
 
 #[test]
 fn each_command_has_a_row() {
-    let help = "boltfs --help | sed -n '/^Look:/,/^Usage:/s/^  //p' | sed 's/  .*//'";
-    let help = Case::new().sh_ok(help).text();
+    let help = Case::new().sh_ok(LIST_COMMANDS).text();
     let writers = COMMITTERS.into_iter().chain(REWRITERS).map(|(name, _)| name);
     let rows = writers.filter(|name| !name.is_empty()).chain(READERS.split(' '));
     let commands = help.lines().filter(|name| !name.starts_with("etcd "));

@@ -10,6 +10,7 @@ use boltfs::bolt::{Snapshot, empty_database};
 use crate::common::Fixture;
 use crate::common::build::{Build, Item, inline, paged, plain};
 use crate::common::case::{Case, assert_failed};
+use crate::common::commands::LIST_COMMANDS;
 use crate::common::tier::sampled;
 
 /// 150 MB of heap and stacks, 60 s of CPU time, files of 200 MB, and no core dump.
@@ -41,8 +42,7 @@ const RECURSIVE: &[&str] = &[
 static LINES: LazyLock<BTreeSet<String>> = LazyLock::new(|| {
     let mut lines: BTreeSet<_> = RECURSIVE.iter().map(|&line| line.to_owned()).collect();
     let case = Case::new();
-    let list = "boltfs --help | sed -n '/^Look:/,/^Usage:/s/^  //p' | sed 's/  .*//'";
-    for name in case.sh_ok(list).text().lines() {
+    for name in case.sh_ok(LIST_COMMANDS).text().lines() {
         let help = case.sh_ok(&format!("boltfs {name} --help")).text();
         let example = help.lines().find_map(|line| line.strip_prefix("Example: "));
         let commands = example.unwrap().split("; ");

@@ -5,6 +5,7 @@ use std::path::Path;
 use boltfs::value::editable::{NoSearch, SaveOutcome, Values, save, shown};
 
 use crate::common::case::Case;
+use crate::common::commands::LIST_COMMANDS;
 use crate::common::oracle;
 
 /// Runs `lines` on a copy of examples/app.db, in which `$k` is a failed job. `go_reads KEY STATUS`
@@ -74,12 +75,12 @@ const COMMANDS: [(&str, &str); 16] = [
 
 #[test]
 fn every_command_with_the_option_takes_all() {
-    let commands = run_on_jobs(
-        r"for command in $(boltfs --help | sed -n 's/^  \([a-z][a-z]*\)  .*/\1/p' | sort -u); do
+    let commands = run_on_jobs(&format!(
+        r"for command in $({LIST_COMMANDS} | grep -v '^etcd ' | sort); do
               boltfs $command --help >help 2>&1 || continue
               if grep -q -e '--values <FORM>' help; then echo $command; fi
           done",
-    );
+    ));
     assert_eq!(commands.lines().collect::<Vec<_>>(), COMMANDS.map(|(name, _)| name));
     for (_, script) in COMMANDS {
         run_on_jobs(&format!("all() {{ boltfs $1 --values all \"${{@:2}}\"; }}\n{script}"));
