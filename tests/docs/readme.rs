@@ -5,9 +5,10 @@ use super::transcript::transcripts;
 transcripts! {
     page: "README.md",
     not_run: [
-        // The tests in cli::installed run scripts/install. scripts/test-bare runs the demo and the
-        // tests.
+        // The tests in cli::installed run scripts/install.
         "cargo build --release",
+        // scripts/test-bare runs the demo and the tests.
+        "scripts/demo",
         // scripts/test-release runs the static binary in an empty root.
         "scripts/release",
     ],
