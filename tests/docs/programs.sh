@@ -19,6 +19,6 @@ only_the_subnet_is_new() {
 # One byte differs: the last of the entry.
 only_the_type_is_new() {
     gzip -dc "$fixtures/programs/nomad-raft.db.gz" >"$scratch/raft.db"
-    bbolt_finds raft.db "$scratch/raft.db" "\\,^$entry\\t,"'s/Type\\x00(.)$/Type\\x01\1/'
+    bbolt_finds raft.db "$scratch/raft.db" '\,^logs/0x0+9\t,s/Type\\x00(.)$/Type\\x01\1/'
     bbolt_finds raft.db.bak "$scratch/raft.db"
 }
