@@ -77,7 +77,7 @@ fn ids_need_no_sequence_beside_two_buckets_that_have_none() {
          boltfs sequence db u/bob 2; not add u/new; not add u/newer");
 }
 
-// Proves V335.
+// Proves V335, V500.
 #[test]
 fn a_hex_name_is_unsafe_beside_the_text_key_of_that_name() {
     let case = run("address=0x52908400098527886e0f7030069857d2e4169ee7

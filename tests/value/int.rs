@@ -180,7 +180,7 @@ fn a_decimal_out_of_range_never_becomes_text_silently() {
     assert_eq!(stored(&case, "counts", "a"), Some(id((1 << 56) - 1)));
 }
 
-// Proves V331, V334, V335.
+// Proves V331, V334, V335, V500.
 #[test]
 fn a_number_in_doubt_is_an_unsafe_edit() {
     let case = application();

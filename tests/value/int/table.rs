@@ -136,7 +136,7 @@ fn a_typed_key_is_written_as_meant_or_reported() {
     }
 }
 
-// Proves U345, V332, V334, V335.
+// Proves U345, V332, V334, V335, V500.
 #[test]
 fn the_verdict_follows_the_evidence() {
     let float = |x: f64| Node::Value(x.to_le_bytes().into());
