@@ -15,7 +15,6 @@ fn with_key(path: &str) -> Case {
     case
 }
 
-// Proves T175.
 #[test]
 fn a_terminal_gets_the_command_that_commits() {
     let case = Case::new();
@@ -26,7 +25,6 @@ fn a_terminal_gets_the_command_that_commits() {
     assert_eq!(case.value("b", "k").as_deref(), Some("new"));
 }
 
-// Proves T175.
 #[test]
 fn a_mount_that_writes_nothing_promises_no_commit() {
     let case = Case::new();
@@ -36,7 +34,6 @@ fn a_mount_that_writes_nothing_promises_no_commit() {
     }
 }
 
-// Proves T175.
 #[test]
 fn a_script_and_a_mount_with_a_command_get_no_hint() {
     let case = with_key("posts/0x0000000000000001");
@@ -45,7 +42,6 @@ fn a_script_and_a_mount_with_a_command_get_no_hint() {
     assert!(!with_command.contains("hint"), "{with_command}");
 }
 
-// Proves T175.
 #[test]
 fn only_binary_ids_get_the_hint_on_int() {
     for (path, options, has_hint) in [
@@ -65,7 +61,6 @@ fn only_binary_ids_get_the_hint_on_int() {
     }
 }
 
-// Proves T175.
 #[test]
 fn only_values_that_would_become_json_get_the_hint_on_values() {
     let application =

@@ -274,7 +274,7 @@ fn a_copy_that_has_waited_does_not_warn_of_the_journal() {
     }
 }
 
-// Proves T172.
+// Proves T172, T501.
 #[test]
 fn a_kept_journal_blocks_nothing_and_is_removed() {
     let kept = "db.boltfs-journal.committed";
@@ -293,7 +293,7 @@ fn a_kept_journal_blocks_nothing_and_is_removed() {
     }
 }
 
-// Proves T172, U76.
+// Proves T172, U76, T501.
 #[test]
 fn a_mount_names_old_kept_journals_and_only_discard_of_the_database_removes_them() {
     let case = Case::new();

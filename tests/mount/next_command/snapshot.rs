@@ -134,7 +134,7 @@ fn a_reader_after_an_expired_lease_keeps_the_old_file_and_the_journal() {
     assert_edits_are_recovered(&case);
 }
 
-// Proves T80, T174.
+// Proves T80, T174, T500.
 #[test]
 fn a_waiting_writer_gets_an_invalid_file() {
     let case = snapshot_case();
@@ -167,7 +167,7 @@ fn without_a_reader_no_journal_is_kept() {
 }
 
 /// strace extends the daemon's pause for the writer, so that the load of the machine does not matter.
-// Proves T174.
+// Proves T174, T500.
 #[test]
 fn a_backup_that_is_copied_over_the_snapshot_stays() {
     let case = snapshot_case();
