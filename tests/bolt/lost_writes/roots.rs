@@ -124,7 +124,6 @@ fn the_first_line_warns_of_wrong_buckets_after_a_stale_page_but_not_after_a_bad_
     }
 }
 
-// Proves R15.
 #[test]
 fn a_far_larger_root_is_offered_beside_the_repair() {
     let db = Database::new();
