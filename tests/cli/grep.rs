@@ -172,7 +172,7 @@ fn a_quiet_search_finds_a_value_that_only_its_indentation_keeps_from_matching() 
     );
 }
 
-// Proves U322, U344.
+// Proves U344, U503.
 #[test]
 fn no_key_is_listed_that_only_an_escape_of_go_keeps_from_matching() {
     Case::new().sh_ok(
@@ -193,7 +193,6 @@ fn no_key_is_listed_that_only_an_escape_of_go_keeps_from_matching() {
     );
 }
 
-// Proves U322.
 #[test]
 fn a_match_that_an_escape_of_go_hides_gets_a_hint() {
     Case::new().sh_ok(
@@ -213,7 +212,6 @@ fn a_match_that_an_escape_of_go_hides_gets_a_hint() {
     );
 }
 
-// Proves U322.
 #[test]
 fn a_match_in_a_binary_number_gets_a_hint() {
     Case::new().sh_ok(
@@ -223,7 +221,6 @@ fn a_match_in_a_binary_number_gets_a_hint() {
     );
 }
 
-// Proves U322.
 #[test]
 fn a_match_in_a_value_that_was_not_decoded_gets_a_hint() {
     Case::copy_of(&std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/app.db")).sh_ok(

@@ -201,7 +201,6 @@ fn the_hint_for_a_bound_of_another_form_selects_the_intended_keys() {
     }
 }
 
-// Proves U320.
 #[test]
 fn a_date_gets_no_encoded_name_among_keys_that_only_resemble_times() {
     fn random(n: u64) -> Vec<u8> {

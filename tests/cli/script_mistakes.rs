@@ -24,7 +24,7 @@ fn assert_needs_force(case: &Case, arguments: &str, count: usize) {
     assert_lists(case, &format!("{arguments} --force"), count);
 }
 
-// Proves U352.
+// Proves U352, U504.
 #[test]
 fn an_exact_text_bound_does_not_select_every_binary_id() {
     let case = with_keys(
@@ -74,7 +74,7 @@ fn an_upper_bound_without_its_last_name_is_refused() {
     assert_needs_force(&case, "u/7 --to u/7/", 2);
 }
 
-// Proves U343.
+// Proves U343, U501.
 #[test]
 fn a_range_without_the_zeros_of_its_keys_gets_a_warning() {
     let case = with_keys("padded/{0001..0120}");

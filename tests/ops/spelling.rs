@@ -124,7 +124,7 @@ fn a_snapshot_has_the_keys_that_an_operand_spells() {
     }
 }
 
-// Proves U300, U301.
+// Proves U300, U301, U500.
 #[test]
 fn two_matches_are_refused_and_an_exact_match_comes_first() {
     let case = case_of([(id(7), value("long")), (7u32.to_be_bytes().into(), value("short"))]);

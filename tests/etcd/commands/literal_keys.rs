@@ -167,7 +167,7 @@ fn a_key_that_cannot_get_its_lease_is_an_unsafe_edit() {
     assert!(output.stderr.contains("is an ordinary bucket"), "{output}");
 }
 
-// Proves U100.
+// Proves U100, U502.
 #[test]
 fn an_ambiguous_write_keeps_its_meaning_as_a_path_and_names_both() {
     let case = Case::cluster();

@@ -224,7 +224,7 @@ fn a_spelled_bound_selects_the_keys_of_its_encoded_form() {
     }
 }
 
-// Proves U343.
+// Proves U343, U501.
 #[test]
 fn a_range_of_decimal_text_is_refused_if_the_numbers_give_another() {
     let of = |keys: Vec<u32>| bucket(keys.iter().map(|n| (n.to_string(), value("v"))));
