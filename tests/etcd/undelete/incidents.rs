@@ -329,7 +329,7 @@ fn a_backup_names_the_keys_of_a_deleted_range() {
     assert_eq!(cluster.values(), before);
 }
 
-// Proves K186, K194.
+// Proves K186, K194, K502.
 #[test]
 fn a_directory_that_does_not_come_back_whole_is_not_called_complete() {
     let mut cluster = Cluster::new();

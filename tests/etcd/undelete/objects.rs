@@ -173,7 +173,7 @@ fn values_that_are_older_than_the_wal_are_named_and_come_from_the_old_member() {
     assert_eq!(after, before);
 }
 
-// Proves K236, K194.
+// Proves K236, K194, K502.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_snapshot_that_was_compacted_during_the_deletion_is_not_called_complete() {

@@ -263,7 +263,7 @@ fn routine_deletions_are_undone_only_by_name() {
     assert_eq!(cluster.values(), all);
 }
 
-// Proves K194.
+// Proves K194, K502.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_value_that_was_replaced_after_the_backup_is_outdated() {
