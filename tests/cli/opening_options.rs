@@ -68,7 +68,6 @@ fn follow_all(case: &Case, report: &str) -> usize {
     commands.len()
 }
 
-// Proves K324.
 #[test]
 fn advice_after_a_copy_edits_the_copy() {
     const KEYS: [&str; 2] = ["/registry/configmaps/shop/app", "/registry/namespaces/default"];

@@ -267,7 +267,7 @@ impl Judge {
     }
 }
 
-// Proves K310, K311, K322, K323.
+// Proves K310, K311, K322.
 #[test]
 fn generated_recoveries_are_never_worse_than_their_inputs() {
     judge_generated_recoveries(Judge::new());
@@ -436,7 +436,6 @@ fn a_repair_continues_with_the_less_damaged_input() {
     assert_eq!(keys_after("m2", "--from m0 --from m1"), keys_after("m0", ""));
 }
 
-// Proves K323.
 #[test]
 fn check_says_that_etcd_does_not_read_a_renamed_member() {
     let mut judge = Judge::new();
@@ -452,7 +451,6 @@ fn check_says_that_etcd_does_not_read_a_renamed_member() {
     judge.finish();
 }
 
-// Proves K324.
 #[test]
 fn the_last_hint_for_one_damaged_member_keeps_the_cluster() {
     let judge = Judge::new();

@@ -81,7 +81,7 @@ fn members_with_equal_ids_are_sides_unless_one_is_a_copy() {
     assert_eq!(rows, [("one", "1 key, first /one"), ("two", "1 key, first /two")], "{report}");
 }
 
-// Proves K310, K401.
+// Proves K310.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn any_of_equal_sides_is_kept_and_its_peer_url_can_be_corrected() {

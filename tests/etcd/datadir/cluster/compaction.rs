@@ -60,14 +60,12 @@ fn a_compacted_member_rejoins_without_an_alarm() {
     rejoin_after("etcd compact");
 }
 
-// Proves K324.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_defragmented_member_rejoins_without_an_alarm() {
     rejoin_after("compact --in-place");
 }
 
-// Proves K324.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_wiped_member_rejoins_without_an_alarm() {
@@ -93,7 +91,6 @@ fn stopped_members_that_are_compacted_at_the_lowest_revision_raise_no_alarm() {
     assert_passes_corruption_check(&[0, 1, 2].map(|n| cluster.launch(n)));
 }
 
-// Proves K324.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_hints_of_check_under_nospace_compact_all_members_at_one_revision() {

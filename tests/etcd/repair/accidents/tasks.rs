@@ -63,7 +63,7 @@ fn perform(judge: &Judge, task: Task, accident: &Accident, ending: Ending) {
     assert_eq!(recovery.running_members, if ending == Ending::Running { members } else { 0 });
 }
 
-// Proves K322, K323.
+// Proves K322.
 #[test]
 fn the_steps_after_an_edit_an_undelete_and_a_restore_end_at_one_cluster() {
     let judge = Judge::new();
@@ -84,7 +84,6 @@ fn real_members_serve_the_result_of_each_task() {
     }
 }
 
-// Proves K330.
 #[test]
 fn the_steps_after_a_second_task_still_end_at_one_cluster() {
     let judge = Judge::new();
@@ -138,7 +137,6 @@ fn check_chooses_no_member_while_one_is_in_use() {
     }
 }
 
-// Proves K323.
 #[test]
 fn the_way_back_also_takes_back_the_move_into_place() {
     let judge = Judge::new();
@@ -182,7 +180,6 @@ fn the_way_back_of_a_repeated_restore_leads_to_the_member_on_which_etcd_ran() {
     }
 }
 
-// Proves K324.
 #[test]
 fn no_hint_after_a_compaction_or_a_wipe_splits_the_cluster() {
     let judge = Judge::new();

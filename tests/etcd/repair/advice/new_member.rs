@@ -67,7 +67,6 @@ fn a_peer_url_is_accepted_if_etcdctl_accepts_it() {
     assert_eq!(accepted, 3);
 }
 
-// Proves K330.
 #[test]
 fn no_task_on_a_one_member_cluster_has_steps_for_other_members() {
     let dirs = single_member();
@@ -89,7 +88,6 @@ fn printed_etcdctl<'a>(report: &'a str, words: &str) -> Vec<&'a str> {
     command.split(' ').map(|word| if word == "root" { "root:secret" } else { word }).collect()
 }
 
-// Proves K401.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_etcdctl_commands_follow_the_start_and_work_with_authentication() {

@@ -101,7 +101,6 @@ fn the_peers_for_quorum_and_a_removed_member_are_named() {
     assert_contains(&exits(case, 0, "repair m2"), "was removed");
 }
 
-// Proves K332.
 #[test]
 fn the_spare_segment_makes_room_for_a_compaction_unless_it_has_data_as_root() {
     needs_root!();

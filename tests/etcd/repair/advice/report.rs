@@ -65,7 +65,6 @@ fn a_backup_is_asked_for_only_if_it_helps_and_was_not_given() {
     assert_exact(&source.keys, &dirs.keys_served("d"));
 }
 
-// Proves K330.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_steps_of_a_repeated_repair_replace_a_separate_wal_and_keep_the_original() {
