@@ -97,7 +97,7 @@ fn a_key_from_after_the_alarm_can_be_undeleted_after_a_compaction() {
     assert_eq!(wrong_values(&truth, &dirs.keys_served("d")), [""; 0]);
 }
 
-// Proves K453.
+// Proves K453, K506.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn without_a_database_the_later_puts_are_reported_and_can_be_kept() {
@@ -119,7 +119,7 @@ fn without_a_database_the_later_puts_are_reported_and_can_be_kept() {
     assert_exact(&truth, &dirs.keys_served("lost"));
 }
 
-// Proves K453.
+// Proves K453, K506.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_alarm_that_has_outlasted_a_restart_leaves_a_repair_exact() {
@@ -209,7 +209,7 @@ fn after_a_raft_snapshot_a_new_member_needs_no_repair() {
     assert_new_member_gets_all_keys(&dirs);
 }
 
-// Proves K453.
+// Proves K453, K506.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_alarms_of_a_backup_may_have_ended_too() {
@@ -235,7 +235,7 @@ fn the_alarms_of_a_backup_may_have_ended_too() {
     }
 }
 
-// Proves K310.
+// Proves K310, K505.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn members_that_have_replayed_the_alarm_do_not_outvote_the_complete_one() {

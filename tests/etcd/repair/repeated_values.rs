@@ -218,7 +218,7 @@ fn a_later_backup_of_a_restored_cluster_stays_later_if_it_has_compacted_most_put
     assert_eq!(failure_of(&dirs, "--from newer.db", &truth), None);
 }
 
-// Proves K40.
+// Proves K40, K504.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn repeated_requests_do_not_make_an_old_edit_look_like_damage() {

@@ -326,7 +326,7 @@ fn assert_other_paths_are_refused(cluster: &Cluster) {
     cluster.assert_check_refuses("m0 m1 --meta 0", "cannot be used with");
 }
 
-// Proves K310.
+// Proves K310, K505.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_member_that_has_skipped_entries_of_the_common_raft_log_is_no_side() {
