@@ -114,7 +114,7 @@ fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
     assert_eq!(after, expected);
 }
 
-// Proves K50, K194.
+// Proves K50, K194, K600.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_name_selects_from_its_incident_with_its_dependents() {

@@ -40,7 +40,7 @@ fn one_listed_command_undoes_a_prune_across_namespaces() {
     assert_eq!(cluster.values(), before);
 }
 
-// Proves K50.
+// Proves K50, K600.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_key_that_was_created_and_deleted_since_the_revision_is_counted() {
