@@ -114,7 +114,7 @@ fn free_pages_with_stale_links_do_not_outvote_the_meta_pages() {
     }
 }
 
-// Proves R183.
+// Proves R12, R183.
 #[test]
 fn old_versions_of_a_nested_bucket_do_not_hide_the_complete_older_state() {
     let db = Database::without_freelist();
