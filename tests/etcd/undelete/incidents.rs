@@ -114,7 +114,7 @@ fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
     assert_eq!(after, expected);
 }
 
-// Proves K50, K194.
+// Proves K50, K194, K600.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_name_selects_from_its_incident_with_its_dependents() {
@@ -329,7 +329,7 @@ fn a_backup_names_the_keys_of_a_deleted_range() {
     assert_eq!(cluster.values(), before);
 }
 
-// Proves K186, K194.
+// Proves K186, K194, K502.
 #[test]
 fn a_directory_that_does_not_come_back_whole_is_not_called_complete() {
     let mut cluster = Cluster::new();

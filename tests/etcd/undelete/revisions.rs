@@ -40,7 +40,7 @@ fn one_listed_command_undoes_a_prune_across_namespaces() {
     assert_eq!(cluster.values(), before);
 }
 
-// Proves K50.
+// Proves K50, K600.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_key_that_was_created_and_deleted_since_the_revision_is_counted() {
@@ -263,7 +263,7 @@ fn routine_deletions_are_undone_only_by_name() {
     assert_eq!(cluster.values(), all);
 }
 
-// Proves K194.
+// Proves K194, K502.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_value_that_was_replaced_after_the_backup_is_outdated() {

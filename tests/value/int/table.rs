@@ -136,7 +136,7 @@ fn a_typed_key_is_written_as_meant_or_reported() {
     }
 }
 
-// Proves U345, V332, V334, V335.
+// Proves U345, V332, V334, V335, V500.
 #[test]
 fn the_verdict_follows_the_evidence() {
     let float = |x: f64| Node::Value(x.to_le_bytes().into());
@@ -224,7 +224,7 @@ fn a_spelled_bound_selects_the_keys_of_its_encoded_form() {
     }
 }
 
-// Proves U343.
+// Proves U343, U501.
 #[test]
 fn a_range_of_decimal_text_is_refused_if_the_numbers_give_another() {
     let of = |keys: Vec<u32>| bucket(keys.iter().map(|n| (n.to_string(), value("v"))));
