@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use crate::common::case::{Case, assert_failed};
+use crate::common::commands::LIST_COMMANDS;
 use crate::common::process::needs_root;
 use crate::common::rng::seeded;
 
@@ -142,7 +143,7 @@ const TABLE: &[(&str, Use)] = &[
 #[ignore = "slow: scripts/test --all"]
 fn every_command_reads_a_backup_and_none_changes_it() {
     let case = case_with_backups();
-    let help = case.sh("boltfs --help | sed -n '/^Look:/,/^Usage:/s/^  //p' | sed 's/  .*//'");
+    let help = case.sh(LIST_COMMANDS);
     let help = help.text();
     let all: BTreeSet<_> = help.lines().chain(["mount"]).collect();
     let listed: BTreeSet<_> = TABLE.iter().map(|(name, _)| *name).collect();

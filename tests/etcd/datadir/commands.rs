@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 
 use super::{ALL_KEYS, advised_command, key_names, killed_etcd};
 use crate::common::case::signal;
+use crate::common::commands::LIST_COMMANDS;
 use crate::common::process::{as_ordinary_user, needs_root};
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::{DataDirs, RARE_COMMITS};
@@ -157,7 +158,7 @@ const TABLE: &[(&str, &str, Expected)] = &[
 
 /// Returns the commands that `--help` lists, and `mount`.
 pub(super) fn all_commands(dirs: &DataDirs) -> BTreeSet<String> {
-    let help = dirs.sh("boltfs --help | sed -n '/^Look:/,/^Usage:/s/^  //p' | sed 's/  .*//'");
+    let help = dirs.sh(LIST_COMMANDS);
     help.lines().chain(["mount"]).map(str::to_owned).collect()
 }
 
