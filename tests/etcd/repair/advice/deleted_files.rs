@@ -2,6 +2,7 @@
 
 use super::printed_command;
 use crate::common::Etcd;
+use crate::common::case::signal;
 use crate::etcd::repair::{assert_exact, boltfs, fill, read_keys, save};
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;
@@ -23,6 +24,11 @@ fn start_restored(dirs: &DataDirs, flags: &[&str]) -> Etcd {
     etcd
 }
 
+/// Pauses etcd, which would exit at its next purge, within 30 seconds, if a directory is deleted.
+fn pause(etcd: &Etcd) {
+    signal("STOP", &etcd.pid().to_string());
+}
+
 // Proves K52.
 #[test]
 #[ignore = "slow: scripts/test --all"]
@@ -37,11 +43,18 @@ fn the_printed_command_saves_every_write() {
         println!("{deletion}");
         let dirs = DataDirs::new();
         let etcd = start_restored(&dirs, &[]);
+        let mut truth = read_keys(&Gateway::new(&etcd));
+        let deletes_directory = deletion.starts_with("rm -r");
+        if deletes_directory {
+            pause(&etcd);
+        }
         dirs.sh(&format!("cd {QUOTED}; {deletion}"));
         let report = dirs.sh(&format!("not 2 boltfs check {QUOTED}"));
-        // etcd goes on while the operator reads.
-        fill(&Gateway::new(&etcd), 30..40);
-        let truth = read_keys(&Gateway::new(&etcd));
+        if !deletes_directory {
+            // etcd goes on while the operator reads.
+            fill(&Gateway::new(&etcd), 30..40);
+            truth = read_keys(&Gateway::new(&etcd));
+        }
         dirs.sh(printed_command(&report, "kill -STOP"));
         etcd.wait_for_exit();
 
@@ -62,6 +75,7 @@ fn a_separate_wal_is_saved_to_its_own_directory() {
     let etcd = dirs.start_with("d", &[&flag]);
     fill(&Gateway::new(&etcd), 0..10);
     let truth = read_keys(&Gateway::new(&etcd));
+    pause(&etcd);
     dirs.sh("rm -r wal");
     let report = dirs.exits(2, "check d");
     assert_contains(&report, "30 seconds");
@@ -100,6 +114,7 @@ fn no_command_advises_to_stop_etcd_or_replaces_its_directory() {
         fill(&Gateway::new(&etcd), 0..5);
         save(&etcd, "old.db");
         assert_contains(&dirs.exits(2, "check d"), "stop etcd first");
+        pause(&etcd);
         let before = dirs.sh(&format!("rm -r d/member/{deleted}; find d"));
         for command in COMMANDS {
             let output = boltfs(&dirs.case, command);
