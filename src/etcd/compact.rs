@@ -126,16 +126,16 @@ impl EtcdCompaction {
         } else {
             None
         };
+        let wal_dir = self.options.wal.dir.as_deref();
         let effect = if output.is_none() && gains_nothing(&defrag) {
             CompactionEffect::NothingToDo
         } else if destination == Destination::DryRun {
-            notes.extend(notes_on_use(&defrag, &job, wal_disarm.is_some()));
+            notes.extend(notes_on_use(&defrag, &job, wal_dir, wal_disarm.is_some()));
             CompactionEffect::DryRun { size: defrag.size() }
         } else {
             let wal_disarm = wal_disarm.and_then(WalDisarm::reserve);
-            let wal_dir = self.options.wal.dir.as_deref();
             let written = write_result(&defrag, &job, wal_disarm.as_ref(), wal_dir)?;
-            notes.extend(notes_on_use(&defrag, &job, wal_disarm.is_some()));
+            notes.extend(notes_on_use(&defrag, &job, wal_dir, wal_disarm.is_some()));
             let size = written.size;
             notes.extend(written.notes);
             match output {
@@ -294,14 +294,19 @@ fn alarm_notes(defrag: &Defragmentation<'_>) -> Vec<Note> {
 }
 
 /// Says how etcd can use the result, so that members which join later get the same state.
-fn notes_on_use(defrag: &Defragmentation<'_>, job: &Job, has_wal_disarm: bool) -> Vec<Note> {
+fn notes_on_use(
+    defrag: &Defragmentation<'_>,
+    job: &Job,
+    wal_dir: Option<&Path>,
+    has_wal_disarm: bool,
+) -> Vec<Note> {
     if is_member_of_several(&job.path, defrag.base) {
         // `peer_notes` covers this case.
         return Vec::new();
     }
     match DataDir::of_database(&job.path) {
         Some(directory) if job.destination.output().is_none() => {
-            notes_on_new_members(defrag, &directory, has_wal_disarm)
+            notes_on_new_members(defrag, &directory.with_wal_dir(wal_dir), has_wal_disarm)
         }
         _ if job.destination == Destination::DryRun => Vec::new(),
         _ => vec![Note::fact(
@@ -330,12 +335,15 @@ fn notes_on_new_members(
             Note::detail("the error \"required revision has been compacted\" is expected"),
         ];
     }
+    let mut repair = CommandLine::on("repair", directory.root()).flag("--force-new-cluster");
+    if !directory.has_wal() {
+        repair = repair.placeholder_option("--wal-dir", "WALDIR");
+    }
     vec![
         Note::warning(
             "the WAL keeps the alarm, so a member that you add would miss all later puts",
         ),
-        Note::hint("before you add a member, stop etcd and run")
-            .run(CommandLine::on("repair", directory.root()).flag("--force-new-cluster")),
+        Note::hint("before you add a member, stop etcd and run").run(repair),
     ]
 }
 

@@ -571,7 +571,7 @@ fn verify_not_shared(
         (Ok(created), Some(modified)) => created > modified,
         _ => false,
     };
-    if !looks_like_copy {
+    if !looks_like_copy || has_no_files(directory) {
         return Ok(());
     }
     let shown = member.maybe_quote();
@@ -588,6 +588,12 @@ fn verify_not_shared(
     Err(Failure::new(what, "copy the data directory with its WAL (cp -aL)")
         .with(risk)
         .with(Note::hint(format!("if no other directory uses that WAL, add --wal-dir {wal}"))))
+}
+
+/// Returns true if `member` is as [`recreate_if_lost`] leaves it, and so is no copy.
+fn has_no_files(directory: &DataDir) -> bool {
+    let is_snap_empty = fs::read_dir(directory.snap()).is_ok_and(|mut it| it.next().is_none());
+    is_snap_empty && !directory.member().join("wal").is_symlink()
 }
 
 /// Returns the WAL directory without symbolic links. Its last component need not exist.

@@ -341,8 +341,12 @@ pub fn deleted_values_remain(directory: &DataDir) -> Vec<Note> {
     let mut other_paths = backups_of(directory.member());
     other_paths.extend(backups_of(&wal));
     other_paths.extend(received_databases.into_iter().map(|(_, path)| path));
-    let what =
-        format!("deleted and overwritten values are still in etcd's WAL, {}", wal.maybe_quote());
+    let place = if directory.has_wal() {
+        wal.maybe_quote().to_string()
+    } else {
+        "if it runs with --wal-dir".to_owned()
+    };
+    let what = format!("deleted and overwritten values are still in etcd's WAL, {place}");
     let mut notes = vec![Note::warning(what)];
     notes.extend(
         other_paths.iter().map(|path| Note::detail(format!("and in {}", path.maybe_quote()))),
