@@ -7,7 +7,7 @@ pub mod deleted;
 pub mod diagnosis;
 pub mod displaced;
 pub mod exchange;
-mod generations;
+pub(super) mod generations;
 pub mod history;
 mod identity;
 pub mod key_files;

@@ -4,6 +4,7 @@
 pub mod compare;
 pub mod electorate;
 pub mod force_new_cluster;
+pub mod lineage;
 pub mod members;
 pub mod new_cluster;
 pub mod peers;

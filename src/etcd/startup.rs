@@ -157,6 +157,15 @@ impl Fault {
         Fault::new(symptom, format!("the database, member/snap/db, is {state}"))
     }
 
+    /// Describes a database whose members are not those of the WAL.
+    pub fn other_raft_log() -> Fault {
+        Fault::new(
+            Symptom::WrongKeys,
+            "the database has other member IDs than the WAL, like a backup from before the last \
+             commit, repair or restore",
+        )
+    }
+
     /// Describes a database that cannot be opened.
     pub fn unopenable(error: &Error) -> Fault {
         let texts: &[&str] = match error {

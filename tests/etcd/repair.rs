@@ -7,6 +7,7 @@ mod advice;
 mod audit;
 mod cleared_alarm;
 mod clusters;
+mod copied_backup;
 pub mod damage;
 mod false_alarms;
 mod faults;

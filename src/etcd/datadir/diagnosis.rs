@@ -5,13 +5,19 @@ use super::wal_files::WalFiles;
 use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::electorate::Electorate;
+use crate::etcd::membership::lineage::is_of_other_log;
 use crate::etcd::membership::quorum::RaftLog;
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::repair::audit::history::{ends_like_wal, prove_foreign};
+use crate::etcd::repair::audit::requests::request_of;
+use crate::etcd::repair::rebuild::Rebuilder;
 use crate::etcd::repair::rebuild::inspect::{Defect, inspect};
 use crate::etcd::repair::rebuild::report::Unproved;
 use crate::etcd::startup::{Fault, StartingSnapshot, Symptom, wal_faults};
+use crate::etcd::wal::alarms::needs_space;
+use crate::etcd::wal::apply::auth::Caller;
+use crate::etcd::wal::disarm::OfflineDisarms;
 use crate::etcd::wal::read::Wal;
 use crate::fs::database::OpenDatabase;
 use crate::host::failure::Result;
@@ -21,6 +27,7 @@ use crate::host::terminal::progress::{Phase, ProgressReporter};
 const SMALL_SIZE: u64 = 16 << 20;
 
 /// The locked files of a data directory, any of which may be missing or damaged.
+#[derive(Clone)]
 pub struct DirectoryFiles {
     /// The paths.
     pub directory: DataDir,
@@ -35,6 +42,7 @@ pub struct DirectoryFiles {
 }
 
 /// A database that the leader has sent: the file `INDEX.snap.db`.
+#[derive(Clone)]
 pub struct ReceivedDatabase {
     /// The raft index in the file's name.
     pub index: u64,
@@ -51,6 +59,12 @@ pub struct Diagnosis {
     pub database: Option<OpenDatabase>,
     /// The same database, if its only defect is that it does not reflect an applied entry.
     pub contradicted: Option<OpenDatabase>,
+    /// The same database, if it is a backup from another raft log, to which the WAL adds puts.
+    pub copied_backup: Option<OpenDatabase>,
+    /// The member IDs of the database are not those of the WAL.
+    pub has_other_members: bool,
+    /// The end of an inherited alarm, if that alarm explains the puts that the database lacks.
+    pub disarms: OfflineDisarms,
     /// The WAL provably belongs to a different database.
     pub is_foreign: bool,
     /// There is a fault other than a lost quorum, or a WAL directory that may be elsewhere.
@@ -80,6 +94,12 @@ impl DirectoryFiles {
         Snapshot::open(self.map.clone(), options).ok()
     }
 
+    /// Returns the files as if the database were lost.
+    #[must_use]
+    pub fn without_database(&self) -> DirectoryFiles {
+        DirectoryFiles { database: None, map: Map::from(Vec::new()), ..self.clone() }
+    }
+
     /// Outlines `wal`. `doubts` are those of the state that was recovered from these files.
     pub fn raft_log(&self, wal: &Wal<'_>, doubts: &[Unproved]) -> RaftLog {
         RaftLog::of(wal, self.peek().as_ref().map_or(0, applied_of), doubts)
@@ -105,6 +125,7 @@ impl DirectoryFiles {
         total_size > SMALL_SIZE
             && is_continued
             && wal.behind_gap().next().is_none()
+            && !is_of_other_log(&Cluster::read(&state), &wal)
             && ends_like_wal(&state, applied_index, &wal)
     }
 
@@ -161,8 +182,13 @@ impl DirectoryFiles {
         // `.snap` files. Each can be newer than the one before it.
         let is_running = self.wal.as_ref().is_some_and(|wal| wal.is_in_use);
         let snap_index = if is_running { 0 } else { self.directory.last_own_snapshot() };
+        let has_other_members =
+            database.as_ref().is_ok_and(|db| is_of_other_log(&Cluster::read(&db.snapshot), wal));
+        // An index of another raft log does not show where this one has ended.
+        let reached_index = if has_other_members { 0 } else { applied_index };
         let mut diagnosis = Diagnosis {
-            faults: wal_faults(wal, snapshot, snap_index, applied_index),
+            has_other_members,
+            faults: wal_faults(wal, snapshot, snap_index, reached_index),
             discarded: self.directory.discarded_entries(wal, applied_index),
             ..Diagnosis::default()
         };
@@ -174,7 +200,7 @@ impl DirectoryFiles {
         diagnosis.has_damaged_data = self.wal.is_some() && !diagnosis.faults.is_empty();
 
         let database_fault = match database {
-            Ok(database) => diagnosis.examine(database, wal, progress),
+            Ok(database) => diagnosis.examine(database, wal, &self.directory, progress),
             Err(fault) => Some(fault),
         };
         if let Some(fault) = database_fault {
@@ -182,7 +208,7 @@ impl DirectoryFiles {
             // The sort below is stable, so this fault precedes the others of its rank.
             diagnosis.faults.insert(0, fault);
         }
-        let is_readable = diagnosis.database.is_some() || diagnosis.is_foreign;
+        let is_readable = diagnosis.database.is_some() || diagnosis.is_foreign || has_other_members;
         let is_continued =
             wal.range().is_some_and(|run| run.first <= applied_index.saturating_add(1));
         if is_readable && applied_index < snapshot.index && !(is_running && is_continued) {
@@ -208,23 +234,55 @@ impl Diagnosis {
         &mut self,
         database: OpenDatabase,
         wal: &Wal<'_>,
+        directory: &DataDir,
         progress: &ProgressReporter,
     ) -> Option<Fault> {
         let state = &database.snapshot;
         let tick = progress.each(Phase::Checking, state.meta().hwm);
-        let defect = inspect(state.map(), state.meta().root, wal, &tick);
+        let mut defect = inspect(state.map(), state.meta().root, wal, &tick);
         let is_well_formed = matches!(defect, None | Some(Defect::Write(_) | Defect::Revision(_)));
         if is_well_formed && let Some(proof) = prove_foreign(state, applied_of(state), wal) {
             self.is_foreign = true;
             return Some(Fault { symptom: Symptom::WrongKeys, cause: proof.to_string() });
+        }
+        if self.has_other_members && is_copied_backup(state, wal) {
+            self.copied_backup = Some(database);
+            return Some(Fault::other_raft_log());
+        }
+        if matches!(defect, Some(Defect::Write(_)))
+            && let Some(disarms) = OfflineDisarms::of_inherited_alarm(state, wal)
+            && directory.has_full_predecessor()
+        {
+            defect = inspect(state.map(), state.meta().root, &disarms.add_to(wal.clone()), &|| {});
+            self.disarms = disarms;
         }
         if defect.is_none() {
             self.database = Some(database);
         } else if is_well_formed {
             self.contradicted = Some(database);
         }
-        defect.as_ref().map(Fault::of_defect)
+        match defect {
+            Some(defect) => Some(Fault::of_defect(&defect)),
+            None => self.has_other_members.then(Fault::other_raft_log),
+        }
     }
+}
+
+/// Returns true if the file of `state`, which belongs to another raft log than `wal`, is a mere
+/// backup: it is undamaged, no page has a later state, and `wal` has puts to add.
+///
+/// The file of a commit that has lost its newest meta page is no such backup.
+fn is_copied_backup(state: &Snapshot, wal: &Wal<'_>) -> bool {
+    let has_auth = Cluster::read(state).auth;
+    let has_put = wal.all_entries().filter_map(request_of).any(|(data, request)| {
+        // etcd denies an anonymous put if authentication is enabled.
+        needs_space(&request) && (!has_auth || Caller::read(data).suggests_auth())
+    });
+    if !has_put || inspect(state.map(), state.meta().root, &Wal::default(), &|| {}).is_some() {
+        return false;
+    }
+    let pages = Rebuilder::new(state.map(), wal, &|| {});
+    pages.is_of_other_log && last_revision(state).is_ok_and(|last| pages.last_revision() <= last)
 }
 
 /// Returns the `consistent_index` of `state`. etcd takes a missing one for 0, and applies all

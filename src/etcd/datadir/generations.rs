@@ -8,9 +8,16 @@ use super::member::{Kept, backups_of};
 use super::wal_files::WalFiles;
 use crate::bolt::{Map, OpenOptions, Snapshot};
 use crate::etcd::directory::DataDir;
+use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::repair::audit::last_revision_on_pages;
 use crate::etcd::repair::plan::ServedRevision;
+use crate::etcd::wal::alarms::ends_under_nospace;
+
+/// Iterates over the directories that the one at `place` has replaced, the newest first.
+pub fn predecessors_of(place: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    backups_of(place).into_iter().rev().filter(|path| path.extension() != Some("undone".as_ref()))
+}
 
 impl Kept {
     /// Returns the newest generation of `member` on which etcd has run, if etcd has never run on
@@ -18,8 +25,7 @@ impl Kept {
     pub fn last_served(&self, member: &Path) -> Option<Kept> {
         let has_run = |path: &PathBuf| DataDir::of_member(path).has_run();
         self.member.as_ref().filter(|kept| !has_run(kept))?;
-        let is_undone = |path: &PathBuf| path.extension() == Some("undone".as_ref());
-        let served = backups_of(member).into_iter().rfind(|it| !is_undone(it) && has_run(it))?;
+        let served = predecessors_of(member).find(has_run)?;
         // A generation links to its WAL, if that lay outside of `member`.
         let wal = self.wal.as_ref().map(|_| fs::read_link(served.join("wal")));
         Some(Kept { member: Some(served), wal: wal.transpose().ok()? })
@@ -76,6 +82,21 @@ impl DataDir {
     /// Returns the [`served_revision`](Self::served_revision) if it is higher than `revision`.
     pub(in crate::etcd) fn served_revision_after(&self, revision: i64) -> Option<ServedRevision> {
         self.served_revision().filter(|served| served.revision > revision)
+    }
+
+    /// Returns true if this `member` has replaced one that had the NOSPACE alarm.
+    pub(super) fn has_full_predecessor(&self) -> bool {
+        let mut predecessors = predecessors_of(self.member());
+        predecessors.find_map(|member| DataDir::of_member(&member).is_full()).unwrap_or(false)
+    }
+
+    /// Returns true if the NOSPACE alarm is active, and `None` if no readable file shows that.
+    fn is_full(&self) -> Option<bool> {
+        let map = fs::File::open(self.database()).and_then(|file| Map::of(&file)).ok();
+        let database = map.and_then(|map| Snapshot::open(map, OpenOptions::default()).ok());
+        let files = WalFiles::open(self.wal()).ok();
+        let wal = files.as_ref().and_then(|files| files.read().ok()).unwrap_or_default();
+        ends_under_nospace(database.as_ref().map(Cluster::read).as_ref(), &wal)
     }
 
     /// Returns false if the WAL shows that etcd has never run here.

@@ -23,6 +23,7 @@ use crate::host::text::quote::Quotable;
 pub const GUARD: &str = "ffffffffffffffff-ffffffffffffffff.wal";
 
 /// The segments of a WAL, mapped into memory.
+#[derive(Clone)]
 pub struct WalFiles {
     /// Time of the last write to a segment.
     pub changed: Option<SystemTime>,
@@ -42,6 +43,7 @@ pub struct WalFiles {
 }
 
 /// One mapped segment.
+#[derive(Clone)]
 struct SegmentFile {
     name: String,
     map: Map,

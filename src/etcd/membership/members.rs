@@ -446,7 +446,7 @@ fn members_in_bucket(database: &Cluster, wal: &Wal<'_>, index: u64) -> Membershi
 }
 
 /// Iterates over the IDs of the members that the entries after `index` add.
-fn added_after(wal: &Wal<'_>, index: u64) -> impl Iterator<Item = u64> {
+pub(super) fn added_after(wal: &Wal<'_>, index: u64) -> impl Iterator<Item = u64> {
     wal.after(index).filter_map(|entry| match entry.content {
         EntryData::ConfChange(data) => added_member(data),
         EntryData::Request(_) => None,

@@ -102,7 +102,7 @@ pub fn files_beside_wal(directory: &DataDir, base: &Snapshot) -> Result<Director
     let map = database.as_ref().and_then(|file| file.map().ok());
     let member = wal.metadata().member;
     let is_in_use = wal.is_in_use;
-    let mut files = DirectoryFiles {
+    let files = DirectoryFiles {
         directory: directory.clone(),
         database,
         map: map.unwrap_or_else(|| Map::from(Vec::new())),
@@ -110,8 +110,7 @@ pub fn files_beside_wal(directory: &DataDir, base: &Snapshot) -> Result<Director
         wal: Some(wal),
     };
     if is_in_use || files.peek().is_some_and(|db| !state::is_member(&db, member)) {
-        files.database = None;
-        files.map = Map::from(Vec::new());
+        return Ok(files.without_database());
     }
     Ok(files)
 }

@@ -7,6 +7,7 @@ use super::database::open;
 use super::etcd::verify_etcd;
 use super::options::{Access, Depth, Options, WalMode};
 use crate::etcd::datadir::path::find_file;
+use crate::etcd::datadir::wal_files::WalFiles;
 use crate::etcd::directory::DataDir;
 use crate::etcd::repair::input::{Input, OtherMember};
 use crate::etcd::repair::plan::StateSource;
@@ -21,19 +22,33 @@ use crate::host::terminal::progress::ProgressReporter;
 /// # Errors
 /// A path is neither, or cannot be read or locked.
 pub fn inputs(paths: &[PathBuf], options: &Options) -> Result<Vec<Input>> {
+    add_inputs(Vec::new(), paths, options)
+}
+
+/// Opens `paths` as [`inputs`] does, and appends them to the `inputs` that are open.
+///
+/// # Errors
+/// As [`inputs`].
+pub fn add_inputs(
+    mut inputs: Vec<Input>,
+    paths: &[PathBuf],
+    options: &Options,
+) -> Result<Vec<Input>> {
     // --wal-dir belongs to the directory that is repaired.
     let mut input_options =
         Options { wait: options.wait, depth: Depth::Skip, ..Options::default() };
     input_options.wal.include_uncommitted = options.wal.include_uncommitted;
-    let open_input = |path: &PathBuf| match DataDir::find(path) {
+    let open_input = |path: &PathBuf| match find_member(path) {
         Some(directory) => open_member(path, directory, &[], &input_options),
         None => open_snapshot(path, &input_options),
     };
-    let mut inputs = paths.iter().map(open_input).collect::<Result<Vec<_>>>()?;
+    for path in paths {
+        inputs.push(open_input(path)?);
+    }
     // The WAL of a damaged member may continue another input, and so lead to a later true state.
     let bases: Vec<_> = inputs.iter().filter(|input| input.is_true_state()).cloned().collect();
     for input in inputs.iter_mut().filter(|input| !input.is_true_state() && !bases.is_empty()) {
-        let Some(directory) = DataDir::find(&input.path) else {
+        let Some(directory) = find_member(&input.path) else {
             continue;
         };
         let completed = open_member(&input.path, directory, &bases, &input_options)?;
@@ -47,6 +62,15 @@ pub fn inputs(paths: &[PathBuf], options: &Options) -> Result<Vec<Input>> {
         }
     }
     Ok(inputs)
+}
+
+/// Finds the data directory at `path`. A `WAL.old-DATE` counts as one that has lost all other files.
+fn find_member(path: &Path) -> Option<DataDir> {
+    DataDir::find(path).or_else(|| {
+        let directory = DataDir::of_member(path).with_wal_dir(Some(path));
+        let has_segments = WalFiles::open(path).is_ok_and(|files| !files.is_empty());
+        (has_segments && directory.former_wal().is_some()).then_some(directory)
+    })
 }
 
 fn open_snapshot(user_path: &Path, options: &Options) -> Result<Input> {

@@ -2,15 +2,16 @@
 //!
 //! A commit starts a new WAL, which continues no earlier backup. If the database is lost next, the
 //! replaced `member` is the newest source of the older keys. It lacks the edits of that commit, so
-//! only the user can decide to use it.
+//! only the user can decide to use it. If it was lost with the data disk, its separate WAL is offered.
 
 use std::path::PathBuf;
 
 use super::plan::{Invocation, Plan};
 use super::planner::{PlannerOptions, recover};
 use crate::etcd::datadir::diagnosis::{Diagnosis, DirectoryFiles};
-use crate::etcd::datadir::member::backups_of;
+use crate::etcd::datadir::generations::predecessors_of;
 use crate::etcd::open;
+use crate::etcd::open::inputs::add_inputs;
 use crate::host::command_line::CommandLine;
 use crate::host::file::resolve;
 use crate::host::terminal::message::Note;
@@ -35,11 +36,16 @@ impl OldMemberOffer {
         plan: &Plan,
         progress: &ProgressReporter,
     ) -> Option<OldMemberOffer> {
-        if plan.has_sound_database || !plan.lacks_old_data() {
+        let may_lack_keys = if plan.has_sound_database {
+            diagnosis.has_other_members
+        } else {
+            plan.lacks_old_data()
+        };
+        if !may_lack_keys {
             return None;
         }
-        let mut backups = backups_of(files.directory.member()).into_iter();
-        let path = backups.rfind(|path| path.extension() != Some("undone".as_ref()))?;
+        let wal = resolve::canonical_or_same(files.directory.wal());
+        let path = predecessors_of(files.directory.member()).chain(predecessors_of(&wal)).next()?;
         let mut given = options.inputs.iter().map(|input| resolve::canonical_or_same(&input.path));
         if given.any(|input| input.starts_with(&path)) {
             return None;
@@ -47,8 +53,8 @@ impl OldMemberOffer {
 
         let mut open_options = open::Options::default();
         open_options.wal.include_uncommitted = options.include_uncommitted;
-        let mut inputs = options.inputs.to_vec();
-        inputs.extend(open::inputs(std::slice::from_ref(&path), &open_options).ok()?);
+        let paths = std::slice::from_ref(&path);
+        let inputs = add_inputs(options.inputs.to_vec(), paths, &open_options).ok()?;
         let options = PlannerOptions { inputs: &inputs, place: None, ..options };
         let trial = recover(files, diagnosis, options, progress).ok()?.plan;
         // A base that is newer than the user's backup saves values, even if it has no more keys.

@@ -172,6 +172,8 @@ pub struct Plan {
     pub highest_revision: i64,
     /// The paths of the inputs, by their position in the audit.
     pub inputs: Vec<PathBuf>,
+    /// The path of the database, if that is a backup from another raft log, and so among the inputs.
+    pub copied_backup: Option<PathBuf>,
     /// The inputs over which the WAL was not replayed.
     pub not_replayed: Vec<(PathBuf, NotReplayed)>,
     /// The reasons not to write the state, the gravest first.

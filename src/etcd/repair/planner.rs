@@ -35,7 +35,9 @@ use crate::etcd::membership::members::{abandoned_members, add_abandoned, removed
 use crate::etcd::membership::peers::Peers;
 use crate::etcd::membership::quorum::{Quorum, RaftLog};
 use crate::etcd::meta::Cluster;
+use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::wal::read::Wal;
+use crate::fs::database::OpenDatabase;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::ProgressReporter;
 pub use related::PlannerOptions;
@@ -47,6 +49,54 @@ use sources::{Candidate, Sources, survey};
 /// # Errors
 /// A file cannot be read, or the result cannot be written.
 pub fn recover(
+    files: &DirectoryFiles,
+    diagnosis: &Diagnosis,
+    options: PlannerOptions<'_>,
+    progress: &ProgressReporter,
+) -> Result<Recovered> {
+    match &diagnosis.copied_backup {
+        Some(backup) => recover_beside_backup(files, backup, diagnosis, options, progress),
+        None => recover_best(files, diagnosis, options, progress),
+    }
+}
+
+/// Recovers a directory whose database was overwritten with `backup`, a state of another raft log.
+/// The WAL's own database is lost, and the backup is one more input.
+fn recover_beside_backup(
+    files: &DirectoryFiles,
+    backup: &OpenDatabase,
+    diagnosis: &Diagnosis,
+    options: PlannerOptions<'_>,
+    progress: &ProgressReporter,
+) -> Result<Recovered> {
+    let files = &files.without_database();
+    if !options.inputs.is_empty() {
+        let recovered = recover_best(files, diagnosis, options, progress)?;
+        let plan = &recovered.plan;
+        if plan.is_true_state() && plan.revision >= last_revision(&backup.snapshot).unwrap_or(0) {
+            return Ok(recovered);
+        }
+    }
+    let path = files.directory.database();
+    let OpenDatabase { file, snapshot: state } = backup.clone();
+    let mut inputs = options.inputs.to_vec();
+    inputs.push(Input { path: path.clone(), file, state, member: None });
+    let options = PlannerOptions { inputs: &inputs, ..options };
+    let mut recovered = recover_best(files, diagnosis, options, progress)?;
+
+    let plan = &mut recovered.plan;
+    // The user has already chosen this backup, by copying it.
+    plan.refusals.retain(|refusal| !matches!(refusal, Refusal::UnprovedInput(it) if *it == path));
+    if let Some(whole_state) = &mut plan.report.whole_state {
+        // A repair moves the database, so the offer must not have its present path.
+        whole_state.snapshot.take_if(|snapshot| *snapshot == path);
+    }
+    plan.copied_backup = Some(path);
+    Ok(recovered)
+}
+
+/// Recovers the last state from `files` and the inputs of `options`.
+fn recover_best(
     files: &DirectoryFiles,
     diagnosis: &Diagnosis,
     options: PlannerOptions<'_>,
@@ -98,7 +148,7 @@ fn recover_from(
     goal: Goal,
     progress: &ProgressReporter,
 ) -> Result<Recovered> {
-    let wal = files.read_wal()?;
+    let wal = diagnosis.disarms.add_to(files.read_wal()?);
     let recover =
         |wal: &Wal<'_>| recover_over(files, wal, diagnosis, options, candidates, goal, progress);
     let mut recovered = recover(&wal)?;
@@ -202,6 +252,7 @@ fn recover_over(
         served,
         highest_revision: served_revision.max(evidence.revision()),
         inputs: usable_paths.chain(contradicted_paths).cloned().collect(),
+        copied_backup: None,
         not_replayed: sources.not_replayed,
         refusals: Vec::new(),
     };

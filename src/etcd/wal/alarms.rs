@@ -87,7 +87,7 @@ impl Alarms {
 
 /// Returns true if NOSPACE refuses the request: a lease grant or a put, whichever branch the
 /// comparisons choose. Keys can still be deleted.
-pub(super) fn needs_space(request: &Request<'_>) -> bool {
+pub(in crate::etcd) fn needs_space(request: &Request<'_>) -> bool {
     match request {
         Request::Put(_) | Request::Grant { .. } => true,
         Request::Transaction(transaction) => transaction
@@ -131,7 +131,7 @@ pub(in crate::etcd) fn may_have_refused(cluster: &Cluster, wal: &Wal<'_>) -> boo
         return true;
     }
     let applied = cluster.consistent_index.unwrap_or(0);
-    let mut is_raised = false;
+    let mut is_raised = wal.begins_under_alarm;
     for change in alarm_requests(wal) {
         if change.index > applied {
             // `etcd compact` clears the alarm in the database, and appends the disarm as the next entry.
@@ -140,4 +140,18 @@ pub(in crate::etcd) fn may_have_refused(cluster: &Cluster, wal: &Wal<'_>) -> boo
         is_raised = change.is_raised;
     }
     is_raised
+}
+
+/// Returns true if NOSPACE is active after the last entry of `wal`, and `None` if neither `wal` nor
+/// its `database` shows that.
+pub(in crate::etcd) fn ends_under_nospace(
+    database: Option<&Cluster>,
+    wal: &Wal<'_>,
+) -> Option<bool> {
+    let applied = database.and_then(|cluster| cluster.consistent_index).unwrap_or(0);
+    let changes = alarm_requests(wal).filter(|change| change.alarm.kind == AlarmKind::NoSpace);
+    match changes.last() {
+        Some(change) if change.index > applied => Some(change.is_raised),
+        _ => database.map(Cluster::has_nospace_alarm),
+    }
 }

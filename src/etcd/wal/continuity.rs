@@ -26,6 +26,7 @@ use super::read::{IndexRange, Wal};
 use super::request::{CompareOperator, CompareTarget, KeyRange, Operation, Put, Request, Txn};
 use super::timeline::EMPTY_REVISION;
 use crate::bolt::Snapshot;
+use crate::etcd::membership::lineage::is_of_other_log;
 use crate::etcd::membership::members::{self, added_member};
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::index::Index;
@@ -107,7 +108,7 @@ pub fn check(base: &Snapshot, index: &Index, wal: &Wal<'_>) -> Result<Continuity
     if first > applied.saturating_add(1) {
         return Ok(Continuity::SharesMembers);
     }
-    if !has_same_members(&cluster, wal, applied) {
+    if !has_same_members(&cluster, wal, applied) || is_of_other_log(&cluster, wal) {
         return Err(Mismatch::Members(wal.metadata.cluster));
     }
     if last < applied {

@@ -13,7 +13,7 @@ use super::read::Wal;
 use super::request::{Request, encode_disarm};
 use crate::bolt::Snapshot;
 use crate::etcd::membership::members::members_from_wal;
-use crate::etcd::meta::{AlarmKind, Cluster};
+use crate::etcd::meta::{Alarm, AlarmKind, Cluster};
 use crate::etcd::mvcc::history::records;
 
 /// A restart of a lone member while its WAL has the alarm raised.
@@ -32,12 +32,14 @@ pub struct Restart {
 }
 
 /// The restarts at which a NOSPACE alarm has ended, or may have.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct OfflineDisarms {
     /// In raft order.
     pub restarts: Vec<Restart>,
     /// The encoded request that disarms the alarms of all members.
     request: Vec<u8>,
+    /// The alarm is older than the WAL.
+    is_inherited: bool,
 }
 
 impl OfflineDisarms {
@@ -61,7 +63,7 @@ impl OfflineDisarms {
             // A member of several keeps its alarm, and its new terms are ordinary elections.
             restarts.clear();
         }
-        OfflineDisarms { restarts, request }
+        OfflineDisarms { restarts, request, is_inherited: false }
     }
 
     /// Finds the restarts at which the alarm had ended, according to the `database` beside `wal`.
@@ -88,6 +90,28 @@ impl OfflineDisarms {
         disarms
     }
 
+    /// Finds the end of an alarm that `wal` has inherited from the `member` before it, and that
+    /// neither `wal` nor `database` mentions. Returns `None` if `database` rules such an alarm out.
+    ///
+    /// Example: etcd starts at the entries 2 and 10. The database has no value that only the entries
+    /// 3 to 9 put, and lacks no revision since its compaction. So the alarm has refused those puts.
+    pub fn of_inherited_alarm(database: &Snapshot, wal: &Wal<'_>) -> Option<OfflineDisarms> {
+        if !wal.is_restored() || !has_every_revision_since_compaction(database) {
+            return None;
+        }
+        let applied = Cluster::read(database).consistent_index?;
+        let alarms = vec![Alarm { member: ALL_MEMBERS, kind: AlarmKind::NoSpace }];
+        let start = Cluster { alarms, ..Cluster::default() };
+        let mut disarms = OfflineDisarms::possible(wal, Some(&start));
+        disarms.restarts.retain(|restart| restart.raised_at == 0);
+        let with_records = disarms.restarts_with_records(database, wal);
+        if with_records.contains(&disarms.restarts.first()?.index) {
+            return None;
+        }
+        disarms.restarts.retain(|it| it.index > applied || with_records.contains(&it.index));
+        Some(OfflineDisarms { is_inherited: true, ..disarms })
+    }
+
     /// Returns the number of requests that etcd has applied only if the alarm had ended.
     pub fn requests(&self) -> u64 {
         self.restarts.iter().map(|restart| restart.requests).sum()
@@ -95,6 +119,7 @@ impl OfflineDisarms {
 
     /// Returns `wal` with a disarm at the first of the restarts after each activation.
     pub fn add_to<'a>(&'a self, mut wal: Wal<'a>) -> Wal<'a> {
+        wal.begins_under_alarm |= self.is_inherited;
         for restarts in self.restarts.chunk_by(|a, b| a.raised_at == b.raised_at) {
             wal.fill_empty_entry(restarts[0].index, &self.request);
         }
@@ -128,6 +153,20 @@ impl OfflineDisarms {
         let restart = self.restarts.get(position)?;
         (restart.index <= index).then_some(restart.index)
     }
+}
+
+/// Returns true if `database` is compacted, and has a record of each later revision.
+fn has_every_revision_since_compaction(database: &Snapshot) -> bool {
+    let Some(mut last) = Cluster::read(database).compaction.compact_revision() else {
+        return false;
+    };
+    for record in records(database).flatten() {
+        if record.key.revision.main > last.saturating_add(1) {
+            return false;
+        }
+        last = last.max(record.key.revision.main);
+    }
+    true
 }
 
 /// Lists the changes of NOSPACE in raft order. An alarm of `backup` that is older than `wal` counts

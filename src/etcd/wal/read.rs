@@ -1,6 +1,6 @@
 //! Reads the segment files of a WAL as raft entries, and continues after damage.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
@@ -60,6 +60,8 @@ pub struct Wal<'a> {
     has_unknown_start: bool,
     /// The requests that are read in place of empty entries, by raft index.
     fillings: BTreeMap<u64, &'a [u8]>,
+    /// An alarm was active before the first entry.
+    pub(super) begins_under_alarm: bool,
 }
 
 /// The place at which the next record of a segment would begin.
@@ -369,6 +371,7 @@ impl<'a> Wal<'a> {
             segments,
             snap_file: None,
             fillings: BTreeMap::new(),
+            begins_under_alarm: false,
             damage: self.damage.clone(),
             snapshots: self.snapshots.clone(),
             forced_cuts: self.forced_cuts.clone(),
@@ -613,11 +616,25 @@ impl Wal<'_> {
     /// learners in it. Returns `None` if the record has none, as with etcd 3.4.
     pub fn members_at_snapshot(&self, index: u64) -> Option<(u64, Vec<u64>)> {
         let record = self.snapshot_up_to(index)?;
+        Some((record.index, self.members_in(record)?))
+    }
+
+    /// Returns the member IDs of all snapshot records.
+    pub fn members_of_snapshots(&self) -> BTreeSet<u64> {
+        self.snapshots.iter().filter_map(|record| self.members_in(record)).flatten().collect()
+    }
+
+    /// Returns true if a restore has recorded its members, as boltfs does, and etcd since 3.5.
+    pub fn has_restored_members(&self) -> bool {
+        self.snapshots.iter().any(|record| record.term() == 1 && self.members_in(record).is_some())
+    }
+
+    fn members_in(&self, record: &SnapshotRecord) -> Option<Vec<u64>> {
         let snapshot = WalSnapshot::from_bytes_lossy(self.data_at(&record.location)?);
         let state = ConfState::from_bytes(snapshot.conf_state?).ok()?;
         let ids =
             [state.voters, state.learners, state.voters_outgoing, state.learners_next].concat();
-        (!ids.is_empty()).then_some((record.index, ids))
+        (!ids.is_empty()).then_some(ids)
     }
 
     /// Returns true if the WAL was written by a restore, which records a snapshot in term 1. A new

@@ -235,6 +235,40 @@ fn the_alarms_of_a_backup_may_have_ended_too() {
     }
 }
 
+// Proves K453.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_puts_that_an_inherited_alarm_has_refused_are_no_damage() {
+    for replacement in ["boltfs rm d /app/k000", "rm d/member/snap/db; boltfs repair d"] {
+        let dirs = with_alarm(0);
+        dirs.sh(replacement);
+        send_refused_puts(&dirs.start("d"), "/app/k001");
+        let report = clear_in_database(&dirs);
+        assert!(!report.contains("damaged"), "{report}");
+        assert_healthy(&dirs.case, "d");
+        dirs.start("d").stop();
+        assert_healthy(&dirs.case, "d");
+        let truth = keep_writing(&dirs);
+        assert_healthy(&dirs.case, "d");
+
+        dirs.copy("d", "damaged");
+        dirs.sh("LC_ALL=C sed -i s/value085/VALUE085/g damaged/member/snap/db");
+        dirs.exits(1, "check damaged");
+        dirs.exits(0, "repair d --force-new-cluster");
+        assert_exact(&truth, &dirs.keys_served("d"));
+    }
+}
+
+// Proves K453.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_compaction_without_the_separate_wal_asks_for_its_path() {
+    let dirs = with_alarm(0);
+    let report = dirs.sh("mv d/member/wal WALDIR; boltfs etcd compact d");
+    assert!(!report.contains("member/wal"), "{report}");
+    dirs.sh(printed_after(&report, "stop etcd and run"));
+}
+
 // Proves K310.
 #[test]
 #[ignore = "slow: scripts/test --all"]

@@ -26,6 +26,10 @@ enum Incident {
     Repair,
     NewMember,
     LostDatabase,
+    /// An earlier database is copied over the present one.
+    CopiedBack,
+    /// The database is lost, and an earlier one is given to a repair or a restore.
+    EarlierInput,
 }
 
 /// The member in `d`, which is stopped between incidents, and its latest `backup`.
@@ -38,6 +42,8 @@ struct Sequence<'a> {
     /// The report of the last compaction, until its advice is followed or the WAL is replaced.
     advice: String,
     puts: usize,
+    /// The number of files `earlier-N`, each a copy of the database from before an incident.
+    copies: usize,
     /// The number of repairs whose result has the right keys.
     complete_repairs: usize,
 }
@@ -51,6 +57,7 @@ impl Sequence<'_> {
             has_alarm: false,
             advice: String::new(),
             puts: 0,
+            copies: 0,
             complete_repairs: 0,
         };
         let etcd = sequence.dirs.start("d");
@@ -103,7 +110,9 @@ impl Sequence<'_> {
 
     fn run(&mut self, incident: Incident) {
         println!("{incident:?}");
+        self.dirs.sh(&format!("cp d/member/snap/db earlier-{}", self.copies));
         self.run_offline(incident);
+        self.copies += 1;
         self.check();
         let etcd = self.dirs.start("d");
         let wrong = wrong_values(&self.truth, &read_keys(&Gateway::new(&etcd)));
@@ -133,8 +142,24 @@ impl Sequence<'_> {
             }
             Incident::Repair => self.damage_and_repair(MemberFiles::zero_meta_pages, "repair d"),
             Incident::LostDatabase => {
-                let lose = |files: &MemberFiles| std::fs::remove_file(files.db()).unwrap();
-                self.damage_and_repair(lose, "repair d --from backup");
+                self.damage_and_repair(lose_database, "repair d --from backup");
+            }
+            Incident::CopiedBack => {
+                let name = self.pick_copy();
+                let path = self.dirs.case.join(&name);
+                let copy_back = |files: &MemberFiles| {
+                    std::fs::copy(path, files.db()).unwrap();
+                };
+                self.damage_and_repair(copy_back, "repair d");
+            }
+            Incident::EarlierInput => {
+                let name = self.pick_copy();
+                let command = if self.rng.one_in(2) {
+                    format!("repair d --from {name} --force")
+                } else {
+                    format!("etcd restore {name} d --wal intact --skip-hash-check --force")
+                };
+                self.damage_and_repair(lose_database, &command);
             }
             Incident::NewMember if self.advice.contains("stop etcd and run") => {
                 let command = printed_after(&self.advice, "stop etcd and run").to_owned();
@@ -144,13 +169,18 @@ impl Sequence<'_> {
         }
     }
 
+    fn pick_copy(&mut self) -> String {
+        let numbers: Vec<_> = (0..self.copies).collect();
+        format!("earlier-{}", self.rng.pick(&numbers))
+    }
+
     fn replace_member(&mut self, lines: &str) {
         self.dirs.sh(lines);
         self.advice.clear();
     }
 
     /// Goes on with the result of `repair` if that claims to be exact, or else with the intact files.
-    fn damage_and_repair(&mut self, damage: fn(&MemberFiles), repair: &str) {
+    fn damage_and_repair(&mut self, damage: impl FnOnce(&MemberFiles), repair: &str) {
         self.dirs.copy("d", "intact");
         damage(&MemberFiles(self.dirs.case.join("d")));
         let output = boltfs(&self.dirs.case, repair);
@@ -203,11 +233,18 @@ impl Sequence<'_> {
     }
 }
 
+fn lose_database(files: &MemberFiles) {
+    std::fs::remove_file(files.db()).unwrap();
+}
+
 // Proves K5.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn no_sequence_of_incidents_loses_a_write_silently() {
-    use Incident::{Compaction, Edit, LostDatabase, NewMember, NoSpace, Repair, Restore};
+    use Incident::{
+        Compaction, CopiedBack, EarlierInput, Edit, LostDatabase, NewMember, NoSpace, Repair,
+        Restore,
+    };
     let mut complete_repairs = 0;
     seeded(0x5e9, 100, |_, rng| {
         let any = [NoSpace, Compaction, Edit, Restore, Repair, NewMember, LostDatabase];
@@ -216,8 +253,15 @@ fn no_sequence_of_incidents_loses_a_write_silently() {
             incidents.push(*rng.pick(&any));
         }
         // boltfs writes to the member, and the last incident then depends on the WAL.
-        incidents.push(*rng.pick(&[Compaction, Compaction, Compaction, Edit, Restore, Repair]));
-        incidents.push(*rng.pick(&[LostDatabase, LostDatabase, NewMember, Repair]));
+        if rng.one_in(3) {
+            incidents.push(*rng.pick(&[Compaction, Edit, Edit, Restore, Repair]));
+            // The new raft log can then outgrow the index of an earlier database.
+            incidents.push(Compaction);
+            incidents.push(*rng.pick(&[CopiedBack, CopiedBack, EarlierInput]));
+        } else {
+            incidents.push(*rng.pick(&[Compaction, Compaction, Compaction, Edit, Restore, Repair]));
+            incidents.push(*rng.pick(&[LostDatabase, LostDatabase, NewMember, Repair]));
+        }
         let is_full = !rng.one_in(3);
         let mut sequence = Sequence::start(rng, is_full);
         for incident in incidents {

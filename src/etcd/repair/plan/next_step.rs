@@ -232,7 +232,8 @@ impl Plan {
     /// A backup is older than the directory. So it has no write that was lost with the end of the
     /// WAL, and nothing that an undamaged database lacks.
     pub fn would_backup_help(&self) -> bool {
-        self.inputs.iter().all(|input| self.is_of_other_history(input))
+        let mut given = self.inputs.iter().filter(|&it| Some(it) != self.copied_backup.as_ref());
+        given.all(|input| self.is_of_other_history(input))
             && self.source != StateSource::Database
             && self.lacks_old_data()
     }

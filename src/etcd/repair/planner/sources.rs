@@ -273,7 +273,12 @@ impl<'a> Sources<'a> {
         if is_from_file && let Some(doubt) = self.rebuilder.doubt() {
             doubts.push(doubt);
         }
-        if is_from_file && (self.is_new_wal || diagnosis.is_foreign) {
+        let is_other_history = if is_from_file {
+            self.is_new_wal || diagnosis.is_foreign
+        } else {
+            best.source == StateSource::Database && diagnosis.has_other_members
+        };
+        if is_other_history && !doubts.contains(&Unproved::OtherHistory) {
             doubts.push(Unproved::OtherHistory);
         }
         if self.rebuilder.is_recreated {

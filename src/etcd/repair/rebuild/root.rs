@@ -8,7 +8,7 @@ use crate::bolt::raw::{Part, RawFile};
 use crate::bolt::{Element, Snapshot};
 use crate::etcd::buckets::{
     ALARM_BUCKET, AUTH_BUCKET, AUTH_BUCKETS, KEY_BUCKET, LEASE_BUCKET, MEMBERS_BUCKET, META_BUCKET,
-    ROLES_BUCKET, USERS_BUCKET,
+    REMOVED_BUCKET, ROLES_BUCKET, USERS_BUCKET,
 };
 use crate::etcd::check;
 use crate::etcd::meta::Cluster;
@@ -142,6 +142,17 @@ impl<'a> EtcdRoot<'a> {
         let members = bucket.and_then(|bucket| read_bucket(file, bucket, MAX_ROOT_LEAVES));
         let id = format!("{id:x}");
         members.is_some_and(|members| members.iter().all(|member| member.key != id.as_bytes()))
+    }
+
+    /// Reads the members, the alarms and the raft position. A damaged bucket counts as empty.
+    pub fn membership(&self, file: &RawFile<'a>) -> Cluster {
+        Cluster::from_entries(|name| {
+            let is_needed =
+                [MEMBERS_BUCKET, REMOVED_BUCKET, ALARM_BUCKET, META_BUCKET].contains(&name);
+            let bucket = self.buckets.iter().find(|bucket| is_needed && bucket.key == name);
+            let elements = bucket.and_then(|bucket| read_bucket(file, bucket, MAX_ROOT_LEAVES));
+            elements.into_iter().flatten().map(|element| (element.key, element.value))
+        })
     }
 
     /// Returns true if users or roles lie on pages of their own, which can be stale.

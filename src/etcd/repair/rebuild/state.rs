@@ -26,6 +26,7 @@ use crate::bolt::{BucketEdit, Edit, Edits, Map, Snapshot, Source};
 use crate::etcd::buckets::{
     ALL_BUCKETS, AUTH_BUCKET, AUTH_BUCKETS, KEY_BUCKET, LEASE_BUCKET, META_BUCKET,
 };
+use crate::etcd::membership::lineage::is_of_other_log;
 use crate::etcd::meta::{CONSISTENT_INDEX, FINISHED, SCHEDULED};
 use crate::etcd::mvcc::record::{Record, RecordKey, Revision};
 use crate::etcd::repair::age::outdated_revision;
@@ -97,6 +98,8 @@ pub struct Rebuilder<'a> {
     pub(super) survey: PageSurvey<'a>,
     /// The `consistent_index` of a root that was passed over without proof.
     skipped_root_index: Option<u64>,
+    /// The roots have the members of another raft log, and none has those of the WAL.
+    pub is_of_other_log: bool,
     /// The pages are those of a database that etcd has created in place of the lost one.
     pub is_recreated: bool,
     /// The revision of the database, if the file is a copy from before the first entry of the WAL.
@@ -120,6 +123,12 @@ impl<'a> Rebuilder<'a> {
             survey = PageSurvey::default();
         }
         // A restore starts the raft index anew, and leaves the earlier roots on free pages.
+        let is_other = |root: &EtcdRoot<'a>| is_of_other_log(&root.membership(&file), wal);
+        let has_members = |root: &EtcdRoot<'a>| !root.membership(&file).members.is_empty();
+        if survey.roots.iter().any(|root| has_members(root) && !is_other(root)) {
+            survey.roots.retain(|root| !is_other(root));
+        }
+        // If the restore has kept the member IDs, only the end of the WAL shows such roots.
         let last_index = wal.last_entry().map_or(0, |entry| entry.index);
         let roots_after_wal = survey.roots.partition_point(|root| root.applied > last_index);
         let mut skipped_root_index = None;
@@ -132,12 +141,23 @@ impl<'a> Rebuilder<'a> {
             skipped_root_index = doubtful_root.map(|root| root.applied);
         }
         survey.roots.truncate(MAX_ROOTS);
+        let is_of_other_log = survey.roots.first().is_some_and(is_other);
         let outdated_revision = if is_recreated { None } else { outdated_revision(map, wal) };
-        Rebuilder { file, survey, skipped_root_index, is_recreated, outdated_revision }
+        Rebuilder {
+            file,
+            survey,
+            skipped_root_index,
+            is_of_other_log,
+            is_recreated,
+            outdated_revision,
+        }
     }
 
     /// Returns the reason why the chosen root may not be the newest.
     pub fn doubt(&self) -> Option<Unproved> {
+        if self.is_of_other_log {
+            return Some(Unproved::OtherHistory);
+        }
         self.skipped_root_index.map(|index| Unproved::LaterRoot { index })
     }
 

@@ -57,7 +57,8 @@ fn a_surviving_wal_marks_only_an_empty_directory_as_a_data_directory() {
     }
     let report = exits_unchanged(&dirs.case, "d", 1, "check d --wal-dir wal");
     exits_unchanged(&dirs.case, "d", 0, "repair d --wal-dir wal --dry-run");
-    dirs.sh(printed_after(&report, "to repair it"));
+    let report = dirs.sh(printed_after(&report, "to repair it"));
+    assert!(!report.contains("warning"), "{report}");
     assert_exact(&truth, &read_keys(&Gateway::new(&dirs.start("d"))));
     dirs.sh("boltfs repair d/member.old-* --from nightly.db --output again");
 }
@@ -79,4 +80,20 @@ fn a_restore_after_a_lost_data_disk_names_the_wal_with_the_later_writes() {
         dirs.sh(printed_after(&report, "run before etcd starts"));
         assert_exact(&truth, &read_keys(&Gateway::new(&dirs.start("d"))));
     }
+}
+
+// Proves K457.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_repair_after_a_lost_data_disk_offers_the_wal_that_a_commit_has_replaced() {
+    let (dirs, _) = with_nightly_backup(&["--wal-dir={}/wal"]);
+    dirs.exits(0, "rm d /app/k000 --wal-dir wal");
+    let etcd = dirs.start("d");
+    fill(&Gateway::new(&etcd), 10..13);
+    let truth = read_keys(&Gateway::new(&etcd));
+    etcd.stop();
+    dirs.sh("rm -r d/*");
+    let report = dirs.exits(1, "repair d --wal-dir wal");
+    dirs.refused(printed_after(&report, "a repair gives 13 keys"));
+    assert_eq!(wrong_values(&truth, &read_keys(&Gateway::new(&dirs.start("d")))), ["/app/k000"]);
 }
