@@ -9,7 +9,7 @@ pub mod diagnosis;
 pub mod displaced;
 pub mod exchange;
 pub mod full_disk;
-mod generations;
+pub(super) mod generations;
 pub mod history;
 mod identity;
 pub mod key_files;
