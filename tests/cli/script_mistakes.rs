@@ -71,7 +71,13 @@ fn an_upper_bound_without_its_last_name_is_refused() {
         assert_lists(&case, &format!("users --to users/ {mode}"), 1);
         assert_lists(&case, &format!("t t/log --to t/log/ {mode}"), 1);
     }
-    assert_needs_force(&case, "u/7 --to u/7/", 2);
+    for bucket in ["log", "t/log", "u/7"] {
+        for keys in ["", "/", "/\\*", "/2026-\\*", "/2026-01-0\\?", "/2026-01-0{1,2}"] {
+            assert_needs_force(&case, &format!("{bucket}{keys} --to {bucket}/"), 2);
+            assert_lists(&case, &format!("{bucket}{keys} --to {bucket}/2026-01-01"), 1);
+        }
+    }
+    assert_lists(&case, "'users/*' --to users/", 1);
 }
 
 // Proves U343, U501.

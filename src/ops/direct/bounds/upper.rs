@@ -59,14 +59,22 @@ impl SelectedEntries<'_> {
             return false;
         }
         let keys = self.path_keys(typed);
-        let is_named = |(index, bucket): (usize, &PathEntry)| {
+        let is_named = |(index, part): (usize, &PathEntry)| {
+            let names_bucket = |path: &OsStr| {
+                let mut bucket = self.path_keys(path);
+                if !self.shows_contents(part) {
+                    // `log/2026-*` lists keys of the bucket `log` too.
+                    bucket.pop();
+                }
+                bucket == keys
+            };
             // The operand may spell the bucket in another way than the listing does.
-            self.path_keys(bucket.path.as_ref()) == keys
-                || self.operands.iter().any(|(operand, parts)| {
-                    parts.contains(&index) && self.path_keys(operand.typed) == keys
-                })
+            let operand = self.operands.partition_point(|(_, parts)| parts.end <= index);
+            !part.attr.ino.is_in_key_tree()
+                && (names_bucket(part.path.as_ref())
+                    || names_bucket(self.operands[operand].0.typed))
         };
-        if !self.listed_buckets().any(is_named) {
+        if !self.parts.iter().enumerate().any(is_named) {
             return false;
         }
         !self.samples(&self.parts, &upper.key).flatten().any(|key| key.starts_with(&upper.key))
