@@ -189,7 +189,12 @@ fn no_key_is_listed_that_only_an_escape_of_go_keeps_from_matching() {
                test "$(wc -l <listed)" = 3001
            done
            boltfs grep -L db 'Q\\u0026A' users >listed
-           test "$(cat listed)" = users/bob"#,
+           test "$(cat listed)" = users/bob
+           for json in %s '%s\n' '[%s]' '{%s:1}'; do
+               printf "$json" '"Q\u0026A"' | boltfs put -p --raw db teams/a
+               not 2 boltfs grep -L db 'Q&A' teams >listed
+               test ! -s listed
+           done"#,
     );
 }
 

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use memchr::memmem::Finder;
+use serde::de::IgnoredAny;
 
 use crate::host::terminal::message::Note;
 use crate::value::decoded::{decoded, is_passed_through};
@@ -143,7 +144,7 @@ impl<'a> Misses<'a> {
         self.may_be_escaped_text()
             && self.open_hints.has_escape(value)
             && self.hiding_escape(value).is_some()
-            && json::is_json(value)
+            && serde_json::from_slice::<IgnoredAny>(value).is_ok()
     }
 
     /// Stops decoding values on trial.
