@@ -101,6 +101,15 @@ enum EntryText {
     },
 }
 
+/// The place from which a bucket cannot be scanned.
+#[derive(Clone, Copy)]
+struct ScanFailure {
+    /// The index of the bucket in the stack of positions.
+    level: usize,
+    dir: Ino,
+    cookie: u64,
+}
+
 /// The reason why the scan of a subtree has ended early.
 enum Interruption {
     /// The callback has broken.
@@ -128,16 +137,19 @@ impl ValueWalk<'_, '_> {
         let render = |found: &Found<'_>, text: &mut Vec<u8>| {
             render_entry(vfs, &found.entry, form, filter, text)
         };
-        let mut consume = |batch: &Batch<Found<'_>, EntryText>| self.pass_batch(batch);
         let mut sieve = Sieve::new(form, filter);
         let mut end = with_pipeline(render, |pipeline| {
-            let failed_level =
+            let mut consume = |batch: &Batch<Found<'_>, EntryText>| self.pass_batch(batch, None);
+            let failure =
                 scan_depth_first(vfs, top, top_level, |found| match sieve.weight(&found.entry) {
                     Some(bytes) => pipeline.push(found, bytes, &mut consume),
                     None => Continue(()),
                 })?;
-            pipeline.flush(&mut consume)?;
-            failed_level.map_or(Continue(()), |level| Break(Interruption::Unscannable { level }))
+            pipeline.flush(&mut |batch| self.pass_batch(batch, failure))?;
+            match failure {
+                Some(ScanFailure { level, .. }) => Break(Interruption::Unscannable { level }),
+                None => Continue(()),
+            }
         });
         // No batch may have followed the last entries that were read.
         if end.is_continue() {
@@ -162,11 +174,20 @@ impl ValueWalk<'_, '_> {
     }
 
     /// Passes on the wanted keys of `batch`, and moves the stack past all of its entries.
-    fn pass_batch(&mut self, batch: &Batch<Found<'_>, EntryText>) -> ControlFlow<Interruption> {
+    fn pass_batch(
+        &mut self,
+        batch: &Batch<Found<'_>, EntryText>,
+        mut failure: Option<ScanFailure>,
+    ) -> ControlFlow<Interruption> {
         self.verify_not_lost()?;
         for (&Found { ref entry, level }, kind, text) in batch.rendered() {
             self.stack.truncate(level + 1);
             let position = &mut self.stack[level];
+            if let Some(failure) = failure.take_if(|failure| failure.dir == position.dir) {
+                // `readdir` warns of the damage now, because `grep -q` may stop at the next key. The
+                // walk gets the error when it lists that place.
+                let _ = self.vfs.readdir(failure.dir, failure.cookie, &mut |_| Break(()));
+            }
             position.cookie = entry.cookie;
             self.path.truncate(position.path_len);
             match *kind {
@@ -256,27 +277,29 @@ impl<'f, F: ValueFilter> Sieve<'f, F> {
 }
 
 /// Calls `each` with the entries after `top`, whose bucket has `top_level`, and with all entries
-/// below them. Ends at a bucket that cannot be scanned, and returns the level of that bucket.
+/// below them. Ends at a bucket that cannot be scanned.
 fn scan_depth_first<'a>(
     vfs: &'a Vfs,
     top: Position,
     top_level: usize,
     mut each: impl FnMut(Found<'a>) -> ControlFlow<Interruption>,
-) -> ControlFlow<Interruption, Option<usize>> {
-    let mut scans = vec![vfs.scan(top.dir, top.cookie)];
-    while let Some((innermost, outer)) = scans.split_last_mut() {
+) -> ControlFlow<Interruption, Option<ScanFailure>> {
+    let mut scans = vec![(top.dir, top.cookie, vfs.scan(top.dir, top.cookie))];
+    while let Some(((dir, cookie, innermost), outer)) = scans.split_last_mut() {
         let level = top_level + outer.len();
+        let failure = ScanFailure { level, dir: *dir, cookie: *cookie };
         let Ok(scan) = innermost else {
-            return Continue(Some(level));
+            return Continue(Some(failure));
         };
         match scan.next() {
             Some(Ok(entry)) => {
+                *cookie = entry.cookie;
                 each(Found { entry, level })?;
                 if let Some(dir) = entry.directory() {
-                    scans.push(vfs.scan(dir, 0));
+                    scans.push((dir, 0, vfs.scan(dir, 0)));
                 }
             }
-            Some(Err(NotScannable)) => return Continue(Some(level)),
+            Some(Err(NotScannable)) => return Continue(Some(failure)),
             None => drop(scans.pop()),
         }
     }
