@@ -21,6 +21,7 @@ use crate::etcd::repair::continuation::RepairCommand;
 use crate::etcd::verdict::DirectoryVerdict;
 use crate::etcd::verdict::advice::warning_of_alarms;
 use crate::etcd::verdict::cluster::{ClusterOutcome, ClusterVerdict, MemberDirectory};
+use crate::etcd::verdict::records::EtcdFindingKind;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::terminal::message::{Message, Note, NoteKind};
@@ -169,7 +170,12 @@ fn describe_findings(report: &ClusterVerdict<'_>, choice: &Choice) -> Vec<Note> 
     let Some(sound) = directory.sound() else {
         return Vec::new();
     };
-    let lines: Vec<_> = sound.findings().findings.iter().map(Line::of_etcd).collect();
+    let mut findings = sound.findings().findings;
+    if !matches!(report.outcome(), ClusterOutcome::Start { .. }) {
+        // A repair comes before any upgrade, and replaces the members and the WAL.
+        findings.retain(|finding| !matches!(finding.kind, EtcdFindingKind::Upgrade(_)));
+    }
+    let lines: Vec<_> = findings.iter().map(Line::of_etcd).collect();
     let mut notes = Vec::from_iter(sound.corrupt_page().map(Note::warning));
     notes.extend(summarize(&lines));
     let has_steps = notes.iter().any(|note| note.kind != NoteKind::Note);
