@@ -4,7 +4,7 @@ pub mod cluster;
 mod commands;
 mod concurrent_restart;
 mod exchange;
-mod generations;
+pub mod generations;
 mod large;
 mod layout;
 mod load;

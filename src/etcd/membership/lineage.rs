@@ -23,7 +23,7 @@ pub fn is_of_other_log(database: &Cluster, wal: &Wal<'_>) -> bool {
     }
     // The restore of etcd 3.4 leaves the old members in the database, and records no IDs.
     let recorded_ids = wal.members_of_snapshots();
-    !recorded_ids.is_empty() && !recorded_ids.into_iter().any(has_id)
+    !recorded_ids.is_empty() && !recorded_ids.into_iter().chain(added_after(wal, 0)).any(has_id)
 }
 
 /// Returns true if etcd has started `wal` on an earlier database, whose alarm is still active.

@@ -4,6 +4,8 @@ use super::damage::MemberFiles;
 use super::{
     assert_exact, assert_healthy, fill, printed_after, read_keys, save, set_alarm, wrong_values,
 };
+use crate::common::process::free_url;
+use crate::etcd::datadir::generations::ids;
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;
 use crate::etcd::support::gateway::Gateway;
@@ -84,4 +86,16 @@ fn an_alarm_that_outlasts_a_commit_is_no_damage() {
     assert!(!etcd.ctl(&["put", "/refused", "v"]).is_success());
     etcd.stop();
     assert_healthy(&dirs.case, "d");
+
+    let etcd = dirs.start("d");
+    etcd.ask(&["alarm", "disarm"]);
+    etcd.add_member("learner", &free_url(), &["--learner"]);
+    let id = ids(&etcd).member;
+    etcd.stop();
+    dirs.exits(0, "check d");
+    // The database now lists only a member that the WAL has added.
+    dirs.sh(&format!(
+        "mv d/member/snap/db .; boltfs rm --force db members/{id:x}; mv db d/member/snap"
+    ));
+    dirs.exits(0, "check d");
 }
