@@ -196,7 +196,7 @@ fn a_truncation_during_a_scan_prints_no_zeros_as_data() {
 
 #[test]
 fn a_search_that_stops_early_warns_of_the_damage_that_it_has_met() {
-    let case = Case::of_fixture("page-zeroed");
+    let case = Case::of_fixture("page-zeroed.db");
     for options in ["-q", "-l", "-q --raw", "-q --decoded"] {
         let output = case.sh(&format!("boltfs grep {options} db 1"));
         assert_eq!(output.stderr.matches("warning: damage").count(), 1, "{output}");

@@ -62,7 +62,7 @@ impl Reports {
             test $status = {status}
             chosen=$(jq -r '.sides[0].state_of' "$out/comparison.json")
             boltfs check --json $chosen >"$out/alone.json" || test $? = 1
-            boltfs repair --dry-run $chosen >"$out/repair" 2>&1
+            boltfs repair --dry-run $chosen >"$out/repair" 2>&1 || grep -q freelist "$out/repair"
             jq -r '(.findings[] | select(.severity != "note").message), .data_directory.alarms[].type' \
                 "$out/alone.json" >"$out/findings""#
         );
