@@ -88,8 +88,10 @@ impl SoundDirectory {
         };
         // The user may only be checking a backup, so the move is no hint.
         let displaced = DataDir::at(&self.path).displaced().map(|it| it.step_into_place());
-        let start = if self.obstacles.iter().any(Obstacle::is_in_data) {
-            // The advice on the records has its own prediction.
+        let allows_start =
+            |it: &Obstacle| matches!(it, Obstacle::Alarm(_) | Obstacle::NeedsPeers { .. });
+        let start = if !self.obstacles.iter().all(allows_start) {
+            // The advice on any other obstacle has its own prediction.
             None
         } else if self.is_read_only {
             Some(format!("{shown} is on a read-only mount; etcd will start from a writable copy"))
