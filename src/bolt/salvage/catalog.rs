@@ -58,6 +58,8 @@ pub(super) struct Subtree<'a> {
     pub pages: Fingerprint,
     /// Number of keys and buckets.
     pub elements: u64,
+    /// Number of those on the top page itself, with its inline buckets.
+    own_elements: u32,
     /// True if every link leads to a page that fits it. Pages may still be used twice.
     pub is_faultless: bool,
     /// True if a link leads to a page that neither fits it nor is [blank](Pages::is_blank).
@@ -157,6 +159,35 @@ impl<'a> Catalog<'a> {
         false
     }
 
+    /// Counts the elements that page `top` leads to through unused pages, each once. Reads only the
+    /// pages with links.
+    pub fn count_unused(&self, top: u64, is_unused: &dyn Fn(u64) -> bool) -> u64 {
+        let mut count = 0;
+        let mut reached = PageSet::new();
+        let mut pending = vec![top];
+        while let Some(pgid) = pending.pop() {
+            let Some(subtree) = self.get(pgid) else {
+                continue;
+            };
+            if !is_unused(pgid) || !reached.insert(pgid) {
+                continue;
+            }
+            count += u64::from(subtree.own_elements);
+            if subtree.has_links
+                && let Ok(page) = self.pages.page(pgid)
+            {
+                let targets = (0..page.count()).filter_map(|index| {
+                    let target = link_target(&page, index)?;
+                    let fits =
+                        page.is_leaf() || page.key(index).ok()? == self.get(target)?.first_key;
+                    fits.then_some(target)
+                });
+                pending.extend(targets);
+            }
+        }
+        count
+    }
+
     /// Pushes page `pgid`, and returns true, if the page is intact and was not entered before.
     fn enter(&mut self, pgid: u64, entered: &mut PageSet, stack: &mut Vec<Frame<'a>>) -> bool {
         if pgid >= self.pages.end || !entered.insert(pgid) {
@@ -171,6 +202,7 @@ impl<'a> Catalog<'a> {
         let subtree = Subtree {
             pages: Fingerprint::of_run(pgid, pgid + 1 + u64::from(page.overflow())),
             elements: 0,
+            own_elements: 0,
             is_faultless: true,
             has_misfit: false,
             sole_fault: None,
@@ -222,7 +254,7 @@ impl<'a> Catalog<'a> {
 
     /// Adds an element of a leaf. Returns `None` for a bucket whose content cannot be read.
     fn add_element(&self, subtree: &mut Subtree<'a>, element: &Element<'a>) -> Option<()> {
-        subtree.elements = subtree.elements.saturating_add(1);
+        subtree.add_own(1);
         if !element.is_bucket() {
             subtree.has_only_buckets = false;
             return Some(());
@@ -231,7 +263,7 @@ impl<'a> Catalog<'a> {
         match u64_at(element.value, 0)? {
             0 => {
                 let page = inline_page(0, element.value, element.value_offset).ok()?;
-                subtree.elements = subtree.elements.saturating_add(page.count() as u64);
+                subtree.add_own(page.count() as u32);
             }
             root if element.value.len() == BUCKET_HEADER => subtree.include(self.get(root)?),
             _ => return None,
@@ -260,6 +292,11 @@ impl<'a> Catalog<'a> {
 }
 
 impl Subtree<'_> {
+    fn add_own(&mut self, elements: u32) {
+        self.own_elements = self.own_elements.saturating_add(elements);
+        self.elements = self.elements.saturating_add(u64::from(elements));
+    }
+
     fn include(&mut self, below: &Subtree<'_>) {
         self.has_links = true;
         self.pages.add(below.pages);

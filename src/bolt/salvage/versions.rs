@@ -92,14 +92,21 @@ impl<'a> Versions<'a> {
     }
 
     /// Returns the largest unused branch page that shares no page with a bucket of the result, if
-    /// it leads to more than `threshold` elements.
+    /// it leads to more than `threshold` elements on unused pages.
+    ///
+    /// A free branch page leads to 15 buckets. bbolt has reused the top page of one as a root page, so
+    /// the tree seems to have all 900 keys of the result, and 100 more. Only those 100 count.
     pub fn largest_unused(&self, is_unused: &dyn Fn(u64) -> bool, threshold: u64) -> Option<u64> {
-        self.catalog
+        let mut trees: Vec<_> = self
+            .catalog
             .iter()
             .filter(|(_, tree)| tree.elements > threshold)
             .filter(|&(pgid, _)| is_unused(pgid) && self.is_branch_of_unused(pgid, is_unused))
-            .max_by_key(|(_, tree)| tree.elements)
-            .map(|(pgid, _)| pgid)
+            .collect();
+        trees.sort_by_key(|(_, tree)| tree.elements);
+        // Each count takes a walk, so their number is limited.
+        let mut largest = trees.into_iter().rev().take(MAX_VERSIONS).map(|(pgid, _)| pgid);
+        largest.find(|&pgid| self.catalog.count_unused(pgid, is_unused) > threshold)
     }
 
     /// Returns true if `pgid` is a branch page, and each child that matches its link is unused.

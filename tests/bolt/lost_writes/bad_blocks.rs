@@ -185,6 +185,22 @@ fn tenant_history(rng: &mut Rng) -> Vec<Vec<Edit>> {
     history
 }
 
+/// Returns transactions that create and delete a bucket of buckets. Its branch page and its leaves stay
+/// free, while later commits reuse the pages that those leaves link to.
+fn deleted_archive(page_size: usize) -> [Vec<Edit>; 4] {
+    let mut archive = vec![bucket("archive")];
+    for number in 0..40 {
+        let path = format!("archive/{number:0width$}", width = page_size / 16);
+        archive.extend([bucket(&path), put(&path, "data", &"a".repeat(page_size / 2))]);
+    }
+    [
+        archive,
+        vec![Edit::DeleteBucket { path: split_path("archive") }],
+        vec![put("meta", "schema", "7")],
+        vec![put("meta", "schema", "8")],
+    ]
+}
+
 // Proves R183.
 #[test]
 #[ignore = "slow: scripts/test --all"]
@@ -196,13 +212,22 @@ fn one_bad_block_in_a_leaf_costs_at_most_the_keys_of_that_leaf() {
         db.options.page_size = Some(page_size as u32);
         let mut history = tenant_history(rng);
         let last_edits = history.pop().unwrap();
+        // `settings` has a single leaf, so a bad block leaves nothing of this bucket.
+        let hits_settings = rng.one_in(3);
+        if hits_settings {
+            let theme = put("settings", "theme", &"t".repeat(page_size / 2));
+            history.push(vec![bucket("settings"), theme]);
+            history.extend(deleted_archive(page_size));
+        }
         Oracle::shared().edit(&db.directory.join("db"), &history, db.options).unwrap();
         let previous = db.content("db");
         db.commit(last_edits);
         let last = db.content("db");
         let (previous, last) = (keys_of(&previous), keys_of(&last));
 
-        let (path, key, _) = rng.pick(&last);
+        let targets: Vec<_> =
+            last.iter().filter(|(path, ..)| !hits_settings || path[0] == b"settings").collect();
+        let (path, key, _) = *rng.pick(&targets);
         let state = db.state();
         let orders =
             path.iter().fold(state.root(), |parent, name| parent.bucket(name).unwrap().unwrap());
