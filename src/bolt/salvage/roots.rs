@@ -106,7 +106,9 @@ pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta], trusted: Option<u64>) 
         None => top_level_names(catalog, &roots),
     };
     let complete_older = complete_older_root(catalog, metas, &winner);
-    let top_level = match agreed_root(catalog, metas, &winner) {
+    let overruling_root =
+        agreed_root(catalog, metas, &winner).or_else(|| surviving_root(catalog, metas, &winner));
+    let top_level = match overruling_root {
         Some(root) => names(catalog, root),
         None => winner,
     };
@@ -143,8 +145,30 @@ fn agreed_root(catalog: &Catalog<'_>, metas: &[Meta], winner: &Names<'_>) -> Opt
     }
     // A very old version of `tenants` has few of today's names. One of them is enough only if
     // nothing suggests a torn copy.
-    let shares_a_name = names_below(catalog, newer.root).iter().any(|it| !it.is_disjoint(winner));
-    if shares_a_name { root_above_one_bad_block(catalog, metas) } else { None }
+    if holds_any_name(catalog, newer.root, winner) {
+        root_above_one_bad_block(catalog, metas)
+    } else {
+        None
+    }
+}
+
+/// Returns the root of the older meta page if the newer root is unreadable, and a name of the `winner`
+/// of the vote is nested below the older one.
+///
+/// Bad blocks cover the root page of transaction 9 and one leaf. Old leaves of `tenants` win the vote
+/// with the names `a` to `c`, but transaction 8 has `tenants/a`. The rule is wrong if the older root is
+/// a stale page of a nested bucket, and links to a true root page that shares no page with it.
+fn surviving_root(catalog: &Catalog<'_>, metas: &[Meta], winner: &Names<'_>) -> Option<u64> {
+    let (newer, older) = newer_and_older(metas)?;
+    if catalog.get(newer.root).is_some() || !catalog.get(older.root)?.has_only_buckets {
+        return None;
+    }
+    if !holds_any_name(catalog, older.root, winner) {
+        return None;
+    }
+    let has_stale_link =
+        contains_itself(catalog, older.root) || catalog.reaches_a_page_twice(older.root);
+    if has_stale_link { None } else { Some(older.root) }
 }
 
 /// Returns the root of the newer meta page if the last two states have the same unreadable page, and no
@@ -184,6 +208,11 @@ fn complete_older_root(catalog: &Catalog<'_>, metas: &[Meta], winner: &Names<'_>
 /// Returns true if a bucket that is nested below page `top` has mostly these `names`.
 fn holds_bucket_like(catalog: &Catalog<'_>, top: u64, names: &Names<'_>) -> bool {
     names_below(catalog, top).iter().any(|below| are_similar(below, names))
+}
+
+/// Returns true if a bucket that is nested below page `top` has one of these `names`.
+fn holds_any_name(catalog: &Catalog<'_>, top: u64, names: &Names<'_>) -> bool {
+    names_below(catalog, top).iter().any(|below| !below.is_disjoint(names))
 }
 
 /// Returns the newer and the older meta page, if both are valid.

@@ -129,6 +129,24 @@ fn old_versions_of_a_nested_bucket_do_not_hide_the_complete_older_state() {
     older.assert_same(&result, "after the rollback");
 }
 
+// Proves R183.
+#[test]
+fn the_older_root_keeps_the_top_level_if_the_newer_root_and_a_leaf_are_bad() {
+    let db = Database::without_freelist();
+    let (old_tenants, freed) = create_and_delete_tenants(&db);
+    let (older, older_root) = (db.content("db"), db.state().meta().root);
+    db.commit(vec![put("meta", "schema", "8")]);
+    leave_old_versions(&db, &old_tenants, &freed, older_root);
+    for pgid in [db.state().meta().root, page_of_order(&db, "f", 59)] {
+        db.overwrite(pgid as usize * PAGE, SECTOR, Fill::Text);
+    }
+
+    let (output, saved) = db.follow_advice();
+    let (older, saved) = (keys_of(&older), keys_of(&saved));
+    let lost = older.iter().filter(|key| !saved.contains(key)).count();
+    assert!(lost <= PAGE / 200, "{lost} keys are lost: {output}");
+}
+
 // Proves R3.
 #[test]
 fn the_advice_for_overwritten_meta_pages_saves_every_key() {
