@@ -19,7 +19,7 @@ use super::roots;
 pub(in crate::bolt) use super::roots::Root;
 use super::start::{Doubt, Options, Start, find_candidates};
 use super::survey::{ROOT_BUCKET, Survey};
-use super::versions::Versions;
+use super::versions::{Suspects, Versions};
 use crate::bolt::map::Map;
 use crate::bolt::meta::{Meta, Metas};
 use crate::bolt::page::{FIRST_DATA_PAGE, NO_PAGE};
@@ -212,11 +212,14 @@ impl<'a> Search<'a> {
         roots.sort_by_key(|root| std::cmp::Reverse(root.txid));
         let others: Vec<_> =
             roots.iter().map(|root| root.page).filter(|&page| page != start.root).collect();
-        let trusts_buckets = is_accounted
-            || is_trusted
-            || self.lacks_only_metas(start.root)
-            || roots::root_above_one_bad_block(&self.catalog, &self.metas) == Some(start.root);
-        let mut versions = Versions::from_roots(&self.catalog, &others, trusts_buckets);
+        let suspects = if is_accounted || is_trusted || self.lacks_only_metas(start.root) {
+            Suspects::None
+        } else if roots::root_above_one_bad_block(&self.catalog, &self.metas) == Some(start.root) {
+            Suspects::Children
+        } else {
+            Suspects::All
+        };
+        let mut versions = Versions::from_roots(&self.catalog, &others, suspects);
         if !avoids_guesses {
             versions.add_loose_pages();
         }

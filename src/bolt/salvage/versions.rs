@@ -24,9 +24,19 @@ pub(super) struct Versions<'a> {
     pub roots: Vec<Page<'a>>,
     /// The intact pages by their first key; empty without [`Self::add_loose_pages`].
     starting_with: HashMap<&'a [u8], Vec<u64>>,
-    /// True if no bucket is suspected of being stale: the freelist agrees with the tree, or bad blocks
-    /// explain the damage.
-    pub trusts_buckets: bool,
+    suspects: Suspects,
+}
+
+/// The top pages of buckets that are suspected of being stale.
+#[derive(Clone, Copy)]
+pub(super) enum Suspects {
+    /// The freelist agrees with the tree, or zeros explain the damage.
+    None,
+    /// One bad block explains the damage, so old roots cannot outvote a top page. But if `users` links
+    /// to a leaf with 15 keys that is also the child of a branch page, a write was lost too. The rule is
+    /// wrong if `users` has shrunk, and bbolt has reused the page of an old leaf with the same first key.
+    Children,
+    All,
 }
 
 /// Older content for a range of keys.
@@ -38,13 +48,9 @@ pub(super) struct Older<'a> {
 }
 
 impl<'a> Versions<'a> {
-    pub fn from_roots(
-        catalog: &'a Catalog<'a>,
-        roots: &[u64],
-        trusts_buckets: bool,
-    ) -> Versions<'a> {
+    pub fn from_roots(catalog: &'a Catalog<'a>, roots: &[u64], suspects: Suspects) -> Versions<'a> {
         let roots = roots.iter().filter_map(|&root| catalog.pages.page(root).ok());
-        Versions { catalog, roots: roots.collect(), starting_with: HashMap::new(), trusts_buckets }
+        Versions { catalog, roots: roots.collect(), starting_with: HashMap::new(), suspects }
     }
 
     /// Also fills a hole from any page that starts with the right key. That is a guess: sibling buckets
@@ -82,13 +88,25 @@ impl<'a> Versions<'a> {
     /// Returns true if `own_top`, the top page of a bucket, probably belongs to another bucket or
     /// level. `names` are as for [`of_bucket`](Self::of_bucket), which returned `others`.
     pub fn is_stale(&self, own_top: Page<'a>, names: &[&[u8]], others: &[Page<'a>]) -> bool {
-        if self.trusts_buckets || self.is_inline(&own_top) {
+        if self.is_inline(&own_top) {
             return false;
         }
+        match self.suspects {
+            Suspects::None => false,
+            Suspects::Children => self.is_child(&own_top),
+            Suspects::All => {
+                !self.is_best(own_top, others)
+                    || self.is_child(&own_top)
+                    || self.is_ancestor(&own_top, names)
+            }
+        }
+    }
+
+    /// Returns true if none of `others` is a [better](Self::best) version than `own_top`.
+    fn is_best(&self, own_top: Page<'a>, others: &[Page<'a>]) -> bool {
         let rivals = others.iter().filter(|top| top.offset() != own_top.offset());
         let candidates: Vec<_> = std::iter::once(&own_top).chain(rivals).copied().collect();
-        let is_best = self.best(&candidates).is_some_and(|best| best.offset() == own_top.offset());
-        !is_best || self.is_child(&own_top) || self.is_ancestor(&own_top, names)
+        self.best(&candidates).is_some_and(|best| best.offset() == own_top.offset())
     }
 
     /// Returns the largest unused branch page that shares no page with a bucket of the result, if

@@ -378,6 +378,31 @@ fn likely_looks_in_older_states_for_a_bucket_whose_top_page_is_zeroed() {
     assert_floor("files with more right keys", gains, Floor { quick: 1, full: 4 });
 }
 
+// Proves R12.
+#[test]
+fn a_bad_block_does_not_hide_the_stale_top_page_of_another_bucket() {
+    let db = Database::without_freelist();
+    db.commit([users(), vec![bucket("tenants")], new_tenant("a", 60)].concat());
+    let older = db.content("db");
+    let (old_top, old_leaf) = (db.root_of("users"), db.leaf_of("users", b"399"));
+    db.commit(vec![put("users", "399", "newer")]);
+    // The top page of `users` still holds an old leaf, to which an old branch page links.
+    let (top, spare) = (db.root_of("users"), db.leaf_of("users", b"399"));
+    let bad_leaf = page_of_order(&db, "a", 59) as usize;
+    db.make_stale(top, old_leaf);
+    db.make_stale(spare, old_top);
+    db.change_page(spare, |page| {
+        let count = usize::from(u16::from_le_bytes([page[10], page[11]]));
+        page[16 * count + 8..][..8].copy_from_slice(&top.to_le_bytes());
+    });
+    db.overwrite(bad_leaf * PAGE, SECTOR, Fill::Text);
+
+    let output = db.boltfs("salvage db OUT");
+    assert_output(&output, 1, "stale or incomplete: tenants/a/orders, users\n");
+    let path = split_path("users");
+    older.bucket(&path).unwrap().assert_same(db.content("OUT").bucket(&path).unwrap(), "users");
+}
+
 /// Returns a database whose last commit has deleted the token `leaked`.
 fn with_revoked_token() -> Database {
     let db = Database::new();
