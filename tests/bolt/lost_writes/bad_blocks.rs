@@ -129,6 +129,24 @@ fn old_versions_of_a_nested_bucket_do_not_hide_the_complete_older_state() {
     older.assert_same(&result, "after the rollback");
 }
 
+// Proves R183.
+#[test]
+fn the_older_root_keeps_the_top_level_if_the_newer_root_and_a_leaf_are_bad() {
+    let db = Database::without_freelist();
+    let (old_tenants, freed) = create_and_delete_tenants(&db);
+    let (older, older_root) = (db.content("db"), db.state().meta().root);
+    db.commit(vec![put("meta", "schema", "8")]);
+    leave_old_versions(&db, &old_tenants, &freed, older_root);
+    for pgid in [db.state().meta().root, page_of_order(&db, "f", 59)] {
+        db.overwrite(pgid as usize * PAGE, SECTOR, Fill::Text);
+    }
+
+    let (output, saved) = db.follow_advice();
+    let (older, saved) = (keys_of(&older), keys_of(&saved));
+    let lost = older.iter().filter(|key| !saved.contains(key)).count();
+    assert!(lost <= PAGE / 200, "{lost} keys are lost: {output}");
+}
+
 // Proves R3.
 #[test]
 fn the_advice_for_overwritten_meta_pages_saves_every_key() {
@@ -185,6 +203,22 @@ fn tenant_history(rng: &mut Rng) -> Vec<Vec<Edit>> {
     history
 }
 
+/// Returns transactions that create and delete a bucket of buckets. Its branch page and its leaves stay
+/// free, while later commits reuse the pages that those leaves link to.
+fn deleted_archive(page_size: usize) -> [Vec<Edit>; 4] {
+    let mut archive = vec![bucket("archive")];
+    for number in 0..40 {
+        let path = format!("archive/{number:0width$}", width = page_size / 16);
+        archive.extend([bucket(&path), put(&path, "data", &"a".repeat(page_size / 2))]);
+    }
+    [
+        archive,
+        vec![Edit::DeleteBucket { path: split_path("archive") }],
+        vec![put("meta", "schema", "7")],
+        vec![put("meta", "schema", "8")],
+    ]
+}
+
 // Proves R183.
 #[test]
 #[ignore = "slow: scripts/test --all"]
@@ -196,13 +230,22 @@ fn one_bad_block_in_a_leaf_costs_at_most_the_keys_of_that_leaf() {
         db.options.page_size = Some(page_size as u32);
         let mut history = tenant_history(rng);
         let last_edits = history.pop().unwrap();
+        // `settings` has a single leaf, so a bad block leaves nothing of this bucket.
+        let hits_settings = rng.one_in(3);
+        if hits_settings {
+            let theme = put("settings", "theme", &"t".repeat(page_size / 2));
+            history.push(vec![bucket("settings"), theme]);
+            history.extend(deleted_archive(page_size));
+        }
         Oracle::shared().edit(&db.directory.join("db"), &history, db.options).unwrap();
         let previous = db.content("db");
         db.commit(last_edits);
         let last = db.content("db");
         let (previous, last) = (keys_of(&previous), keys_of(&last));
 
-        let (path, key, _) = rng.pick(&last);
+        let targets: Vec<_> =
+            last.iter().filter(|(path, ..)| !hits_settings || path[0] == b"settings").collect();
+        let (path, key, _) = *rng.pick(&targets);
         let state = db.state();
         let orders =
             path.iter().fold(state.root(), |parent, name| parent.bucket(name).unwrap().unwrap());
@@ -333,6 +376,31 @@ fn likely_looks_in_older_states_for_a_bucket_whose_top_page_is_zeroed() {
         }
     });
     assert_floor("files with more right keys", gains, Floor { quick: 1, full: 4 });
+}
+
+// Proves R12.
+#[test]
+fn a_bad_block_does_not_hide_the_stale_top_page_of_another_bucket() {
+    let db = Database::without_freelist();
+    db.commit([users(), vec![bucket("tenants")], new_tenant("a", 60)].concat());
+    let older = db.content("db");
+    let (old_top, old_leaf) = (db.root_of("users"), db.leaf_of("users", b"399"));
+    db.commit(vec![put("users", "399", "newer")]);
+    // The top page of `users` still holds an old leaf, to which an old branch page links.
+    let (top, spare) = (db.root_of("users"), db.leaf_of("users", b"399"));
+    let bad_leaf = page_of_order(&db, "a", 59) as usize;
+    db.make_stale(top, old_leaf);
+    db.make_stale(spare, old_top);
+    db.change_page(spare, |page| {
+        let count = usize::from(u16::from_le_bytes([page[10], page[11]]));
+        page[16 * count + 8..][..8].copy_from_slice(&top.to_le_bytes());
+    });
+    db.overwrite(bad_leaf * PAGE, SECTOR, Fill::Text);
+
+    let output = db.boltfs("salvage db OUT");
+    assert_output(&output, 1, "stale or incomplete: tenants/a/orders, users\n");
+    let path = split_path("users");
+    older.bucket(&path).unwrap().assert_same(db.content("OUT").bucket(&path).unwrap(), "users");
 }
 
 /// Returns a database whose last commit has deleted the token `leaked`.
