@@ -172,8 +172,10 @@ fn describe_findings(report: &ClusterVerdict<'_>, choice: &Choice) -> Vec<Note> 
     };
     let mut findings = sound.findings().findings;
     if !matches!(report.outcome(), ClusterOutcome::Start { .. }) {
-        // A repair comes before any upgrade, and replaces the members and the WAL.
-        findings.retain(|finding| !matches!(finding.kind, EtcdFindingKind::Upgrade(_)));
+        // Neither a later upgrade nor an unchecked encrypted value affects the repair.
+        findings.retain(|finding| {
+            !matches!(finding.kind, EtcdFindingKind::Upgrade(_) | EtcdFindingKind::Unchecked)
+        });
     }
     let lines: Vec<_> = findings.iter().map(Line::of_etcd).collect();
     let mut notes = Vec::from_iter(sound.corrupt_page().map(Note::warning));
