@@ -77,6 +77,7 @@ fn an_upper_bound_without_its_last_name_is_refused() {
             assert_lists(&case, &format!("{bucket}{keys} --to {bucket}/2026-01-01"), 1);
         }
     }
+    assert_needs_force(&case, "'t/l*' --to t/", 2);
     assert_lists(&case, "'users/*' --to users/", 1);
 }
 

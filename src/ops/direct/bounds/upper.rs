@@ -61,12 +61,10 @@ impl SelectedEntries<'_> {
         let keys = self.path_keys(typed);
         let is_named = |(index, part): (usize, &PathEntry)| {
             let names_bucket = |path: &OsStr| {
-                let mut bucket = self.path_keys(path);
-                if !self.shows_contents(part) {
-                    // `log/2026-*` lists keys of the bucket `log` too.
-                    bucket.pop();
-                }
-                bucket == keys
+                let listed = self.path_keys(path);
+                // `log/2026-*` lists entries of the bucket `log` too.
+                let is_parent = listed.split_last().is_some_and(|(_, parent)| parent == keys);
+                is_parent || (listed == keys && self.shows_contents(part))
             };
             // The operand may spell the bucket in another way than the listing does.
             let operand = self.operands.partition_point(|(_, parts)| parts.end <= index);
