@@ -53,7 +53,7 @@ impl SoundDirectory {
     /// Returns the prediction and the next steps of `check` for this directory alone.
     pub fn advice(&self) -> Vec<Note> {
         if self.corrupt_page().is_some() {
-            // That page crashes etcd whatever its records hold, so advice on records would mislead.
+            // A corrupt page can crash etcd before it reads a record, so advice on records would mislead.
             return self.steps_before_start();
         }
         let mut advice = self.records.advice(&self.path, self.skipped_entries > 0);

@@ -104,7 +104,7 @@ impl<'a> MemberDirectory<'a> {
     }
 }
 
-/// The thing to do with the members.
+/// The recovery that the members need.
 pub enum ClusterOutcome<'a> {
     /// A member may be running, so none is chosen.
     MayBeRunning,
@@ -218,8 +218,8 @@ impl<'a> ClusterVerdict<'a> {
         Ok(ClusterVerdict { cluster_id, directories, comparison, repairs })
     }
 
-    /// Checks the pages and records of one member of each side. The comparison has shown that the
-    /// others have the same MVCC records.
+    /// Checks the pages and records of one member of each side. The other members are left out to
+    /// limit the cost, so an error that only one of them has can go unnoticed.
     fn check_representatives(&mut self, members: &[MemberState<'_>], keys: &Arc<EncryptionKeys>) {
         for choice in &self.comparison.choices {
             let number = self.representative(choice);
@@ -247,7 +247,7 @@ impl<'a> ClusterVerdict<'a> {
             .unwrap_or(choice.member)
     }
 
-    /// Returns the thing to do with the members. No obstacle turns a start into a repair: a bad
+    /// Returns the recovery that the members need. No obstacle turns a start into a repair: a bad
     /// object is on every member, and a full disk may hold only copies of the directories.
     pub fn outcome(&self) -> ClusterOutcome<'_> {
         if self.directories.iter().any(MemberDirectory::may_be_running) {

@@ -49,7 +49,8 @@ impl SelectedEntries<'_> {
         parts.filter(|(_, part)| self.shows_contents(part) && !part.attr.ino.is_in_key_tree())
     }
 
-    /// Returns true if `typed` is a listed bucket with a final slash, and no key starts with that text.
+    /// Returns true if `typed` ends in a slash, names a listed bucket or the parent of a listed entry,
+    /// and is the start of no listed key.
     ///
     /// For example, `--to "log/$day"` with an empty variable is the key `log/`, which is above every
     /// date. But the bucket `users` may have the keys `users/al` and `users/bo`.
