@@ -286,10 +286,14 @@ fn fill_segment(gateway: &Gateway, d: &MemberFiles) {
         "success": [{"request_put": {"key": text("k"), "value": text(vec![1; 1_400_000])}}],
     });
     let before = d.wal();
-    wait_until("etcd starts a new segment", WAIT_LIMIT, || {
+    // The limit is a count, because a busy machine needs minutes for these requests.
+    for _ in 0..100 {
         call(gateway, "kv/txn", failed.clone());
-        d.wal() != before
-    });
+        if d.wal() != before {
+            return;
+        }
+    }
+    panic!("etcd has started no new segment after 140 MB of requests");
 }
 
 // Proves K43.
