@@ -41,8 +41,8 @@ pub struct RaftLog {
     spans: Vec<Span>,
     /// The last entry that can change the state.
     pub last_request: Position,
-    /// No file shows that the WAL has lost entries at its end.
-    has_end: bool,
+    /// The WAL exists, and no file shows that it has lost entries at its end.
+    pub has_end: bool,
 }
 
 impl RaftLog {
@@ -55,7 +55,9 @@ impl RaftLog {
             current_term: wal.hard_state.term,
             // A torn end may be an interrupted write, or acknowledged entries that the disk has
             // lost.
-            has_end: !wal.has_torn_end() && !doubts.iter().any(concerns_end_of_wal),
+            has_end: wal.files().next().is_some()
+                && !wal.has_torn_end()
+                && !doubts.iter().any(concerns_end_of_wal),
             ..RaftLog::default()
         };
         let wal = wal.continuing(u64::MAX);

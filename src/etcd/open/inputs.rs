@@ -102,13 +102,15 @@ fn open_member(
     };
     let diagnosis = files.diagnose(&wal, &progress);
     let recovered = recover(&files, &diagnosis, recovery, &progress)?;
+    let mut log = files.raft_log(&wal, &recovered.plan.report.unproved);
+    if !recovered.plan.has_wal {
+        // The pages can have an applied index that the damaged tree no longer reaches.
+        log.commit_index = log.commit_index.max(recovered.plan.index);
+    }
     Ok(Input {
         path: user_path.to_owned(),
         file: recovered.file,
         state: recovered.snapshot,
-        member: Some(OtherMember {
-            log: files.raft_log(&wal, &recovered.plan.report.unproved),
-            plan: recovered.plan,
-        }),
+        member: Some(OtherMember { log, plan: recovered.plan }),
     })
 }

@@ -214,7 +214,8 @@ fn recover_over(
     }
 
     let index = applied_of(&best.snapshot);
-    let logs = peers.iter().copied().chain([&own_log]);
+    let lost_logs = lost_logs_after(&own_log, options.inputs, &related);
+    let logs = peers.iter().copied().chain([&own_log]).chain(lost_logs);
     let abandoned = abandoned_members(wal);
     let mut raft_members = Cluster::read(&best.snapshot).members;
     add_abandoned(&mut raft_members, &abandoned);
@@ -343,6 +344,27 @@ fn peer_logs<'a>(inputs: &'a [Input], wal: &Wal<'_>) -> Vec<&'a RaftLog> {
         .map(|member| &member.log)
         .filter(|log| log.metadata.member != wal.metadata.member)
         .filter(|log| wal.metadata.cluster == 0 || log.metadata.cluster == wal.metadata.cluster)
+        .collect()
+}
+
+/// Returns the logs of the inputs that have lost their end, and have committed more than `own_log`
+/// has. Unlike [`peer_logs`], these need no IDs, which a member loses with its WAL.
+///
+/// Example: a database at raft index 315 without a WAL shows that two of three WALs that end at 285
+/// are older copies. Those WALs then prove nothing about the lost one.
+fn lost_logs_after<'a>(
+    own_log: &RaftLog,
+    inputs: &'a [Input],
+    related: &RelatedInputs<'_>,
+) -> Vec<&'a RaftLog> {
+    let own_end = own_log.last().unwrap_or_default().index;
+    inputs
+        .iter()
+        .filter(|input| !related.is_of_other_log(input))
+        .filter_map(|input| input.member.as_ref())
+        .map(|member| &member.log)
+        .filter(|log| log.metadata.cluster == 0 || log.metadata.cluster == own_log.metadata.cluster)
+        .filter(|log| !log.has_end && log.commit_index > own_end)
         .collect()
 }
 

@@ -128,6 +128,17 @@ impl<'a> RelatedInputs<'a> {
         inputs
     }
 
+    /// Returns true if the raft indexes of `input` are those of another raft log. A mixture lacks
+    /// writes, and so can look like a state from before a restore without being one.
+    pub fn is_of_other_log(&self, input: &Input) -> bool {
+        let is_earlier = |related: &Related<'_>| {
+            related.input.path == input.path
+                && matches!(related.relation.position, BackupPosition::Earlier(_))
+        };
+        self.contradicted.iter().any(|(path, _)| *path == input.path)
+            || (input.is_true_state() && self.usable.iter().any(is_earlier))
+    }
+
     /// Returns the refusal for a result whose old records come from the peer at `base`, if no record
     /// ties that peer to the directory.
     pub fn unproved_base(&self, base: &Path, wal: &Wal<'_>) -> Option<Refusal> {
