@@ -102,14 +102,16 @@ impl<T, R> Job<T, R> {
 
 /// Calls `feed` with a pipeline whose items `render` turns into text. Items that `feed` does not
 /// [flush](Pipeline::flush) are dropped.
-pub fn with_pipeline<T: Send, R: Send, Out>(
-    render: impl Fn(&T, &mut Vec<u8>) -> R + Sync,
-    feed: impl FnOnce(&mut Pipeline<'_, '_, T, R>) -> Out,
+///
+/// Without the named lifetime, Rust 1.89 rejects items that borrow.
+pub fn with_pipeline<'env, T: Send + 'env, R: Send + 'env, Out>(
+    render: &'env Render<'env, T, R>,
+    feed: impl FnOnce(&mut Pipeline<'_, 'env, T, R>) -> Out,
 ) -> Out {
     thread::scope(|scope| {
         feed(&mut Pipeline {
             scope,
-            render: &render,
+            render,
             filling: Batch::default(),
             pending: VecDeque::new(),
             pending_bytes: 0,
@@ -284,7 +286,7 @@ mod tests {
                 }
                 Continue::<()>(())
             };
-            let flow = with_pipeline(render, |pipeline| {
+            let flow = with_pipeline(&render, |pipeline| {
                 (0..count).try_for_each(|item| pipeline.push(item, input, &mut consume))?;
                 pipeline.flush(&mut consume)
             });
@@ -299,7 +301,7 @@ mod tests {
         let mut consume = |batch: &Batch<usize, usize>| {
             if batch.rendered().any(|(&item, ..)| item == 5_000) { Break(()) } else { Continue(()) }
         };
-        let _ = with_pipeline(render, |pipeline| {
+        let _ = with_pipeline(&render, |pipeline| {
             (0..).try_for_each(|item| pipeline.push(item, 1024, &mut consume))
         });
         assert!(renderings.into_inner() <= 5_000 + MAX_PENDING_BYTES / 1024);

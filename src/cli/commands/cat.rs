@@ -189,7 +189,7 @@ impl Cat<'_> {
             scan_file(entry.attr.ino).map(|content| text.extend_from_slice(&content)).is_some()
         };
         let mut has_match = false;
-        with_pipeline(render, |pipeline| {
+        with_pipeline(&render, |pipeline| {
             for path in paths {
                 // A wildcard can cause a warning, which follows the messages on earlier keys.
                 if path.to_string_lossy().contains(WILDCARDS) {

@@ -138,7 +138,7 @@ impl ValueWalk<'_, '_> {
             render_entry(vfs, &found.entry, form, filter, text)
         };
         let mut sieve = Sieve::new(form, filter);
-        let mut end = with_pipeline(render, |pipeline| {
+        let mut end = with_pipeline(&render, |pipeline| {
             let mut consume = |batch: &Batch<Found<'_>, EntryText>| self.pass_batch(batch, None);
             let failure =
                 scan_depth_first(vfs, top, top_level, |found| match sieve.weight(&found.entry) {

@@ -62,7 +62,7 @@ pub fn print_all(
     };
     let render_item =
         |(_, kv): &(usize, KeyValue<'_>), text: &mut Vec<u8>| render(kv, output, text);
-    let flow = with_pipeline(render_item, |pipeline| {
+    let flow = with_pipeline(&render_item, |pipeline| {
         for &position in positions {
             if let Some(kv) = index.read(snapshot, position) {
                 let bytes = kv.key.len() + if output == Output::Keys { 0 } else { kv.value.len() };
