@@ -25,6 +25,10 @@ pub fn as_line(line: &[u8]) -> bool {
         return false;
     };
     let text = str::from_utf8(line).expect("an accepted line is UTF-8");
+    // Unlike JSON, `load` takes a form feed between members for white space. A tab is valid in the
+    // same places, and not in a string, so the replacement must not change the entry.
+    let text = text.replace('\x0c', "\t");
+    assert_eq!(parse(text.as_bytes()), Ok(Line::Entry(entry.clone())), "{text}");
     if let Err(e) = serde_json::from_str::<serde_json::Value>(text.trim_matches('\u{feff}')) {
         // Valid JSON for which serde_json has no tree.
         let limits = ["out of range", "recursion limit", "surrogate", "hex escape"];

@@ -21,8 +21,9 @@ const SCALARS: [&str; 10] = [
 ];
 
 #[rustfmt::skip]
-const LINE_PARTS: [&str; 12] = [
+const LINE_PARTS: [&str; 13] = [
     "{", "}", ",", ":", "\"", "\\", " ", "\r", "[", r#","sequence":7"#, r#","newline":true"#, "%",
+    "\x0c",
 ];
 
 fn random_key(rng: &mut Rng) -> Vec<u8> {
