@@ -38,7 +38,8 @@ fn installed(case: &Case) -> Option<String> {
 
 #[test]
 fn without_a_terminal_the_few_packages_are_installed() {
-    for (script, packages) in [("demo", "gcc fuse3"), ("test", "gcc fuse3 golang-go jq strace")] {
+    let expected = [("demo", "gcc fuse3"), ("test", "gcc fuse3 golang-go jq strace xz-utils")];
+    for (script, packages) in expected {
         let case = bare_machine();
         let output = run_script(&case, script, None);
         assert_eq!(installed(&case).as_deref(), Some(packages), "{output}");

@@ -35,7 +35,7 @@ transcripts! {
     #[test]
     #[ignore = "slow: scripts/test --all"]
     temporary_files_are_deleted: "9. Temporary files have filled the disk",
-    // Quick tier: needs bbolt, etcd, fuse, jq.
+    // Quick tier: needs bbolt, etcd, fuse, jq, xz.
     #[test]
     a_member_is_deleted_in_a_mount: "10. A member was added by mistake",
     #[test]
