@@ -237,11 +237,23 @@ pub fn write_markdown(text: &str, out: &mut dyn Write) -> io::Result<()> {
     let mut roff = Roff::new();
     let mut blocks =
         Blocks { roff: &mut roff, open_block: BlockKind::Nothing, words: String::new() };
-    for line in text.lines() {
+    for line in without_comments(text).lines() {
         blocks.push_line(line);
     }
     blocks.close_block();
     roff.to_writer(out)
+}
+
+/// Removes each HTML comment, with the white space before it.
+fn without_comments(mut text: &str) -> String {
+    let mut kept = String::new();
+    while let Some((before, rest)) = text.split_once("<!--")
+        && let Some((_comment, after)) = rest.split_once("-->")
+    {
+        kept += before.trim_end();
+        text = after;
+    }
+    kept + text
 }
 
 /// The kind of block that the last lines belong to.
@@ -290,15 +302,9 @@ impl Blocks<'_> {
             self.push_row(cells.strip_suffix('|').unwrap_or(cells));
         } else if let Some(item) = line.strip_prefix("- ") {
             self.close_block();
-            let labelled = item.strip_prefix("**").and_then(|item| item.split_once(' '));
-            // `**LABEL Title.** Text`: the label becomes the tag, and the title stays bold.
-            let (label, width, words) = match labelled {
-                Some((label, rest)) => (label, "6", format!("**{rest}")),
-                None => ("\\(bu", "2", item.to_owned()),
-            };
-            self.roff.control("IP", [label, width]);
+            self.roff.control("IP", ["\\(bu", "2"]);
             self.open_block = BlockKind::Item;
-            self.words = words;
+            self.words = item.to_owned();
         } else if let Some((number, item)) = line.split_once(". **")
             && number.parse::<u8>().is_ok()
         {
@@ -415,7 +421,10 @@ mod tests {
             ".SH A\n.PP\none two\n.IP \\(bu 2\nx y\n.IP \\(bu 2\nz\n.PP\n.RS 4\n.EX\ncode\n  more\n\
              .EE\n.RE\n.PP\nend\n"
         );
-        assert_eq!(roff("- **N1 A title.** x\n  [y](z)\n"), ".IP N1 6\n\\fBA title.\\fR x y\n");
+        assert_eq!(
+            roff("- **A title.** x <!-- N1 -->\n  [y](z)\n  <!-- N2 N3 -->\n\nend"),
+            ".IP \\(bu 2\n\\fBA title.\\fR x y\n.PP\nend\n"
+        );
         assert_eq!(
             roff("| a | b |\n| --- | --- |\n| `x` | is *y* |\n"),
             ".TP\n\\fBx\\fR\nis \\fIy\\fR\n"

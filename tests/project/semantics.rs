@@ -1,8 +1,12 @@
-//! Checks that each statement of the semantics in docs/ is proved by a test. A test names its
-//! statements in a comment above it: `// Proves V4, T12.`
+//! Checks that each labelled statement is proved by a test. A label stands in an HTML comment, such
+//! as `<!-- V4 -->`, in a page or in a doc comment. A test names its statements in a comment above
+//! it: `// Proves V4, T12.`
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs;
+use std::sync::LazyLock;
+
+use regex::Regex;
 
 use crate::sources::{self, root};
 
@@ -12,31 +16,30 @@ fn read_page(page: &str) -> String {
     fs::read_to_string(root().join(page)).unwrap()
 }
 
-/// Returns the labels of the statements, each of which starts with `- **LABEL Title.** `.
+/// Returns the labels in the manual, and in the doc comments of `src`.
 fn labels() -> Vec<String> {
-    statements().iter().map(|statement| label_of(statement)).collect()
+    let mut labels = labels_in(&read_page("README.md"));
+    labels.extend(labels_in(&read_page("ARCHITECTURE.md")));
+    for page in sources::files(&["docs", "src"], "md") {
+        labels.extend(labels_in(&page.text));
+    }
+    for file in sources::files(&["src"], "rs") {
+        labels.extend(labels_in(&doc_comments(&file.text)));
+    }
+    labels
 }
 
-/// Returns the text of each statement, without the `- ` of its list item.
-fn statements() -> Vec<String> {
-    let mut statements = Vec::new();
-    for page in PAGES {
-        let text = read_page(page);
-        let (_contents, sections) = text.split_once("\n## ").unwrap();
-        for item in sections.split("\n- ").skip(1) {
-            let statement = item.split("\n\n").next().unwrap();
-            statements.push(statement.to_owned());
-        }
-    }
-    statements
+/// Returns the labels in `markdown`. A comment can have several, as in `<!-- V4 T12 -->`.
+fn labels_in(markdown: &str) -> Vec<String> {
+    static COMMENT: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new("<!-- ((?:[A-Z][0-9]+ )+)-->").unwrap());
+    let lists = COMMENT.captures_iter(markdown).map(|found| found.get(1).unwrap().as_str());
+    lists.flat_map(str::split_whitespace).map(str::to_owned).collect()
 }
 
-fn label_of(statement: &str) -> String {
-    let heading = statement.strip_prefix("**").and_then(|rest| rest.split_once(".** "));
-    match heading.and_then(|(heading, _)| heading.split_once(' ')) {
-        Some((label, _title)) => label.to_owned(),
-        None => panic!("no label and title: {statement}"),
-    }
+fn doc_comments(source: &str) -> String {
+    let is_doc_comment = |line: &&str| line.starts_with("///") || line.starts_with("//!");
+    source.lines().map(str::trim_start).filter(is_doc_comment).collect()
 }
 
 /// Returns the tests in `source` that name statements, each with its labels.
@@ -86,16 +89,12 @@ fn every_statement_is_proved_by_a_test() {
     assert!(proved.is_empty(), "there are no such statements: {proved:?}");
 }
 
-/// A `// Proves` comment vouches for a whole statement, so a statement must stay small.
 #[test]
-fn no_statement_has_more_than_five_lines() {
-    let statements = statements();
-    let long: Vec<_> = statements
-        .iter()
-        .filter(|text| text.lines().count() > 5)
-        .map(|statement| label_of(statement))
-        .collect();
-    assert!(long.is_empty(), "split {long:?}");
+fn a_label_counts_in_a_page_and_in_a_doc_comment() {
+    let page = "Text. <!-- V4 -->\n<!-- before: cp A1 B2 -->\n<!-- T12 K3 -->\nU5";
+    assert_eq!(labels_in(page), ["V4", "T12", "K3"]);
+    let source = "//! <!-- V4 -->\n    /// Text. <!-- T12 -->\n// <!-- K3 -->\nf(\"<!-- U5 -->\");";
+    assert_eq!(labels_in(&doc_comments(source)), ["V4", "T12"]);
 }
 
 #[test]

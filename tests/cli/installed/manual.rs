@@ -148,22 +148,22 @@ fn the_semantics_page_has_every_statement() {
         include_str!("../../../docs/reference/semantics.md"),
         include_str!("../../../docs/reference/semantics-etcd.md"),
     );
-    let labels: Vec<_> = semantics
+    let titles: Vec<_> = semantics
         .lines()
-        .filter_map(|line| Some(line.strip_prefix("- **")?.split_once(' ')?.0))
+        .filter_map(|line| Some(line.strip_prefix("- **")?.split_once("**")?.0))
         .collect();
-    assert!(labels.len() > 50, "{labels:?}");
-    for label in labels {
-        assert!(text.contains(&format!("\n       {label} ")), "no {label} in {text}");
+    assert!(titles.len() > 50, "{titles:?}");
+    // man(1) pads, breaks and hyphenates lines.
+    let letters = |text: &str| text.replace(|c: char| !c.is_ascii_alphanumeric(), "");
+    let page = letters(text);
+    for title in titles {
+        assert!(page.contains(&letters(title)), "no {title} in {text}");
     }
-    for part in [
-        "\nError codes\n",
-        "\n   Recovery after a crash\n",
-        " N1    Text",
-        "\nEncryption at rest\n",
-    ] {
+    for part in ["\nError codes\n", "\n   Recovery after a crash\n", "\nEncryption at rest\n"] {
         assert!(text.contains(part), "no {part} in {text}");
     }
+    let label = regex::Regex::new(r"\b[A-Z][0-9]{1,3}\b|<!--").unwrap();
+    assert_eq!(label.find(text), None);
 }
 
 /// Returns the long options that `text` mentions.
