@@ -52,10 +52,10 @@ impl Discarded {
                 Note::warning(
                     "etcd has taken other writes since, so the discarded ones cannot be replayed",
                 ),
-                Note::hint("to accept their loss, move the .broken file out of the WAL directory"),
                 Note::hint("to read their keys").run(format!(
                     "mkdir -p OLD/member/wal && cp {shown} OLD/member/wal/{name} && {get}"
                 )),
+                Note::hint("to accept their loss, move the .broken file out of the WAL directory"),
             ]
         } else {
             vec![Note::hint("put the entries back, and check again").run(format!(
