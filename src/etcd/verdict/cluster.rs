@@ -19,7 +19,6 @@ use crate::etcd::meta::AlarmKind;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::open;
 use crate::etcd::repair::continuation::{RepairCommand, RepairPlanner};
-use crate::fs::copy::snapshot_hash;
 use crate::fs::database::OpenMode;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::terminal::progress::ProgressReporter;
@@ -218,8 +217,8 @@ impl<'a> ClusterVerdict<'a> {
         Ok(ClusterVerdict { cluster_id, directories, comparison, repairs })
     }
 
-    /// Checks the pages and records of one member of each side. The other members are left out to
-    /// limit the cost, so an error that only one of them has can go unnoticed.
+    /// Checks the freelist and the records of one member of each side. The other members are left
+    /// out to limit the cost, so such an error that only one of them has can go unnoticed.
     fn check_representatives(&mut self, members: &[MemberState<'_>], keys: &Arc<EncryptionKeys>) {
         for choice in &self.comparison.choices {
             let number = self.representative(choice);
@@ -227,8 +226,7 @@ impl<'a> ClusterVerdict<'a> {
             if let Ok(DirectoryVerdict::Sound(sound)) = &mut directory.verdict
                 && let Some(database) = members[number].database
             {
-                let pages =
-                    snapshot_hash::check(database, &ProgressReporter::shown(directory.path));
+                let pages = sound.check_pages(database, &ProgressReporter::shown(directory.path));
                 sound.add_page_findings(&pages.findings);
                 sound.check_records(database, keys);
             }

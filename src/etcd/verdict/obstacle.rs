@@ -17,7 +17,7 @@ pub enum Obstacle {
     FullDisk(FullDisk),
     /// etcd's user cannot open some files.
     Inaccessible(Inaccessible),
-    /// The database file has this error outside of etcd's records, for example in its freelist.
+    /// The database file has this error, which hides no key; for example, a wrong freelist.
     CorruptPage(String),
     /// etcd cannot decode a record that it reads at its start.
     CorruptRecord,
@@ -77,6 +77,21 @@ impl Obstacle {
     /// Returns true if etcd cannot run, whatever its database holds.
     pub(super) fn prevents_start(&self) -> bool {
         matches!(self, Obstacle::Removed | Obstacle::FullDisk(_) | Obstacle::Inaccessible(_))
+    }
+
+    /// Returns true if etcd does not start, or may not, as long as the obstacle lasts.
+    pub(super) fn endangers_start(&self) -> bool {
+        match self {
+            Obstacle::Removed
+            | Obstacle::FullDisk(_)
+            | Obstacle::Inaccessible(_)
+            | Obstacle::CorruptPage(_)
+            | Obstacle::CorruptRecord => true,
+            Obstacle::Alarm(_)
+            | Obstacle::UnusableObjects(_)
+            | Obstacle::InconsistentRecords
+            | Obstacle::NeedsPeers { .. } => false,
+        }
     }
 
     /// Describes the effect, as a clause.
