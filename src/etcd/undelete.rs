@@ -362,7 +362,7 @@ impl Undelete<'_> {
 
     /// Returns the command line that reads the same sources with the same keys.
     pub fn command(&self) -> CommandLine {
-        let command = CommandLine::on("etcd undelete", &self.source.database);
+        let command = CommandLine::on("etcd undelete", &self.source.database).next_step();
         match self.from {
             Some(from) => command.path_option("--from", from).flag_if(self.source.force, "--force"),
             None => command,
@@ -372,7 +372,8 @@ impl Undelete<'_> {
     /// Returns the command line that goes on with `output`, which has the result of this one. The
     /// output has no WAL, so a data directory supplies its older values.
     fn command_on_output(&self, output: &Path) -> CommandLine {
-        let command = self.with_key_files(CommandLine::new("etcd undelete").path(output));
+        let command =
+            self.with_key_files(CommandLine::new("etcd undelete").path(output).next_step());
         let database = self.source.database.as_path();
         match self.from.or(database.is_dir().then_some(database)) {
             Some(from) => command.path_option("--from", from).flag_if(self.source.force, "--force"),
@@ -387,7 +388,7 @@ impl Undelete<'_> {
 
     /// Returns the command line that selects the same keys, and replaces their live values.
     pub fn command_to_overwrite<T>(&self, history: &LoadedHistory<T>) -> CommandLine {
-        let mut command = history.command.clone().flag("--overwrite");
+        let mut command = history.command.clone().flag("--overwrite").retry();
         for first in self.incidents {
             command = command.option("--incident", first);
         }

@@ -3,12 +3,16 @@
 //! Every such command is built here. A database that the user has named is printed as it was
 //! typed, with each of its opening options that the advised command takes. After the user has given
 //! `--output`, an advised command gets that option too, so that it spares the original.
+//!
+//! A command with the user's own subcommand is a retry. It keeps the user's precautions: `--dry-run`,
+//! `--strict`, and a `--backup` that is not written yet. The next step after a success is no retry,
+//! and its caller says so.
 
 use std::ffi::{OsStr, OsString};
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use super::invocation::{self, Audience, NamedDatabase, ProcessInvocation, Word};
+use super::invocation::{self, Audience, NamedDatabase, Precautions, ProcessInvocation, Word};
 use super::text::quote::Quotable;
 
 /// The tests set this variable, so that advice which the argument parser refuses is a panic.
@@ -25,6 +29,18 @@ pub struct CommandLine {
     args: Vec<Argument>,
     /// The user's options that the command must not get.
     left_out: Vec<&'static str>,
+    role: Role,
+}
+
+/// The relation of an advised command to the user's command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Role {
+    /// The command is a retry if it has the user's subcommand, and may write.
+    BySubcommand,
+    /// The command does the work that the user's command has not done.
+    Retry,
+    /// The command does other work, or follows a success.
+    NextStep,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,7 +74,7 @@ impl Argument {
 impl CommandLine {
     /// Starts the subcommand `name`, such as `umount` or `etcd restore`.
     pub fn new(name: &'static str) -> Self {
-        CommandLine { name, args: Vec::new(), left_out: Vec::new() }
+        CommandLine { name, args: Vec::new(), left_out: Vec::new(), role: Role::BySubcommand }
     }
 
     /// Starts the subcommand `name` with `database` as its first operand.
@@ -136,10 +152,20 @@ impl CommandLine {
         self.with(Argument::Option { flag, value: Some(Word::Placeholder(name)) })
     }
 
-    /// Leaves out an opening option, or the `--output`, that the user has given.
+    /// Leaves out an opening option, a precaution, or the `--output` that the user has given.
     pub fn without(mut self, flag: &'static str) -> Self {
         self.left_out.push(flag);
         self
+    }
+
+    /// Makes the command keep the user's precautions, whatever its subcommand is.
+    pub fn retry(self) -> Self {
+        CommandLine { role: Role::Retry, ..self }
+    }
+
+    /// Makes the command drop the user's precautions, although it may have the same subcommand.
+    pub fn next_step(self) -> Self {
+        CommandLine { role: Role::NextStep, ..self }
     }
 
     /// Returns true if the argument parser accepts the command.
@@ -185,8 +211,8 @@ impl CommandLine {
     }
 
     /// Returns the command with the typed name and the opening options of its databases, and with
-    /// the user's destination. The argument parser decides which options fit, so that no list has
-    /// to be kept up to date.
+    /// the user's destination and precautions. The argument parser decides which options fit, so
+    /// that no list has to be kept up to date.
     fn completed(&self, invocation: &ProcessInvocation, reader: Audience) -> CommandLine {
         let mut command = self.clone();
         let mut named = Vec::new();
@@ -212,7 +238,7 @@ impl CommandLine {
         };
         let opening = opening.iter().map(|option| (option.flag, option.value.clone()));
         let output = self.destination(invocation).map(|file| (OUTPUT, Some(Word::Path(file))));
-        for (flag, value) in opening.chain(output) {
+        for (flag, value) in opening.chain(output).chain(self.precautions(invocation)) {
             if self.has_flag(flag) || self.left_out.contains(&flag) {
                 continue;
             }
@@ -222,6 +248,39 @@ impl CommandLine {
             }
         }
         command
+    }
+
+    /// Returns the user's precautions as options, if this command is a retry.
+    fn precautions(&self, invocation: &ProcessInvocation) -> Vec<(&'static str, Option<Word>)> {
+        if !self.is_retry(invocation) {
+            return Vec::new();
+        }
+        let Precautions { is_dry_run, is_strict, backup } = &invocation.precautions;
+        // A backup never lies inside the mount, so a mount daemon does not wait for itself here.
+        let unwritten = backup.clone().filter(|file| file.symlink_metadata().is_err());
+        let options = [
+            is_dry_run.then_some(("--dry-run", None)),
+            is_strict.then_some(("--strict", None)),
+            unwritten.map(|file| ("--backup", Some(Word::Path(file)))),
+        ];
+        options.into_iter().flatten().collect()
+    }
+
+    fn is_retry(&self, invocation: &ProcessInvocation) -> bool {
+        match self.role {
+            Role::Retry => true,
+            Role::NextStep => false,
+            Role::BySubcommand => {
+                // `--help` works on no file, and a repeated command line has its options already.
+                let has_file = self.args.iter().any(|arg| arg.path().is_some());
+                let is_repeated = self.args.iter().any(|arg| matches!(arg, Argument::Repeated(_)));
+                let is_read_only_mount = self.name.is_empty() && self.has_flag("-r");
+                self.name == invocation.subcommand
+                    && has_file
+                    && !is_repeated
+                    && !is_read_only_mount
+            }
+        }
     }
 
     /// Returns the user's `--output`, unless this command works on that file or on no file.
@@ -293,6 +352,8 @@ mod tests {
         ];
         let invocation = ProcessInvocation {
             args: Vec::new(),
+            subcommand: String::new(),
+            precautions: Precautions::default(),
             directory: None,
             paths: Vec::new(),
             databases: vec![NamedDatabase {

@@ -23,6 +23,10 @@ thread_local! {
 pub struct ProcessInvocation {
     /// The arguments, without the program's name.
     pub args: Vec<OsString>,
+    /// The subcommand, such as `etcd get`; empty for a mount.
+    pub subcommand: String,
+    /// The options that limit the harm of a mistake.
+    pub precautions: Precautions,
     /// The working directory.
     pub directory: Option<PathBuf>,
     /// The arguments that are paths.
@@ -37,6 +41,17 @@ pub struct ProcessInvocation {
     pub reader: Audience,
     /// Returns true if the argument parser accepts these arguments.
     pub is_valid: fn(&[OsString]) -> bool,
+}
+
+/// The options that the retry of a refused command keeps.
+#[derive(Debug, Clone, Default)]
+pub struct Precautions {
+    /// `--dry-run`
+    pub is_dry_run: bool,
+    /// `--strict`
+    pub is_strict: bool,
+    /// The absolute path of `--backup`.
+    pub backup: Option<PathBuf>,
 }
 
 /// A database as the user named it.
@@ -180,6 +195,8 @@ mod tests {
     fn shown(typed: &str, resolved: &str, path: &str) -> String {
         let invocation = ProcessInvocation {
             args: Vec::new(),
+            subcommand: String::new(),
+            precautions: Precautions::default(),
             directory: Some("/home/me".into()),
             paths: vec![typed.into()],
             databases: vec![NamedDatabase {

@@ -49,7 +49,7 @@ pub fn state_before(path: &Path, current: &Snapshot, txid: u64) -> Result<Snapsh
             Note::hint(format!(
                 "you have no record of {txid} for this file; see what can be undone"
             ))
-            .run(CommandLine::on("undo", path))
+            .run(CommandLine::on("undo", path).next_step())
         };
         return Err(Failure::new(format!("cannot undo transaction {txid}: {why}"), next));
     }

@@ -81,7 +81,8 @@ pub(crate) fn explain(
         notes.push(Note::warning("do not delete *.wal files"));
         notes.extend(directory.spare_segment_hints(&disk.directory));
     }
-    let elsewhere = command.placeholder_option("--output", "/OTHER/DISK/etcd");
+    // With --output the damaged files stay, and a backup would only need more space.
+    let elsewhere = command.without("--backup").placeholder_option("--output", "/OTHER/DISK/etcd");
     notes.push(Note::hint("make room, or use another disk").run(elsewhere));
     Some(not_repaired(&what).with_all(notes))
 }

@@ -76,16 +76,6 @@ impl Destination {
         }
     }
 
-    /// Makes `command`, which is advised in place of the user's, write where that would have.
-    pub fn add_to(&self, command: CommandLine) -> CommandLine {
-        let files = [("--output", self.output()), ("--backup", self.backup())];
-        files
-            .into_iter()
-            .filter_map(|(flag, file)| Some((flag, file?)))
-            .fold(command, |command, (flag, file)| command.path_option(flag, file))
-            .flag_if(*self == Destination::DryRun, "--dry-run")
-    }
-
     /// Returns the file of `--backup`.
     pub fn backup(&self) -> Option<&Path> {
         match self {

@@ -57,7 +57,10 @@ impl Store {
     fn full_disk_advice(&self) -> Vec<Note> {
         let mut hints = vec![Note::hint(MAKE_ROOM)];
         if self.vfs.journal_path().is_some() {
-            let recover = self.recover_command(self.path()).placeholder_option("--output", "FILE");
+            let recover = self
+                .recover_command(self.path())
+                .without("--backup")
+                .placeholder_option("--output", "FILE");
             let text = "or, once it is unmounted, put the edits into a copy on another disk";
             hints.push(Note::hint(text).run(recover));
         } else if !self.is_mount() {

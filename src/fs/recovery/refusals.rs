@@ -34,10 +34,7 @@ fn recover_to_destination(store: &Store, how: &'static str, journal: &Path) -> C
     let mut command = recover_command(how, store.path(), journal);
     // Any other command is repeated after the recovery, and needs its `--backup` then.
     if store.is_mount() {
-        command = command.flag_if(store.policy.strict, "--strict");
-        if let Some(file) = store.unwritten_backup() {
-            command = command.path_option("--backup", file);
-        }
+        command = command.retry();
     }
     match store.route.output() {
         Some(file) => command.path_option("--output", file),
