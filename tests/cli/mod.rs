@@ -36,6 +36,7 @@ mod printer;
 mod ranges;
 #[path = "../released/program.rs"]
 mod released;
+mod retries;
 mod script_mistakes;
 #[cfg(feature = "mount")]
 mod scripts;

@@ -5,6 +5,7 @@
 mod accidents;
 mod advice;
 mod audit;
+mod bad_sectors;
 mod cleared_alarm;
 mod clusters;
 mod copied_backup;

@@ -4,9 +4,11 @@
 mod attempts;
 mod hints;
 mod history;
+mod incomplete_backups;
 mod lost_wal;
 mod next_steps;
 mod operator;
+mod order;
 mod running;
 mod tasks;
 

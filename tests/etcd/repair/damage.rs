@@ -182,7 +182,8 @@ impl MemberFiles {
         });
     }
 
-    fn change_pages_with(&self, text: &str, change: impl Fn(&mut [u8])) {
+    /// Changes each page of the database, used or free, that contains `text`.
+    pub fn change_pages_with(&self, text: &str, change: impl Fn(&mut [u8])) {
         let mut bytes = fs::read(self.db()).expect("the database is readable");
         let mut changed = 0;
         for page in bytes.chunks_mut(PAGE).filter(|page| contains(page, text)) {

@@ -7,7 +7,7 @@ use rustix::fs::{FlockOperation, fcntl_lock};
 use serde_json::json;
 
 use super::damage::{MemberFiles, overwrite, truncate};
-use super::{assert_exact, call, fill, fingerprint, put, read_keys, set_alarm};
+use super::{assert_exact, call, fill, fingerprint, printed_after, put, read_keys, set_alarm};
 use crate::common::case::signal;
 use crate::common::mount::BOLTFS;
 use crate::common::process::free_url;
@@ -195,6 +195,24 @@ fn a_wal_that_is_not_safe_to_continue_stays_unchanged() {
     let before = member.wal_bytes();
     assert_contains(&dirs.sh(compact), "alarm stays");
     assert_eq!(member.wal_bytes(), before);
+}
+
+// Proves K455.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_later_compaction_repeats_the_warning_until_its_cure_has_run() {
+    let member = FullMember::with_alarms(1);
+    member.dirs.sh("mv d/member/wal wal; boltfs etcd compact d; mv wal d/member/wal");
+    let before = member.wal_bytes();
+    let report = member.dirs.exits(0, "etcd compact d");
+    assert_contains(&report, "nothing to compact");
+    put(&Gateway::new(&member.dirs.start("d")), "/app/k000", "accepted");
+    assert_contains(&member.dirs.exits(0, "etcd compact d"), "the WAL keeps the alarm");
+    assert!(member.wal_bytes().starts_with(&before));
+
+    member.dirs.sh(printed_after(&report, "stop etcd and run"));
+    assert!(!member.dirs.exits(0, "etcd compact d").contains("alarm"));
+    assert_eq!(member.dirs.keys_served("d")[&b"/app/k000"[..]].value, b"accepted");
 }
 
 // Proves K456.

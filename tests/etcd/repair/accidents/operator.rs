@@ -1,8 +1,8 @@
-//! An operator who runs `boltfs check`, and then every printed step, with the backup at hand.
+//! An operator who runs `boltfs check`, and then the printed hints in order, with the backup at hand.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use super::history::{Accident, Backup, Fate, Ledger, State, read_state};
@@ -14,6 +14,9 @@ use crate::common::temp::TempDir;
 use crate::etcd::repair::sides::{SideRow, side_rows};
 
 const FROM_BACKUP: &str = " --from backup.db";
+/// The operator checks all members that are left at once, so there are no others.
+const FALSE_CONDITIONS: [&str; 2] =
+    ["if the others have quorum", "if quorum is lost and several members are left"];
 const MEMBERS: [&str; 3] = ["m0", "m1", "m2"];
 
 /// The result of following the advice.
@@ -82,8 +85,15 @@ fn hints(report: &str) -> Vec<Hint<'_>> {
         Hint { text, command: start.map(|at| &text[at + 2..]), is_numbered: step.is_some() }
     };
     let hints = report.lines().filter_map(|line| line.strip_prefix("hint: "));
-    // The operator checks all members that are left, so no others have quorum.
-    hints.filter(|hint| !hint.starts_with("if the others have quorum")).map(parse).collect()
+    hints
+        .filter(|hint| !FALSE_CONDITIONS.iter().any(|it| hint.starts_with(it)))
+        .map(parse)
+        .collect()
+}
+
+/// Returns the first hint of `report` that has a command. The hints before it prepare that command.
+fn first_with_command(report: &str) -> Option<Hint<'_>> {
+    hints(report).into_iter().find(|hint| hint.command.is_some())
 }
 
 /// Iterates over the members whose directories `text` names.
@@ -118,6 +128,11 @@ impl<'a> Operator<'a> {
     pub fn recover(mut self) -> Recovery {
         self.check(&format!("boltfs check {}", self.paths.join(" ")));
         self.recovery
+    }
+
+    /// Returns the path of a file in the operator's working directory.
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.place.join(name)
     }
 
     /// Reads the keys in the database of the data directory `path`.
@@ -185,17 +200,17 @@ impl<'a> Operator<'a> {
         });
         self.recovery.is_undecided |= report.contains("the cluster is split");
         let steps: Vec<_> = hints.iter().filter(|hint| hint.is_numbered).collect();
-        let last_text = hints.last().map_or("", |hint| hint.text);
+        let first_text = hints.first().map_or("", |hint| hint.text);
         let quorum = self.accident.fates.len() / 2 + 1;
         if !steps.is_empty() {
             let commands: Vec<_> = steps.iter().map(|step| step.command.expect(&report)).collect();
             self.follow(&commands.join(" && "));
-        } else if let Some((_, rest)) = last_text.split_once("quorum: start the members ") {
+        } else if let Some((_, rest)) = first_text.split_once("quorum: start the members ") {
             let (sound, _) = rest.split_once(" and replace").expect(&report);
             self.start_old_members(members_in(sound).collect());
             self.recovery.claims_no_loss = true;
         } else if let Some(command) =
-            own_side.map(|side| side.command).or_else(|| hints.last()?.command)
+            own_side.map(|side| side.command).or_else(|| first_with_command(&report)?.command)
         {
             self.follow(command);
         } else if output.is_success() && paths.len() < quorum {
@@ -221,7 +236,7 @@ impl<'a> Operator<'a> {
         self.recovery.state = Some(self.read_state("new"));
     }
 
-    /// Runs `printed` with the backup. After a refusal, runs the command on its last line.
+    /// Runs `printed` with the backup. After a refusal, runs the first advised command.
     fn follow(&mut self, printed: &str) {
         if printed.contains("boltfs check ") {
             return self.check(printed);
@@ -240,6 +255,7 @@ impl<'a> Operator<'a> {
                 if let Some(repaired) = repaired {
                     self.recovery.report = Some(repaired.to_owned());
                     self.read_report_file(repaired);
+                    self.take_hints_before_start(repaired);
                 }
                 // The restore of a backup claims only the state of that backup.
                 self.recovery.claims_no_loss = !command.starts_with("boltfs etcd restore")
@@ -247,14 +263,24 @@ impl<'a> Operator<'a> {
                 return self.follow_steps(&report, &member);
             }
             let is_foreign = matches!(self.accident.backup, Backup::Foreign(_));
-            command = match hints(&report).last() {
+            command = match first_with_command(&report) {
                 // boltfs cannot tell whose backup this is, and leaves the answer to the operator.
                 Some(hint) if is_foreign && hint.text.contains("if backup.db is") => {
                     printed.to_owned()
                 }
-                Some(Hint { command: Some(next), .. }) => (*next).to_owned(),
+                Some(Hint { command: Some(next), .. }) => next.to_owned(),
                 _ => return,
             };
+        }
+    }
+
+    /// Runs the `boltfs` commands that a repair advises. The operator has no further backup.
+    fn take_hints_before_start(&mut self, report: &str) {
+        for hint in hints(report).iter().filter(|hint| !hint.is_numbered) {
+            let command = hint.command.filter(|it| it.starts_with("boltfs "));
+            if let Some(command) = command.filter(|it| !it.contains("SNAPSHOT")) {
+                self.run(command);
+            }
         }
     }
 

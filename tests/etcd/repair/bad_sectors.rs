@@ -1,0 +1,129 @@
+//! Damage that leaves every record of etcd's database readable: a wrong page header, or a bad
+//! sector inside a Kubernetes object.
+
+use serde_json::Value;
+
+use super::damage::MemberFiles;
+use super::load::small_etcd;
+use super::{assert_exact, boltfs, exits_unchanged, fill, printed_after, put, read_keys, save};
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::DataDirs;
+use crate::etcd::support::data_dirs::WalSpan::Recent;
+use crate::etcd::support::gateway::Gateway;
+
+// Offsets in a page header.
+const COUNT: usize = 10;
+const OVERFLOW: usize = 12;
+
+const SECRET: &str = "/registry/secrets/default/s";
+
+fn first_hint(report: &str) -> &str {
+    report.lines().find(|line| line.starts_with("hint: ")).expect(report)
+}
+
+// Proves K701.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_wrong_page_header_is_repaired_with_all_keys() {
+    let changes: [fn(&mut [u8]); 4] = [
+        |page| page[COUNT] -= 1,
+        |page| page[COUNT] = 1,
+        |page| page[COUNT] = 0,
+        |page| page[OVERFLOW] |= 1,
+    ];
+    for (change, flags) in changes.into_iter().zip(["", "--force-new-cluster"].into_iter().cycle())
+    {
+        let (dirs, source, d) = small_etcd(Recent);
+        // The WAL lacks this key. A defragmented file has no other copy of its page.
+        dirs.sh("boltfs compact d/member/snap/db --in-place");
+        d.change_pages_with("value102-", change);
+        assert_contains(&dirs.exits(1, "check d"), "is damaged");
+        dirs.exits(0, &format!("repair d {flags}"));
+        dirs.exits(0, "check d");
+        assert_exact(&source.keys, &dirs.keys_served("d"));
+    }
+}
+
+// Proves K701.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_received_database_with_a_wrong_page_header_is_no_source() {
+    let (dirs, source, d) = small_etcd(Recent);
+    dirs.sh("cp d/member/snap/db intact");
+    d.change_pages_with("value102-", |page| page[COUNT] -= 1);
+    dirs.sh(
+        "mv d/member/snap/db d/member/snap/0000000000000001.snap.db; mv intact d/member/snap/db",
+    );
+    d.zero_meta_pages();
+    dirs.exits(0, "repair d");
+    assert_exact(&source.keys, &dirs.keys_served("d"));
+}
+
+// Proves K702.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_backup_mends_an_object_with_a_bad_sector() {
+    let dirs = DataDirs::new();
+    dirs.sh(r#"{ printf 'apiVersion: v1\nkind: Secret\nmetadata: {name: s, namespace: default}\ndata:\n'
+               printf '  entry%s: dmFsdWV2YWx1ZQ==\n' $(seq 10 90); } | boltfs etcd encode - >value"#);
+    let etcd = dirs.start("first");
+    put(&Gateway::new(&etcd), SECRET, std::fs::read(dirs.case.join("value")).unwrap());
+    save(&etcd, "first.snapshot");
+    etcd.kill();
+    // The WAL of the restored cluster lacks the put.
+    dirs.restore("first.snapshot", "d");
+    let etcd = dirs.start("d");
+    fill(&Gateway::new(&etcd), 0..5);
+    save(&etcd, "backup");
+    fill(&Gateway::new(&etcd), 5..10);
+    let truth = read_keys(&Gateway::new(&etcd));
+    etcd.stop();
+    MemberFiles(dirs.case.join("d")).change_pages_with("entry20", |page| {
+        let at = page.windows(7).position(|bytes| bytes == b"entry20").unwrap();
+        page[at..at + 512].fill(0);
+    });
+
+    let report = dirs.exits(1, "check d");
+    let repair = printed_after(first_hint(&report), "from it").replace("SNAPSHOT", "backup");
+    exits_unchanged(&dirs.case, "d", 0, "repair d --from backup --dry-run");
+    dirs.sh(&repair);
+    dirs.exits(0, "check d");
+    assert_exact(&truth, &dirs.keys_served("d"));
+}
+
+// Proves K702.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_bad_object_of_a_client_leads_to_its_removal() {
+    let dirs = DataDirs::stopped_after(&[], |etcd| fill(&Gateway::new(etcd), 0..3));
+    dirs.sh("boltfs rm d /app/k001");
+    let etcd = dirs.start("d");
+    fill(&Gateway::new(&etcd), 3..5);
+    save(&etcd, "backup");
+    put(&Gateway::new(&etcd), SECRET, b"k8s\0\xff\xff");
+    etcd.stop();
+    // An old `member` makes an unused input a refusal.
+    for status in [1, 0] {
+        let report = exits_unchanged(&dirs.case, "d", status, "repair d --from backup");
+        assert_contains(first_hint(&report), "remove the objects");
+        dirs.sh("rm -rf d/member.old-*");
+    }
+}
+
+// Proves K703.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn json_calls_no_directory_sound_from_which_etcd_does_not_start() {
+    let (dirs, _, _) = small_etcd(Recent);
+    let is_sound = || {
+        let output = boltfs(&dirs.case, "check d --json");
+        serde_json::from_slice::<Value>(&output.stdout).unwrap()["data_directory"]["is_sound"]
+            .take()
+    };
+    assert_eq!(is_sound(), true);
+    dirs.sh(
+        "cp d/member/snap/db db; boltfs put db alarm/garbage --force <<<x; cp db d/member/snap",
+    );
+    assert_eq!(dirs.keys_if_started("d"), None);
+    assert_eq!(is_sound(), false);
+}
