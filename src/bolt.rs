@@ -66,9 +66,12 @@ pub mod page;
 pub(crate) mod pageset;
 #[doc(hidden)]
 pub mod text;
+pub(crate) mod unread;
 
 // Reading a committed state.
 pub(crate) mod cursor;
+#[cfg_attr(not(feature = "cli"), allow(dead_code))]
+pub(crate) mod failed_files;
 pub(crate) mod file;
 pub(crate) mod layer;
 pub(crate) mod layered;

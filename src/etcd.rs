@@ -15,7 +15,7 @@
 //! | [`directory`], `datadir` | the layout of a data directory; its files, and a new `member` |
 //! | `open` | opens the database of any command, with the WAL if there is one |
 //! | `verdict` | whether etcd will work from a data directory, or from those of several members |
-//! | [`repair`], `restore`, [`salvage`] | the recovery of a damaged directory or database |
+//! | [`repair`], `rescue`, `restore`, [`salvage`] | the recovery of a damaged directory or database |
 //! | `compact`, [`redact`], [`undelete`], `api` | the commands of those names, and `etcd shell` |
 
 pub(crate) mod api;
@@ -35,6 +35,7 @@ mod raw_edits;
 pub mod redact;
 pub mod release;
 pub mod repair;
+pub(crate) mod rescue;
 pub(crate) mod restore;
 pub mod salvage;
 pub mod startup;

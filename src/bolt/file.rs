@@ -3,8 +3,9 @@
 //! All other code reads a database through a [`Map`] and writes it through a [`Disk`], so that
 //! tests can substitute a disk that loses, tears or fails writes.
 
+use super::failed_files;
 use super::layer::Layer;
-use super::map::Map;
+use super::map::{Map, record_loss_after};
 use rustix::fs::OFlags;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
@@ -190,14 +191,15 @@ impl Disk for DbFile {
 
     fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()> {
         match &self.layer {
-            None => FileExt::read_exact_at(&*self.file, buf, offset),
+            None => FileExt::read_exact_at(&*self.file, buf, offset)
+                .inspect_err(|e| failed_files::record_error(&self.file, e)),
             Some(layer) => layer.read_exact_at(&self.file, buf, offset),
         }
     }
 
     fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
         self.verify_not_layered()?;
-        FileExt::write_all_at(&*self.file, buf, offset)
+        FileExt::write_all_at(&*self.file, buf, offset).inspect_err(|e| record_loss_after(e, buf))
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {

@@ -5,6 +5,8 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
+use super::failed_files;
+
 /// A file that is read instead of the database file, except for one range in the middle.
 #[derive(Debug)]
 pub struct Layer {
@@ -29,7 +31,7 @@ impl Layer {
             };
             let count = (end - at).min(rest.len() as u64) as usize;
             let (piece, remainder) = rest.split_at_mut(count);
-            file.read_exact_at(piece, at)?;
+            file.read_exact_at(piece, at).inspect_err(|e| failed_files::record_error(file, e))?;
             rest = remainder;
             at += count as u64;
         }

@@ -4,6 +4,7 @@ use clap::error::{ContextKind, ErrorKind};
 
 use crate::fs::commit::report::CommitReport;
 use crate::fs::database::doubt::DatabaseDoubt;
+use crate::fs::database::read_errors::drop_outdated_hints;
 use crate::host::failure::Failure;
 use crate::host::terminal::message::Message;
 use crate::host::terminal::printer::say;
@@ -40,8 +41,9 @@ impl From<Failure> for Failed {
 
 /// Prints the report of a commit or discard, and returns its exit status.
 pub fn reported(report: CommitReport) -> u8 {
-    say(&report.message);
-    report.exit_status()
+    let status = report.exit_status();
+    say(if report.failed { drop_outdated_hints(report.message) } else { report.message });
+    status
 }
 
 /// Prints clap's usage error, help or version, and returns the exit status.

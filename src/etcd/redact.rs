@@ -89,6 +89,7 @@ impl RedactRequest {
             opened.locked(Etcd::of(&opened.snapshot)),
             destination,
         )?;
+        job.guard_unread_pages()?;
         let stored_paths = self.stored_paths(&opened)?;
         let redaction = self.redaction(job.base(), keys, stored_paths);
         write_copy(&redaction, &job)?;

@@ -29,9 +29,12 @@ use super::open::{self, Access, Opened, WalMode, verify_etcd};
 use super::program::Etcd;
 use super::repair::ownership::{Ownership, ownership};
 use crate::bolt::Snapshot;
+use crate::bolt::lost_writes::find_unread_page;
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::CommitPolicy;
+use crate::fs::database::advice::salvage_command;
+use crate::fs::database::read_errors;
 use crate::fs::overlay::{Ino, NodeKind, ViewOptions};
 use crate::fs::program::names::{self, Beside, KeyKind};
 use crate::fs::program::{HistorySource, OpenTreeError, Program, TREE};
@@ -270,7 +273,7 @@ impl Undelete<'_> {
         let older_sources = self.advice_on_older_sources(&history);
         let result = read(&history, databases);
         if maps.iter().any(|(map, losses)| map.has_lost_since(*losses)) {
-            let what = "a file with the history was truncated while it was read";
+            let what = "a file with the history was truncated, or its disk fails";
             return Err(Failure::new(what, "try again").with(Note::fact("nothing was changed")));
         }
         match result {
@@ -292,7 +295,16 @@ impl Undelete<'_> {
         }
         let backup = self.open_older(&path, Access::Read)?;
         // Values are copied from the backup, so its doubts count at any size.
-        backup.opened.check(&ProgressReporter::shown(&path));
+        let report = backup.opened.check(&ProgressReporter::shown(&path));
+        let unread = find_unread_page(&backup.opened.snapshot, &report);
+        read_errors::verify_backup(from, &backup.opened.snapshot)?;
+        if let Some(e) = unread {
+            let what = format!("the backup {} is damaged: {e}", from.maybe_quote());
+            return Err(Failure::new(
+                what,
+                Note::hint("salvage it first").run(salvage_command(from)),
+            ));
+        }
         Ok(backup)
     }
 

@@ -9,6 +9,7 @@ pub(super) mod handover;
 mod inspect;
 pub mod lost_commit;
 mod lost_rollback;
+mod marks;
 pub mod output_lock;
 pub mod proof;
 mod refusal;

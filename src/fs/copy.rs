@@ -13,6 +13,7 @@ mod mirror;
 mod original;
 mod remote;
 pub(super) mod replaced;
+pub mod rescue;
 pub mod salvaged;
 pub mod snapshot_hash;
 
@@ -26,6 +27,8 @@ use super::commit::errors::{kind_of, may_be_written, write_advice};
 use super::database::OpenDatabase;
 use super::database::advice::other_temp_dir;
 use super::database::doubt::DatabaseDoubts;
+use super::database::read_errors;
+use crate::bolt::failed_files::is_disk_error;
 use crate::bolt::limits::MIN_FILE;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Layered, Meta, Snapshot};
 use crate::host::failure::{self, Failure};
@@ -190,7 +193,11 @@ fn copy_content(
 ) -> io::Result<()> {
     let size = source.file().metadata()?;
     Room::within_memory(path).verify(size.len().min(size.blocks().saturating_mul(512)))?;
-    new.fill(source.file(), &mut progress.of(Phase::Copying))?;
+    new.fill(source.file(), &mut progress.of(Phase::Copying)).inspect_err(|e| {
+        if is_disk_error(e) {
+            read_errors::probe(source.file());
+        }
+    })?;
     add_layer(new, source, progress)
 }
 

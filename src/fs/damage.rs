@@ -281,8 +281,8 @@ pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
             store.effort(),
             &ProgressReporter::default(),
         );
-        // If the file was truncated meanwhile, the findings are worthless.
-        if cancelled.load(Ordering::Relaxed) || snapshot.map().cut().is_some() {
+        // If the file has lost its end meanwhile, the findings are worthless.
+        if cancelled.load(Ordering::Relaxed) || snapshot.map().has_lost_end() {
             return;
         }
         // A commit may have reached its own verdict meanwhile, and changed the file.

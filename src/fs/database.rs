@@ -7,6 +7,7 @@ pub mod doubt;
 pub mod file_type;
 pub mod last_write;
 pub mod lost_writes;
+pub mod read_errors;
 pub mod verdict;
 
 use std::fs::{self, File};
@@ -217,7 +218,11 @@ pub fn open_file(path: &Path, mode: OpenMode) -> Result<DbFile> {
     refuse_link_to_host(path)?;
     let backup = openshift::backup_in(path)?;
     let inner = backup.as_ref().map_or(path, |backup| &backup.snapshot);
-    let open = |mode: OpenMode| mode.open(inner).map_err(|e| cannot_open(inner, mode, &e));
+    let open = |mode: OpenMode| -> Result<DbFile> {
+        let file = mode.open(inner).map_err(|e| cannot_open(inner, mode, &e))?;
+        read_errors::watch(file.file(), inner);
+        Ok(file)
+    };
     let file = open(mode);
     // An archive that the user may not write gets the same refusal as any other.
     let format = match &file {

@@ -173,6 +173,13 @@ impl CommandLine {
         invocation::current().is_none_or(|typed| self.is_valid_for(typed))
     }
 
+    /// Returns true if the command shows or commits edits that a journal or an export keeps.
+    pub fn leads_to_kept_edits(&self) -> bool {
+        matches!(self.name, "journal" | "apply")
+            || self.has_flag("--recover")
+            || self.has_flag("--recover-partial")
+    }
+
     /// Returns the line for a shell of `reader`.
     pub fn line_for(&self, reader: Audience) -> String {
         let command =

@@ -16,6 +16,7 @@ use crate::bolt::error::{Damage, Error};
 use crate::bolt::page::{Element, FIRST_DATA_PAGE, Header, Page};
 use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::{MAX_LEVELS, Reading};
+use crate::bolt::unread;
 
 /// Maximum nesting of inline buckets that is followed. bbolt never nests them.
 const MAX_INLINE_DEPTH: u32 = 256;
@@ -463,7 +464,14 @@ impl<'g, 'a> Walker<'g, 'a> {
 
     /// Reports that page `pgid` cannot be entered because of `e`, and returns `false`.
     fn report_lost_page(&mut self, pgid: u64, bounds: Bounds<'a>, e: &Error) -> bool {
+        let snapshot = self.context.snapshot;
         self.report(Kind::Unreadable, pgid, || {
+            let e = match e {
+                Error::Page { damage: Damage::Unreadable, .. } if snapshot.is_marked(pgid) => {
+                    unread::describe(pgid)
+                }
+                e => e.to_string(),
+            };
             let keys = match (bounds.first, bounds.below) {
                 (Some(a), Some(b)) => {
                     format!("; the keys from {} to before {}", show_key(a), show_key(b))

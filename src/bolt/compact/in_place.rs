@@ -157,6 +157,9 @@ fn verify_unchanged(
     let is_same = Metas::find(&map).is_ok_and(|metas| metas == *source.metas());
     // The loss count starts at 0, so this covers every loss since the file was mapped.
     let mut is_truncated = source.map().has_lost_any();
+    if source.map().has_read_error() {
+        return Err(Error::lost().into());
+    }
     for probe in probes {
         is_truncated |= !probe.is_intact(disk)?;
     }

@@ -118,8 +118,7 @@ impl LockedDb {
         let mut examination = examine(state, report);
         // A file that another program has truncated looks as if it had lost a write. The writer
         // refuses such a file, and names the real cause.
-        let is_truncated = state.map().cut().is_some();
-        if self.protects_rollback && !is_truncated {
+        if self.protects_rollback && !state.map().has_lost_end() {
             examination.compare_with_other_roots(state, &|| ());
             if let Cure::RollBack(_) = cure(state, &examination, &|| (), &examine) {
                 let why = "it has lost a write, and a commit would destroy the earlier state that \

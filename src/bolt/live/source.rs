@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::sync::atomic::{Ordering, fence};
 
 use crate::bolt::error::{Error, ErrorKind, KindMarker};
@@ -67,7 +66,7 @@ impl Source for LiveFile<'_> {
         }
         let available = usize::try_from(self.size()?.saturating_sub(offset)).unwrap_or(len);
         let mut bytes = vec![0; len.min(available)];
-        FileExt::read_exact_at(self.file.file(), &mut bytes, offset)?;
+        self.file.read_exact_at(&mut bytes, offset)?;
         Ok(Cow::Owned(bytes))
     }
 

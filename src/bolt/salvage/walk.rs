@@ -103,10 +103,12 @@ impl<'a> Link<'a> {
 
     /// Returns true if all keys of `page` are in the link's range.
     pub fn fits(&self, page: &Page<'_>) -> bool {
-        let Some(last) = page.count().checked_sub(1) else {
+        let (Some(first), Some(last)) =
+            (page.unmarked_keys().next(), page.unmarked_keys().next_back())
+        else {
             return true;
         };
-        let (Ok(first), Ok(last)) = (page.key(0), page.key(last)) else {
+        let (Ok(first), Ok(last)) = (first, last) else {
             return false;
         };
         self.low.is_none_or(|low| low <= first) && self.high.is_none_or(|high| last < high)

@@ -75,6 +75,8 @@ impl<'a> Builder<'a> {
         source_page: u64,
     ) -> Result<()> {
         self.verify_ascending(&item.key, source_page)?;
+        tx.verify_unmarked(&item.key)?;
+        tx.verify_unmarked(&item.value)?;
         self.has_bucket |= item.flags & BUCKET_FLAG != 0;
         self.leaves.push(item);
         self.write_full_pages(tx, 0)

@@ -22,6 +22,7 @@ impl<'a> Transaction<'a> {
     /// An element is unreadable or out of order, or a child was already reached, which would
     /// duplicate its content in the new tree.
     pub fn children(&self, page: &Page<'a>, low: Option<&[u8]>) -> Result<Vec<OldChild<'a>>> {
+        self.verify_unmarked(page.bytes())?;
         page.verify_order()?;
         let mut children: Vec<OldChild<'a>> = Vec::with_capacity(page.count());
         for index in 0..page.count() {
@@ -94,7 +95,8 @@ impl<'a> Transaction<'a> {
                 Edge::Last => page.count() - 1 - n,
             };
             let found = if page.is_leaf() {
-                page.key(index).map_or(EdgeKey::Unknown, EdgeKey::Key)
+                let key = page.key(index).ok().filter(|key| self.verify_unmarked(key).is_ok());
+                key.map_or(EdgeKey::Unknown, EdgeKey::Key)
             } else {
                 match page.child(index).and_then(|child| self.base().page(child.pgid)) {
                     Ok(child) => self.find_edge_key(child, edge, budget, depth + 1),
@@ -124,6 +126,15 @@ impl<'a> Transaction<'a> {
         Err(Error::page(page.pgid(), Damage::TooDeep))
     }
 
+    /// Verifies that `bytes`, which are about to be copied, lie on no page that a rescue copy has
+    /// marked as unread. At another offset, the mark would pass for data.
+    pub fn verify_unmarked(&self, bytes: &[u8]) -> Result<()> {
+        match self.base().first_marked_page(bytes) {
+            Some(pgid) => Err(Error::page(pgid, Damage::Unreadable)),
+            None => Ok(()),
+        }
+    }
+
     /// Returns true if all elements are readable and sorted, and no part of the page was seen
     /// before.
     pub fn is_sound(&self, page: &Page<'a>) -> bool {
@@ -138,7 +149,7 @@ impl<'a> Transaction<'a> {
 
     /// Returns true if this old page may be merged with an underfull neighbour.
     pub fn may_absorb(&self, page: &Page<'a>) -> bool {
-        !is_large(page) && self.is_sound(page)
+        !is_large(page) && self.is_sound(page) && self.verify_unmarked(page.bytes()).is_ok()
     }
 
     /// As [`may_absorb`](Self::may_absorb) for a page that was kept with the first key `key`.

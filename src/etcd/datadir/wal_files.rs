@@ -9,10 +9,11 @@ use std::time::SystemTime;
 
 use nix::fcntl::{FcntlArg, fcntl};
 
-use crate::bolt::{Map, Snapshot};
+use crate::bolt::{Map, Snapshot, failed_files};
 use crate::etcd::wal::disarm::OfflineDisarms;
 use crate::etcd::wal::entry::Metadata;
 use crate::etcd::wal::read::{Segment, Wal};
+use crate::fs::database::read_errors;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::blocks::next_data;
 use crate::host::terminal::message::Note;
@@ -88,10 +89,12 @@ impl WalFiles {
                 Err(e) if e.kind() == io::ErrorKind::NotFound && !path.is_symlink() => break,
                 file => file?,
             };
+            read_errors::watch(&file, &path);
             changed = changed.max(file.metadata()?.modified().ok());
             is_in_use |= is_locked(&file);
             files.push(if is_in_use && files.is_empty() {
-                let bytes = written_part(&file)?;
+                let bytes =
+                    written_part(&file).inspect_err(|e| failed_files::record_error(&file, e))?;
                 SegmentFile { name, written_len: bytes.len(), map: bytes.into() }
             } else {
                 SegmentFile { name, map: Map::of(&file)?, written_len: written_len(&file)? }
@@ -173,6 +176,10 @@ impl WalFiles {
         let lost = self.files.iter().find(|file| file.map.has_lost_any());
         match lost {
             None => Ok(()),
+            Some(file) if file.map.has_read_error() => {
+                let path = self.directory.join(&file.name);
+                Err(Failure::of(format!("{} cannot be read to its end", path.maybe_quote())))
+            }
             Some(file) => Err(Failure::new(
                 format!(
                     "{} cannot be read to its end: its disk fails, or a program has truncated it",

@@ -3,7 +3,8 @@
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use crate::bolt::{CommitError, Error};
+use crate::bolt::{CommitError, Damage, Error};
+use crate::fs::database::advice::salvage_command;
 use crate::fs::store::Store;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind};
@@ -44,6 +45,7 @@ impl Store {
             Error::LostEdit { .. } => vec![Note::hint(WRITE_AGAIN)],
             Error::Io { source, .. } if self.needs_other_disk(source) => self.full_disk_advice(),
             Error::Io { source, .. } => write_advice(source).into_iter().collect(),
+            Error::Page { damage: Damage::Unreadable, .. } => avoid_unread_page(self.path()),
             Error::Page { .. } => avoid_damage(),
             _ => Vec::new(),
         };
@@ -102,6 +104,17 @@ fn avoid_damage() -> Vec<Note> {
              (rm -r BUCKET/*, then rmdir)",
         ),
         Note::hint("or undo the edits in it (see .boltfs/base)"),
+    ]
+}
+
+/// Returns the advice if an edit would copy a page that the disk could not read.
+fn avoid_unread_page(database: &Path) -> Vec<Note> {
+    vec![
+        Note::fact(
+            "the edit would copy data that is lost; a damaged value can be deleted or replaced",
+        ),
+        Note::hint("save the readable keys in a new database, and edit that")
+            .run(salvage_command(database)),
     ]
 }
 

@@ -10,7 +10,7 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io;
 use std::os::unix::fs::FileExt;
 
-use crate::bolt::Error;
+use crate::bolt::{Error, failed_files};
 use crate::host::file::blocks::next_data;
 
 /// The number of bytes of one read.
@@ -66,7 +66,10 @@ fn read_until_end(file: &File, buffer: &mut [u8], offset: u64, len: u64) -> io::
             Ok(0) => return Err(io::Error::other("a program has truncated it")),
             Ok(more) => count += more,
             Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
-            Err(e) => return Err(e),
+            Err(e) => {
+                failed_files::record_error(file, &e);
+                return Err(e);
+            }
         }
     }
     Ok(wanted)

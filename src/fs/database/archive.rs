@@ -543,8 +543,12 @@ pub fn unpack(archive: &File, format: ArchiveFormat, path: &Path) -> Result<File
     let mut walker = Archive::new(archive, format);
     let database = match cached {
         Some((_, file)) => file,
-        None => find_database(&mut walker, path)
-            .map_err(|e| e.explain(path, &unpack_command(&walker, path, &e)))?,
+        None => find_database(&mut walker, path).map_err(|e| {
+            if matches!(e, Problem::Damaged(_)) {
+                super::read_errors::probe(archive);
+            }
+            e.explain(path, &unpack_command(&walker, path, &e))
+        })?,
     };
     // A mount shows the time of its database.
     if let Ok(time) = archive.metadata().and_then(|metadata| metadata.modified()) {

@@ -231,6 +231,11 @@ impl<'a> Inverse<'a, '_, '_> {
     }
 
     fn write_value(&mut self, at: DirKey<'a>, old: Entry<'a>) -> Result<()> {
+        // An undo would write the mark of a rescue copy to another offset, as data.
+        let is_marked = |bytes| old.parent.state().first_marked_page(bytes).is_some();
+        if is_marked(old.element.key) || is_marked(old.element.value) {
+            return Err(RecordError::Damaged);
+        }
         Ok(self.out.push(Op::Write { at, offset: 0, data: old.element.value.into() })?)
     }
 

@@ -44,8 +44,8 @@ impl Vfs {
             return Err(Error::ReadOnly);
         }
         let guard = self.edit_lock.take()?;
-        // A truncated database cannot be committed to.
-        if self.snapshot().map().cut().is_some() {
+        // A database that has lost its end cannot be committed to.
+        if self.snapshot().map().has_lost_end() {
             return Err(Error::Lost);
         }
         // A plan prepares content in the tree, so a shared tree is replaced by a copy now.

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{self, Read, Seek};
 use std::ops::Range;
+use std::path::Path;
 
 use rustix::fs::SeekFrom;
 use rustix::io::Errno;
@@ -57,6 +58,22 @@ pub fn open_uncached(file: &File) -> io::Result<File> {
 #[cfg(not(target_os = "linux"))]
 pub fn open_uncached(file: &File) -> io::Result<File> {
     reopen(file)
+}
+
+/// Opens the file at `path` with `O_DIRECT`, if its file system allows that. Unlike
+/// [`open_uncached`], never drops cached pages, which may be the last copy of a bad block.
+#[cfg(target_os = "linux")]
+pub fn open_direct(path: &Path) -> Option<File> {
+    use std::os::unix::fs::OpenOptionsExt;
+
+    let direct = rustix::fs::OFlags::DIRECT.bits().cast_signed();
+    File::options().read(true).custom_flags(direct).open(path).ok()
+}
+
+/// Only Linux has `O_DIRECT`.
+#[cfg(not(target_os = "linux"))]
+pub fn open_direct(_path: &Path) -> Option<File> {
+    None
 }
 
 /// Reflinks all blocks of `from` into `to`. Returns `false` if the file system cannot do that.

@@ -13,6 +13,8 @@ use std::thread;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use rustix::fs::{FileType, fstat};
 
+use crate::bolt::map::record_loss_after;
+
 /// The size of a write in bytes: the capacity of a pipe.
 const CHUNK_LEN: usize = 64 << 10;
 
@@ -93,7 +95,7 @@ pub fn queued_stdout(backlog: Backlog) -> BufWriter<QueuedStdout> {
 impl Write for QueuedStdout {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if !*HAS_WRITER {
-            return io::stdout().write(bytes);
+            return io::stdout().write(bytes).inspect_err(|e| record_loss_after(e, bytes));
         }
         let len = bytes.len().min(CHUNK_LEN);
         let mut chunk = Vec::new();

@@ -10,6 +10,7 @@ use crate::bolt::meta::{META_LEN, MIN_PAGE_SIZE, Meta};
 use crate::bolt::page::{BRANCH, FREELIST, HEADER, Header, LEAF};
 use crate::etcd::directory::database_in;
 use crate::fs::database::archive::{ArchiveFormat, has_archive_name};
+use crate::fs::database::read_errors;
 
 /// The page sizes at which a file without a first meta page is recognized.
 const PAGE_SIZES: [u64; 3] = [4096, 16384, 65536];
@@ -115,23 +116,26 @@ fn classify(path: &Path) -> io::Result<Option<Discovered>> {
     if !path.is_file() {
         return Ok(None);
     }
-    let file = File::open(path)?;
+    read_errors::read_with(path, |file| classify_file(path, file))
+}
+
+fn classify_file(path: &Path, file: &File) -> io::Result<Option<Discovered>> {
     let len = file.metadata()?.len();
-    if Meta::read(&read_head(&file, len, 0)?).is_ok() {
+    if Meta::read(&read_head(file, len, 0)?).is_ok() {
         return Ok(Some(Discovered::Database(path.to_owned())));
     }
     // Without the first meta page, the page size is unknown.
     for page_size in PAGE_SIZES.into_iter().filter(|&page_size| len.is_multiple_of(page_size)) {
-        if let Ok(second_meta) = Meta::read(&read_head(&file, len, page_size)?)
+        if let Ok(second_meta) = Meta::read(&read_head(file, len, page_size)?)
             && u64::from(second_meta.page_size) == page_size
         {
             return Ok(Some(Discovered::Database(path.to_owned())));
         }
-        if has_page_headers(&file, len, page_size)? {
+        if has_page_headers(file, len, page_size)? {
             return Ok(Some(Discovered::WithoutMetaPages(path.to_owned())));
         }
     }
-    if has_database_extension(path) && read_head(&file, len, 0)?.iter().all(|&byte| byte == 0) {
+    if has_database_extension(path) && read_head(file, len, 0)?.iter().all(|&byte| byte == 0) {
         // A power failure can leave nothing but the name and the length.
         return Ok(Some(Discovered::Database(path.to_owned())));
     }

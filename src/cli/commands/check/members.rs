@@ -22,6 +22,7 @@ use crate::etcd::verdict::DirectoryVerdict;
 use crate::etcd::verdict::advice::warning_of_alarms;
 use crate::etcd::verdict::cluster::{ClusterOutcome, ClusterVerdict, MemberDirectory};
 use crate::etcd::verdict::records::EtcdFindingKind;
+use crate::fs::database::read_errors;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::terminal::message::{Message, Note, NoteKind};
@@ -49,9 +50,14 @@ pub fn run(
     }
     let report = ClusterVerdict::examine(paths, options, keys)?;
     if json {
-        print(&format!("{:#}\n", report_json(&report)))?;
+        let mut result = report_json(&report);
+        // The command ends with the advice to make a rescue copy.
+        if read_errors::exist() {
+            result["advice"] = json!([]);
+        }
+        print(&format!("{result:#}\n"))?;
     } else {
-        print_report(&report_message(&report))?;
+        print_report(&read_errors::drop_outdated_hints(report_message(&report)))?;
     }
     Ok(exit_status(&report))
 }

@@ -151,7 +151,10 @@ impl Row {
 
     fn checked(path: &Path, check: FileCheck) -> Row {
         let keys = check.examination.report.counts.keys;
-        let (health, mut text) = if check.error_count() > 0 {
+        let has_read_error = check.state.map().has_read_error();
+        let (health, mut text) = if has_read_error {
+            (PathHealth::Damaged, "damaged: its disk fails to read a part of it".to_owned())
+        } else if check.error_count() > 0 {
             let keys = subject(keys, "key");
             let text = format!("damaged: {}; {keys} readable", check.verdict());
             (PathHealth::Damaged, text)
@@ -166,6 +169,12 @@ impl Row {
             text.push_str(&format!("; {clause}"));
         }
         let mut json = json::file_json(path, &check);
+        if has_read_error {
+            json["errors"] = check.error_count().max(1).into();
+            // The command ends with the advice to make a rescue copy.
+            json["advice"] = json!([]);
+            json["rollback"] = Value::Null;
+        }
         json["status"] = health.word().into();
         Row { path: path.to_owned(), health, text, json, cluster: check.cluster }
     }

@@ -136,9 +136,11 @@ pub fn visit_records<'a>(map: &'a Map, visit: &mut dyn FnMut(Record<'a>)) -> i64
     compacted
 }
 
-/// Iterates over the elements of a leaf, up to the first damaged one.
+/// Iterates over the elements of a leaf, up to the first damaged one. A marked page costs only the
+/// elements on it.
 fn elements<'a>(leaf: &Page<'a>) -> impl Iterator<Item = Element<'a>> {
-    (0..leaf.count()).map_while(|index| leaf.leaf(index).ok())
+    let unmarked = (0..leaf.count()).filter(|&index| !leaf.is_marked(index));
+    unmarked.map_while(|index| leaf.leaf(index).ok())
 }
 
 /// Parses an MVCC record. Rejects a put whose key and value disagree about its revision.

@@ -1,0 +1,110 @@
+//! `boltfs snapshot --rescue` of a file, and the salvage of its copy.
+
+use std::fs;
+
+use super::{MARK, PAGE, attach, case_with_photo, find, mark, rescue_advice, sector};
+use crate::common::case::Case;
+use crate::common::rng::{Floor, assert_floor, seeded};
+use crate::common::{Node, Options, Oracle, Rng, Tree};
+use crate::corruption::values_by_path;
+
+// Proves R700.
+#[test]
+fn the_advised_copy_keeps_the_attributes_and_replaces_nothing() {
+    let (case, bad) = case_with_photo();
+    case.sh_ok("echo tail >>db; chmod 640 db");
+    let disk = attach(&case, "db");
+    case.sh_ok("boltfs snapshot --rescue disk/db whole; cmp db whole");
+    disk.fail("db", sector(bad));
+    let rescue = rescue_advice(&case.sh("boltfs dump disk/db"), "disk/db");
+    let output = case.sh_ok(&format!("not {rescue}"));
+    assert!(
+        output.stderr.contains(&format!("4 KiB cannot be read, first at byte {bad}")),
+        "{output}"
+    );
+    assert_eq!(output.advice("with the copy"), "boltfs check COPY");
+    case.sh_ok(&format!(
+        "test $(stat -c %s.%a.%u COPY) = $(stat -c %s.%a.%u db)
+         not boltfs check COPY >said; grep -q '\"photo\"' said; not grep -e stale -e --rescue said
+         echo mine >COPY; not {rescue}; test $(cat COPY) = mine"
+    ));
+}
+
+/// Returns buckets with small values, and a few that take several pages.
+fn random_content(rng: &mut Rng, page_size: usize) -> Tree {
+    let mut content = Tree::default();
+    for name in ["one", "two"] {
+        let mut bucket = Tree::default();
+        for number in 0..rng.range(10, 40) {
+            let len = if rng.one_in(3) { rng.range(page_size, 6 * page_size) } else { 60 };
+            let key = format!("{name}-{number:03}").into_bytes();
+            bucket.nodes.insert(key, Node::Value(rng.bytes(len)));
+        }
+        content.nodes.insert(name.into(), Node::Bucket(bucket));
+    }
+    content
+}
+
+/// Returns the rescue copy of `bytes` as the format describes it, after the loss of `block`.
+fn expected_copy(bytes: &[u8], page_size: usize, block: usize) -> Vec<u8> {
+    let mut copy = bytes.to_vec();
+    copy[block..block + PAGE].fill(0);
+    for (number, page) in copy.chunks_mut(page_size).enumerate().skip(2) {
+        let start = number * page_size;
+        if start < block + PAGE && block < start + page_size {
+            page.copy_from_slice(&mark(start, page.len()));
+        }
+    }
+    copy
+}
+
+// Proves R700, R701, D703, R702.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_bad_sector_costs_only_the_values_on_its_pages() {
+    let mut with_lost_value = 0;
+    seeded(700, 160, |_, rng| {
+        let page_size = *rng.pick(&[1024, 4096, 4096, 16384]);
+        let content = random_content(rng, page_size);
+        let options = Options { page_size: Some(page_size as u32), ..Options::default() };
+        let case = Case::with(|db| Oracle::shared().create(db, &content, options).unwrap());
+        let bytes = fs::read(case.db()).unwrap();
+        let pages = Oracle::shared().pages(&case.db()).unwrap();
+        let in_use = pages.iter().map(|page| page.id + page.overflow + 1).max().unwrap() as usize;
+        let bad = if rng.one_in(10) { 0 } else { rng.below(in_use * page_size / 512) * 512 };
+        let disk = attach(&case, "db");
+        disk.fail("db", sector(bad));
+        case.sh_ok("not boltfs snapshot --rescue disk/db copy");
+        let copy = fs::read(case.join("copy")).unwrap();
+        assert!(copy == expected_copy(&bytes, page_size, bad / PAGE * PAGE), "{page_size}, {bad}");
+
+        // The promise about single values is for a leaf whose first page is intact.
+        let is_intact = |id: u64| {
+            copy[id as usize * page_size..][..16] == bytes[id as usize * page_size..][..16]
+        };
+        if !pages.iter().all(|page| is_intact(page.id)) {
+            case.sh("boltfs salvage copy saved");
+            assert_eq!(find(&fs::read(case.join("saved")).unwrap_or_default(), MARK), None);
+            return;
+        }
+        let mut expected = values_by_path(&content);
+        let mut named = Vec::new();
+        expected.retain(|path, value| {
+            let key = path.rsplit('/').next().unwrap();
+            let start = find(&bytes, &[key.as_bytes(), &value[..32]].concat()).unwrap();
+            let is_same = |len| copy[start..start + len] == bytes[start..start + len];
+            let is_whole = is_same(key.len() + value.len());
+            if !is_whole && is_same(key.len()) {
+                named.push(key.to_owned());
+            }
+            is_whole
+        });
+        let report = case.sh_ok("not boltfs check -v copy").text();
+        assert!(named.iter().all(|key| report.contains(key)), "{named:?}: {report}");
+        case.sh_ok("not boltfs salvage copy saved");
+        let saved = values_by_path(&Oracle::shared().dump(&case.join("saved")).unwrap());
+        assert!(saved == expected, "{:?}, not {:?}", saved.keys(), expected.keys());
+        with_lost_value += 1;
+    });
+    assert_floor("lost values", with_lost_value, Floor { quick: 3, full: 50 });
+}
