@@ -11,7 +11,7 @@
 //! | --- | --- |
 //! | [`transaction`] | one transaction on the pages of the file |
 //! | [`snapshot`] | a new file with a database that another program has open |
-//! | [`salvage`], `salvaged` | a copy of what is left of a corrupted database |
+//! | [`salvage`], [`salvage_with_backup`], `salvaged` | a copy of what is left of a corrupted database |
 //! | [`directory_files`], [`Diagnosed`], [`inputs`] | the files of a damaged data directory |
 //! | [`to_check`], [`to_replace`], [`peek`] | a file that may be unreadable |
 
@@ -26,6 +26,7 @@ mod options;
 mod rebuilt_file;
 mod source;
 pub mod store;
+mod with_backup;
 
 #[cfg(mounts)]
 pub use copies::salvaged;
@@ -43,3 +44,4 @@ pub use options::{Access, Depth, Options, WalMode};
 pub use rebuilt_file::directory_with_wal;
 pub use source::{SnapshotRead, advice_for_damage_in_use, is_in_use};
 pub use store::{Coverage, transaction};
+pub use with_backup::{refuse_backup_for_directory, salvage_with_backup};

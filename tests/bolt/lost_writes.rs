@@ -5,11 +5,13 @@ mod commits;
 // Quick tier: needs bbolt.
 mod detection;
 mod fill;
+mod from_backup;
 mod library;
 mod mixtures;
 mod multiple_files;
 mod power_cuts;
 mod random_corruption;
+mod remains;
 mod rollbacks;
 mod roots;
 mod suspicions;

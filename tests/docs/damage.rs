@@ -10,6 +10,8 @@ transcripts! {
     #[test]
     salvage: "Salvage",
     #[test]
+    salvage_with_a_backup: "Salvage with a backup",
+    #[test]
     #[ignore = "slow: scripts/test --all"]
     salvage_etcd: "etcd",
     #[test]

@@ -10,6 +10,12 @@ copy_without_page() { # NUMBER
     cp db "$scratch/damaged"
 }
 
+# Makes a backup of the sample, without the bucket `settings` that its last commit has created.
+back_up_without_settings() {
+    boltfs dump examples/app.db | boltfs load yesterday.db
+    boltfs rm -r yesterday.db settings
+}
+
 # Copies the sample to db, and lets the real bbolt delete users/bob.
 copy_without_bob() {
     cp examples/app.db db

@@ -21,6 +21,7 @@ mod ownership;
 mod pages;
 mod power_cuts;
 mod repeated_values;
+mod salvage_from;
 mod sequences;
 mod sides;
 mod silent_corruption;

@@ -34,6 +34,29 @@ pub struct Missing {
     pub records: usize,
 }
 
+/// The part that a backup has in a salvage.
+#[derive(Debug, Default)]
+#[cfg_attr(not(feature = "cli"), allow(dead_code))]
+pub(crate) struct BackupUse {
+    /// The ranges that come from the backup.
+    pub ranges: Vec<FromBackup>,
+    /// The buckets with holes that the backup does not fill, because they were created again since.
+    pub recreated: Vec<Path>,
+}
+
+/// A range of a bucket that comes from a backup.
+#[derive(Debug)]
+pub(crate) struct FromBackup {
+    /// The path of the bucket.
+    pub bucket: Path,
+    /// The first key or bucket name.
+    pub from: Vec<u8>,
+    /// Exclusive upper bound of the range.
+    pub to: Option<Vec<u8>>,
+    /// Number of keys, with those of nested buckets that have no range of their own.
+    pub keys: u64,
+}
+
 /// Orphaned subtrees that were reattached.
 #[derive(Debug, Clone)]
 pub struct Found {
@@ -110,10 +133,7 @@ impl Missing {
 
 impl fmt::Display for Missing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let bucket = match &self.bucket[..] {
-            [] => "root bucket".to_owned(),
-            path => format!("bucket {}", show_path(path)),
-        };
+        let bucket = show_bucket(&self.bucket);
         let keys = self.keys_in_words();
         let why = &self.why;
         match &self.found {
@@ -126,6 +146,26 @@ impl fmt::Display for Missing {
             n => write!(f, "; {n} keys of them were found on other pages"),
         }
     }
+}
+
+impl fmt::Display for FromBackup {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let content = match self.keys {
+            0 => "only buckets,".to_owned(),
+            1 => "1 key".to_owned(),
+            keys => format!("{keys} keys"),
+        };
+        let (bucket, from) = (show_bucket(&self.bucket), show_key(&self.from));
+        write!(f, "from the backup: {bucket}: {content} from {from} ")?;
+        match &self.to {
+            Some(to) => write!(f, "to before {}", show_key(to)),
+            None => f.write_str("on"),
+        }
+    }
+}
+
+fn show_bucket(path: &[Vec<u8>]) -> String {
+    if path.is_empty() { "root bucket".to_owned() } else { format!("bucket {}", show_path(path)) }
 }
 
 impl fmt::Display for Found {

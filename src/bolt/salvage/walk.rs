@@ -39,6 +39,12 @@ impl<'a> Link<'a> {
         Link::within(page, index, None, None)
     }
 
+    /// Iterates over the links of a branch page, as [`of`](Self::of) returns them. A leaf has none.
+    pub fn all_of(page: Page<'a>) -> impl Iterator<Item = Link<'a>> {
+        let count = if page.is_leaf() { 0 } else { page.count() };
+        (0..count).filter_map(move |index| Link::of(page, index))
+    }
+
     /// Returns link `index` of a branch page whose keys lie between `low` and `high`.
     pub fn within(
         page: Page<'a>,
@@ -73,9 +79,7 @@ impl<'a> Link<'a> {
 
     /// Returns the link's index in its branch page.
     pub fn index(&self) -> Option<usize> {
-        // `at` is the file offset of an element header.
-        let in_page = self.at.checked_sub(self.parent?.offset())?;
-        Some((in_page.checked_sub(HEADER as u64)? / ELEMENT_SIZE as u64) as usize)
+        index_in(self.parent?, self.at)
     }
 
     /// Returns the link's key in its branch page.
@@ -113,6 +117,12 @@ impl<'a> Link<'a> {
         };
         self.low.is_none_or(|low| low <= first) && self.high.is_none_or(|high| last < high)
     }
+}
+
+/// Returns the index of the element of `page` whose header lies at the file offset `at`.
+pub(super) fn index_in(page: Page<'_>, at: u64) -> Option<usize> {
+    let in_page = at.checked_sub(page.offset())?;
+    Some((in_page.checked_sub(HEADER as u64)? / ELEMENT_SIZE as u64) as usize)
 }
 
 /// A strategy for resolving links.
@@ -163,8 +173,18 @@ impl<'a, F: Follow<'a>> Elements<'a, F> {
     /// Iterates over the subtrees of these pages, which are in key order: an inline page, or the
     /// replacements for a lost page.
     pub fn on(pages: Vec<Page<'a>>, follow: F) -> Elements<'a, F> {
+        Elements::within(pages, None, None, follow)
+    }
+
+    /// Like [`on`](Self::on), for pages whose keys lie between `low` and `high`.
+    pub fn within(
+        pages: Vec<Page<'a>>,
+        low: Option<&'a [u8]>,
+        high: Option<&'a [u8]>,
+        follow: F,
+    ) -> Elements<'a, F> {
         let mut elements = Elements { follow, stack: Vec::new(), pages };
-        elements.enter(None, None);
+        elements.enter(low, high);
         elements
     }
 

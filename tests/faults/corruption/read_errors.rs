@@ -5,6 +5,7 @@ mod all_commands;
 mod data_directory;
 mod marks;
 mod rescue_copy;
+mod salvage_from;
 
 use std::fs;
 use std::ops::Range;
