@@ -4,19 +4,26 @@ from __future__ import annotations
 
 import statistics
 from collections import Counter
-from dataclasses import astuple, dataclass
+from dataclasses import dataclass
 
 from history import LOST_AND_FOUND, Cut, History
 
 
 @dataclass
 class Fates:
-    """Numbers of true keys. Each key is counted once, in the first field that applies."""
+    """Numbers of true keys. Each key is counted in the first of four fields that applies."""
 
     at_path: int = 0
     misplaced: int = 0
     lost_and_found: int = 0
     gone: int = 0
+    # The keys at their path if an advised `salvage` gets a backup with `--from`.
+    at_path_with_backup: int = 0
+
+    def shares(self) -> list[float]:
+        """Returns each field as a share of the true keys."""
+        fates = [self.at_path, self.misplaced, self.lost_and_found, self.gone]
+        return [keys / sum(fates) for keys in [*fates, self.at_path_with_backup]]
 
 
 def true_keys(history: History, cut: Cut) -> list[list[str]]:
@@ -71,11 +78,11 @@ def count(history: History, cut: Cut, lines: list[str]) -> Fates:
 
 def print_table(title: str, rows: dict[str, list[Fates]]) -> None:
     """Prints the mean shares of the true keys. `rows` has the files of each row."""
-    print(f"\n| {title} | files | at their path | misplaced | in `lost+found` | gone |")
-    print("| --- |" + " ---: |" * 5)
+    columns = "at their path | misplaced | in `lost+found` | gone | at their path with `--from`"
+    print(f"\n| {title} | files | {columns} |")
+    print("| --- |" + " ---: |" * 6)
     for name, files in rows.items():
-        counts = [astuple(file) for file in files if file != Fates()]
-        shares = [[keys / sum(file) for keys in file] for file in counts]
+        shares = [file.shares() for file in files if file != Fates()]
         cells = [f"{100 * statistics.mean(column):.1f} %" for column in zip(*shares)]
         if cells:
-            print(f"| {name} | {len(counts)} | {' | '.join(cells)} |")
+            print(f"| {name} | {len(shares)} | {' | '.join(cells)} |")

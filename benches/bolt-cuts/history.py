@@ -79,6 +79,13 @@ class History:
             has_complete_tree=any(map(is_complete, reversed(committed[1:]))),
         )
 
+    def backup(self, cut):
+        """Returns the file as it was before the last tenth of the commits that precede `cut`."""
+        safe = [tx for tx in self.transactions if tx["txid"] <= cut.txids[0]]
+        kept = safe[: len(safe) - len(safe) // 10]
+        disk = {page: data for tx in kept for page, data in tx["written"]}
+        return b"".join(disk.get(page, bytes(self.page_size)) for page in range(kept[-1]["length"]))
+
     def read(self, path):
         """Lets the real bbolt read, write and check a copy of the file at `path`.
 

@@ -20,7 +20,7 @@ from typing import Optional, Union
 import blocks
 import copies
 import fates
-from history import PAGE, History, Verdict
+from history import PAGE, Cut, History, Verdict
 
 # The workloads of workload.go.
 SHAPES = ["nested", "nested-nofl", "raft", "queue-nofl", "wallet", "tenants", "tenants-nofl"]
@@ -115,6 +115,22 @@ def advice_ends(args, result):
     return False
 
 
+def count_keys(
+    program: Path, history: History, cut: Cut, db: Path, advised: Optional[Run], lines: list[str]
+) -> fates.Fates:
+    """Counts the keys in the `lines` of the advised result, and repeats a salvage with a backup."""
+    keys = fates.count(history, cut, lines)
+    keys.at_path_with_backup = keys.at_path
+    if advised and advised.words[0] == "salvage":
+        db.with_name("backup").write_bytes(history.backup(cut))
+        words = ["FILLED" if word == "OUT" else word for word in advised.words]
+        # After a refusal, the user still has the salvage without the backup.
+        if run_boltfs(program, db.parent, [*words, "--from", "backup"]).status != 2:
+            _, filled = history.read(db.with_name("FILLED"))
+            keys.at_path_with_backup = fates.count(history, cut, filled).at_path
+    return keys
+
+
 def measure(args, history, shape, name, cut):
     with tempfile.TemporaryDirectory(dir=args.work) as directory:
         db = Path(directory, "db")
@@ -124,7 +140,8 @@ def measure(args, history, shape, name, cut):
         check, advised, result = follow_advice(args, db)
         if advised:
             entries, lines = history.read(result)
-        after, keys = history.judge(entries, lines), fates.count(history, cut, lines)
+        after = history.judge(entries, lines)
+        keys = count_keys(args.boltfs, history, cut, db, advised, lines)
         ends = not advised or advice_ends(args, result)
     return Result(name, shape, cut.has_complete_tree, check, advised, before, after, keys, ends)
 
@@ -137,7 +154,7 @@ def measure_copy(args, history, name, cut, score):
         db.write_bytes(cut.data)
         check, advised, result = follow_advice(args, db)
         entries, lines = history.read(result)
-        keys = fates.count(history, cut, lines)
+        keys = count_keys(args.boltfs, history, cut, db, advised, lines)
         ends = not advised or advice_ends(args, result)
     return CopyResult(name, check, advised, score(history, cut, entries), keys, ends)
 
