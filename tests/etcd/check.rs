@@ -8,6 +8,7 @@ use boltfs::etcd::check::{Consequence, DataFinding, check};
 use boltfs::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 
 use crate::common::{Etcd, Rng, TempDir};
+use crate::etcd::support::gateway::{Gateway, text};
 use crate::etcd::support::keys::{
     commit_to, open, open_writable, save_snapshot, send_random_changes, served_revision, unpack,
 };
@@ -127,4 +128,41 @@ fn only_the_last_record_of_a_live_key_needs_its_lease() {
     check(&snapshot, &mut |finding| panic!("{finding:?}"));
     let k136 = open(&unpack("k136.snap.db", &dir));
     check(&k136, &mut |finding| panic!("{finding:?}"));
+}
+
+// Proves K724.
+#[test]
+fn only_keys_that_kube_apiserver_reads_must_be_objects() {
+    const OBJECT: &[u8] = b"k8s\0\n\x0b\n\x02v1\x12\x05Event\x12\x05\n\x03\n\x01a\x1a\0\"\0";
+    let healthy: [(&str, &[u8]); 6] = [
+        ("/prod/k8s/namespaces/kube-system", OBJECT),
+        ("/prod/db/leader", b"node1"),
+        ("/prod/k8s/health", b"ok"),
+        (
+            "/prod/k8s/configmaps/a/yaml",
+            b"apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: yaml\n",
+        ),
+        // A prefix without the namespace kube-system.
+        ("/openshift.io/routes/a/intact", OBJECT),
+        ("/other/app/key", b"text"),
+    ];
+    let broken: [(&str, &[u8]); 5] = [
+        ("/openshift.io/routes/a/text", b"some: text"),
+        ("/prod/db/truncated", &OBJECT[..21]),
+        ("/prod/k8s/configmaps/a/no-metadata", b"apiVersion: v1\nkind: ConfigMap\n"),
+        ("/prod/k8s/configmaps/a/text", b"node1"),
+        ("/prod/k8s/configmaps/a/truncated", &OBJECT[..21]),
+    ];
+    let dir = TempDir::new("etcd-check-prefixes");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    let gateway = Gateway::new(&etcd);
+    for (key, value) in healthy.iter().chain(&broken) {
+        let put = serde_json::json!({"key": text(key), "value": text(value)});
+        gateway.call("kv/put", &put).unwrap().expect("etcd accepts the put");
+    }
+    let mut found = Vec::new();
+    check(&save_snapshot(&etcd, &dir.join("snapshot.db")), &mut |finding| {
+        found.push(String::from_utf8(finding.key.expect("an etcd key")).unwrap());
+    });
+    assert_eq!(found, broken.map(|(key, _)| key));
 }
