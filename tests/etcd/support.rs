@@ -3,6 +3,7 @@
 pub mod cluster_state;
 pub mod data_dirs;
 pub mod gateway;
+pub mod grown;
 pub mod keys;
 pub mod sparse;
 pub mod traffic;
