@@ -12,6 +12,7 @@ pub mod full_disk;
 pub(super) mod generations;
 pub mod history;
 mod identity;
+pub mod installation;
 pub mod key_files;
 pub mod layer;
 pub mod member;

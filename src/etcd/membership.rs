@@ -2,6 +2,7 @@
 //! holds the members in etcd 3.4 and 3.5, and the comparison of members.
 
 pub mod compare;
+pub mod confirmed;
 pub mod electorate;
 pub mod force_new_cluster;
 pub mod lineage;

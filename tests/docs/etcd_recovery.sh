@@ -163,6 +163,13 @@ member_without_quorum() {
     mask http://127.0.0.1:23903 https://10.0.0.12:2380
 }
 
+member_with_lost_peer() {
+    unpack promoted.tar.xz cp1 DIR
+    ID=$(boltfs etcd status DIR | awk '/ cp2 / { print $2 }')
+    mask "$ID" ID
+    mask http://127.0.0.1:23903 https://10.0.0.12:2380
+}
+
 # Verifies and restores FILE with the two functions of etcd that Talos calls.
 # usage: restore_with_etcd FILE DIR
 restore_with_etcd() {

@@ -13,6 +13,7 @@ pub mod damage;
 mod false_alarms;
 mod faults;
 mod gaps;
+mod grown;
 mod holes;
 mod identity;
 mod load;

@@ -1,6 +1,8 @@
 //! End to end: an etcd that has lost quorum is recovered by deleting one key from a copy of its
 //! database.
 
+mod promoted_member;
+
 use std::fs;
 use std::path::Path;
 

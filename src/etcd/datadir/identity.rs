@@ -1,7 +1,8 @@
-//! The name and the peer URL of a data directory's member, if its recovered state lacks them.
+//! The members of a data directory's recovered state, with the names and peer URLs that it lacks.
 
 use super::diagnosis::DirectoryFiles;
 use crate::bolt::Snapshot;
+use crate::etcd::membership::confirmed;
 use crate::etcd::membership::members::{Traces, identifies};
 use crate::etcd::meta::{Cluster, Member};
 use crate::etcd::repair::input::Input;
@@ -18,7 +19,7 @@ impl DirectoryFiles {
     ) -> Vec<Member> {
         let cluster = Cluster::read(state);
         if identifies(&cluster.members, wal.metadata.member) {
-            return cluster.members;
+            return self.confirm(cluster.members.clone(), &cluster, wal);
         }
         let received = self.received.iter().map(|received| &received.database.snapshot);
         let databases: Vec<_> =
@@ -28,6 +29,24 @@ impl DirectoryFiles {
             databases: &databases,
             pages: &self.map,
         };
-        traces.members(&cluster, wal).unwrap_or(cluster.members)
+        let members = traces.members(&cluster, wal).unwrap_or_else(|| cluster.members.clone());
+        self.confirm(members, &cluster, wal)
+    }
+
+    /// Returns the members that `state` itself lists, as far as `wal` confirms them.
+    pub(in crate::etcd) fn listed_members(&self, state: &Snapshot, wal: &Wal<'_>) -> Vec<Member> {
+        let cluster = Cluster::read(state);
+        self.confirm(cluster.members.clone(), &cluster, wal)
+    }
+
+    fn confirm(&self, members: Vec<Member>, state: &Cluster, wal: &Wal<'_>) -> Vec<Member> {
+        if self.wal.is_some() {
+            return confirmed::in_state(members, state, wal);
+        }
+        // The `.snap` file has the names even if the WAL is lost.
+        let snap_file = self.directory.newest_snap_file();
+        let mut wal = wal.clone();
+        wal.snap_file = snap_file.as_deref();
+        confirmed::in_state(members, state, &wal)
     }
 }

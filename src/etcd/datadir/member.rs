@@ -35,6 +35,7 @@ use rustix::io::Errno;
 
 use super::access::{EtcdUser, KEPT_MODE_BITS};
 use super::displaced::Displaced;
+use super::installation::Installation;
 use super::running;
 use super::wal_files::{GUARD, WalFiles};
 use crate::bolt::{CommitError, DbFile, Error, Meta};
@@ -483,6 +484,8 @@ pub struct Layout {
     pub wal_link: Option<PathBuf>,
     /// `Some` if etcd does not read `member` under this name.
     pub displaced: Option<Displaced>,
+    /// The program that will run etcd on `member`.
+    pub installation: Installation,
 }
 
 impl Layout {
@@ -534,7 +537,8 @@ impl Layout {
                 wal_link = Some(if points_to_wal { content } else { wal });
             }
         }
-        Ok(Layout { wal_link, member, separate_wal, displaced: directory.displaced() })
+        let (displaced, installation) = (directory.displaced(), Installation::of(directory));
+        Ok(Layout { wal_link, member, separate_wal, displaced, installation })
     }
 }
 

@@ -1,13 +1,12 @@
-//! The notes on members that have never started. They are the same for a database file, a data
-//! directory and several members.
+//! The notes on members without a name, which may never have started. They are the same for a
+//! database file, a data directory and several members.
 
 use serde_json::{Value, json};
 
-use crate::etcd::membership::electorate::{Electorate, MissingName};
+use crate::etcd::membership::electorate::Electorate;
 use crate::etcd::meta::Member;
 use crate::host::terminal::message::Note;
 use crate::host::text::plural::count;
-use crate::host::text::visible::line;
 
 /// The number of members without a name that the text lists. The JSON has all.
 const SHOWN_MEMBERS: usize = 10;
@@ -16,7 +15,6 @@ const SHOWN_MEMBERS: usize = 10;
 #[derive(Debug, Clone)]
 pub struct NamelessMembers {
     members: Vec<Member>,
-    meaning: MissingName,
     voters: usize,
     /// The number of votes that elect a leader.
     pub quorum: usize,
@@ -28,15 +26,14 @@ impl NamelessMembers {
         let members = electorate.nameless().filter(|member| !started_ids.contains(&member.id));
         NamelessMembers {
             members: members.cloned().collect(),
-            meaning: electorate.missing_name,
             voters: electorate.voters().count(),
             quorum: electorate.quorum(),
         }
     }
 
-    /// Returns true if one of the members is a learner.
-    pub fn has_learner(&self) -> bool {
-        self.members.iter().any(|member| member.is_learner)
+    /// Returns true if each member is a voter that is known never to have started.
+    pub fn are_unstarted_voters(&self) -> bool {
+        self.members.iter().all(|member| !member.is_learner && !member.may_have_started())
     }
 
     /// Names the members, and says what they mean for the quorum.
@@ -44,24 +41,27 @@ impl NamelessMembers {
         if self.members.is_empty() {
             return Vec::new();
         }
-        let subject = count(self.members.len() as u64, "member");
-        let list = self.list(describe_member);
-        let are_learners = self.members.iter().all(|member| member.is_learner);
-        let mut notes = match self.meaning {
-            MissingName::NeverStarted if are_learners => {
-                vec![Note::fact(format!("{subject} never started: {list}"))]
-            }
-            MissingName::NeverStarted => {
-                vec![Note::warning(format!("{subject} never started: {list}"))]
-            }
-            MissingName::Unexplained => vec![
-                Note::fact(format!("{subject} may never have started: {list}")),
+        let (unknown, unstarted): (Vec<_>, Vec<_>) =
+            self.members.iter().partition(|member| member.may_have_started());
+        let statement = |members: &[&Member], predicate: &str| {
+            let subject = count(members.len() as u64, "member");
+            format!("{subject} {predicate}: {}", list(members.iter().copied(), Member::describe))
+        };
+        let mut notes = Vec::new();
+        if unstarted.iter().any(|member| !member.is_learner) {
+            notes.push(Note::warning(statement(&unstarted, "never started")));
+        } else if !unstarted.is_empty() {
+            notes.push(Note::fact(statement(&unstarted, "never started")));
+        }
+        if !unknown.is_empty() {
+            notes.extend([
+                Note::fact(statement(&unknown, "may never have started")),
                 Note::detail(
                     "no name is stored, but etcd 3.5 can omit the name of a healthy member",
                 ),
-            ],
-        };
-        if are_learners {
+            ]);
+        }
+        if self.members.iter().all(|member| member.is_learner) {
             notes.push(Note::detail("a learner does not count for the quorum"));
         } else {
             let voters = count(self.voters as u64, "voting member");
@@ -73,11 +73,9 @@ impl NamelessMembers {
     /// Says how a running cluster drops each member that is known to have never started. The member
     /// may be about to join, so these notes are no hints.
     pub fn removals(&self) -> Vec<Note> {
-        if self.meaning == MissingName::Unexplained {
-            return Vec::new();
-        }
+        let unstarted = self.members.iter().filter(|member| !member.may_have_started());
         let mut notes = Vec::new();
-        for Member { id, .. } in self.members.iter().take(SHOWN_MEMBERS) {
+        for Member { id, .. } in unstarted.take(SHOWN_MEMBERS) {
             let purpose = format!("if {id:x} will not join, remove it when the cluster runs");
             notes.push(Note::fact(purpose).run(format!("etcdctl member remove {id:x}")));
         }
@@ -91,7 +89,7 @@ impl NamelessMembers {
                 "member_id": format!("{:x}", member.id),
                 "peer_urls": member.peer_urls,
                 "is_learner": member.is_learner,
-                "may_have_started": self.meaning == MissingName::Unexplained,
+                "may_have_started": member.may_have_started(),
             })
         });
         members.collect()
@@ -99,25 +97,20 @@ impl NamelessMembers {
 
     /// Names the members in one clause, if there are any.
     pub fn clause(&self) -> Option<String> {
-        let members = self.list(|member| format!("member {:x}", member.id));
+        let members = list(&self.members, |member| format!("member {:x}", member.id));
         (!self.members.is_empty()).then(|| format!("{members} may never have started"))
-    }
-
-    fn list(&self, describe: fn(&Member) -> String) -> String {
-        let mut shown: Vec<_> = self.members.iter().take(SHOWN_MEMBERS).map(describe).collect();
-        if self.members.len() > SHOWN_MEMBERS {
-            shown.push("…".to_owned());
-        }
-        shown.join(", ")
     }
 }
 
-/// Returns the name and the peer URLs of a member; its ID if it has no name.
-pub fn describe_member(member: &Member) -> String {
-    let urls = member.peer_urls.join(",");
-    let text = match &member.name[..] {
-        "" => format!("{:x} ({urls})", member.id),
-        name => format!("{name} ({urls})"),
-    };
-    line(&text).into_owned()
+/// Joins the descriptions of the first `members`.
+fn list<'m>(
+    members: impl IntoIterator<Item = &'m Member>,
+    describe: fn(&Member) -> String,
+) -> String {
+    let mut members = members.into_iter();
+    let mut shown: Vec<_> = members.by_ref().take(SHOWN_MEMBERS).map(describe).collect();
+    if members.next().is_some() {
+        shown.push("…".to_owned());
+    }
+    shown.join(", ")
 }

@@ -2,10 +2,13 @@
 
 mod compaction;
 mod compare;
+mod deleted;
 mod follower;
+mod installation;
 #[cfg(feature = "mount")]
 mod never_started;
 mod obstacles;
+mod restored_member;
 mod uncommitted;
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

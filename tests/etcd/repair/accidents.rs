@@ -2,6 +2,7 @@
 //! inputs. See `tests/fixtures/etcd/accidents/README.md`.
 
 mod attempts;
+mod grown;
 mod hints;
 mod history;
 mod incomplete_backups;

@@ -42,7 +42,7 @@ fn assert_advice(cluster: &Cluster, options: &str, has_others: bool) {
 
 // Proves K454.
 #[test]
-fn the_story_of_the_readme_ends_with_one_step_and_keeps_the_history() {
+fn the_commands_of_the_readme_end_with_one_step_and_keep_the_history() {
     let cluster = Cluster::new(&[]);
     let (first, id) = add_second_member(&cluster, &[]);
     first.kill();
@@ -128,7 +128,7 @@ fn a_healthy_member_without_a_name_in_the_database_keeps_its_steps() {
             r#"cp m0/member/snap/db db
                boltfs cat --raw db members/{id} | sed 's/,"name":.*/}}/' >nameless
                boltfs put --raw db members/{id} nameless
-               boltfs etcd status db | grep 'never started'
+               boltfs etcd status db | grep -F '{id} ('
                cp db m0/member/snap/db"#
         ));
         assert_advice(&cluster, "", true);

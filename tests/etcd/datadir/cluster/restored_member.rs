@@ -1,0 +1,76 @@
+//! The member that a restored directory becomes.
+
+use super::Cluster;
+use crate::common::process::free_url;
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::grown::{grown_cluster, identity, only_member, peer_url};
+
+// Proves K722.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_first_rule_that_applies_chooses_the_member() {
+    for (arguments, directory, expected) in [
+        // The writer of the source's WAL, or of `--wal`.
+        ("m2 m1", "m1", 2),
+        ("m2 new", "new", 2),
+        ("fresh.db new --wal m2", "new", 2),
+        // The writer of the replaced WAL.
+        ("fresh.db m1", "m1", 1),
+        ("fresh.db m2 --name m2", "m2", 2),
+        // A restore has given the directory new IDs, and has kept the peer URL.
+        ("m1 m1; boltfs etcd restore fresh.db m1", "m1", 1),
+        // The member that the user names, or the only one with a name.
+        ("fresh.db m1 --name m0", "m1", 0),
+        ("m2 m2 --name m1", "m2", 1),
+        ("fresh.db new", "new", 0),
+        ("m1 new --name a --peer-url http://a:1; boltfs etcd restore fresh.db new", "new", 0),
+    ] {
+        let case = grown_cluster("3-whole");
+        // With --wal, the status is 1, because the other members may have later writes.
+        let output = case.sh(&format!("boltfs etcd restore {arguments}"));
+        assert_eq!(output.code(), Some(i32::from(arguments.contains("--wal"))), "{output}");
+        assert_eq!(only_member(&case, directory), identity(expected), "{arguments}: {output}");
+    }
+}
+
+// Proves K722.
+#[test]
+fn a_member_whose_name_is_lost_needs_both_options_and_force_does_not_help() {
+    let case = grown_cluster("3-purged");
+    // The WAL has been purged, so only the `.snap` files and the restart have the name.
+    case.sh_ok("rm m1/member/snap/*.snap; LC_ALL=C sed -i 's/\"name\":\"m1\"/\"name\":\"xx\"/' m1/member/wal/*");
+    let url = format!("--peer-url {}", peer_url(1));
+    for (options, missing) in
+        [("", "--name NAME"), ("--name m1", "--peer-url URL"), (&url, "--name NAME")]
+    {
+        let refusal = case.sh(&format!("boltfs etcd restore fresh.db m1 --force {options}"));
+        assert_contains(&refusal.expect_failure().stderr, missing);
+    }
+    case.sh_ok(&format!("boltfs etcd restore fresh.db m1 --name m1 {url}"));
+    assert_eq!(only_member(&case, "m1"), identity(1));
+}
+
+// Proves K722.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_joined_member_starts_as_itself_with_the_peer_url_that_it_got_after_the_backup() {
+    let mut cluster = Cluster::new(&[]);
+    let members = cluster.grow(cluster.start(0));
+    let backup = cluster.case.join("backup.db");
+    members[0].ask(&["put", "/k", "saved"]);
+    members[0].ask(&["snapshot", "save", backup.to_str().unwrap()]);
+    let list = members[1].ask(&["member", "list"]);
+    let own = list.lines().find(|line| line.contains(&cluster.peers[1])).unwrap();
+    cluster.peers[1] = free_url();
+    let id = own.split(',').next().unwrap();
+    members[1].ask(&["member", "update", id, "--peer-urls", &cluster.peers[1]]);
+    // A snapshot commits the database.
+    members[1].ask(&["snapshot", "save", cluster.case.join("later.db").to_str().unwrap()]);
+    drop(members);
+
+    let report = cluster.sh("boltfs etcd restore backup.db m1");
+    assert!(!report.contains("member add m1"), "{report}");
+    let etcd = cluster.start(1);
+    assert_contains(&etcd.ask(&["member", "list"]), &format!(", m1, {}, ", cluster.peers[1]));
+    assert_contains(&etcd.ask(&["get", "/k"]), "saved");
+}
