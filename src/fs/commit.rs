@@ -3,6 +3,7 @@
 pub mod destination;
 pub mod disks;
 pub(super) mod edit_notes;
+mod emptied;
 pub mod errors;
 pub mod finish;
 pub(super) mod handover;

@@ -307,10 +307,24 @@ pub fn note_other_names(old: &File, path: &Path) -> Option<Note> {
 /// # Errors
 /// The file cannot be created in either place.
 pub fn layer(source: &DbFile, base: &Snapshot) -> Result<Layered, CommitError> {
-    let start = |place: &Path| {
-        let new = NewFile::start(place)?;
-        Layered::new(source, base, new.file().try_clone()?)
-    };
+    in_scratch_file(source, base, |file| Layered::new(source, base, file))
+}
+
+/// Creates an unnamed file in the place that a [`layer`] over `source` would get.
+///
+/// # Errors
+/// As [`layer`].
+pub fn scratch_file(source: &DbFile, base: &Snapshot) -> Result<File, CommitError> {
+    in_scratch_file(source, base, Ok)
+}
+
+/// Runs `prepare` on an unnamed file next to `source`, or on one in the temporary directory.
+fn in_scratch_file<T>(
+    source: &DbFile,
+    base: &Snapshot,
+    prepare: impl Fn(File) -> io::Result<T>,
+) -> Result<T, CommitError> {
+    let start = |place: &Path| prepare(NewFile::start(place)?.file().try_clone()?);
     // On a nearly full disk the remaining space is left to the result. The layer over an empty
     // database can grow as large as a WAL segment.
     const SEGMENT: u64 = 64 << 20;

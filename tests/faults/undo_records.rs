@@ -27,11 +27,15 @@ fn a_record_never_makes_a_commit_fail() {
 // Proves U84.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn a_record_has_at_most_64_mib() {
+fn a_record_in_memory_has_at_most_64_mib_and_a_larger_one_is_not_begun_as_root() {
     let case = Case::new().with_undo_records();
     let output = case.sh_ok(
-        "head -c 65M /dev/zero | boltfs put db b/large; boltfs mv db b c; boltfs rm db c/large
-         ls .local/state/boltfs | cut -d- -f1",
+        r#"mkdir memory; $as_root mount -t tmpfs -o size=1g,mode=777 tmpfs memory
+           trap '$as_root umount memory' EXIT
+           export XDG_STATE_HOME=$PWD/memory
+           head -c 65M /dev/zero | boltfs put db b/large; boltfs mv db b c
+           strace -f -o trace -e trace=openat boltfs rm db c/large; not grep -F .new trace
+           ls memory/boltfs | cut -d- -f1"#,
     );
     assert!(output.stderr.contains(NO_RECORD), "{output}");
     assert_eq!(output.text(), "3\n4\n");

@@ -8,6 +8,7 @@ mod direct;
 mod discard;
 mod dump;
 mod editor;
+mod emptied_buckets;
 mod export;
 mod path_list;
 mod pattern;

@@ -3,6 +3,7 @@
 mod identity;
 mod limits;
 mod moved_keys;
+mod range;
 mod records;
 
 use std::fs;

@@ -6,6 +6,7 @@
 //! rounds: a commit of boltfs, an [`Event`], and undos of that commit and of earlier ones.
 
 mod generate;
+mod range;
 mod revert;
 mod undo;
 mod world;

@@ -84,6 +84,16 @@ pub(super) fn entry_size(key: &[u8], old_value: Option<&[u8]>, gets_value: bool)
     (operations * (OPERATION + key.len()) + mark + old_value.map_or(0, <[u8]>::len)) as u64
 }
 
+/// Returns the error for a record above `limit` bytes.
+pub(super) fn too_large(limit: u64) -> io::Error {
+    io::Error::new(io::ErrorKind::FileTooLarge, format!("it needs more than {}", size(limit)))
+}
+
+/// Returns true for the error of [`too_large`].
+pub(super) fn is_too_large(e: &io::Error) -> bool {
+    e.kind() == io::ErrorKind::FileTooLarge && e.raw_os_error().is_none()
+}
+
 /// Writes a record as a stream. Each method fails rather than exceed the limit.
 pub(super) struct RecordWriter<'w> {
     out: &'w mut dyn Write,
@@ -135,7 +145,7 @@ impl<'w> RecordWriter<'w> {
     fn flush_with(&mut self, data: &[u8]) -> io::Result<()> {
         self.written += (self.buffer.len() + data.len()) as u64;
         if self.written > self.limit {
-            return Err(io::Error::other(format!("it needs more than {}", size(self.limit))));
+            return Err(too_large(self.limit));
         }
         for part in [&self.buffer, data] {
             self.crc.update(part);

@@ -84,10 +84,13 @@ fn a_commit_lists_many_records_only_if_it_has_to() {
 // Proves U135.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn a_commit_that_is_too_large_for_a_record_is_announced() {
-    let case = Case::new().with_undo_records();
-    case.sh_ok(
-        r#"for key in 1 2; do head -c 33M /dev/zero | boltfs put -p db big/deep/$key; done
+fn a_commit_that_is_too_large_for_a_record_is_announced_as_root() {
+    needs_root!();
+    Case::new()
+        .with_undo_records()
+        .sh_in_namespace(
+            r#"mkdir .local; mount -t tmpfs -o size=1G none .local
+           for key in 1 2; do head -c 33M /dev/zero | boltfs put -p db big/deep/$key; done
            mv db full
            says() { cp full db; "$@" >out 2>&1; grep -q 'too large' out; }
            asks() { cp full db; echo n | script -qc "$*" /dev/null >out; grep -q 'y/N' out; }
@@ -99,11 +102,67 @@ fn a_commit_that_is_too_large_for_a_record_is_announced() {
            for option in --strict --force '--backup copy' '--output copy'; do
                not asks boltfs rm -r db big $option; grep committed out; rm -f copy
            done
-           not asks BOLTFS_UNDO=0 boltfs rm -r db big; grep committed out"#,
-    );
-    let committed = case.sh_ok("cp full db; boltfs rm -r db big");
-    assert!(committed.stderr.contains("warning: no undo record"), "{committed}");
-    case.sh_ok(&format!("{}; boltfs diff db full", committed.advice("is committed")));
+           not asks BOLTFS_UNDO=0 boltfs rm -r db big; grep committed out
+           says boltfs rm -rn db big; cp full db; boltfs rm -r db big 2>out
+           grep 'warning: no undo record' out
+           eval "$(sed -n 's/.*is committed: //p' out)"; boltfs diff db full"#,
+        )
+        .expect_success();
+}
+
+// Proves U730.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_large_record_is_named_and_undoes_a_purge_after_the_application_has_run_as_root() {
+    needs_root!();
+    // The room is the free space of about 480 MiB, less 64 MiB.
+    Case::new().with_undo_records().sh_in_namespace(
+        r#"truncate -s 512M image; /sbin/mkfs.ext4 -q -m0 -N 64 -O ^has_journal image
+           mkdir .local; mount -o loop image .local
+           for key in 1 2; do head -c 40M /dev/urandom | BOLTFS_UNDO=0 boltfs put --raw -p db big/$key; done
+           cp db full; boltfs rm -rn db big 2>out; not grep 'undo record' out
+           boltfs rm -r --strict db big 2>out
+           test -f "$(sed -n 's/^note: the undo record takes 80.* MiB: //p' out)"
+           BOLTFS_UNDO=0 boltfs mkdir db later; boltfs undo db 5; boltfs rm -r db later; boltfs diff db full
+
+           # Half of the room is too little, although the record would fit.
+           rm -r .local/state; fallocate -l 300M .local/other
+           boltfs rm -r db big 2>out; grep 'no undo record was saved: it needs more than 64' out
+
+           # The same room would do, if a compaction did not need a copy of the database there.
+           truncate -s 140M .local/other; cp full db; boltfs rm -rn db big 2>out; not grep 'too large' out
+           rm .local/other; cp --sparse=never full .local/db; truncate -s 290M .local/db
+           boltfs rm -rn .local/db big 2>out; grep 'too large' out"#,
+    ).expect_success();
+}
+
+// Proves U83, U730.
+#[test]
+fn large_and_small_records_do_not_push_each_other_out() {
+    Case::rich().with_undo_records().sh_ok(&format!(
+        r#"boltfs rm db b/text; cd {RECORDS}; db=$OLDPWD/db
+           truncate -s 1500M {{20..22}}-0-0-0-0-0.undo; touch -d yesterday 21-0-*; touch -d '2 days ago' 3-*
+           boltfs rm "$db" b/line; not 2 ls 21-0-*; ls 3-* 20-0-* 22-0-*
+           touch -d '3 days ago' 20-0-*; truncate -s 64M {{30..46}}-0-0-0-0-0.undo
+           boltfs rm "$db" b/json; ls 3-* 20-0-* 22-0-*; test "$(ls [34]?-0-* | wc -l)" = 15"#
+    ));
+}
+
+// Proves U731.
+#[test]
+fn an_undo_deletes_no_record_and_the_next_commit_prunes() {
+    // With 200 records, the directory has an index.
+    for others in ["{10..11}", "{10..210}"] {
+        Case::rich().with_undo_records().sh_ok(&format!(
+            r#"boltfs rm db b/text; touch {RECORDS}/{others}-0-0-0-0-0.undo; boltfs rm db b/line
+               (cd {RECORDS}; truncate -s 64M {{300..320}}-0-0-0-0-0.undo; truncate -s 5G 400-0-0-0-0-0.undo
+                touch -d '15 days ago' 10-0-*)
+               ls {RECORDS} >before; boltfs undo db 4; boltfs undo db 3..3
+               ls {RECORDS} | comm -13 - before | not grep .
+               BOLTFS_UNDO=0 boltfs rm db b/json; cd {RECORDS}
+               not 2 ls 10-0-*; not 2 ls 400-0-*; test "$(ls 3??-0-* | wc -l)" -le 16"#
+        ));
+    }
 }
 
 // Proves U135.

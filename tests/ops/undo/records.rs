@@ -255,7 +255,7 @@ fn records_are_private_and_are_removed() {
          touch -d '13 days ago' {RECORDS}/3-*; boltfs rm db b/line; ls {RECORDS}/3-*
          touch -d '15 days ago' {RECORDS}/3-*; BOLTFS_UNDO=0 boltfs rm db b/json
          not 2 ls {RECORDS}/3-*
-         truncate -s 1G {RECORDS}/4-*; boltfs rm db b/binary; not 2 ls {RECORDS}/4-*
+         truncate -s 5G {RECORDS}/4-*; boltfs rm db b/binary; not 2 ls {RECORDS}/4-*
          boltfs rm other b/text; boltfs wipe -n db; ls {RECORDS}/6-*
          mv db renamed; BOLTFS_UNDO=0 boltfs wipe renamed; ls {RECORDS}/3-*"
     ));
