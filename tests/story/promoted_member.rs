@@ -60,8 +60,8 @@ impl Accident {
     fn follow(&self, report: &str, directory: &str) {
         let mut running = None;
         for step in report.lines().filter_map(|line| line.strip_prefix("hint: ")) {
-            if step.contains("still exists, stop etcd there") || step.starts_with("to go back") {
-                // The machine is gone, and the operator does not go back.
+            if step.contains("still exists, stop etcd there") {
+                // The machine is gone.
             } else if let Some((_, arguments)) = step.split_once(": etcdctl ") {
                 let etcd: &Etcd = running.as_ref().expect("etcd runs");
                 etcd.ask(&arguments.split(' ').collect::<Vec<_>>());

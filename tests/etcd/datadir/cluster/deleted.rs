@@ -31,11 +31,7 @@ fn the_only_other_member_is_retired_first_and_never_added() {
         let hints = hints_after_deleting(&case, &[1]);
         assert_contains(&hints[0], &retirement(1));
         assert_contains(&hints[1], "start etcd");
-        assert_eq!(
-            hints.iter().filter(|hint| !hint.contains("to go back")).count(),
-            2,
-            "{hints:?}"
-        );
+        assert_eq!(hints.len(), 2, "{hints:?}");
         assert!(!later_edit_warns_of_others(&case));
     }
 }
