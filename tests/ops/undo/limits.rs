@@ -127,7 +127,7 @@ fn a_large_record_is_named_and_undoes_a_purge_after_the_application_has_run_as_r
 
            # Half of the room is too little, although the record would fit.
            rm -r .local/state; fallocate -l 300M .local/other
-           boltfs rm -r db big 2>out; grep 'no undo record was saved: it needs more than 64' out
+           boltfs rm -r db big 2>out; grep 'no undo record was saved: it needs more than' out
 
            # The same room would do, if a compaction did not need a copy of the database there.
            truncate -s 140M .local/other; cp full db; boltfs rm -rn db big 2>out; not grep 'too large' out

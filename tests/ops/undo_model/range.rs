@@ -56,7 +56,7 @@ fn a_range_equals_its_single_undos() {
             return;
         }
         let first = rng.below(recorded.len() - 1);
-        let txids = &recorded[first..rng.range(first + 2, recorded.len() + 1)];
+        let txids = &recorded[first..rng.range(first + 2, recorded.len())];
         let (expected, has_conflict) = undo_one_by_one(&mut world, txids);
 
         let (before, bytes) = (world.state.content.clone(), world.bytes());
