@@ -350,7 +350,10 @@ fn the_undo_command_works_for_every_destination() {
     ] {
         let form = format!("{before}; {edit}");
         let output = sample.run(&form, NO_OPTIONS, "app/json", ROUNDED).expect_success();
-        let (_, undo) = output.stderr.trim_end().rsplit_once(": ").unwrap();
+        let is_way_back =
+            |line: &&str| line.contains(": to undo ") || line.contains(": to go back");
+        let way_back = output.stderr.lines().rfind(is_way_back).expect("the report has a way back");
+        let (_, undo) = way_back.rsplit_once(": ").unwrap();
         let after = sample.case.sh(&format!("{undo}; boltfs cat --raw {file} app/json"));
         assert_eq!(after.expect_success().text(), EXACT, "{output}");
     }
