@@ -144,6 +144,22 @@ fn a_snapshot_shows_a_value_that_has_changed_before_the_wal() {
     assert_exact(&source.keys, &dirs.keys_served("d"));
 }
 
+// Proves K700.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_salvaged_snapshot_does_not_outvote_the_pages_of_a_lost_tree() {
+    let (dirs, source, d) = small_etcd(Recent);
+    dirs.sh("mkdir -p backup/member/snap; cp late.snapshot backup/member/snap/db");
+    MemberFiles(dirs.case.join("backup")).zero_pages_with("value110-");
+    dirs.sh("mv backup/member/snap/db damaged; not boltfs salvage damaged saved");
+    d.zero_meta_pages();
+    let output = boltfs(&dirs.case, "repair d --from saved");
+    assert_contains(&output.text(), "Repaired");
+    let wrong = wrong_values(&source.keys, &dirs.keys_served("d"));
+    let is_named = |key: &String| dirs.sh("cat d/repair-*.txt").contains(&format!("lost: {key}"));
+    assert!(wrong.is_empty() || !output.is_success() && wrong.iter().all(is_named), "{output}");
+}
+
 // Proves K65.
 #[test]
 #[ignore = "slow: scripts/test --all"]
