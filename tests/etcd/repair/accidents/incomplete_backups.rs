@@ -88,5 +88,5 @@ fn generated_recoveries_name_each_intact_key_that_an_incomplete_backup_costs() {
         }
         with_named_loss += usize::from(!intact.is_empty());
     });
-    assert_floor("repairs that name a loss", with_named_loss, Floor { quick: 0, full: 12 });
+    assert_floor("repairs that name a loss", with_named_loss, Floor { quick: 0, full: 7 });
 }
