@@ -108,3 +108,22 @@ fn a_bad_sector_costs_only_the_values_on_its_pages() {
     });
     assert_floor("lost values", with_lost_value, Floor { quick: 3, full: 50 });
 }
+
+// Proves D700, D704, R702.
+#[test]
+fn a_backup_supplies_only_the_marked_value_and_must_be_readable_itself() {
+    let (case, bad) = case_with_photo();
+    case.sh_ok("cp db backup; printf older | boltfs put backup files/z");
+    let disk = attach(&case, "db");
+    disk.fail("db", sector(bad));
+    case.sh_ok(
+        "not boltfs snapshot --rescue disk/db copy; not boltfs salvage copy saved --from backup",
+    );
+    let saved = Oracle::shared().dump(&case.join("saved")).unwrap();
+    assert!(values_by_path(&saved) == values_by_path(&case.content()));
+
+    let unreadable = case.sh_ok("not 2 boltfs salvage copy out --from disk/db");
+    assert!(rescue_advice(&unreadable, "/db").ends_with("/db COPY --rescue"), "{unreadable}");
+    let marked = case.sh_ok("not 2 boltfs salvage db out --from copy --force; test ! -e out");
+    assert!(marked.stderr.contains("copy is damaged"), "{marked}");
+}
