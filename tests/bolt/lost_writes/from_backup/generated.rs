@@ -129,7 +129,7 @@ fn lost_leaves_get_exactly_the_keys_of_the_backup() {
 #[test]
 fn any_lost_pages_give_no_key_the_value_of_another_bucket() {
     let (mut wrong, mut wrong_in_backup) = (0, 0);
-    seeded(0x686f_6d65_73, 60, |_, rng| {
+    seeded(0x0068_6f6d_6573, 60, |_, rng| {
         let history = History::new(rng);
         let mut bytes = history.db.bytes();
         let used = history.db.state().meta().hwm as usize;
