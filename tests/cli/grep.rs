@@ -1,5 +1,6 @@
 //! `boltfs grep`, judged by GNU grep in a mount.
 
+mod planted;
 mod records;
 
 use crate::common::case::{Case, assert_failed};

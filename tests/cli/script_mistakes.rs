@@ -92,6 +92,34 @@ fn a_range_without_the_zeros_of_its_keys_gets_a_warning() {
     assert_lists(&case, "padded --from 0010 --to 0020", 11);
 }
 
+// Proves U742.
+#[test]
+fn a_range_of_numbers_after_a_prefix_gets_one_warning() {
+    let case = with_keys("h/H:{1..1200} day/2026-03-{01..28}");
+    for (range, key) in [
+        ("--to H:500", "H:1000"),
+        ("--to h/H:500 --limit 900", "H:1000"),
+        ("--from H:500", "H:51"),
+        ("--from H:100 --to H:500 --reverse", "H:50"),
+    ] {
+        let output = case.sh_ok(&format!("boltfs ls db h {range}"));
+        assert_eq!(output.stderr.matches("warning").count(), 1, "{output}");
+        assert!(output.stderr.contains(&format!("includes {key}:")), "{output}");
+        let forced = case.sh_ok(&format!("boltfs ls db h {range} --force"));
+        assert_eq!((forced.stdout, forced.stderr), (output.stdout, String::new()));
+    }
+    for range in [
+        "h --to H:500 --exact",
+        "h --from H:500 --limit 200",
+        "h --from h/H:189",
+        "h --reverse --to h/H:189",
+        "day --from 2026-03-1 --to 2026-03-2",
+        "day --from 2026-03-05 --to 2026-03-20",
+    ] {
+        assert_eq!(case.sh_ok(&format!("boltfs ls db {range}")).stderr, "", "{range}");
+    }
+}
+
 // Proves N9.
 #[test]
 fn name_warns_if_it_cuts_a_binary_key() {

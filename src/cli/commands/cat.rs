@@ -85,20 +85,19 @@ impl ReadArgs {
         self.decoded || self.source.view.values.is_some() || self.source.view.int
     }
 
-    /// Opens the database, to read `paths` and the part `below` them. Also returns the root of the
-    /// tree with the selected form of values.
+    /// Returns the database, to read `paths` and the part `below` them.
+    pub fn source(&self, paths: &[OsString], below: Below, force: bool) -> DatabaseSource {
+        let mut source = self.snapshot.with_force(force).source_of(&self.source, paths, below);
+        source.view.stored_sizes = true;
+        self.exact.applied_to(source)
+    }
+
+    /// Opens `source`. Also returns the root of the tree with the selected form of values.
     ///
     /// # Errors
     /// The database cannot be opened.
-    pub fn open(
-        &self,
-        paths: &[OsString],
-        below: Below,
-        force: bool,
-    ) -> Result<(Store, PathEntry)> {
-        let mut source = self.snapshot.with_force(force).source_of(&self.source, paths, below);
-        source.view.stored_sizes = true;
-        let store = self.exact.applied_to(source).open_to_read()?;
+    pub fn open(&self, source: &DatabaseSource) -> Result<(Store, PathEntry)> {
+        let store = source.open_to_read()?;
         let root = if self.decoded { decoded_root(&store)? } else { root(&store)? };
         Ok((store, root))
     }
@@ -115,7 +114,8 @@ impl CatArgs {
     /// # Errors
     /// The database cannot be opened, or a write to standard output fails.
     pub fn run(self) -> Result<u8> {
-        let (store, root) = self.read.open(&self.paths, Below::Nothing, self.force)?;
+        let source = self.read.source(&self.paths, Below::Nothing, self.force);
+        let (store, root) = self.read.open(&source)?;
         let mut cat = Cat {
             store: &store,
             vfs: &store.vfs(),

@@ -1,6 +1,7 @@
-//! Any value decodes to text of bounded length, without terminal control characters. The test for
-//! an edit that breaks an encoding never panics.
+//! Any value decodes to text of bounded length, without terminal control characters. A search gets
+//! the same text. The test for an edit that breaks an encoding never panics.
 
+use boltfs::value::decoded::searched::{Searched, searched};
 use boltfs::value::decoded::{broken, decoded};
 use boltfs::value::text::is_text;
 
@@ -10,6 +11,7 @@ const MAX_LEN: usize = 16 << 20;
 pub fn run(value: &[u8]) {
     let shown = decoded(value);
     assert!(shown.len() <= MAX_LEN, "{} bytes", shown.len());
+    assert!(Searched::split(&searched(value)).text == &*shown);
     if !is_text(value) {
         assert!(is_text(&shown), "{:?}", String::from_utf8_lossy(&shown));
         assert!(shown.ends_with(b"\n"));
