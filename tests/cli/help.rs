@@ -173,7 +173,7 @@ fn the_options_for_etcd_come_last_and_only_in_the_long_help() {
     const FOR_ETCD: &str = "--etcd --k8s --bump-revision --mark-compacted --from \
         --force-new-cluster --encryption-config --wal-dir --include-uncommitted --keep-later \
         --ignore-wal --name --peer-url";
-    let is_for_etcd =
+    let is_in_list =
         |line: &String| FOR_ETCD.split(' ').any(|name| line.split(' ').next() == Some(name));
     let mut with_section = 0;
     // The empty name stands for a mount.
@@ -182,18 +182,20 @@ fn the_options_for_etcd_come_last_and_only_in_the_long_help() {
         if command.starts_with("etcd ") {
             continue;
         }
+        let has_own_from = command == "ls" || command == "salvage";
+        let is_for_etcd =
+            |line: &String| is_in_list(line) && !(has_own_from && line.starts_with("--from "));
         if let Some((_, lines)) = long.pop_if(|(heading, _)| heading == "etcd options") {
             assert!(lines.iter().all(is_for_etcd), "{command}: {lines:?}");
             with_section += 1;
         }
         let short = help_of(&command, "-h");
         for option in FOR_ETCD.split(' ') {
-            let is_range = command == "ls" && option == "--from";
-            assert!(is_range || !names_option(&short, option), "{option}: {short}");
+            let is_own = has_own_from && option == "--from";
+            assert_eq!(names_option(&short, option), is_own, "{option}: {short}");
         }
         for (heading, lines) in &long {
-            let is_range = heading == "Range options";
-            assert!(is_range || !lines.iter().any(is_for_etcd), "{command}, {heading}: {lines:?}");
+            assert!(!lines.iter().any(is_for_etcd), "{command}, {heading}: {lines:?}");
             assert!(lines.len() <= 12, "{command}, {heading}: {lines:?}");
         }
     }
