@@ -191,11 +191,14 @@ fn no_key_is_listed_that_only_an_escape_of_go_keeps_from_matching() {
            done
            boltfs grep -L db 'Q\\u0026A' users >listed
            test "$(cat listed)" = users/bob
-           for json in %s '%s\n' '[%s]' '{%s:1}'; do
-               printf "$json" '"Q\u0026A"' | boltfs put -p --raw db teams/a
+           for json in %s '%s\n' '[%s]' '{%s:1}' '{"n":NaN,"a":%s}' '\1{"a":%s}'; do
+               printf "$json" '"Q\u0026A"' | boltfs put -p --raw --force db teams/a
                not 2 boltfs grep -L db 'Q&A' teams >listed
                test ! -s listed
-           done"#,
+           done
+           printf %s 's/a\/b/c/' | boltfs put -p db scripts/sed
+           not boltfs grep -L db a/b scripts >listed
+           test -s listed"#,
     );
 }
 

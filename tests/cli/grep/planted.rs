@@ -112,11 +112,20 @@ fn gob(content: &[u8]) -> Vec<u8> {
 
 fn compressed(content: &[u8], rng: &mut Rng) -> Vec<u8> {
     let mut packed = Vec::new();
-    match rng.below(5) {
+    let format = rng.below(5);
+    // A program has appended to the value.
+    if format == 0 && rng.one_in(3) {
+        GzEncoder::new(&mut packed, Compression::fast()).write_all(b"first").unwrap();
+    } else if format == 3 && rng.one_in(3) {
+        packed = compress_to_vec(&b"first"[..], CompressionLevel::Fastest);
+    }
+    match format {
         0 => GzEncoder::new(&mut packed, Compression::fast()).write_all(content).unwrap(),
         1 => ZlibEncoder::new(&mut packed, Compression::fast()).write_all(content).unwrap(),
         2 => snap::write::FrameEncoder::new(&mut packed).write_all(content).unwrap(),
-        3 if content.len() < LIMIT => packed = compress_to_vec(content, CompressionLevel::Fastest),
+        3 if content.len() < LIMIT => {
+            packed.extend(compress_to_vec(content, CompressionLevel::Fastest));
+        }
         _ => packed = snap::raw::Encoder::new().compress_vec(content).unwrap(),
     }
     packed
@@ -219,7 +228,8 @@ fn bytes_that_the_text_does_not_show_are_printed_as_plain_grep_prints_them() {
 #[test]
 fn cut_values_get_one_warning_and_are_listed_only_by_force() {
     Case::new().sh_ok(
-        "for key in a b; do head -c 5000000 /dev/zero | gzip | boltfs put -p db files/$key; done
+        "head -c 5000000 /dev/zero | gzip | boltfs put -p db files/a
+         seq 100 | xz | boltfs put db files/b --force
          head -c 5000000 /dev/zero | boltfs put db files/plain --force
          printf needle | boltfs put db files/text --force
          boltfs grep -l --decoded db needle >listed 2>msgs

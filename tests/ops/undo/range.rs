@@ -86,6 +86,7 @@ fn both_ends_need_a_usable_record_and_no_record_may_be_damaged() {
         // A rollback could undo this transaction.
         ("rm $records/6-*", "6..6", "6 has no undo record"),
         ("cp db copy; mv copy db", "3..6", "is stale"),
+        ("cp db work; boltfs mkdir work a; boltfs mkdir work z; cp work db", "7..8", "one by one"),
         ("truncate -s -1 $records/4-*", "3..6", "4 is damaged"),
         ("boltfs undo db 3..6", "3..7", "nothing to undo"),
     ] {
