@@ -392,7 +392,10 @@ fn the_advice_for_a_torn_copy_gives_etcd_every_key() {
         }
     }
     let served = etcd.ask(&["get", "--prefix", "/"]);
+    let peer = etcd.peer().to_owned();
     etcd.stop();
+    // After a restart, both meta pages lead to the same keys, so no rollback avoids the damage.
+    Etcd::start_existing(&dir.join("data"), "one", &peer).stop();
 
     // The top page of bucket `key` was reused as a root page, whose `key` is on another page.
     let file = dir.join("data/member/snap/db");

@@ -56,7 +56,7 @@ fn a_conflict_names_its_transaction_and_the_printed_command_undoes_the_rest() {
     let case = after_four_commits();
     bbolt_commits(&case, put("b", "line", b"later"));
     assert_refused(&case, "undo db 3..6", "transaction 5 has 1 conflict");
-    case.sh_ok(&case.sh("boltfs undo db 3..6").advice("to undo the rest"));
+    case.sh_ok(case.sh("boltfs undo db 3..6").advice("to undo the rest"));
     let expected = Case::rich();
     bbolt_commits(&expected, put("b", "line", b"later"));
     expected.content().assert_same(&case.content(), "after --partial");

@@ -3,7 +3,7 @@
 use super::Cluster;
 use crate::common::process::free_url;
 use crate::etcd::support::assert_contains;
-use crate::etcd::support::grown::{grown_cluster, identity, only_member, peer_url};
+use crate::etcd::support::grown::{grown_cluster, identity, member_id, only_member, peer_url};
 
 // Proves K722.
 #[test]
@@ -48,6 +48,22 @@ fn a_member_whose_name_is_lost_needs_both_options_and_force_does_not_help() {
     }
     case.sh_ok(&format!("boltfs etcd restore fresh.db m1 --name m1 {url}"));
     assert_eq!(only_member(&case, "m1"), identity(1));
+}
+
+// Proves K722.
+#[test]
+fn a_backup_from_before_the_growth_gets_the_steps_for_the_later_members() {
+    let case = grown_cluster("3-whole");
+    let [second, third] = [1, 2].map(|number| member_id(&case, number));
+    case.sh_ok(&format!("boltfs rm --force fresh.db members/{second} members/{third}"));
+    for number in [0, 1] {
+        let report = case.sh_ok(&format!("boltfs etcd restore fresh.db m{number}")).stderr;
+        assert_contains(&report, "on each other member, stop etcd");
+        assert_contains(&report, "m2");
+        assert_eq!(only_member(&case, &format!("m{number}")), identity(number));
+    }
+    let refusal = case.sh("rm -r m2/member/wal; boltfs etcd restore fresh.db m2 --force");
+    assert_contains(&refusal.expect_failure().stderr, "--name NAME");
 }
 
 // Proves K722.
