@@ -116,3 +116,19 @@ fn the_backup_completes_a_leaf_with_a_bad_sector() {
     }
     expected.assert_same(&saved, "the salvage");
 }
+
+// Proves R725, R720.
+#[test]
+fn an_erased_sector_with_the_last_keys_of_a_bucket_gives_no_invented_key() {
+    let db = with_large_pages(Database::new());
+    let rows = (100..120).map(|id| put("users", &id.to_string(), &format!("{id:80}")));
+    db.commit([vec![bucket("users")], rows.collect()].concat());
+    fs::write(db.directory.join("backup"), db.bytes()).unwrap();
+    let (truth, state) = (db.content("db"), db.state());
+    let leaf = state.page(db.root_of("users")).unwrap();
+    let last_sector = (leaf.used().unwrap() - 1) / SECTOR;
+    db.overwrite(leaf.offset() as usize + last_sector * SECTOR, SECTOR, Fill::Erased);
+
+    assert_output(&db.boltfs("salvage db saved --from backup"), 1, "from the backup: bucket users");
+    truth.assert_same(&db.content("saved"), "the salvage");
+}
