@@ -6,11 +6,13 @@
 //! 1. orphaned pages at home in the bucket, which a valid freelist shows to be in use;
 //! 2. the bucket's versions in other states of the file;
 //! 3. other unreached pages at home in the bucket, the largest tree first;
-//! 4. the backup. Each of its nested buckets is a hole again, because its pages may have survived.
+//! 4. without a freelist, those of 2 and 3 that may be older than the backup (see `recent`);
+//! 5. the backup. Each of its nested buckets is a hole again, because its pages may have survived.
 //!
 //! A leaf closes its whole range to later sources: a key that it lacks was deleted. Nothing is guessed
 //! from similar keys.
 
+use std::cell::OnceCell;
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
@@ -21,6 +23,7 @@ use super::pages::IntactElements;
 use super::patch::{Patch, Piece};
 use super::plan::{RestoredRange, Salvage};
 use super::ranges::{Cut, KeyRange, KeyRanges, RangeIndex};
+use super::recent::recent_pages;
 use super::survey::{Hole, Survey};
 use super::versions::Versions;
 use super::walk::Link;
@@ -65,6 +68,11 @@ fn patch_of<'s, 'a>(
     salvage.patches.entry(survey.buckets[bucket].at).or_insert_with(Patch::new)
 }
 
+/// Returns the range from the first to the last key of `leaf`.
+fn keys_of(leaf: Page<'_>) -> Option<KeyRange<'_>> {
+    Some(KeyRange::inclusive(leaf.key(0).ok()?, leaf.key(leaf.count().checked_sub(1)?).ok()?))
+}
+
 /// Fills lost ranges with the help of a backup.
 pub(super) struct Restorer<'a> {
     versions: &'a Versions<'a>,
@@ -77,6 +85,8 @@ pub(super) struct Restorer<'a> {
     filled_gaps: usize,
     /// The unreached pages at home in each bucket that has had a hole, by their keys.
     unreached: HashMap<BucketId, RangeIndex<'a>>,
+    /// The pages that are no older than the backup, if the file shows them.
+    recent: OnceCell<Option<PageSet>>,
 }
 
 impl<'a> Restorer<'a> {
@@ -87,8 +97,8 @@ impl<'a> Restorer<'a> {
         own_holes: usize,
     ) -> Option<Restorer<'a>> {
         let evidence = versions.evidence?;
-        let unreached = HashMap::new();
-        Some(Restorer { versions, evidence, in_use, own_holes, filled_gaps: 0, unreached })
+        let (unreached, recent) = (HashMap::new(), OnceCell::new());
+        Some(Restorer { versions, evidence, in_use, own_holes, filled_gaps: 0, unreached, recent })
     }
 
     /// Fills the `lost` ranges of the hole with this `index`.
@@ -109,6 +119,8 @@ impl<'a> Restorer<'a> {
             sources.extend(self.other_versions(survey, &target));
             sources.extend(older);
         }
+        let (mut sources, undated): (Vec<_>, Vec<_>) =
+            sources.into_iter().partition(|it| !self.is_undated(salvage, survey, it.page));
         // Old trees share most of their pages.
         let mut visited = HashSet::new();
         sources.reverse();
@@ -117,7 +129,58 @@ impl<'a> Restorer<'a> {
                 sources.extend(self.place(salvage, survey, &mut target, source));
             }
         }
+        self.place_undated(salvage, survey, &mut target, undated);
         self.take_from_backup(salvage, survey, &target);
+    }
+
+    /// Returns true if `page` may have been freed before the backup, while other pages are known to
+    /// be recent.
+    fn is_undated(&self, salvage: &Salvage<'a>, survey: &Survey<'a>, page: Page<'a>) -> bool {
+        if self.in_use.is_some() {
+            return false;
+        }
+        let find = || recent_pages(self.evidence, salvage.root, &survey.reached);
+        self.recent.get_or_init(find).as_ref().is_some_and(|pages| !pages.contains(page.pgid()))
+    }
+
+    /// Places the leaves below `sources`, those most like the backup first. A leaf that overlaps a
+    /// placed one is another version of that leaf, and fills nothing.
+    fn place_undated(
+        &self,
+        salvage: &mut Salvage<'a>,
+        survey: &mut Survey<'a>,
+        target: &mut Target<'a>,
+        mut sources: Vec<Source<'a>>,
+    ) {
+        let (mut leaves, mut visited) = (Vec::new(), HashSet::new());
+        sources.reverse();
+        while let Some(source) = sources.pop() {
+            if !self.is_usable(survey, target, source) || !visited.insert(source.page.offset()) {
+                continue;
+            }
+            if source.page.is_leaf() {
+                leaves.push(source);
+            } else {
+                sources.extend(self.children(target, source));
+            }
+        }
+        leaves.sort_by_cached_key(|leaf| self.percent_changed(target.twin, leaf.page));
+        for leaf in leaves {
+            if keys_of(leaf.page).is_some_and(|keys| target.open.covers(keys)) {
+                self.place(salvage, survey, target, leaf);
+            }
+        }
+    }
+
+    /// Returns the percentage of the backup's keys in the range of `leaf` that the leaf lacks, or has
+    /// with another value.
+    fn percent_changed(&self, twin: BucketId, leaf: Page<'a>) -> usize {
+        let backup = self.evidence.homes.backup;
+        let count = keys_of(leaf).map_or(0, |keys| backup.elements(twin, keys).count());
+        let same = Piece::Leaf(leaf).elements(KeyRange::ALL).filter(|own| {
+            backup.get(twin, own.key).is_some_and(|old| old.is_bucket() || old.value == own.value)
+        });
+        100 * count.saturating_sub(same.count()) / count.max(1)
     }
 
     /// Fills the ranges between the subtrees `pages`, which were reattached to the hole with this
@@ -244,6 +307,11 @@ impl<'a> Restorer<'a> {
 
         let first = Cut::before(page.key(0).unwrap_or_default());
         target.open.remove(KeyRange { start: range.start, end: first });
+        self.children(target, Source { page, range })
+    }
+
+    /// Returns the children of a branch page that fit their links, and overlap an open range.
+    fn children(&self, target: &Target<'a>, Source { page, range }: Source<'a>) -> Vec<Source<'a>> {
         let catalog = self.evidence.catalog;
         let children = Link::all_of(page).filter_map(|link| {
             let mut own_range = KeyRange::of_link(&link);

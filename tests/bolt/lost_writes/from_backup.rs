@@ -146,6 +146,24 @@ fn a_free_page_that_is_older_than_the_backup_fills_no_lost_leaf() {
 
 // Proves R720.
 #[test]
+fn a_free_tree_that_is_older_than_the_backup_does_not_replace_a_lost_branch() {
+    for fill in [Fill::Zeros, Fill::Erased] {
+        let db = Database::without_freelist();
+        db.create("config", 1..=2, "config");
+        db.create("users", 1..=60, "first");
+        // This version lies on the highest pages, which no later commit needs.
+        db.commit(rows("users", 1..=60, "second"));
+        db.commit([rows("users", 1..=60, "user"), deletions("users", (2..60).step_by(3))].concat());
+        db.back_up_compacted();
+        db.commit(vec![put("users", &id(20), "new")]);
+        let truth = db.settle();
+        db.overwrite(db.root_of("users") as usize * PAGE, PAGE, fill);
+        truth.assert_same(&db.salvage_with_backup().1, "the salvage");
+    }
+}
+
+// Proves R720.
+#[test]
 fn the_backup_fills_the_gap_between_reattached_leaves() {
     let db = Database::new();
     db.create("config", 1..=2, "config");
