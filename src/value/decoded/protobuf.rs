@@ -21,6 +21,13 @@ pub(in crate::value) fn is_likely(value: &[u8]) -> bool {
     is_message(value) && numbers.take(2).eq([1, 2])
 }
 
+/// Returns true for a message that is likely another format: its first tag has several bytes, and
+/// its fields are out of order. A map of CBOR can parse as the fields 1572, 4 and 15.
+pub(in crate::value) fn may_be_chance(message: &[u8]) -> bool {
+    message.first().is_some_and(|&byte| byte >= 0x80)
+        && !Fields::new(message).flatten().map(|field| field.number).is_sorted()
+}
+
 /// Returns true for a message that contains a string, which other data rarely does by chance.
 pub(in crate::value) fn has_text(value: &[u8]) -> bool {
     /// Shorter strings occur by chance.

@@ -232,11 +232,11 @@ fn cut_values_get_one_warning_and_are_listed_only_by_force() {
          seq 100 | xz | boltfs put db files/b --force
          head -c 5000000 /dev/zero | boltfs put db files/plain --force
          printf needle | boltfs put db files/text --force
-         boltfs grep -l --decoded db needle >listed 2>msgs
+         boltfs grep -l --decoded db needle files >listed 2>msgs
          test $(wc -l <msgs) = 1; grep '2 values .*files/a' msgs
-         not 2 boltfs grep -L --decoded db needle >listed 2>msgs
+         not 2 boltfs grep -L --decoded db needle files >listed 2>msgs
          test $(cat listed) = files/plain; grep -e --force msgs
-         boltfs grep -L --force --decoded db needle >listed; test $(wc -l <listed) = 3
+         boltfs grep -L --force --decoded db needle files >listed; test $(wc -l <listed) = 3
          boltfs grep -q --decoded db needle 2>msgs; test ! -s msgs",
     );
 }
@@ -249,15 +249,15 @@ fn no_key_is_listed_that_only_its_spacing_keeps_from_matching() {
            for json in '{"on":%s}' '{"on": %s}\r\n' '{"a":1}\n{"on":%s}\n' '{ "on" : %s }' \
                '{\n  "on":%s\n}'; do
                n=$((n + 1))
-               printf "$json" true | boltfs put -p --raw db b/true$n
-               printf "$json" false | boltfs put --raw db b/false$n
+               printf "$json" true | boltfs put -p --raw db teams/true$n
+               printf "$json" false | boltfs put --raw db teams/false$n
            done
-           boltfs ls db 'b/false*' >expected
+           boltfs ls db 'teams/false*' >expected
            for pattern in '"on":true' '"on": true'; do
-               not 2 boltfs grep -L db "$pattern" >listed 2>msgs; cmp listed expected
+               not 2 boltfs grep -L db "$pattern" teams >listed 2>msgs; cmp listed expected
            done
            grep -F "'\"active\" *: *true'" msgs
-           boltfs grep -L db '"on" *: *true' | cmp - expected
+           boltfs grep -L db '"on" *: *true' teams | cmp - expected
            printf '{"role":"user","boss":"admin"}\n%.0s' 1 2 | boltfs put -p db lines/a
            not boltfs grep -L db '"role": .*admin' lines >listed; test "$(cat listed)" = lines/a
            printf '{"on":true}' | gzip | boltfs put -p db packed/a

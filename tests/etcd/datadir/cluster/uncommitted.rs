@@ -43,7 +43,8 @@ fn printed_edits_keep_the_last_acknowledged_write() {
         assert_contains(&cluster.sh("boltfs etcd status m0"), "not known to be committed");
         let report = cluster.sh(&format!("boltfs {arguments} || test $? = 1"));
         let command = advised_command(&report, words);
-        let command = command.replace("NEW_KEY", ".etcd/moved");
+        // The retry of a dry run is a dry run.
+        let command = command.replace("NEW_KEY", ".etcd/moved").replace(" --dry-run", "");
         cluster.sh(&command.replace("KEY", &format!(".etcd{MISPLACED_KEY}")));
         assert_contains(&cluster.sh("ls m0"), "member.old");
         let keys = key_names(&cluster.start(0));
