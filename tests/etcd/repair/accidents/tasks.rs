@@ -5,6 +5,7 @@ use super::Judge;
 use super::history::{Accident, Backup, Fate, Ledger, State};
 use super::operator::{Ending, Operator};
 use crate::common::tier::sampled;
+use crate::etcd::repair::printed_after;
 
 #[derive(Debug, Clone, Copy)]
 enum Task {
@@ -113,7 +114,7 @@ fn the_way_back_of_a_restore_keeps_an_edit_on_which_etcd_has_not_run() {
     let (edit, edited) = Task::Edit.plan(&ledger, "m0", "m0");
     operator.run(&edit).expect_success();
     let report = operator.run("boltfs etcd restore backup.db m0").text();
-    let (_, way_back) = report.split_once("to go back, stop etcd and run: ").expect(&report);
+    let way_back = printed_after(&report, "to go back, stop etcd and run");
     operator.run(way_back).expect_success();
     assert!(operator.read_state("m0") == edited, "{report}");
 }
@@ -153,8 +154,8 @@ fn the_way_back_also_takes_back_the_move_into_place() {
         if takes_steps {
             operator.follow_steps(&report, "m0");
         }
-        let (_, way_back) = report.split_once("to go back, stop etcd and run: ").expect(&report);
-        assert_eq!(operator.run(&format!("{way_back} {files}")).text(), before, "{report}");
+        let way_back = printed_after(&report, "to go back, stop etcd and run");
+        assert_eq!(operator.run(&format!("{way_back}; {files}")).text(), before, "{report}");
     }
 }
 
@@ -175,8 +176,8 @@ fn the_way_back_of_a_repeated_restore_leads_to_the_member_on_which_etcd_ran() {
         let again = report.lines().find_map(|line| line.split_once("before etcd starts: "));
         let report = operator.run(again.expect(&report).1).expect_success().text();
         assert!(operator.read_state("m0") == ledger.state_at(i64::MAX), "{report}");
-        let (_, way_back) = report.split_once("to go back, stop etcd and run: ").expect(&report);
-        assert_eq!(operator.run(&format!("{way_back} {files}")).text(), before, "{report}");
+        let way_back = printed_after(&report, "to go back, stop etcd and run");
+        assert_eq!(operator.run(&format!("{way_back}; {files}")).text(), before, "{report}");
     }
 }
 
