@@ -19,7 +19,7 @@ use crate::common::{Options, Oracle, Tree};
 /// Each word, and a similar one for the values that must not match.
 const WORDS: [(&str, &str); 7] = [
     ("legal-hold", "legal-hol"),
-    ("user472", "user47"),
+    ("user472", "user48"),
     ("/api/v1", "/api/v2"),
     ("Zürich", "Zurich"),
     ("R&D <x>", "R&D <y>"),
@@ -81,7 +81,6 @@ fn leaf(word: &str, rng: &mut Rng) -> Planted {
     }
 }
 
-/// The tag of field 6, which follows the content, is the digit 2.
 fn protobuf(content: &[u8]) -> Vec<u8> {
     let mut message = b"\x0a\x03abc\x12".to_vec();
     let mut len = content.len();
@@ -219,6 +218,9 @@ fn bytes_that_the_text_does_not_show_are_printed_as_plain_grep_prints_them() {
            test "$(boltfs grep -F --decoded db 'C:\legal')" = 'b/string:C:\legal'
            boltfs grep --decoded db 'line with a w@rd' 2>msgs; grep 'b/unknown: binary file' msgs
            test "$(boltfs grep -l --decoded db @)" = b/unknown
+           # The tag of the next field is the digit 2.
+           printf '\x0a\x06user47\x32\x03abc' | boltfs put db b/proto --force
+           not boltfs grep --decoded db user472
            boltfs cat --decoded db b/unknown >text; not grep 'line with a w@rd' text
            boltfs grep -v --decoded db 'line with a w@rd' b/unknown | cmp - text"#,
     );
