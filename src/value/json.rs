@@ -114,6 +114,13 @@ pub fn is_json(text: &[u8]) -> bool {
         .is_some_and(|walked| skip_space(text, walked.end) == text.len())
 }
 
+/// Returns the length of the object or array at the start of `text`, if that value is valid and has
+/// no white space between its tokens.
+pub fn compact_len(text: &str) -> Option<usize> {
+    let walked = walk::<STORED_SPACE, _>(text.as_bytes(), &mut NullSink)?;
+    (walked.spaced_count == 0).then_some(walked.end)
+}
+
 /// A sink that does nothing, for validation.
 struct NullSink;
 

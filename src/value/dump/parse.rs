@@ -1,6 +1,6 @@
 //! Parses one line of a dump, or of a hand-written fixture.
 //!
-//! serde_json validates and delimits each member. The text of a JSON value is then used as it is:
+//! Each member is only validated and delimited. The text of a JSON value is then used as it is:
 //! a parsed tree would round numbers, rewrite escapes, and drop duplicate members.
 
 use std::borrow::Cow;
@@ -222,7 +222,16 @@ impl<'a> Scanner<'a> {
             }
             let name = self.read_value()?;
             self.expect(':')?;
-            members.add(name, self.read_value()?)?;
+            let compact_len = json::compact_len(self.rest);
+            let json = match compact_len {
+                Some(len) => self.advance(len)?,
+                None => self.read_value()?,
+            };
+            members.add(Member {
+                name: known_name(name)?,
+                json,
+                is_compact: compact_len.is_some(),
+            })?;
             if !self.consume(',') {
                 break;
             }
@@ -244,7 +253,12 @@ impl<'a> Scanner<'a> {
             }
             _ => return Err(LineError::Unfinished),
         }
-        let parts = self.rest.split_at_checked(values.byte_offset());
+        self.advance(values.byte_offset())
+    }
+
+    /// Reads the next `len` bytes.
+    fn advance(&mut self, len: usize) -> Result<&'a str> {
+        let parts = self.rest.split_at_checked(len);
         let (value, rest) = parts.ok_or_else(|| self.unexpected())?;
         self.rest = rest.trim_ascii_start();
         Ok(value)
@@ -282,25 +296,19 @@ struct Member<'a> {
     name: &'static str,
     /// The value, as valid JSON.
     json: &'a str,
+    /// The value is an object or array without white space, as a dump and `jq -c` print it.
+    is_compact: bool,
 }
 
 /// The members of a line that have not been interpreted yet.
 struct Members<'a>(Vec<Member<'a>>);
 
 impl<'a> Members<'a> {
-    fn add(&mut self, quoted: &str, json: &'a str) -> Result<()> {
-        const MAX_SHOWN_CHARS: usize = 40;
-        let unquoted = unquote(quoted).unwrap_or_default();
-        if unquoted == "int" {
-            return Err(LineError::Int);
+    fn add(&mut self, new: Member<'a>) -> Result<()> {
+        if self.0.iter().any(|member| member.name == new.name) {
+            return Err(LineError::Repeated(new.name));
         }
-        let Some(name) = NAMES.into_iter().find(|name| *name == unquoted) else {
-            return Err(LineError::UnknownMember(quoted.chars().take(MAX_SHOWN_CHARS).collect()));
-        };
-        if self.0.iter().any(|member| member.name == name) {
-            return Err(LineError::Repeated(name));
-        }
-        self.0.push(Member { name, json });
+        self.0.push(new);
         Ok(())
     }
 
@@ -400,7 +408,7 @@ impl<'a> Members<'a> {
                 .map_err(|_| LineError::Type("base64", "standard base64, with padding"))?,
             "text" => member.string()?.into_owned().into_bytes(),
             "value" if member.json.starts_with('"') => member.string()?.into_owned().into_bytes(),
-            _ => self.apply_style(member.json)?,
+            _ => self.apply_style(member)?,
         };
         self.finish(member.name)?;
         // Beside a JSON text, `shown` is a copy for jq. An edit of the copy would be lost.
@@ -411,12 +419,13 @@ impl<'a> Members<'a> {
         Ok(value)
     }
 
-    /// Returns `json` with the white space that the line asks for: by default none.
-    fn apply_style(&mut self, json: &str) -> Result<Vec<u8>> {
+    /// Returns the JSON of `member` with the white space that the line asks for: by default none.
+    fn apply_style(&mut self, member: Member<'_>) -> Result<Vec<u8>> {
+        let Member { json, is_compact, .. } = member;
         let separators =
             if self.take_flag("spaced")? { Separators::Spaced } else { Separators::Compact };
         let newline = self.take_flag("newline")?;
-        if !json.starts_with(['{', '[']) {
+        if !json.starts_with(['{', '[']) || (is_compact && separators == Separators::Compact) {
             return Ok([json, if newline { "\n" } else { "" }].concat().into());
         }
         let style = JsonStyle { separators, newline };
@@ -438,6 +447,17 @@ impl<'a> Member<'a> {
         let invalid = |_| LineError::Type(self.name, "a whole number from 0 to 2^64-1");
         self.json.parse().map_err(invalid)
     }
+}
+
+/// Returns the name of a member without its quotes.
+fn known_name(quoted: &str) -> Result<&'static str> {
+    const MAX_SHOWN_CHARS: usize = 40;
+    let unquoted = unquote(quoted).unwrap_or_default();
+    if unquoted == "int" {
+        return Err(LineError::Int);
+    }
+    let name = NAMES.into_iter().find(|name| *name == unquoted);
+    name.ok_or_else(|| LineError::UnknownMember(quoted.chars().take(MAX_SHOWN_CHARS).collect()))
 }
 
 /// Returns the text of `json`, a valid JSON value. Returns `None` if it is not a string, or
