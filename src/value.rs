@@ -23,6 +23,7 @@ pub mod bound;
 pub mod broken;
 pub mod codec;
 pub mod decoded;
+mod difference;
 pub mod dump;
 pub mod editable;
 pub mod encoding;

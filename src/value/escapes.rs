@@ -3,6 +3,8 @@
 //! Go writes `<`, `>` and `&` as `\u003c` and so on; `jq` writes them as they are. A program that
 //! reads the JSON sees no difference, but the bytes differ.
 
+use super::difference::common_prefix_len;
+
 /// A unit of JSON text in which escapes are resolved.
 #[derive(PartialEq, Eq)]
 enum Unit {
@@ -16,7 +18,13 @@ enum Unit {
 ///
 /// The result has no meaning for texts that are not JSON.
 pub fn are_only_difference(a: &[u8], b: &[u8]) -> bool {
-    if a == b || !(a.contains(&b'\\') || b.contains(&b'\\')) {
+    /// The length of `\u003c`.
+    const MAX_ESCAPE_LEN: usize = 6;
+    // The first byte that differs must belong to an escape in one of the texts.
+    let start = (common_prefix_len(a, b) + 1).saturating_sub(MAX_ESCAPE_LEN);
+    let has_escape =
+        |text: &[u8]| text.iter().skip(start).take(MAX_ESCAPE_LEN).any(|&byte| byte == b'\\');
+    if a == b || !(has_escape(a) || has_escape(b)) {
         return false;
     }
     let (Ok(a), Ok(b)) = (std::str::from_utf8(a), std::str::from_utf8(b)) else {

@@ -93,6 +93,32 @@ pub enum Item<'a> {
     Struct(TypeId, Vec<(usize, Item<'a>)>),
 }
 
+impl Item<'_> {
+    /// Returns true if `part`, a slice of the parsed value, lies within one string or byte slice of
+    /// this item.
+    pub fn has_string_around(&self, part: &[u8]) -> bool {
+        let is_around = |item: &Item<'_>| item.has_string_around(part);
+        match self {
+            Item::Bytes(bytes) | Item::String(bytes) | Item::Opaque(bytes) => {
+                let (bytes, part) = (bytes.as_ptr_range(), part.as_ptr_range());
+                bytes.start <= part.start && part.end <= bytes.end
+            }
+            Item::Interface(_, item) => is_around(item),
+            Item::List(items) => items.iter().any(is_around),
+            Item::Map(_, entries) => {
+                entries.iter().any(|(key, item)| is_around(key) || is_around(item))
+            }
+            Item::Struct(_, fields) => fields.iter().any(|(_, item)| is_around(item)),
+            Item::Bool(_)
+            | Item::Int(_)
+            | Item::Uint(_)
+            | Item::Float(_)
+            | Item::Complex(..)
+            | Item::Nil => false,
+        }
+    }
+}
+
 /// A place in the application's types: a field of a struct, the items of a list, or the keys (1)
 /// or items (0) of a map. At the top level, `owner` is 0 and `index` the position in the stream.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]

@@ -19,6 +19,9 @@ const MAX_DIGITS: usize = 40;
 ///
 /// For text that is not JSON the result may be wrong. It is used only for a warning.
 pub fn rounded<'a>(old: &'a [u8], new: &[u8]) -> Option<&'a str> {
+    if !has_long_digit_run(old) {
+        return None;
+    }
     // The numbers that a double cannot hold, in text order and then indexed by that double.
     let inexact: Vec<(&str, f64)> = number_tokens(old).filter_map(parse_inexact).collect();
     if inexact.is_empty() {
@@ -52,12 +55,24 @@ pub fn rounded<'a>(old: &'a [u8], new: &[u8]) -> Option<&'a str> {
 pub fn could_be_rounded(text: &[u8]) -> bool {
     /// A double holds every integer below this one.
     const EXACT_INTEGER_LIMIT: f64 = (1u64 << 53) as f64;
-    number_tokens(text).any(|token| {
+    let can_be_large = |token: &&str| token.len() >= MIN_DIGITS || token.contains(['e', 'E']);
+    number_tokens(text).filter(can_be_large).any(|token| {
         token.parse::<f64>().is_ok_and(|double| {
             double.abs() >= EXACT_INTEGER_LIMIT
                 && (significant_digits(token) <= DOUBLE_DIGITS || *token == format!("{double:.0}"))
         })
     })
+}
+
+/// Returns true if `text` has [`MIN_DIGITS`] digits in a row. Most bytes are skipped.
+fn has_long_digit_run(mut text: &[u8]) -> bool {
+    while let Some(window) = text.first_chunk::<MIN_DIGITS>() {
+        match window.iter().rposition(|byte| !byte.is_ascii_digit()) {
+            Some(other) => text = &text[other + 1..],
+            None => return true,
+        }
+    }
+    false
 }
 
 /// Returns an integer with its nearest double, if the two differ.

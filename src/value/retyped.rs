@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 
+use super::difference::changed_range;
 use super::object::{FieldPath, Node, Value, json};
 
 /// The length of the longest JSON that is parsed, in bytes.
@@ -23,7 +24,7 @@ pub struct Retyped {
 /// The items of an array are compared only if its length stays.
 pub fn member(old: &[u8], new: &[u8]) -> Option<Retyped> {
     // Most edits change only the content of strings and numbers, and need no tree.
-    if old.len().max(new.len()) > MAX_LEN || Outline(old).eq(Outline(new)) {
+    if old.len().max(new.len()) > MAX_LEN || have_same_outline(old, new) {
         return None;
     }
     let parse = |text| json::read(str::from_utf8(text).ok()?).ok();
@@ -59,6 +60,28 @@ fn type_name(value: &Value) -> Option<&'static str> {
         Value::List(_) => "an array",
         Value::Map(_) => "an object",
     })
+}
+
+/// Returns true if both texts have the same [`Outline`]. Reads their common start once, and skips
+/// their common end.
+fn have_same_outline(old: &[u8], new: &[u8]) -> bool {
+    let changed = changed_range(old, new);
+    let mut common = Outline(&old[..changed.start]);
+    let mut start = 0;
+    // The byte after a token shows where the token ends, and whether it is a name.
+    while common.next().is_some() && !common.0.is_empty() {
+        start = changed.start - common.0.len();
+    }
+    let common_end_len = old.len() - changed.end;
+    let (mut old, mut new) = (Outline(&old[start..]), Outline(&new[start..]));
+    while old.0.len() != new.0.len() || old.0.len() > common_end_len {
+        match (old.next(), new.next()) {
+            (None, None) => break,
+            (old, new) if old != new => return false,
+            _ => {}
+        }
+    }
+    true
 }
 
 /// The tokens of JSON text, with one placeholder for all scalars of a type. Names are kept.

@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::mem::discriminant;
 
 use super::binary_number::{self, NumberLayout};
+use super::difference::common_prefix_len;
 use super::int::{self, DecimalDoubt};
 use super::model::{EvidenceStrength, Model, ModelPlace, UnlikeModel, numeric_input};
 use super::retyped::{self, Retyped};
@@ -709,7 +710,7 @@ pub fn on_value(old: Option<&[u8]>, new: &[u8], note: SaveRule) -> Vec<Warning> 
     };
     // With these notes, the conversion has parsed the content already.
     let is_parsed = matches!(note, SaveRule::NoLongerJson | SaveRule::JsonStyleKept);
-    if !is_parsed && looks_like_json(old) && json::is_json(old) && !json::is_json(new) {
+    if !is_parsed && looks_like_json(old) && !json::is_json(new) && json::is_json(old) {
         warnings.push(invalid_json_warning(new));
     }
     if only_line_ends_differ(old, new) {
@@ -792,7 +793,9 @@ fn only_line_ends_differ(old: &[u8], new: &[u8]) -> bool {
         value.split(is_line_end).filter(|line| !line.is_empty())
     }
     let is_end = |byte: &&u8| matches!(byte, b'\r' | b'\n');
-    old != new && old.iter().filter(is_end).count() > 1 && lines(old).eq(lines(new))
+    let at = common_prefix_len(old, new);
+    let differs_at_line_end = old.get(at).iter().chain(&new.get(at)).any(is_end);
+    differs_at_line_end && old.iter().filter(is_end).count() > 1 && lines(old).eq(lines(new))
 }
 
 /// Returns true if both values are JSON, and differ only in the escapes in their strings.

@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use super::out::{NestedField, Out};
 use super::{MAX_INPUT, gob, msgpack, protobuf, write_field};
+use crate::value::difference::changed_range;
 use crate::value::format::{Format, readings};
 use crate::value::gob::Gob;
 use crate::value::text::is_text;
@@ -52,7 +53,8 @@ fn field_at(format: Format, value: &[u8], at: usize) -> Option<NestedField> {
 /// Describes the corruption that the edit from `old` to `new` caused. Returns `None` if `old` was
 /// neither a structured value nor a Go time, or if `new` is still valid.
 pub fn broken(old: &[u8], new: &[u8]) -> Option<Broken> {
-    if old == new {
+    let changed = changed_range(old, new);
+    if old == new || is_valid_edit_of_gob(old, new, &changed) {
         return None;
     }
     let Some(format) = structure_format(old) else {
@@ -60,12 +62,13 @@ pub fn broken(old: &[u8], new: &[u8]) -> Option<Broken> {
         let broken = || Broken { format: "time.Time", place: "byte 0".to_owned(), lengths: None };
         return is_time_as_text.then(broken);
     };
-    let changed = changed_range(old, new);
     // The length prefix is unchanged, but the string is longer or shorter.
-    let resized_field = field_at(format, old, changed.start).filter(|field| {
-        let is_inside = field.bytes.start <= changed.start && changed.end <= field.bytes.end;
-        is_inside && old.len() != new.len()
-    });
+    let resized_field = if old.len() == new.len() {
+        None
+    } else {
+        field_at(format, old, changed.start)
+            .filter(|field| field.bytes.start <= changed.start && changed.end <= field.bytes.end)
+    };
     let is_valid = match (&resized_field, format) {
         // Shifted bytes can parse as other fields by chance.
         (Some(_), Format::Protobuf) => {
@@ -87,6 +90,21 @@ pub fn broken(old: &[u8], new: &[u8]) -> Option<Broken> {
             _ => format!("byte {}", changed.start),
         },
     })
+}
+
+/// Returns true if `old` is gob, and the edit of its bytes at `changed` is certainly valid. Unlike
+/// [`field_at`], this test formats no text.
+fn is_valid_edit_of_gob(old: &[u8], new: &[u8], changed: &Range<usize>) -> bool {
+    let Some(gob) = Gob::parse(old) else {
+        return false;
+    };
+    let changed = &old[changed.clone()];
+    if gob.values.iter().any(|(_, item)| item.has_string_around(changed)) {
+        // A string may have any content.
+        old.len() == new.len()
+    } else {
+        Gob::parse(new).is_some()
+    }
 }
 
 /// Returns true if `value` is the gob of a zero, which is also a small little-endian uint32.
@@ -137,20 +155,6 @@ fn differ_by_fields(old: &[u8], new: &[u8], changed: &Range<usize>) -> bool {
     starts
         .filter_map(|start| longer.get(start..start + inserted_len))
         .any(|piece| protobuf::is_message(piece) && !is_text(piece))
-}
-
-/// Returns the range of `old` that differs in `new`; it is empty for a pure insertion.
-fn changed_range(old: &[u8], new: &[u8]) -> Range<usize> {
-    let prefix_len = old.iter().zip(new).take_while(|(a, b)| a == b).count();
-    let max_suffix_len = old.len().min(new.len()) - prefix_len;
-    let suffix_len = old
-        .iter()
-        .rev()
-        .zip(new.iter().rev())
-        .take(max_suffix_len)
-        .take_while(|(a, b)| a == b)
-        .count();
-    prefix_len..old.len() - suffix_len
 }
 
 #[cfg(test)]
