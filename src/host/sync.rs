@@ -13,6 +13,10 @@ pub(crate) use explored::{Mutex, MutexGuard, RwLock, RwLockWriteGuard};
 /// waits that usually take microseconds.
 #[cfg(not(feature = "shuttle"))]
 pub(crate) fn wait_briefly(timeout: Duration, mut is_done: impl FnMut() -> bool) -> bool {
+    // Reading the clock takes longer than the usual wait.
+    if is_done() {
+        return true;
+    }
     let started = std::time::Instant::now();
     while !is_done() {
         if started.elapsed() > timeout {

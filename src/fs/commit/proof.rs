@@ -230,6 +230,16 @@ impl<'a> VerifyingDisk<'a> {
         }
     }
 
+    /// Verifies the state of `meta`, which is about to become visible.
+    ///
+    /// # Errors
+    /// The new state is damaged or cannot be read.
+    pub fn verify(&self, meta: &Meta) -> Result<(), Error> {
+        // Transactions alternate between the two meta pages.
+        let slot = (meta.txid % 2) as u8;
+        self.verify_next(&mut self.state.lock(), meta, slot).map_err(unreadable)
+    }
+
     /// Returns the offset and [`journal::mark`] of each piece in which the state of `meta`, about
     /// to become visible, differs from the mounted one. Returns none if damage hides which pages
     /// are new.
@@ -237,10 +247,8 @@ impl<'a> VerifyingDisk<'a> {
     /// # Errors
     /// The new state is damaged or cannot be read.
     pub fn new_bytes(&self, meta: &Meta) -> Result<Vec<(u64, u64)>, Error> {
-        let mut state = self.state.lock();
-        // Transactions alternate between the two meta pages.
-        let slot = (meta.txid % 2) as u8;
-        self.verify_next(&mut state, meta, slot).map_err(unreadable)?;
+        self.verify(meta)?;
+        let state = self.state.lock();
         let next = state.next.as_ref().or(state.protected.last());
         let (Some(mounted), Some(next)) = (self.mounted, next) else {
             return Ok(Vec::new());

@@ -2,10 +2,11 @@
 
 pub mod key_sample;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use foldhash::HashMap;
 use parking_lot::RwLock;
 
 use super::ino::{BASE_ROOT_SLOT, Ino, ROOT_SLOT, next_slot};
@@ -125,6 +126,9 @@ impl Base {
         if ino.is_in_key_tree() {
             return self.dir_of_tree(ino);
         }
+        if ino.is_staged() {
+            return Ok(None);
+        }
         let cached = self.dirs.read().find(ino);
         if let Some((slot, bucket_ref)) = cached {
             return Ok(Some(BaseDir {
@@ -213,18 +217,29 @@ impl Base {
         Ok(found)
     }
 
-    /// Verifies that an edit at `key` of `dir` can be committed: the B+tree pages on the path to
-    /// the key are intact and sorted. Refusing the edit is better than failing the commit.
+    /// Like [`find`](Self::find), and verifies that an edit at `key` can be committed: the B+tree
+    /// pages on the path to the key are intact and sorted. Refusing the edit is better than failing
+    /// the commit.
     ///
     /// # Errors
-    /// The damage of the first bad page.
-    pub fn verify_editable(&self, dir: &BaseDir<'_>, key: &[u8]) -> Result<()> {
+    /// The damage of the first bad page, or as [`find`](Self::find).
+    pub fn find_to_edit<'a>(
+        &'a self,
+        dir: &BaseDir<'a>,
+        key: &[u8],
+    ) -> Result<Option<Element<'a>>> {
         let mut visited = Vec::new();
         // An edit of a key tree is appended to the records.
-        let key = if dir.keys.is_some() { LAST_RECORD } else { key };
-        dir.bucket.verify_path(key, self.sorted_page_filter(&mut visited))?;
+        let stored_key = if dir.keys.is_some() { LAST_RECORD } else { key };
+        let leaf = dir.bucket.verified_leaf(stored_key, self.sorted_page_filter(&mut visited))?;
         self.mark_sorted(dir, &visited);
-        Ok(())
+        if dir.keys.is_some() || self.trees.find(dir.slot, key).is_some() {
+            return self.find(dir, key);
+        }
+        match leaf.search(key)? {
+            Ok(index) => leaf.leaf(index).map(Some),
+            Err(_) => self.verify_absent(dir, key).map(|()| None),
+        }
     }
 
     /// Returns a function that checks whether a page is known to be sorted, and adds the other
@@ -485,7 +500,7 @@ impl DirCache {
                 Dir::new(Ino::ROOT, root),
                 Dir { pristine: true, ..Dir::new(Ino::BASE_ROOT, root) },
             ],
-            by_ino: [(Ino::ROOT, ROOT_SLOT), (Ino::BASE_ROOT, BASE_ROOT_SLOT)].into(),
+            by_ino: HashMap::from_iter([(Ino::ROOT, ROOT_SLOT), (Ino::BASE_ROOT, BASE_ROOT_SLOT)]),
             visits: Visits::starting_in(root),
             disordered_buckets: HashSet::new(),
         }

@@ -96,17 +96,6 @@ impl<'a> Merged<'a> {
         Ok(FoundNode { ino: dir.ino(&element)?, kind: kind_of(&element), element: Some(element) })
     }
 
-    /// Returns the base element at `key` of `dir`, even if a staged entry hides it.
-    ///
-    /// # Errors
-    /// Damage that could hide the key.
-    pub fn base_element(&self, dir: Ino, key: &[u8]) -> Result<Option<Element<'a>>> {
-        match self.base.dir(dir)? {
-            Some(base_dir) => self.base.find(&base_dir, key),
-            None => Ok(None),
-        }
-    }
-
     /// Finds `key` among the misplaced keys of `dir`, which can be read but not edited.
     ///
     /// # Errors

@@ -8,12 +8,15 @@ pub mod content;
 pub mod whiteouts;
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::SystemTime;
+
+use foldhash::{HashMap, HashSet};
 
 use super::ino::Ino;
 use content::Content;
@@ -275,7 +278,7 @@ impl Staged {
     /// Returns the staged entry at `key` of `dir`.
     pub fn entry(&self, dir: Ino, key: &[u8]) -> Option<Entry> {
         let dir = self.dirs.get(&dir)?;
-        match dir.nodes.get(key) {
+        match dir.child(key) {
             Some(&Child { ino, position }) => Some(Entry::Node { ino, position }),
             None => dir.whiteouts.contains(key).then_some(Entry::Whiteout),
         }
@@ -378,6 +381,16 @@ impl Staged {
 }
 
 impl DirChange {
+    /// Returns the node at `key`. Bulk edits come in key order, so the last key is tried first.
+    fn child(&self, key: &[u8]) -> Option<&Child> {
+        let (last_key, last) = self.nodes.last_key_value()?;
+        match key.cmp(last_key) {
+            Ordering::Less => self.nodes.get(key),
+            Ordering::Equal => Some(last),
+            Ordering::Greater => None,
+        }
+    }
+
     fn drop_position(&mut self, old: Option<Child>) {
         if let Some(position) = old.and_then(|child| child.position) {
             self.positions.remove(&position);

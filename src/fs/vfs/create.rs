@@ -5,9 +5,14 @@ use std::time::SystemTime;
 
 use super::attr::SET_GROUP_ID;
 use super::dir::EntryRef;
-use super::{Attr, Error, Result, SetAttr, Vfs};
+use super::file::whole_value;
+use super::journaling::append::Names;
+use super::key_tree::Alias;
+use super::{Attr, Error, Result, Vfs};
 use crate::fs::journal::Op;
-use crate::fs::overlay::{Attrs, Content, Ino, Key, NodeKind, Staged, StagedNode, StagedNumber};
+use crate::fs::overlay::{
+    Attrs, Content, Entry, Ino, Key, NodeKind, Staged, StagedNode, StagedNumber,
+};
 use crate::value::name::{Decoded, Parent};
 
 /// The mode and the owner that the creator of a node asks for.
@@ -16,6 +21,38 @@ struct Access {
     mode: u32,
     uid: u32,
     gid: u32,
+}
+
+/// The verified place of a new node.
+struct NewEntry {
+    dir: Ino,
+    key: Key,
+    /// True if the base has this key.
+    in_base: bool,
+    /// The file that the node replaces, and whose lease the node inherits.
+    alias: Option<Alias>,
+}
+
+impl NewEntry {
+    /// Records in the journal which value the new node replaces.
+    fn note_alias(&self, names: &mut Names<'_>) {
+        if let Some(alias) = &self.alias {
+            names.note_replaced(self.dir, &alias.key);
+        }
+    }
+
+    /// Puts `node` at this place, and returns its number.
+    fn add_to(self, staged: &mut Staged, mut node: StagedNode) -> Ino {
+        let NewEntry { dir, key, in_base, alias } = self;
+        if let Some(alias) = alias {
+            staged.retire(dir, &alias.key, alias.ino, alias.in_base);
+            node.number = (alias.lease != 0).then_some(StagedNumber::Lease(alias.lease));
+        }
+        node.place = Some((dir, key.clone()));
+        let ino = staged.add(dir, node);
+        staged.set(dir, key, ino, in_base);
+        ino
+    }
 }
 
 impl Vfs {
@@ -62,7 +99,7 @@ impl Vfs {
             return Err(Error::NotPermitted);
         }
         let plan = self.plan()?;
-        let (key, in_base, copy_ups, alias) = {
+        let (entry, copy_ups) = {
             let staged = plan.tree();
             self.require_directory(&staged, dir)?;
             let key = self.new_key(&staged, dir, entry_ref, kind)?;
@@ -74,36 +111,24 @@ impl Vfs {
                 NodeKind::File => self.alias(&staged, dir, &key)?,
                 NodeKind::Directory => None,
             };
-            (key, in_base, self.copy_ups_for_dir(&staged, dir)?, alias)
+            (NewEntry { dir, key, in_base, alias }, self.copy_ups_for_dir(&staged, dir)?)
         };
-        let inherited_lease =
-            alias.as_ref().map(|alias| self.merged(&plan.tree()).lease(alias.ino));
-
         let mut edit = plan.record(|names| {
-            if let Some(alias) = &alias {
-                names.note_replaced(dir, &alias.key);
-            }
-            let at = names.entry(dir, &key)?;
+            entry.note_alias(names);
+            let at = names.entry(dir, &entry.key)?;
             Some(match kind {
                 NodeKind::File => Op::Create { at },
                 NodeKind::Directory => Op::Mkdir { at },
             })
         })?;
         edit.copy_up(copy_ups);
-        if let Some(alias) = alias {
-            edit.retire(dir, &alias.key, alias.ino, alias.in_base);
-        }
         let attrs = new_attrs(&edit, dir, kind, access);
         let node = StagedNode {
-            kind,
             content: (kind == NodeKind::File).then(Arc::default),
             attrs: Some(Box::new(attrs)),
-            place: Some((dir, key.clone())),
-            number: inherited_lease.filter(|&id| id != 0).map(StagedNumber::Lease),
-            original_key: None,
+            ..StagedNode::new(kind)
         };
-        let ino = edit.add(dir, node);
-        edit.set(dir, key, ino, in_base);
+        let ino = entry.add_to(&mut edit, node);
         self.touch(&mut edit, dir, NodeKind::Directory);
         Ok(Attr { ino, kind, size: 0, attrs, nlink: 1, volatile: false })
     }
@@ -164,6 +189,16 @@ fn new_attrs(staged: &Staged, dir: Ino, kind: NodeKind, access: Access) -> Attrs
 
 // Edits that address an entry by its key. Unlike a file name, a key of any length can be created.
 
+/// The file that gets the value of [`Vfs::put_key`].
+enum PutTarget {
+    /// A file of the base, which has no staged entry yet.
+    Stored(Ino),
+    /// A file with a staged entry.
+    Staged(Ino),
+    /// A new file.
+    New(NewEntry),
+}
+
 impl Vfs {
     /// Returns the bucket `key` in `dir`, and creates it if it is missing.
     ///
@@ -176,17 +211,73 @@ impl Vfs {
         }
     }
 
-    /// Sets the content of the new or existing `key` in `dir`, which may be the root.
+    /// Sets the content of the new or existing `key` in `dir`, which may be the root, as one edit.
+    /// The journal gets the records of a truncation or a creation, and of a write. No time is
+    /// updated, because only commands without a mount call this function.
     ///
     /// # Errors
     /// As [`create`](Self::create) and [`fill`](Self::fill).
     pub fn put_key(&self, dir: Ino, key: &[u8], content: Arc<Content>) -> Result<()> {
-        let empty = SetAttr { size: Some(0), ..SetAttr::default() };
-        let ino = match self.find_key(dir, key)? {
-            Some(ino) => self.setattr(ino, empty)?.ino,
-            None => self.make_key(dir, key, NodeKind::File)?,
+        let data = whole_value(&content)?;
+        self.require_editable(dir)?;
+        let plan = self.plan()?;
+        let (target, copy_ups) = {
+            let staged = plan.tree();
+            self.require_directory(&staged, dir)?;
+            (self.target_of_put(&staged, dir, key)?, self.copy_ups_for_dir(&staged, dir)?)
         };
-        self.fill(ino, content)
+
+        let mut edit = plan.record(|names| {
+            match &target {
+                PutTarget::Stored(ino) | PutTarget::Staged(ino) => {
+                    names.mark_content_complete(*ino)
+                }
+                PutTarget::New(entry) => entry.note_alias(names),
+            }
+            let ops = names.entry(dir, key).map(|at| {
+                let start = match target {
+                    PutTarget::Stored(_) | PutTarget::Staged(_) => {
+                        Op::Resize { at: at.clone(), size: 0 }
+                    }
+                    PutTarget::New(_) => Op::Create { at: at.clone() },
+                };
+                [start, Op::Write { at, offset: 0, data: self.encrypt_for_journal(dir, data) }]
+            });
+            ops.into_iter().flatten()
+        })?;
+        edit.copy_up(copy_ups);
+        let ino = match target {
+            PutTarget::Stored(ino) => {
+                edit.set(dir, key.into(), ino, true);
+                ino
+            }
+            PutTarget::Staged(ino) => ino,
+            PutTarget::New(entry) => entry.add_to(&mut edit, StagedNode::new(NodeKind::File)),
+        };
+        edit.node_mut(ino, NodeKind::File).content = Some(content);
+        Ok(())
+    }
+
+    /// Finds the file at `key` of `dir`. The descent that verifies the pages is the only lookup.
+    fn target_of_put(&self, staged: &Staged, dir: Ino, key: &[u8]) -> Result<PutTarget> {
+        let element = self.element_for_edit(staged, dir, key)?;
+        match (staged.entry(dir, key), element) {
+            (Some(Entry::Node { ino, .. }), _) => match self.merged(staged).kind(ino)? {
+                Some(NodeKind::File) => Ok(PutTarget::Staged(ino)),
+                Some(NodeKind::Directory) => Err(Error::IsDirectory),
+                None => Err(Error::Stale),
+            },
+            (None, Some(element)) if element.is_bucket() => Err(Error::IsDirectory),
+            (None, Some(element)) => {
+                let base_dir = self.base.dir(dir)?.ok_or(Error::Stale)?;
+                Ok(PutTarget::Stored(base_dir.ino(&element)?))
+            }
+            (Some(Entry::Whiteout), _) | (None, None) => {
+                let key = self.new_key(staged, dir, EntryRef::Key(key), NodeKind::File)?;
+                let alias = self.alias(staged, dir, &key)?;
+                Ok(PutTarget::New(NewEntry { dir, key, in_base: element.is_some(), alias }))
+            }
+        }
     }
 
     fn find_key(&self, dir: Ino, key: &[u8]) -> Result<Option<Ino>> {

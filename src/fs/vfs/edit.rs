@@ -223,7 +223,8 @@ impl Vfs {
         }
     }
 
-    fn element_for_edit<'a>(
+    /// Returns the base element at `key` of `dir`, if an edit there can be committed.
+    pub(super) fn element_for_edit<'a>(
         &'a self,
         staged: &'a Staged,
         dir: Ino,
@@ -232,10 +233,10 @@ impl Vfs {
         if dir == Ino::ROOT {
             self.verify_one_view(staged, key)?;
         }
-        if let Some(base_dir) = self.base.dir(dir)? {
-            self.base.verify_editable(&base_dir, key)?;
-        }
-        match self.merged(staged).base_element(dir, key) {
+        let Some(base_dir) = self.base.dir(dir)? else {
+            return Ok(None);
+        };
+        match self.base.find_to_edit(&base_dir, key) {
             // The key was edited before it was known to be misplaced. Let the user undo that edit.
             Err(e) if is_displaced(&e) && staged.entry(dir, key).is_some() => Ok(None),
             element => Ok(element?),

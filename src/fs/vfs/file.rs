@@ -167,10 +167,7 @@ impl Vfs {
     /// # Errors
     /// As [`write`](Self::write).
     pub fn fill(&self, ino: Ino, content: Arc<Content>) -> Result<()> {
-        let data = content.in_memory().ok_or(Error::Invalid)?;
-        if data.len() as u64 > MAX_VALUE {
-            return Err(Error::TooBig);
-        }
+        let data = whole_value(&content)?;
         self.require_editable(ino)?;
         let plan = self.plan()?;
         let ino = self.node_of(&plan.tree(), ino)?;
@@ -409,6 +406,12 @@ impl Vfs {
 
 /// A planned edit, and the copy that will replace the staged content, if one was needed.
 type PlanWithContent<'a> = (EditPlan<'a>, Option<Content>);
+
+/// Returns the bytes of `content`, which must be in memory and fit into a value.
+pub(super) fn whole_value(content: &Content) -> Result<&[u8]> {
+    let data = content.in_memory().ok_or(Error::Invalid)?;
+    if data.len() as u64 > MAX_VALUE { Err(Error::TooBig) } else { Ok(data) }
+}
 
 /// Writes `data` at `start` of `content`, and fills a gap before it with zeros.
 fn write_at(content: &mut Vec<u8>, start: usize, data: &[u8]) {

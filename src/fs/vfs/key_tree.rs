@@ -251,6 +251,8 @@ pub(super) struct Alias {
     pub ino: Ino,
     /// True if the base has this key.
     pub in_base: bool,
+    /// The lease ID; 0 for none.
+    pub lease: i64,
 }
 
 impl Vfs {
@@ -267,7 +269,7 @@ impl Vfs {
         };
         let in_base = self.verify_edit(staged, dir, &key)?;
         let key = Key::from(key);
-        Ok(Some(Alias { key, ino, in_base }))
+        Ok(Some(Alias { key, ino, in_base, lease: self.merged(staged).lease(ino) }))
     }
 
     /// Returns the inode number of the file that a new file `name` in `dir` would replace because

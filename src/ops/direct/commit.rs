@@ -5,9 +5,9 @@ use crate::fs::commit::destination::Destination;
 use crate::fs::commit::finish::{self, FinalAction};
 use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::CommitPolicy;
-use crate::fs::damage;
 use crate::fs::overlay::ChangeFilter;
 use crate::fs::store::{Store, StoreRole};
+use crate::fs::{damage, vfs};
 use crate::host::failure::{Failure, Result};
 use crate::host::process::deferral;
 use crate::host::process::timeout::{self, SlowNotice};
@@ -16,7 +16,8 @@ use crate::host::terminal::stdout::print;
 use crate::host::terminal::{logging, prompt};
 use crate::host::text::visible::line;
 
-/// Opens the database, lets `stage` edit it, and commits the edits to `destination`.
+/// Opens the database, lets `stage` edit it, and commits the edits to `destination`. The memory of
+/// the edits stays allocated, so the process should exit soon.
 ///
 /// # Errors
 /// The database cannot be opened, or `stage` fails. A failed commit is in the report.
@@ -33,7 +34,11 @@ pub fn edit_and_commit(
     damage::check_before_mount(store);
     let slow_notice = SlowNotice::new();
     let listener = slow_notice.listener(store.path());
-    store.progress.during(listener, || stage(&opened))?;
+    let vfs = store.vfs();
+    // Without a journal, no edit leaves this process before the commit.
+    let staged =
+        store.progress.during(listener, || vfs.snapshot().map().as_one_read(|| stage(&opened)));
+    staged.ok_or_else(|| vfs_failure(store, "the changes", &vfs::Error::Lost))??;
     drop(slow_notice);
     // The edit that the user has meant may have been another one, which does change something.
     for warning in store.unsafe_without_change() {
@@ -42,7 +47,9 @@ pub fn edit_and_commit(
         }
         logging::warn(Message::warning(warning));
     }
-    commit(store, policy)
+    let report = commit(store, policy);
+    vfs.leak_staged();
+    report
 }
 
 /// Commits the staged edits. At a terminal, asks first if one is unsafe.

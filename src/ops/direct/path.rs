@@ -138,7 +138,7 @@ pub fn requires_bucket(path: &OsStr) -> bool {
 
 /// Returns true if a component of `path` is `..`.
 pub fn has_dot_dot(path: &OsStr) -> bool {
-    path_components(path).contains(&&b".."[..])
+    path.as_encoded_bytes().split(|&byte| byte == b'/').any(|name| name == b"..")
 }
 
 /// Returns the name of the application's key tree (`.etcd`), if the database has one.
@@ -156,6 +156,9 @@ pub fn is_exact(store: &Store) -> bool {
 /// A leading slash leads to a bucket, as in `/members/…`, only if etcd has no key at or below that
 /// name. Deleted keys count, so that a second `rm -r /auth` does not delete the bucket `auth`.
 pub fn resolve_etcd_key<'a>(store: &Store, typed: &'a OsStr) -> Cow<'a, OsStr> {
+    if !typed.as_encoded_bytes().starts_with(b"/") {
+        return Cow::Borrowed(typed);
+    }
     let vfs = store.vfs();
     let in_root = |name: &[u8]| lookup_child(&vfs, &PathEntry::root(&vfs, Ino::ROOT)?, name);
     let is_key = |first: &[u8], tree: &str| match in_root(first) {
@@ -164,9 +167,8 @@ pub fn resolve_etcd_key<'a>(store: &Store, typed: &'a OsStr) -> Cow<'a, OsStr> {
         }
         Err(_) => in_root(tree.as_bytes()).is_ok(),
     };
-    let has_slash = typed.as_encoded_bytes().starts_with(b"/");
     match (path_components(typed).first(), tree_name(store)) {
-        (Some(first), Some(tree)) if has_slash && !is_exact(store) && is_key(first, tree) => {
+        (Some(first), Some(tree)) if !is_exact(store) && is_key(first, tree) => {
             let mut path = OsString::from(tree);
             path.push(typed);
             Cow::Owned(path)

@@ -163,6 +163,9 @@ pub fn remove_all(store: &Store, entry: PathEntry) -> vfs::Result<()> {
     /// Maximum number of entries in one listing.
     const BATCH_LEN: usize = 10_000;
     let vfs = &*store.vfs();
+    if !entry.is_bucket() {
+        return vfs.unlink(entry.dir, &entry.name);
+    }
     // A bucket stays on the stack below its children, and is listed again until it is empty.
     let mut stack = vec![entry];
     while let Some(entry) = stack.last().cloned() {

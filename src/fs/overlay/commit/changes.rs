@@ -129,12 +129,15 @@ pub(in crate::fs::overlay) fn new_sequence(tree: Merged<'_>, ino: Ino) -> Result
 }
 
 /// Returns the directories that differ from the base at any depth.
-fn find_changed_dirs(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<HashSet<Ino>> {
-    let mut changed_dirs = HashSet::new();
+fn find_changed_dirs(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<foldhash::HashSet<Ino>> {
+    let mut changed_dirs = foldhash::HashSet::default();
     let dirs_with_sequence =
         tree.staged.nodes().filter(|(_, node)| node.sequence().is_some()).map(|(ino, _)| ino);
-    let dirs = tree.staged.dirs().chain(dirs_with_sequence);
-    for dir in dirs.filter(|dir| !dir.is_in_key_tree()) {
+    let mut dirs: Vec<_> = tree.staged.dirs().chain(dirs_with_sequence).collect();
+    // In this order, the pages and the staged entries are read sequentially.
+    dirs.sort_unstable();
+    dirs.dedup();
+    for dir in dirs.into_iter().filter(|dir| !dir.is_in_key_tree()) {
         let mut at = dir;
         if differs_from_base(tree, dir, rules)? {
             // Marks all directories above, up to the first that is marked already.
@@ -174,7 +177,7 @@ fn differs_from_base(tree: Merged<'_>, dir: Ino, rules: StoreRules<'_>) -> Resul
 struct Walk<'a> {
     tree: Merged<'a>,
     rules: StoreRules<'a>,
-    changed_dirs: Rc<HashSet<Ino>>,
+    changed_dirs: Rc<foldhash::HashSet<Ino>>,
 }
 
 impl<'a> Walk<'a> {

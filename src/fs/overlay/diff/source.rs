@@ -7,10 +7,12 @@
 //! could be broken.
 
 use std::borrow::Cow;
-use std::cell::OnceCell;
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::cell::{LazyCell, OnceCell};
+use std::collections::{BTreeSet, VecDeque};
 use std::hash::BuildHasher;
 use std::ops::Bound;
+
+use foldhash::HashMap;
 
 use crate::bolt::Result;
 use crate::fs::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
@@ -131,6 +133,9 @@ impl<'a> Pool<'a> {
 
     /// Returns the values that share the rarest words with `new`, filled up with the first ones.
     fn candidates(&self, new: &[u8]) -> Vec<&[u8]> {
+        if self.values.is_empty() {
+            return Vec::new();
+        }
         let mut shared_words: Vec<&Occurrences> = likeness::words(new)
             .map(|word| self.words.hasher().hash_one(word))
             .filter_map(|hash| self.words.get(&hash))
@@ -206,7 +211,7 @@ impl<'a> SourceSearch<'a> {
             return None;
         }
 
-        let sketch = Sketch::of(new.value);
+        let sketch = LazyCell::new(|| Sketch::of(new.value));
         if let Some(value) = new.in_original
             && rate(value, new.value, &sketch).is_some()
         {

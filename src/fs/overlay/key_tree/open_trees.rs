@@ -231,7 +231,7 @@ impl Trees {
 
     /// Returns true if an open tree has unreadable records, so that keys may be missing.
     pub fn are_damaged(&self) -> bool {
-        self.opened.iter().filter_map(OnceLock::get).any(|opened| opened.tree.is_damaged())
+        self.open_trees().any(|(_, opened)| opened.tree.is_damaged())
     }
 
     /// Returns the root of the tree at the latest revision in `parent`, if it is open.

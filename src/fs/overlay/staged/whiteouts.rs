@@ -54,12 +54,22 @@ impl Whiteouts {
 
     /// Returns the block whose key range includes `key`.
     fn block_of(&self, key: &[u8]) -> Option<(&[u8], &Block)> {
+        // Bulk deletions come in key order, and need no search.
+        if key > &self.blocks.last_key_value()?.1.last_key[..] {
+            return None;
+        }
         let (first, block) = self.blocks.range::<[u8], _>(up_to(key)).next_back()?;
         (key <= &block.last_key[..]).then_some((first, block))
     }
 
     /// Adds `key`, if it is not there.
     pub fn insert(&mut self, key: &[u8]) {
+        if let Some(last) = self.blocks.values_mut().next_back()
+            && key > &last.last_key[..]
+            && !last.is_full()
+        {
+            return last.push(key);
+        }
         // The key goes into the block whose range includes it; otherwise into the previous or the
         // next block, if that is not full; otherwise into a new block.
         let previous_block = self.blocks.range_mut::<[u8], _>(up_to(key)).next_back();

@@ -220,8 +220,10 @@ impl Vfs {
             active.mounted_root = mounted_root;
             active.dir_numbers.clear();
             active.recovered_end = None;
-            let files = staged.nodes().filter(|(_, node)| node.content.is_some());
-            active.unjournaled_files = files.map(|(ino, _)| ino).collect();
+            if active.file.is_some() {
+                let files = staged.nodes().filter(|(_, node)| node.content.is_some());
+                active.unjournaled_files = files.map(|(ino, _)| ino).collect();
+            }
             let file = if active.in_memory { None } else { active.file.clone() };
             active.in_memory = false;
             (active.journal.take(), file)
