@@ -43,7 +43,7 @@ const MAX_IN_BACKGROUND: u64 = 1 << 30;
 /// time.
 pub fn first_commit_reads_all(store: &Store) -> bool {
     let vfs = store.vfs();
-    vfs.committed_txid().is_none() && store.may_have_changes() && !doubt::is_small(vfs.snapshot())
+    !vfs.is_checked() && store.may_have_changes() && !doubt::is_small(vfs.snapshot())
 }
 
 impl Store {

@@ -35,7 +35,7 @@ use crate::host::process::timeout::{self, SlowNotice};
 use crate::host::terminal::logging::{self};
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
-use crate::host::terminal::progress::Listener;
+use crate::host::terminal::progress::{Completed, Listener};
 use crate::host::terminal::prompt;
 use crate::host::text::quote::Quotable;
 
@@ -316,12 +316,12 @@ fn conclude(
     }
     let show_on_terminal = slow_notice.listener(store.target());
     let clients = waiters.clone();
-    let listener: Listener = Arc::new(move |doing, percent| {
-        if let Some(waiters) = &clients {
+    let listener: Listener = Arc::new(move |doing, completed| {
+        if let (Some(waiters), Completed::Percent(percent)) = (&clients, completed) {
             waiters.send_phase(MountPhase::Progress { doing, percent });
         }
         if !in_background {
-            show_on_terminal(doing, percent);
+            show_on_terminal(doing, completed);
         }
     });
     let mut report = store.progress.during(listener, || finish_with_undo_hint(store, action, end));

@@ -36,13 +36,15 @@ pub enum DumpError {
 type DumpResult<T> = std::result::Result<T, DumpError>;
 
 /// Checks the database at `path` before it is dumped. A cursor alone would miss a stale page.
+/// Returns the number of keys and buckets.
 ///
 /// # Errors
 /// Content is damaged.
-pub fn examine(path: &Path, database: &LockedDatabase) -> Result<()> {
+pub fn examine(path: &Path, database: &LockedDatabase) -> Result<u64> {
     let progress = ProgressReporter::shown(path);
     let state = &database.snapshot;
     let report = database.doubts.check(state, &progress);
+    let entry_count = report.counts.keys + report.counts.buckets + report.counts.inline_buckets;
     let examination =
         LostWriteVerdict::of(database.subject(), report, Effort::File, &progress).examination;
     // All keys can be read, and a salvage would give the same dump.
@@ -52,7 +54,7 @@ pub fn examine(path: &Path, database: &LockedDatabase) -> Result<()> {
             Message::warning(format!("{} is damaged", path.maybe_quote())).with_all(zeroed),
         );
         database.doubts.add_damaged_tree();
-        return Ok(());
+        return Ok(entry_count);
     }
     if examination.is_tree_damaged() {
         let first = examination.report.findings.iter().next();
@@ -64,7 +66,7 @@ pub fn examine(path: &Path, database: &LockedDatabase) -> Result<()> {
         let details = Note::hint("for details").run(CommandLine::on("check", path));
         logging::warn(Message::warning(format!("{}: {}", hint.place, hint.text)).with(details));
     }
-    Ok(())
+    Ok(entry_count)
 }
 
 /// Returns the failure for a database whose content cannot be read in full.
@@ -104,11 +106,17 @@ pub fn select(store: &Store, paths: &[OsString]) -> Result<Selected> {
 }
 
 /// Writes the `selected` parts of `state`, which has passed [`examine`], and flushes `out`. The
-/// buckets around a part get their lines too, so that a load restores their sequences.
+/// buckets around a part get their lines too, so that a load restores their sequences. Calls
+/// `tick` for each entry.
 ///
 /// # Errors
 /// A read or a write fails. The dump then lacks its last line.
-pub fn dump(state: &Snapshot, selected: &Selected, out: &mut impl Write) -> DumpResult<()> {
+pub fn dump(
+    state: &Snapshot,
+    selected: &Selected,
+    out: &mut impl Write,
+    tick: &dyn Fn(),
+) -> DumpResult<()> {
     write::start(out)?;
     let mut previous: Option<&[Vec<u8>]> = None;
     for keys in selected {
@@ -129,8 +137,9 @@ pub fn dump(state: &Snapshot, selected: &Selected, out: &mut impl Write) -> Dump
             };
         }
         if let Some(bucket) = bucket {
-            write_content(bucket, path, out)?;
+            write_content(bucket, path, out, tick)?;
         }
+        tick();
         previous = Some(keys);
     }
     // A truncation inside a page raises no signal, so only the file's length shows that loss.
@@ -142,7 +151,12 @@ pub fn dump(state: &Snapshot, selected: &Selected, out: &mut impl Write) -> Dump
 }
 
 /// Writes everything below `bucket`, whose path is `path`.
-fn write_content(bucket: Bucket<'_>, mut path: Vec<u8>, out: &mut impl Write) -> DumpResult<()> {
+fn write_content(
+    bucket: Bucket<'_>,
+    mut path: Vec<u8>,
+    out: &mut impl Write,
+    tick: &dyn Fn(),
+) -> DumpResult<()> {
     // The buckets from `bucket` down, each with its cursor and the length of its path.
     let mut stack = vec![(bucket.iter(), path.len())];
     while let Some((cursor, len)) = stack.last_mut() {
@@ -150,6 +164,7 @@ fn write_content(bucket: Bucket<'_>, mut path: Vec<u8>, out: &mut impl Write) ->
             stack.pop();
             continue;
         };
+        tick();
         path.truncate(*len);
         if let Some(nested) = write_entry(bucket.state(), &element, &mut path, out)? {
             stack.push((nested.iter(), path.len()));

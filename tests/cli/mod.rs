@@ -33,6 +33,7 @@ mod owners;
 mod paths;
 mod pipes;
 mod printer;
+mod progress;
 mod ranges;
 #[path = "../released/program.rs"]
 mod released;

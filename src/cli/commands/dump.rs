@@ -1,6 +1,7 @@
 //! `boltfs dump`: prints a database, or parts of it, as JSON Lines.
 
 use std::ffi::OsString;
+use std::io;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -15,7 +16,9 @@ use crate::fs::recovery::warn_of_edits;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::backlog::{Backlog, queued_stdout};
+use crate::host::terminal::input::regular_file_len;
 use crate::host::terminal::message::Note;
+use crate::host::terminal::progress::{Phase, ProgressReporter};
 use crate::host::terminal::stdout::printed;
 use crate::ops::dump::{DumpError, damage_failure, dump, examine, select};
 
@@ -64,7 +67,7 @@ impl DumpArgs {
         let opened = open::open(&path, Access::Copy, WalMode::Replay, &options)?;
         warn_of_edits(&path);
         let program = program_of(&opened.snapshot);
-        examine(&self.database, &opened.locked(program))?;
+        let entry_count = examine(&self.database, &opened.locked(program))?;
         let selected = if self.paths.is_empty() {
             // The empty path is the root.
             [Vec::new()].into()
@@ -73,7 +76,17 @@ impl DumpArgs {
             select(&opened.store_with_view(view)?, &self.paths)?
         };
         let mut out = queued_stdout(Backlog::Values);
-        match dump(&opened.snapshot, &selected, &mut out) {
+        // The reader of a pipe may print to the same terminal.
+        let progress = match regular_file_len(io::stdout()) {
+            Some(_) => ProgressReporter::shown(&self.database),
+            None => ProgressReporter::default(),
+        };
+        let tick: &dyn Fn() = if self.paths.is_empty() {
+            &progress.each(Phase::Dumping, entry_count)
+        } else {
+            &progress.each_entry(Phase::Dumping)
+        };
+        match dump(&opened.snapshot, &selected, &mut out, tick) {
             Ok(()) => {}
             Err(DumpError::Write(e)) => printed(Err(e))?,
             Err(DumpError::Read(e)) => return Err(damage_failure(&self.database, &e.to_string())),

@@ -12,6 +12,7 @@ use crate::cli::programs::open_store;
 use crate::fs::commit::destination::Destination;
 use crate::host::failure::Result;
 use crate::host::process::signals;
+use crate::host::terminal::input::ProgressReader;
 use crate::host::terminal::printer::say;
 use crate::host::terminal::prompt;
 use crate::host::text::plural::count;
@@ -111,13 +112,15 @@ impl LoadArgs {
             if io::stdin().is_terminal() {
                 say("type the lines, and end them with Ctrl-D");
             }
-            let lines = BufReader::with_capacity(INPUT_BUFFER, io::stdin());
-            let spool = input::read(lines, "standard input", near)?;
+            let name = "standard input";
+            let lines = ProgressReader::new(io::stdin(), name.as_ref());
+            let spool = input::read(BufReader::with_capacity(INPUT_BUFFER, lines), name, near)?;
             prompt::reattach_stdin();
             return Ok(spool);
         };
         let name = file.maybe_quote().to_string();
-        let file = File::open(file).map_err(|e| input::read_failure(&name, &e))?;
-        input::read(BufReader::with_capacity(INPUT_BUFFER, file), &name, near)
+        let opened = File::open(file).map_err(|e| input::read_failure(&name, &e))?;
+        let lines = ProgressReader::new(opened, file);
+        input::read(BufReader::with_capacity(INPUT_BUFFER, lines), &name, near)
     }
 }

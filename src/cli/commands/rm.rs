@@ -1,7 +1,7 @@
 //! `boltfs rm`: deletes keys and buckets in one transaction.
 
 use std::ffi::OsString;
-use std::fs;
+use std::fs::File;
 use std::io::{self, IsTerminal, Read};
 use std::path::{Path, PathBuf};
 
@@ -10,6 +10,7 @@ use clap::Args;
 use super::args::{EditArgs, ExactArgs, SourceArgs};
 use super::put::is_closed;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::input::ProgressReader;
 use crate::host::terminal::printer::say;
 use crate::host::terminal::prompt;
 use crate::host::text::quote::Quotable;
@@ -83,18 +84,22 @@ impl RmArgs {
 fn read_list(file: &Path) -> Result<Vec<u8>> {
     let next = "give --files-from a file, or - and a pipe";
     let failure = |e| Failure::new(format!("cannot read {}: {e}", file.maybe_quote()), next);
+    let mut list = Vec::new();
     if file != Path::new("-") {
-        return fs::read(file).map_err(failure);
+        let input = File::open(file).map_err(failure)?;
+        ProgressReader::new(input, file).read_to_end(&mut list).map_err(failure)?;
+        return Ok(list);
     }
-    let mut input = io::stdin();
+    let input = io::stdin();
     if is_closed(&input) {
         return Err(Failure::new("the standard input is closed", next));
     }
     if input.is_terminal() {
         say("type the paths, and end them with Ctrl-D");
     }
-    let mut list = Vec::new();
-    input.read_to_end(&mut list).map_err(failure)?;
+    ProgressReader::new(input, "standard input".as_ref())
+        .read_to_end(&mut list)
+        .map_err(failure)?;
     prompt::reattach_stdin();
     Ok(list)
 }

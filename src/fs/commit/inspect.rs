@@ -7,12 +7,21 @@ use super::edit_notes::{CommitNotes, Inspection, NoteCollector, inspection_faile
 use crate::fs::store::Store;
 use crate::fs::vfs::StagedSnapshot;
 use crate::host::process::panic_message;
+use crate::host::terminal::progress::{Phase, ProgressReporter};
 use crate::value::warning::Warning;
 
 impl Store {
     /// Returns the warnings on the `staged` changes. Reuses the last inspection only if it was
     /// complete, and no edit, discard or commit has happened since.
     pub(super) fn inspect(&self, staged: &StagedSnapshot) -> Arc<Inspection> {
+        self.inspect_with(staged, &self.progress)
+    }
+
+    fn inspect_with(
+        &self,
+        staged: &StagedSnapshot,
+        progress: &ProgressReporter,
+    ) -> Arc<Inspection> {
         let version = staged.version();
         let last = self.inspection.lock().clone();
         if let Some(last) = last.filter(|last| last.version == version && last.outcome.is_ok()) {
@@ -21,7 +30,9 @@ impl Store {
         let mut all = NoteCollector::default();
         let mut unsafe_edits = NoteCollector::default();
         let mut unusable = NoteCollector::default();
+        let tick = progress.each_entry(Phase::Reviewing);
         let outcome = self.vfs.survey_at(staged, &mut |change| {
+            tick();
             let pending = &change.pending;
             all.add(pending);
             if pending.warnings.iter().any(Warning::is_unsafe) {
@@ -44,20 +55,23 @@ impl Store {
         scope: &'scope Scope<'scope, '_>,
         staged: &'scope StagedSnapshot,
     ) -> impl FnOnce() -> CommitNotes {
-        let survey = move || self.survey(staged);
+        // The progress line belongs to the writer, until the commit waits for the survey.
+        let progress = Arc::new(ProgressReporter::default());
+        let of_surveyor = Arc::clone(&progress);
+        let survey = move || self.survey(staged, &of_surveyor);
         let surveyor = thread::Builder::new().spawn_scoped(scope, survey);
         move || match surveyor {
-            Ok(surveyor) => surveyor
-                .join()
+            Ok(surveyor) => progress
+                .shown_in(&self.progress, || surveyor.join())
                 .unwrap_or_else(|panic| inspection_failed(panic_message::of(&*panic))),
-            Err(_) => survey(),
+            Err(_) => self.survey(staged, &self.progress),
         }
     }
 
     /// Collects the warnings for the report. After the first commit of a mount, also counts the
     /// changes since the last one.
-    fn survey(&self, staged: &StagedSnapshot) -> CommitNotes {
-        let inspection = self.inspect(staged);
+    fn survey(&self, staged: &StagedSnapshot, progress: &ProgressReporter) -> CommitNotes {
+        let inspection = self.inspect_with(staged, progress);
         let collected = inspection.all.with_unsafe(&self.known_unsafe.lock());
         let origin = self.edit_origin(self.live_mount_point());
         let mut commit_notes = collected.finish(self.target(), origin);
@@ -102,7 +116,7 @@ mod tests {
             Note::detail("and 2 more changes like it"),
             Note::hint("delete the leftover if you did not mean it"),
         ];
-        assert_eq!(store.survey(&store.vfs().staged_snapshot()).notes, expected);
+        assert_eq!(store.survey(&store.vfs().staged_snapshot(), &store.progress).notes, expected);
     }
 
     #[test]

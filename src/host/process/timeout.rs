@@ -11,7 +11,7 @@ use super::procfs;
 use crate::host::mount::mountinfo::Mount;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
-use crate::host::terminal::progress::{Listener, Phase, ProgressLine};
+use crate::host::terminal::progress::{Completed, Listener, Phase, ProgressLine};
 use crate::host::text::quote::Quotable;
 
 /// The time after which a wait is explained to the user.
@@ -38,8 +38,8 @@ type Notice = Box<dyn FnOnce() -> Option<Message> + Send>;
 enum Event {
     /// A new wait begins.
     Waiting(Notice),
-    /// The progress of work on the database at this path, in percent.
-    Progress(Arc<Path>, Phase, u8),
+    /// The progress of work on the database at this path.
+    Progress(Arc<Path>, Phase, Completed),
 }
 
 /// Explains a wait that takes longer than [`NOTICE_DELAY`]. Nothing is printed after it is dropped.
@@ -72,9 +72,9 @@ impl SlowNotice {
     pub fn listener(&self, path: &Path) -> Listener {
         let path: Arc<Path> = path.into();
         let events = if io::stderr().is_terminal() { self.events.clone() } else { None };
-        Arc::new(move |phase, percent| {
+        Arc::new(move |phase, completed| {
             if let Some(events) = &events {
-                let _ = events.send(Event::Progress(Arc::clone(&path), phase, percent));
+                let _ = events.send(Event::Progress(Arc::clone(&path), phase, completed));
             }
         })
     }
@@ -88,8 +88,8 @@ fn print_notices(receiver: &Receiver<Event>) {
         let timeout = if pending_notice.is_some() { NOTICE_DELAY } else { Duration::MAX };
         match receiver.recv_timeout(timeout) {
             Ok(Event::Waiting(message)) => pending_notice = Some(message),
-            Ok(Event::Progress(path, phase, percent)) => {
-                line.get_or_insert_with(|| ProgressLine::new(&path)).show(phase, percent)
+            Ok(Event::Progress(path, phase, completed)) => {
+                line.get_or_insert_with(|| ProgressLine::new(&path)).show(phase, completed)
             }
             Err(RecvTimeoutError::Disconnected) => return,
             Err(RecvTimeoutError::Timeout) => {

@@ -1,6 +1,7 @@
 //! Progress of long operations: reported by the worker, and shown in one line on the terminal.
 
 use std::cell::{Cell, RefCell};
+use std::fmt;
 use std::io::{self, IsTerminal, Stderr, Write};
 use std::path::Path;
 use std::sync::Arc;
@@ -9,7 +10,10 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
-/// A step that can take long.
+use crate::host::text::size::size;
+
+/// A step that can take long. A mount sends only percentages to its clients, and must send none for a
+/// phase that an earlier release lacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Phase {
@@ -21,16 +25,22 @@ pub enum Phase {
     Comparing,
     /// Copying the file.
     Copying,
+    /// Writing the database as JSON Lines.
+    Dumping,
     /// Writing the database as plain files.
     Exporting,
     /// Computing the hash of an etcd snapshot.
     Hashing,
-    /// Measuring disk usage, or searching for deleted data.
+    /// Reading the input, measuring disk usage, or searching for deleted data.
     Reading,
+    /// Looking for unsafe edits.
+    Reviewing,
     /// Writing the readable parts of a damaged database.
     Salvaging,
-    /// Searching for those parts.
+    /// Searching for those parts, or for the keys to edit.
     Searching,
+    /// Staging the edits of a command.
+    Staging,
     /// Overwriting deleted data.
     Wiping,
     /// Writing the edits.
@@ -45,19 +55,43 @@ impl Phase {
             Phase::Compacting => "compacting",
             Phase::Comparing => "comparing",
             Phase::Copying => "copying",
+            Phase::Dumping => "dumping",
             Phase::Exporting => "exporting",
             Phase::Hashing => "hashing",
             Phase::Reading => "reading",
+            Phase::Reviewing => "reviewing edits to",
             Phase::Salvaging => "salvaging",
             Phase::Searching => "searching",
+            Phase::Staging => "staging edits to",
             Phase::Wiping => "wiping",
             Phase::Writing => "writing",
         }
     }
 }
 
-/// Receives the phase and its progress in percent.
-pub type Listener = Arc<dyn Fn(Phase, u8) + Send + Sync>;
+/// The completed part of a phase.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Completed {
+    /// A share of a known total.
+    Percent(u8),
+    /// A number of bytes, of an unknown total.
+    Bytes(u64),
+    /// A number of keys and buckets, of an unknown total.
+    Entries(u64),
+}
+
+impl fmt::Display for Completed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Completed::Percent(percent) => write!(f, "{percent} %"),
+            Completed::Bytes(bytes) => f.write_str(&size(bytes)),
+            Completed::Entries(count) => write!(f, "{count} entries"),
+        }
+    }
+}
+
+/// Receives the phase and its progress.
+pub type Listener = Arc<dyn Fn(Phase, Completed) + Send + Sync>;
 
 /// Reports progress to a listener. The default has none.
 #[derive(Default)]
@@ -90,10 +124,18 @@ impl ProgressReporter {
     /// Returns a reporter that shows progress on the terminal, for the database at `path`.
     pub fn shown(path: &Path) -> ProgressReporter {
         let line = Mutex::new(ProgressLine::new(path));
-        let listener: Listener = Arc::new(move |phase, percent| {
-            line.lock().show(phase, percent);
+        let listener: Listener = Arc::new(move |phase, completed| {
+            line.lock().show(phase, completed);
         });
         ProgressReporter(Mutex::new(Some(listener)))
+    }
+
+    /// Passes the progress to the listener, if there is one.
+    pub fn report(&self, phase: Phase, completed: Completed) {
+        let listener = self.0.lock().clone();
+        if let Some(listener) = listener {
+            listener(phase, completed);
+        }
     }
 
     /// Returns a callback that takes the completed and the total amount of work. Each percentage is
@@ -104,24 +146,32 @@ impl ProgressReporter {
             let percent = percent(done, total);
             if last_percent != Some(percent) {
                 last_percent = Some(percent);
-                let listener = self.0.lock().clone();
-                if let Some(listener) = listener {
-                    listener(phase, percent);
-                }
+                self.report(phase, Completed::Percent(percent));
             }
         }
     }
 
     /// Returns a callback to call once for each of `total` completed items.
     pub fn each(&self, phase: Phase, total: u64) -> impl Fn() + '_ {
-        const ITEMS_PER_REPORT: u64 = 1024;
-        let done = Cell::new(0_u64);
-        let report = RefCell::new(self.of(phase));
-        move || {
-            done.set(done.get() + 1);
-            if done.get().is_multiple_of(ITEMS_PER_REPORT) {
-                report.borrow_mut()(done.get(), total);
-            }
+        let mut report = self.of(phase);
+        counter(move |done| report(done, total))
+    }
+
+    /// Returns a callback to call once for each key or bucket, if their number is unknown.
+    pub fn each_entry(&self, phase: Phase) -> impl Fn() + '_ {
+        counter(move |done| self.report(phase, Completed::Entries(done)))
+    }
+}
+
+/// Returns a callback that counts its calls, and passes the count to `report` now and then.
+fn counter(report: impl FnMut(u64)) -> impl Fn() {
+    const ITEMS_PER_REPORT: u64 = 1024;
+    let done = Cell::new(0_u64);
+    let report = RefCell::new(report);
+    move || {
+        done.set(done.get() + 1);
+        if done.get().is_multiple_of(ITEMS_PER_REPORT) {
+            report.borrow_mut()(done.get());
         }
     }
 }
@@ -136,21 +186,33 @@ const INITIAL_DELAY: Duration = Duration::from_millis(500);
 /// The minimum time between two updates of the line.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
-/// True while a progress line is on the terminal.
-type Shown = Mutex<bool>;
+/// The state of the terminal, which all progress lines share.
+pub struct Screen {
+    /// A progress line is on the terminal.
+    has_line: bool,
+    /// The last phase that was shown. The command is then known to be slow, and shows each new phase
+    /// at once.
+    last_phase: Option<Phase>,
+}
 
-static SHOWN: Shown = Mutex::new(false);
+impl Screen {
+    const BLANK: Screen = Screen { has_line: false, last_phase: None };
+}
+
+type Shown = Mutex<Screen>;
+
+static SHOWN: Shown = Mutex::new(Screen::BLANK);
 
 /// Erases the progress line, so that other output can be written. The line returns with the next
 /// update after the guard is dropped.
-pub fn erase() -> MutexGuard<'static, bool> {
+pub fn erase() -> MutexGuard<'static, Screen> {
     let mut shown = SHOWN.lock();
     erase_from(&mut io::stderr(), &mut shown);
     shown
 }
 
-fn erase_from(out: &mut impl Write, shown: &mut bool) {
-    if std::mem::take(shown) {
+fn erase_from(out: &mut impl Write, shown: &mut Screen) {
+    if std::mem::take(&mut shown.has_line) {
         let _ = write!(out, "\r\x1b[K").and_then(|()| out.flush());
     }
 }
@@ -190,14 +252,16 @@ impl<W: Write> ProgressLine<W> {
     }
 
     /// Updates the line.
-    pub(in crate::host) fn show(&mut self, phase: Phase, percent: u8) {
+    pub(in crate::host) fn show(&mut self, phase: Phase, completed: Completed) {
+        let Some(next_update) = self.next_update else {
+            return;
+        };
         let now = Instant::now();
-        if self.next_update.is_some_and(|time| time <= now) {
+        let mut shown = self.shown.lock();
+        if next_update <= now || shown.last_phase.is_some_and(|last| last != phase) {
             self.next_update = Some(now + REFRESH_INTERVAL);
-            let phase = phase.word();
-            let mut shown = self.shown.lock();
-            *shown = true;
-            let _ = write!(self.out, "\r\x1b[K{phase} {}: {percent} %", self.name)
+            *shown = Screen { has_line: true, last_phase: Some(phase) };
+            let _ = write!(self.out, "\r\x1b[K{} {}: {completed}", phase.word(), self.name)
                 .and_then(|()| self.out.flush());
         }
     }
@@ -231,7 +295,7 @@ mod tests {
             }
         });
         progress.of(Phase::Hashing)(1, 2);
-        let wanted = [0, 50, 100].map(|percent| (Phase::Checking, percent));
+        let wanted = [0, 50, 100].map(|percent| (Phase::Checking, Completed::Percent(percent)));
         assert_eq!(*reported.lock(), wanted);
         assert_eq!(Arc::strong_count(&reported), 1);
     }
@@ -240,17 +304,17 @@ mod tests {
     fn progress_is_one_line_that_goes_away() {
         let path = Path::new("/tmp/a\x1b[2Jb");
         let mut out = Vec::new();
-        static SHOWN: Shown = Mutex::new(false);
+        static SHOWN: Shown = Mutex::new(Screen::BLANK);
         let mut line = ProgressLine::with_output(path, &mut out, Some(Instant::now()), &SHOWN);
-        line.show(Phase::Checking, 42);
-        line.show(Phase::Checking, 43); // too soon to be seen
+        line.show(Phase::Checking, Completed::Percent(42));
+        line.show(Phase::Checking, Completed::Percent(43)); // too soon to be seen
         drop(line);
         assert_eq!(out, b"\r\x1b[Kchecking a[2Jb: 42 %\r\x1b[K");
 
         // A message erases the line first.
         let mut out = Vec::new();
         let mut line = ProgressLine::with_output(path, &mut out, Some(Instant::now()), &SHOWN);
-        line.show(Phase::Checking, 42);
+        line.show(Phase::Checking, Completed::Percent(42));
         let mut message = Vec::new();
         erase_from(&mut message, &mut SHOWN.lock());
         drop(line);
@@ -260,7 +324,7 @@ mod tests {
         for next_update in [None, Some(Instant::now() + REFRESH_INTERVAL * 100)] {
             let mut out = Vec::new();
             ProgressLine::with_output(path, &mut out, next_update, &SHOWN)
-                .show(Phase::Checking, 42);
+                .show(Phase::Checking, Completed::Percent(42));
             assert!(out.is_empty());
         }
     }

@@ -29,7 +29,7 @@ use crate::host::process::fd_reserve::Reserve;
 use crate::host::process::procfs::is_connected;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::Message;
-use crate::host::terminal::progress::Listener;
+use crate::host::terminal::progress::{Completed, Listener};
 use crate::value::codec::hex;
 
 /// How long a command that does not read its answer can delay the end of this process.
@@ -405,7 +405,11 @@ impl Connection<'_> {
     /// Returns a listener that sends the progress of a commit to the client.
     fn progress_listener(&self) -> Listener {
         let stream = Arc::clone(self.stream);
-        Arc::new(move |doing, percent| try_send(&stream, MountPhase::Progress { doing, percent }))
+        Arc::new(move |doing, completed| {
+            if let Completed::Percent(percent) = completed {
+                try_send(&stream, MountPhase::Progress { doing, percent });
+            }
+        })
     }
 }
 

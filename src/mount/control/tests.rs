@@ -21,7 +21,7 @@ use super::server::{
 use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::{CommitPolicy, ControlRequest};
 use crate::host::terminal::message::{Level, Message, Note};
-use crate::host::terminal::progress::{Listener, Phase};
+use crate::host::terminal::progress::{Completed, Listener, Phase};
 use crate::value::codec::hex;
 
 /// A mount that ends when it is unmounted, or is in use.
@@ -66,7 +66,7 @@ impl Respond for Arc<FakeMount> {
     }
     fn unmounted(&self) {}
     fn execute(&self, request: ControlRequest, listener: Listener) -> CommitReport {
-        listener(Phase::Copying, 7);
+        listener(Phase::Copying, Completed::Percent(7));
         report(request.word())
     }
     fn status(&self, limit: usize) -> Result<MountStatus, String> {

@@ -1,5 +1,8 @@
 //! Stages and commits edits without a mount, with progress on the terminal.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use super::{DatabaseSource, OpenedStore, StateToOpen, vfs_failure};
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::finish::{self, FinalAction};
@@ -12,6 +15,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::process::deferral;
 use crate::host::process::timeout::{self, SlowNotice};
 use crate::host::terminal::message::{Message, Note};
+use crate::host::terminal::progress::{Listener, Phase, ProgressReporter};
 use crate::host::terminal::stdout::print;
 use crate::host::terminal::{logging, prompt};
 use crate::host::text::visible::line;
@@ -32,14 +36,10 @@ pub fn edit_and_commit(
     let opened = source.open_editable(destination, role, StateToOpen::Current)?;
     let store = &opened.store;
     damage::check_before_mount(store);
-    let slow_notice = SlowNotice::new();
-    let listener = slow_notice.listener(store.path());
     let vfs = store.vfs();
     // Without a journal, no edit leaves this process before the commit.
-    let staged =
-        store.progress.during(listener, || vfs.snapshot().map().as_one_read(|| stage(&opened)));
+    let staged = with_progress(store, || vfs.snapshot().map().as_one_read(|| stage(&opened)));
     staged.ok_or_else(|| vfs_failure(store, "the changes", &vfs::Error::Lost))??;
-    drop(slow_notice);
     // The edit that the user has meant may have been another one, which does change something.
     for warning in store.unsafe_without_change() {
         if policy.strict {
@@ -58,7 +58,7 @@ pub fn edit_and_commit(
 /// The changes of a dry run cannot be listed or printed.
 pub fn commit(store: &Store, policy: CommitPolicy) -> Result<CommitReport> {
     if store.route().is_dry_run() {
-        print_changes(store)?;
+        with_progress(store, || print_changes(store))?;
     }
     Ok(declined(store, policy).unwrap_or_else(|| write(store, policy)))
 }
@@ -77,8 +77,7 @@ pub fn refused(store: &Store, policy: CommitPolicy) -> Option<CommitReport> {
 fn declined(store: &Store, policy: CommitPolicy) -> Option<CommitReport> {
     let is_declined = policy.needs_confirmation()
         && prompt::is_possible()
-        && store
-            .unsafe_edits_to_confirm()
+        && with_progress(store, || store.unsafe_edits_to_confirm())
             .is_some_and(|edits| !prompt::confirm_unsafe_edits(&edits));
     is_declined.then(|| CommitReport::failed(Message::error("NOT COMMITTED: nothing was changed")))
 }
@@ -100,16 +99,31 @@ pub fn write(store: &Store, policy: CommitPolicy) -> CommitReport {
 pub fn finish_with_progress(store: &Store, action: FinalAction) -> CommitReport {
     let slow_notice = SlowNotice::new();
     let target = store.target().to_owned();
-    let reads_all = damage::first_commit_reads_all(store);
-    slow_notice.wait_for(move || Some(timeout::slow_commit_notice(&target, reads_all)));
-    let listener = slow_notice.listener(store.target());
+    let has_started_check = Arc::new(AtomicBool::new(false));
+    let (vfs, has_started) = (store.vfs(), Arc::clone(&has_started_check));
+    slow_notice.wait_for(move || {
+        let is_checking = has_started.load(Ordering::Relaxed) && !vfs.is_checked();
+        Some(timeout::slow_commit_notice(&target, is_checking))
+    });
+    let show = slow_notice.listener(store.target());
+    let listener: Listener = Arc::new(move |phase, completed| {
+        has_started_check.fetch_or(phase == Phase::Checking, Ordering::Relaxed);
+        show(phase, completed);
+    });
     store.progress.during(listener, || finish::finish(store, action))
+}
+
+/// Runs `work`, and shows its progress if it is slow.
+fn with_progress<T>(store: &Store, work: impl FnOnce() -> T) -> T {
+    store.progress.shown_in(&ProgressReporter::shown(store.path()), work)
 }
 
 /// Prints what a dry run would change.
 fn print_changes(store: &Store) -> Result<()> {
     let mut lines = String::new();
+    let tick = store.progress.each_entry(Phase::Reviewing);
     let listed = store.vfs().pending(ChangeFilter::All, &mut |change| {
+        tick();
         let pending = &change.pending;
         let path = pending.whole_path();
         lines.push_str(&format!("{} {}\n", pending.kind.name(), line(&path)));

@@ -28,6 +28,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say_note;
+use crate::host::terminal::progress::Phase;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
 use crate::value::name::Parent;
@@ -312,7 +313,9 @@ pub fn rename(store: &Store, from: &[OsString], to: &OsStr, force: bool) -> Resu
     {
         store.add_unsafe(vec![warning]);
     }
+    let tick = store.progress.each(Phase::Staging, sources.len() as u64);
     for entry in sources {
+        tick();
         let name = new_name.as_ref().unwrap_or(&entry.name).clone();
         move_entry(store, entry, &bucket, &name, &to)?;
     }
@@ -596,7 +599,9 @@ pub fn remove(
         }
         entries.extend(matches);
     }
+    let tick = store.progress.each(Phase::Searching, listed.len() as u64);
     for typed in listed {
+        tick();
         let typed = without_byte_order_mark(store, typed).as_ref();
         let find = |finder: &Finder<'_>| finder.literal().map(Vec::from_iter);
         let matches = select(store, typed, takes, options.ignore_missing, find)?;
@@ -615,7 +620,9 @@ pub fn remove(
         let hint = Note::hint("to delete them, give the paths on the right");
         logging::warn(Message::warning(what).with_all(skipped).with(hint));
     }
+    let tick = store.progress.each(Phase::Staging, entries.len() as u64);
     for entry in entries {
+        tick();
         let shown = entry.display_path();
         let shown = line(&shown);
         if entry.name.is_empty() {

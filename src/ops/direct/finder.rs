@@ -23,6 +23,7 @@ use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
+use crate::host::terminal::progress::Phase;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible::line;
@@ -146,10 +147,12 @@ impl<'a> Finder<'a> {
         }
         let mut tallies = BTreeMap::<usize, Tally>::new();
         let mut warn = warn_of_hidden_matches(store);
+        let tick = store.progress.each_entry(Phase::Searching);
         let matches = self.collect_as_path(&mut |wildcard| {
             let Wildcard::Matched { depth, glob, entry } = wildcard else {
                 return warn(wildcard);
             };
+            tick();
             let tally = tallies.entry(depth).or_default();
             match vfs.key_of(entry.attr.ino).and_then(|key| glob.matched_by(&entry.name, &key)) {
                 Some(MatchedBy::Bytes) => tally.by_bytes += 1,

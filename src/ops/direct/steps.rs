@@ -22,6 +22,7 @@ use crate::fs::store::Store;
 use crate::fs::vfs::{self, Error, RenameMode, SetAttr, SetXattr, Vfs};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
+use crate::host::terminal::progress::Phase;
 use crate::host::text::quote::Quotable;
 use crate::ops::export::sequence_xattr::SEQUENCE;
 
@@ -168,7 +169,9 @@ pub fn remove_all(store: &Store, entry: PathEntry) -> vfs::Result<()> {
     }
     // A bucket stays on the stack below its children, and is listed again until it is empty.
     let mut stack = vec![entry];
+    let tick = store.progress.each_entry(Phase::Staging);
     while let Some(entry) = stack.last().cloned() {
+        tick();
         if !entry.is_bucket() {
             vfs.unlink(entry.dir, &entry.name)?;
             stack.pop();

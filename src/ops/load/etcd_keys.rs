@@ -12,6 +12,7 @@ use crate::fs::vfs::{self, Vfs};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
+use crate::host::terminal::progress::Phase;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible;
@@ -75,7 +76,9 @@ pub(super) fn stage(store: &Store, spool: &mut Spool) -> Result<()> {
         as_stored.and_then(|etcd| etcd.open(vfs.snapshot(), None, None, view.names).ok());
     let mut lines = HashMap::new();
     let mut lost_leases = Vec::new();
+    let tick = store.progress.each(Phase::Staging, keys.len() as u64);
     for EtcdKey { line, key, mut value, lease, .. } in keys {
+        tick();
         let shown = visible::key(&key);
         if let Some(other) = lines.insert(key.clone(), line) {
             let why = format!("{shown} is on line {} already", other.min(line));

@@ -11,6 +11,7 @@ use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::timeout::{self, SlowNotice};
 use crate::host::terminal::message::Note;
+use crate::host::terminal::progress::Completed;
 use crate::host::text::quote::Quotable;
 use crate::mount::control::protocol::MountPhase;
 
@@ -40,7 +41,7 @@ pub fn send_request(path: &Path, request: ControlRequest) -> Result<CommitReport
     let listener = slow_notice.listener(&mount.source);
     let mut on_phase = |phase| {
         if let MountPhase::Progress { doing, percent } = phase {
-            listener(doing, percent);
+            listener(doing, Completed::Percent(percent));
         }
     };
     let result = client.execute(request, &mut on_phase);

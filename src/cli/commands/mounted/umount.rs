@@ -20,6 +20,7 @@ use crate::host::mount::syscall::{self, Refused, UnmountMode};
 use crate::host::mount::{busy, own_mount, stuck};
 use crate::host::process::timeout::{self, SlowNotice, unanswered};
 use crate::host::terminal::message::{Level, Message, Note};
+use crate::host::terminal::progress::Completed;
 use crate::host::text::quote::Quotable;
 use crate::mount::control::client::{Client, Unmount};
 use crate::mount::control::protocol::{MountPhase, UnmountAnswer, UnmountRefusal};
@@ -114,7 +115,7 @@ fn wait_for_report(
     let mut on_phase = |phase: MountPhase| {
         let mount = mount.clone();
         match phase {
-            MountPhase::Progress { doing, percent } => listener(doing, percent),
+            MountPhase::Progress { doing, percent } => listener(doing, Completed::Percent(percent)),
             MountPhase::InUse => notice.wait_for(move || {
                 let point = mount.point.maybe_quote();
                 let what = format!(
