@@ -17,6 +17,7 @@ mod etcd_server;
 mod live;
 mod measure;
 mod micro;
+mod migrations;
 mod mount;
 mod mounts;
 mod page;
@@ -57,6 +58,7 @@ const GROUPS: &[fn(&data::Place, &mut runner::Runner<'_>)] = &[
     commands::walking,
     records::searching,
     records::searching_a_mount,
+    migrations::migrating,
     commands::whole_buckets,
     commands::dump_and_load,
     commands::applying,
