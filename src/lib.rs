@@ -13,6 +13,7 @@
 
 // Mounts and the other commands share modules, so a build without mounts has some unused code.
 #![cfg_attr(all(feature = "cli", not(mounts)), allow(dead_code))]
+#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 // From the bottom up: a module imports only from those before it.
 pub mod bolt;

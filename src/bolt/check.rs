@@ -295,14 +295,14 @@ fn walk_in_parallel<'a>(
         }
     };
     let walkers = std::thread::scope(|scope| {
+        let walk = || {
+            let mut walker = Walker::new(context);
+            work(&mut walker, &mut || {});
+            walker
+        };
+        // If the system refuses a thread, the running ones take its tasks.
         let others: Vec<_> = (1..threads)
-            .map(|_| {
-                scope.spawn(|| {
-                    let mut walker = Walker::new(context);
-                    work(&mut walker, &mut || {});
-                    walker
-                })
-            })
+            .map_while(|_| std::thread::Builder::new().spawn_scoped(scope, walk).ok())
             .collect();
         work(&mut main_walker, &mut progress_ticker(context, progress));
         let mut walkers = vec![Some(main_walker)];

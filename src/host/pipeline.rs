@@ -21,6 +21,8 @@ use std::thread::{self, Scope};
 
 use parking_lot::Mutex;
 
+use super::process::limits::is_address_space_limited;
+
 /// The input of a full batch, in bytes. Merely reading that much takes longer than waking a worker.
 const BATCH_BYTES: usize = 256 << 10;
 /// The input that is rendered before any thread is started, in bytes.
@@ -244,7 +246,8 @@ fn start_workers<'scope, T: Send + 'scope, R: Send + 'scope>(
     render: &'scope Render<'scope, T, R>,
 ) -> SyncSender<Job<T, R>> {
     let cores = thread::available_parallelism().map_or(1, NonZero::get);
-    let count = cores.min(MAX_PENDING_BYTES / BATCH_BYTES) - 1;
+    let count =
+        if is_address_space_limited() { 0 } else { cores.min(MAX_PENDING_BYTES / BATCH_BYTES) - 1 };
     // The queue must last while the calling thread renders a batch.
     let (queue, jobs) = mpsc::sync_channel::<Job<T, R>>(2 * count);
     let jobs = Arc::new(Mutex::new(jobs));

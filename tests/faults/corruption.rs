@@ -8,7 +8,7 @@ mod free_pages;
 mod messages;
 mod misplaced_key;
 mod page_count;
-mod read_errors;
+pub mod read_errors;
 // Quick tier: needs bbolt, fuse.
 mod truncated_file;
 

@@ -15,6 +15,7 @@ mod power_cut;
 mod resource_limits;
 mod slow_disk;
 mod syscall_errors;
+mod thread_limits;
 mod truncation;
 mod undo_records;
 // Quick tier: needs bbolt.

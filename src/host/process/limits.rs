@@ -1,4 +1,4 @@
-//! The limit of open files (`RLIMIT_NOFILE`).
+//! The limits of open files (`RLIMIT_NOFILE`) and of the address space (`RLIMIT_AS`).
 
 use std::sync::OnceLock;
 
@@ -24,6 +24,12 @@ pub fn raise_open_files() {
 pub fn is_open_file_limit_low() -> bool {
     const LOW_LIMIT: u64 = 64;
     getrlimit(Resource::Nofile).current.is_some_and(|limit| limit < LOW_LIMIT)
+}
+
+/// Returns true if the address space has a limit. The stack and the heap of an optional thread could
+/// then take the space that the command needs.
+pub fn is_address_space_limited() -> bool {
+    getrlimit(Resource::As).current.is_some()
 }
 
 /// Returns the original limit, for [`restore_open_files`] in a child: a number, or an empty

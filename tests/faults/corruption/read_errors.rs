@@ -1,7 +1,7 @@
 //! A disk that gives EIO: the advice of the commands, the rescue copy, and its marks.
 
 mod advice;
-mod all_commands;
+pub mod all_commands;
 mod data_directory;
 mod marks;
 mod rescue_copy;

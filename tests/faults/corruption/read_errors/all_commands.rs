@@ -102,6 +102,11 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("etcd du", "boltfs etcd du $db", Other),
 ];
 
+/// Returns each command that reads a database, with lines that use the command.
+pub fn command_lines() -> impl Iterator<Item = (&'static str, &'static str)> {
+    TABLE.iter().map(|&(command, lines, _)| (command, lines))
+}
+
 /// A database with the two values, which are large enough to be written straight from the map.
 struct Subject {
     /// The case. Its file or directory `intact` has the database.
