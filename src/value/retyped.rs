@@ -111,7 +111,29 @@ impl<'a> Iterator for Outline<'a> {
 
 #[cfg(test)]
 mod tests {
-    use super::member;
+    use super::*;
+    use crate::splitmix::Rng;
+
+    #[test]
+    fn skipping_the_equal_parts_changes_no_comparison() {
+        const PIECES: &[u8] = br#"{}[],: "\17tn"#;
+        let old = br#" {"a":1, "b" :"x\",:y","c":[true,null,{"d":-2.5}],"e":"12"} "#;
+        let mut rng = Rng::new(0x0071_11e5);
+        let mut same_count = 0;
+        for _ in 0..20_000 {
+            let mut new = old.to_vec();
+            for _ in 0..=rng.below(2) {
+                let at = rng.below(new.len());
+                let end = new.len().min(at + rng.below(3));
+                new.splice(at..end, (0..rng.below(3)).map(|_| *rng.pick(PIECES)));
+            }
+            let is_same = Outline(old).eq(Outline(&new));
+            assert_eq!(have_same_outline(old, &new), is_same, "{}", new.escape_ascii());
+            assert_eq!(have_same_outline(&new, old), is_same, "{}", new.escape_ascii());
+            same_count += usize::from(is_same);
+        }
+        assert!(same_count > 1000, "{same_count}");
+    }
 
     // Proves V46.
     #[test]

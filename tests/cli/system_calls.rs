@@ -40,6 +40,10 @@ fn bulk_commands_make_no_system_call_for_each_key() {
         "boltfs cat db 'many/*'",
         "boltfs dump db many",
         "boltfs load out many.jsonl",
+        "sed 's/v/w/' many.jsonl | boltfs load db",
+        "sed 's/key/new/' many.jsonl | boltfs load db",
+        "boltfs ls db many | boltfs rm db --files-from -",
+        "boltfs rm db 'many/*'",
         "boltfs rm -r db many",
         "boltfs redact db out many",
     ]);

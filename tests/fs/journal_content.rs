@@ -1,5 +1,7 @@
 //! Content that is written sequentially is not kept in memory, but read back from the journal.
 
+use std::sync::Arc;
+
 use boltfs::bolt::{self, Disk};
 use boltfs::fs::vfs::Error;
 
@@ -361,4 +363,29 @@ fn committed_content_is_read_from_the_old_journal() {
     fs.vfs.discard().unwrap();
     assert!(fs.read("b/k").unwrap() == first);
     assert_eq!(fs.pending(), Vec::<String>::new());
+}
+
+#[test]
+fn a_whole_value_is_journaled_like_a_truncation_and_a_write() {
+    seeded(0x70e1_4a05, 200, |_, rng| {
+        let (mut at_once, mut in_steps) = (journaled_fs(), journaled_fs());
+        for _ in 0..12 {
+            let path = *rng.pick(&["b/k", "b/new", "b"]);
+            match rng.below(6) {
+                0 => assert_eq!(at_once.rm(path).is_ok(), in_steps.rm(path).is_ok()),
+                1 => assert_eq!(at_once.mv(path, "b/k").is_ok(), in_steps.mv(path, "b/k").is_ok()),
+                2 => at_once.commit().assert_same(&in_steps.commit(), "the committed state"),
+                _ => {
+                    let len = rng.below(300);
+                    let bytes = random_bytes(rng, len);
+                    let (dir, key) = at_once.split(path).unwrap();
+                    let put = at_once.vfs.put_key(dir, key, Arc::new(bytes.clone().into()));
+                    assert_eq!(put.is_ok(), in_steps.save(path, bytes).is_ok(), "{path}");
+                }
+            }
+            let journal = |fs: &Fs| fs.journal().map(|disk| disk.bytes());
+            assert!(journal(&at_once) == journal(&in_steps), "the journals differ");
+            assert_eq!(at_once.pending(), in_steps.pending());
+        }
+    });
 }

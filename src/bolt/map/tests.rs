@@ -192,3 +192,21 @@ fn faults_that_are_not_ours_are_not_hidden() {
         assert_eq!(output.status.signal(), Some(libc::SIGBUS), "{mode}: {output:?}");
     }
 }
+
+#[test]
+#[cfg(feature = "cli")]
+fn a_batch_of_reads_fails_after_a_truncation_without_a_signal() {
+    let file = tempfile::tempfile().unwrap();
+    std::io::Write::write_all(&mut &file, &[7; 1000]).unwrap();
+    let map = Map::of(&file).unwrap();
+    assert_eq!(map.as_one_read(|| map[999]), Some(7));
+    let read_after_truncation = || {
+        file.set_len(500).unwrap();
+        map.steady(|| map[999])
+    };
+    assert_eq!(map.as_one_read(read_after_truncation), None);
+    // After the batch, each read queries the length again.
+    let losses = map.losses();
+    file.set_len(100).unwrap();
+    assert!(map.has_lost_since(losses));
+}
