@@ -1,6 +1,8 @@
 //! Recognizes the buckets of bolthold and storm. Both keep indexes and counters next to the
 //! records, which an edit leaves stale.
 
+use std::cell::Cell;
+
 use crate::bolt::Bucket;
 use crate::fs::overlay::base::Base;
 use crate::fs::overlay::ino::Ino;
@@ -22,14 +24,38 @@ pub(super) struct LibraryUse<'a> {
     with_indexes: Option<Bucket<'a>>,
 }
 
+/// Remembers a bucket that has no index of bolthold, so that its sub-buckets need not search for theirs.
+#[derive(Default)]
+pub(super) struct IndexSearch {
+    without_indexes: Cell<Option<Ino>>,
+}
+
+impl IndexSearch {
+    /// Returns true if the bucket `name` of `parent` has an index beside it.
+    fn finds(&self, base: &Base, parent: Ino, name: &[u8]) -> bool {
+        if self.without_indexes.get() == Some(parent) {
+            return false;
+        }
+        let Some(bucket) = open_bucket(base, parent) else {
+            return false;
+        };
+        let first = bucket.iter_from(BOLTHOLD_INDEX).next();
+        if first.is_none_or(|it| it.is_ok_and(|element| !element.key.starts_with(BOLTHOLD_INDEX))) {
+            self.without_indexes.set(Some(parent));
+            return false;
+        }
+        has_index(bucket, name)
+    }
+}
+
 impl<'a> LibraryUse<'a> {
     /// Examines the bucket `dir`. Damage only hides a library.
-    pub fn of(base: &'a Base, dir: Ino) -> LibraryUse<'a> {
+    pub fn of(base: &'a Base, dir: Ino, indexes: &IndexSearch) -> LibraryUse<'a> {
         let Some(bucket) = open_bucket(base, dir) else {
             return LibraryUse::default();
         };
         let with_indexes = has_bucket_with_prefix(bucket, BOLTHOLD_INDEX).then_some(bucket);
-        LibraryUse { owner: find_owner(base, dir, bucket), with_indexes }
+        LibraryUse { owner: find_owner(base, dir, bucket, indexes), with_indexes }
     }
 
     /// Returns the library whose data a change of the entry `key` leaves stale.
@@ -48,14 +74,12 @@ fn open_bucket(base: &Base, dir: Ino) -> Option<Bucket<'_>> {
 /// For example, the bucket `User` belongs to bolthold if `_index:User:Email` is next to it, or if
 /// its first 8 keys are gob. This conclusion is wrong for an application that encodes its keys as
 /// gob itself.
-fn find_owner(base: &Base, dir: Ino, bucket: Bucket<'_>) -> Option<Library> {
+fn find_owner(base: &Base, dir: Ino, bucket: Bucket<'_>, indexes: &IndexSearch) -> Option<Library> {
     let (parent, name) = base.origin(dir)?;
     if has_bucket_with_prefix(bucket, STORM_METADATA) {
         return Some(Library::Storm);
     }
-    if let Some(parent) = open_bucket(base, parent)
-        && has_index(parent, name)
-    {
+    if indexes.finds(base, parent, name) {
         return Some(Library::Bolthold);
     }
     if name.starts_with(BOLTHOLD_INDEX) {

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use std::cell::OnceCell;
 
 use super::compare::{KeyPair, Review, compare_with};
-use super::library::LibraryUse;
+use super::library::{IndexSearch, LibraryUse};
 use super::numbers::{self, Models, NewKeyContext};
 use super::pending::{Change, ChangeFilter, ChangeKind, ChangeVisitor, Pending, SequenceChange};
 use super::program_checks::ProgramChecks;
@@ -40,7 +40,13 @@ pub fn review(
     each: &mut ChangeVisitor<'_>,
 ) -> Result<()> {
     let sources = SourceSearch::new(old, new, rules);
-    let reviewer = Reviewer { new, rules, sources, program: ProgramChecks::of(old) };
+    let reviewer = Reviewer {
+        new,
+        rules,
+        sources,
+        indexes: IndexSearch::default(),
+        program: ProgramChecks::of(old),
+    };
     compare_with(old, new, rules, selection, &reviewer, each)
 }
 
@@ -48,6 +54,7 @@ struct Reviewer<'a> {
     new: Merged<'a>,
     rules: StoreRules<'a>,
     sources: SourceSearch<'a>,
+    indexes: IndexSearch,
     program: Option<ProgramChecks<'a>>,
 }
 
@@ -102,7 +109,10 @@ impl<'a> Reviewer<'a> {
         if self.new.base.view().exact {
             return None;
         }
-        facts.usage.get_or_init(|| LibraryUse::of(self.new.base, dir)).affected_by(key)
+        facts
+            .usage
+            .get_or_init(|| LibraryUse::of(self.new.base, dir, &self.indexes))
+            .affected_by(key)
     }
 }
 
