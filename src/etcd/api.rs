@@ -1,5 +1,7 @@
 //! A read-only Kubernetes API over one revision of an etcd database, for `boltfs etcd shell`.
 //!
+//! The server limits the size of requests. Every read fails after the database file was truncated.
+//!
 //! | module | contents |
 //! | --- | --- |
 //! | [`kubeconfig`] | the secret of a run, and the private directory that hands it to clients |

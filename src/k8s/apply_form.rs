@@ -1,4 +1,8 @@
 //! An object as a manifest for `kubectl apply`: without the fields that kube-apiserver sets.
+//!
+//! A manifest omits a cluster IP, health check port or node that Kubernetes has assigned. It keeps
+//! one that a client such as Helm has set, according to `managedFields` or the last applied
+//! configuration. <!-- K443 -->
 
 use std::fmt;
 

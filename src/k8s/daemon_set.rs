@@ -3,6 +3,11 @@
 //! The controller takes a Pod for current if its label has this number, whatever its spec is. So
 //! kube-apiserver raises the number with each change of the template. The controllers of the other
 //! workloads compare the templates themselves, or their hashes.
+//!
+//! A changed template raises this number and `metadata.generation`. No edit lowers them. For
+//! a corrupt DaemonSet, they continue from its last readable revision. A copy of a revision in the
+//! database, an undo, an undelete and a write with `--raw` store both numbers as they are.
+//! `etcd encode` raises neither number. <!-- K441 -->
 
 use super::custom_resources::is_same;
 use crate::value::object::{Node, Value};

@@ -1,4 +1,9 @@
 //! The cluster IPs and node ports that kube-apiserver allocates to a Service.
+//!
+//! A Service keeps the cluster IPs and node ports that an update omits, unless its new type has
+//! none. A Service with another UID that replaces an existing one gets the cluster IPs of the
+//! existing one. That does not apply if one of the two is headless and the other is not.
+//! <!-- K155 -->
 
 use std::net::IpAddr;
 

@@ -3,6 +3,11 @@
 //! not intend.
 //!
 //! [`save`](crate::k8s::display::save) has already checked that each object can be decoded.
+//!
+//! A value that kube-apiserver could not read needs `--force`: a malformed object, a non-object or
+//! another kind among the objects of a resource, or an API version that the cluster does not know.
+//! So do a key that does not match the object's kind, namespace and name, ciphertext that was moved
+//! to another key, and plaintext among encrypted values. <!-- K10 -->
 
 mod allocations;
 mod siblings;

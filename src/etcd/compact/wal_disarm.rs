@@ -3,6 +3,11 @@
 //! A member that joins, and a repair from a backup, replay the WAL. Without the disarm, they would
 //! refuse the puts that etcd has accepted after the compaction.
 //!
+//! One committed request is appended for each NOSPACE alarm. The directory must be sound, and have
+//! no other alarm. The WAL must be fully replayed, writable and unlocked, have room, and have no
+//! torn record or hard link. Otherwise, and with `--ignore-wal`, the alarm is cleared in the
+//! database alone. A kill or a torn write at any step loses no key. <!-- K456 -->
+//!
 //! # Invariant
 //!
 //! Only the zeros after the last record are overwritten, in one write, as etcd appends. The new

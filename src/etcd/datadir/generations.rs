@@ -1,5 +1,8 @@
 //! The other `member` directories of a data directory, which earlier repairs, restores and commits
 //! have written or replaced. Clients may have seen their revisions.
+//!
+//! After a restore, the printed way back leads to the last `member` on which etcd has run, unless
+//! the replaced one has later writes.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,7 @@
 //! The program that runs etcd on a data directory, as far as it changes how a member starts or joins.
+//!
+//! For a directory whose path ends in `server/db/etcd`, or that has the files `name` and `config`,
+//! boltfs prints the steps of k3s and RKE2 in place of `etcdctl member add`. <!-- K723 -->
 
 use std::path::{Path, PathBuf};
 

@@ -2,6 +2,11 @@
 //!
 //! Applications put the same values again, so a record that equals a put of the WAL need not come
 //! from that put. No record of an older state does, and so none of them may serve as an anchor.
+//!
+//! For example, a backup at raft index 59 is older than a WAL that begins at index 104, even if it
+//! has some of the WAL's values. But if it has most of the WAL's puts, it counts as newer than the
+//! WAL, because a restore of the cluster restarts the raft index. For this count, a conditional
+//! update that expects revision N matches only a record after N. <!-- K452 -->
 
 use std::collections::HashMap;
 

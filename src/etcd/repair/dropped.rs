@@ -4,6 +4,10 @@
 //! acknowledged them, and their bytes stay in the WAL. Compaction can remove the record of a write,
 //! so each write is compared with the live keys: it is dropped if they do not show its effect, and
 //! no later request explains that.
+//!
+//! A repair names a dropped write and exits with 1, although the directory is sound. If the
+//! database had already applied the cut entries, a repair keeps them and all later writes. If
+//! boltfs cannot tell whether it had, the repair exits with 1. <!-- K402 -->
 
 use std::collections::{HashMap, HashSet};
 

@@ -3,6 +3,9 @@
 //!
 //! A bad sector inside a value leaves the pages and the record well-formed. If the WAL no longer has
 //! the put, only a backup tells such damage from an object that a client has written that way.
+//!
+//! `repair --from` repairs a sound directory if the inputs change only Kubernetes objects that do
+//! not decode, and have them intact with the same `mod_revision`. <!-- K702 -->
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

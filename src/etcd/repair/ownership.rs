@@ -3,6 +3,11 @@
 //! The test rests on records: some agree, and none contradicts. Member IDs prove nothing, because a
 //! repair changes them, and two clusters with the same names and URLs share them.
 //!
+//! A repair takes nothing from a backup that the directory's records contradict, or whose writes
+//! the cluster abandoned when it returned to an earlier state. Without evidence either way, a
+//! backup needs `--force`, and the result is not exact. The same rules apply to another member in
+//! `--from` whose raft log ends before the directory's WAL begins. <!-- K236 -->
+//!
 //! # Invariant
 //!
 //! etcd never changes a record, and two histories that have diverged never meet again. So a record

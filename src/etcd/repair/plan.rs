@@ -2,6 +2,11 @@
 //! state loses or leaves in doubt, and the reasons not to write it.
 //!
 //! `check` prints the plan, and `repair`, `etcd restore` and `salvage` run it.
+//!
+//! A repair needs `--force` if the WAL directory is missing, if it would drop most keys, if most of
+//! the database is lost and neither the WAL nor a snapshot has the lost data, or if users and roles
+//! were changed by WAL entries that are lost. So does the repair of an undamaged one-member
+//! directory that lacks writes of `--from`. <!-- K63 -->
 
 mod loss;
 mod next_step;

@@ -4,6 +4,10 @@
 //! up to release 1.0.0. The WAL then never disarms the alarm, so a replay would refuse every later
 //! put. The alarm can only have ended at a restart of etcd, which begins with the empty entry of a
 //! new leader. That entry is read as the missing request.
+//!
+//! `check`, repairs and the rebuilt history use the database to see at which restart the alarm
+//! ended. A member that joins cannot, so `etcd compact` warns if it would replay the alarm.
+//! <!-- K453 -->
 
 use std::collections::{BTreeSet, HashMap};
 

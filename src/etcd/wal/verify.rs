@@ -3,6 +3,12 @@
 //! There are three proofs of damage. `revisions` needs the history after the last compaction.
 //! `final_state` also covers the entries before it, but only the last request on each key and
 //! lease. Both prove nothing where requests may have failed. `values` needs no outcomes.
+//!
+//! If the database lacks a revision after its last compaction, someone may have removed the record
+//! on purpose before the WAL began. `check` therefore reports damage only if the WAL has the puts
+//! of earlier revisions. If the WAL does not reach back to the cluster's creation, only
+//! unconditional puts and conditional updates count as such puts. A request that creates a key if
+//! it is absent does not count. <!-- K504 -->
 
 mod applied_state;
 mod final_state;

@@ -2,6 +2,11 @@
 //!
 //! Such a scalar stays [`Value::Plain`] until its type is known: Kubernetes' reader (YAML 1.1)
 //! reads `0644` as a number and `yes` as a boolean, whatever the user meant.
+//!
+//! Layout, comments, UTF-16, a byte order mark and `\r\n` do not change an object, and unquoted
+//! values are read as by kubectl. Typographic quotes, other encodings, a YAML merge that repeats an
+//! earlier key (`{a: 1, <<: {a: 2}}`), and several objects in one object's file are refused.
+//! <!-- K28 -->
 
 use std::collections::HashMap;
 
