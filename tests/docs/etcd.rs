@@ -21,5 +21,8 @@ transcripts! {
     #[ignore = "slow: scripts/test --all"]
     a_restore_stops_at_a_revision: "Restore options",
     #[test]
+    #[ignore = "slow: scripts/test --all"]
+    merge_or_split_etcd_snapshots: "Merge or split etcd snapshots",
+    #[test]
     an_obstacle_to_an_upgrade: "Releases and upgrades",
 }
