@@ -1,5 +1,10 @@
 //! Crash recovery: finds the journal of a killed mount, and recovers its edits, drops them, or
 //! refuses the mount because they do not fit the database.
+//!
+//! A journal is damaged if it has an invalid record other than an unfinished last one. If no copy
+//! of such a journal can be kept, nothing is changed. If a later record shows that the database
+//! already has the edits, they count as committed. A journal with a damaged header or a read error
+//! is left untouched, and so is any journal that is recovered with `--output`.
 
 pub mod command;
 pub mod committed;

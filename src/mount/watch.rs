@@ -2,6 +2,19 @@
 //!
 //! Only finished work is committed. The kernel refuses to unmount while a file is open, so an
 //! unmount interrupts no write. Any other end may, and the mount is then [cut off](CutOff).
+//!
+//! When a mount ends, a program counts as writing if it has a file of the mount open or mapped for
+//! writing. It also counts if it makes an edit within 0.1 seconds after boltfs has received Ctrl-C
+//! or SIGTERM. If the mount is busy, but `/proc` shows boltfs no process that uses it, boltfs
+//! assumes a writer too. For example, an ordinary user cannot see the open files of a program that
+//! only root may read. <!-- T600 -->
+//!
+//! While another mount namespace has a private copy of the mount, a program that keeps looking up
+//! files can make a signal cut the mount off, although it only reads.
+//!
+//! A SIGHUP that was ignored when boltfs started, as under `nohup`, stays ignored. If a mount ends
+//! without committing its edits, and you did not ask for that, its report gives the
+//! reason. <!-- T132 -->
 
 use std::process::ExitStatus;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};

@@ -2,6 +2,12 @@
 //!
 //! Keys are compared byte by byte, so the text `10` is above every small binary number. The form
 //! of a bucket's keys is inferred from a sample.
+//!
+//! If the keys are binary numbers, times or hashes, `ls` refuses a text bound such as `--to 10`,
+//! unless that key exists. If the keys are binary numbers of one width, it also refuses hex of
+//! another width, such as `0x0a` among keys of 8 bytes. If the keys start with text, as `user1`
+//! does, this check accepts any bound. `ls` infers the form from a sample of the keys. With
+//! `--force`, it compares the bytes as typed. <!-- U120 -->
 
 use jiff::Timestamp;
 use jiff::civil::DateTime;

@@ -6,6 +6,17 @@
 //!   `--raw` or `load`, the bucket needs three such values.
 //!
 //! The model never changes the stored bytes. It only shows that the application would misread them.
+//!
+//! Numeric input gets these verdicts: <!-- V332 -->
+//!
+//! | numeric input becomes | its model is | verdict |
+//! | --- | --- | --- |
+//! | text, with `--int` | a binary old value of at most 8 bytes | refused; `--force` stores the text |
+//! | text | binary | unsafe |
+//! | a number | text, or binary in another layout | unsafe |
+//! | either | both a sibling bucket and its own bucket, and they disagree | a warning |
+//! | text, with `--raw` or `load` | only a sibling bucket, and binary | a warning |
+//! | either, with `--int` | missing | a warning for a decimal without a final newline |
 
 use super::binary_number::{ByteOrder, NumberLayout};
 use super::encoding::{is_text, to_plain_utf8};

@@ -2,6 +2,10 @@
 //!
 //! A name is UTF-8 without control characters, so a line ending is never a part of a path. Any other
 //! such byte shows that the input is no list of paths, which `rm -f` must not ignore.
+//!
+//! `rm --files-from` reads all paths before it locks the database, expands no wildcard, and commits
+//! once. CRLF, a byte order mark, blank lines and repeated paths are accepted. An empty list
+//! changes nothing. <!-- U66 -->
 
 use std::borrow::Cow;
 

@@ -2,6 +2,9 @@
 //!
 //! Each has a [`Class`] and two forms: a few words for `.boltfs/pending`, and a sentence for the
 //! report of a commit, which may be followed by its effect and by a hint.
+//!
+//! A value also counts as broken if text replaces a binary Go time, or if only the line endings of
+//! a binary value have changed. A change of a JSON member to or from null is no change of its type.
 
 use std::borrow::Cow;
 use std::mem::discriminant;

@@ -10,6 +10,9 @@
 //! home is `bob`. The conclusion is wrong if the application has moved the keys since the backup.
 //!
 //! Memory use is about 200 bytes for each leaf, and does not depend on the number of keys.
+//!
+//! An orphaned or stale page goes to the bucket of the backup that has its content, even if the top
+//! level is lost. <!-- R722 -->
 
 use std::collections::HashMap;
 use std::collections::hash_map::{Entry, RandomState};

@@ -1,6 +1,12 @@
 //! Fills the holes that no proof can fill: with the remains of their own pages, and then with older
 //! content from other states or from a backup. The result is a mixture of states, which the database
 //! never had as a whole.
+//!
+//! If the only damage is zeroed pages or a truncation, and the top-level buckets of both meta pages
+//! have largely the same names, `salvage` and `-o salvage` keep every intact page in its bucket. A
+//! zeroed leaf thus costs at most its own keys. Its hole is filled only from the transaction of the
+//! other meta page, unless the file is truncated or you give `--likely`. An emptied bucket is an
+//! exception. If only the meta pages are lost, an intact B+tree is copied as it is. <!-- R183 -->
 
 use std::collections::HashMap;
 

@@ -3,6 +3,10 @@
 //!
 //! A well-formed page that does not fit its link has no remains: a lost write leaves such pages, and
 //! their keys are outdated or belong to another bucket.
+//!
+//! A branch page keeps its intact children. A leaf without overflow pages keeps the elements that
+//! touch no 512-byte sector with a misordered or out-of-range key. Damage that leaves the keys in
+//! order goes unnoticed. <!-- R725 -->
 
 use std::ops::RangeInclusive;
 

@@ -1,4 +1,10 @@
 //! `boltfs mv`: renames or moves keys and buckets in one transaction.
+//!
+//! Several sources are moved into an existing bucket, or to a prefix of etcd keys that ends in `/`.
+//! If two of them have the same name, nothing is moved. Wildcards are not expanded in the
+//! destination, nor by `put` and `mkdir`: `users/a*` creates the key `a*`. If such a new name would
+//! match another entry, such as `users/ann`, the edit is unsafe, except with
+//! `--force`. <!-- U65 -->
 
 use std::ffi::OsString;
 

@@ -2,6 +2,9 @@
 //!
 //! A program that has read the database during the commit has the old state, and may then delete
 //! the database. Such a journal is the only copy of the edits. It never blocks a mount or a command.
+//!
+//! `discard DB` and `wipe` remove all such journals. A read-write mount removes those whose commit
+//! is one of the database's last two transactions, and names the others. <!-- T501 -->
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;

@@ -2,6 +2,11 @@
 //!
 //! The database is not locked, so its application may be running. The journal's own lock shows
 //! whether a process still writes to it.
+//!
+//! `boltfs discard DB` removes the journal of DB, and neither locks nor changes the database's
+//! content. It refuses a journal that is in use, or that may belong to another user or file. It
+//! also removes the journals that were kept after a commit, and names each. Discarding the edits of
+//! a mount leaves those journals. <!-- U76 -->
 
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;

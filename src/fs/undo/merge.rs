@@ -4,6 +4,15 @@
 //! This keeps an invariant: a value disappears only if the commit has stored that very value, and
 //! if it cannot be a moved value whose old key is not restored. Likewise, a deleted key comes back
 //! only if it cannot be a moved value that a later transaction has deleted.
+//!
+//! Such a deleted key is a conflict unless `--force` is given, as in `apply --merge`. Any change
+//! that deletes a key and stores its value under another key counts as a move. For an empty value,
+//! the two keys must also have the same name. <!-- U340 -->
+//!
+//! If a commit raised a sequence from 7 to 20, an undo sets it back to 7 only if the bucket is
+//! still as the commit left it, because the application may have assigned more IDs. If a sequence
+//! is now lower than before the commit, the undo raises it again, provided that the commit changed
+//! the sequence or that the undo restores a deleted entry of its bucket. <!-- U505 -->
 
 use std::collections::HashSet;
 

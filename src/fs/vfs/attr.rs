@@ -1,4 +1,8 @@
 //! Attributes: stat, chmod, chown, utimes, truncate.
+//!
+//! Reading updates no timestamp. Inode numbers change only when edits are discarded. Directories
+//! have one link, and files report a block size of 128 KiB. With `--output` or `--dry-run`, read
+//! permission on the database is enough to edit.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

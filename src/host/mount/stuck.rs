@@ -7,6 +7,10 @@
 //!
 //! `/proc` of older kernels does not show the connection of a descriptor. So a daemon keeps a
 //! [`marker`] open, whose name has the device number of its mount.
+//!
+//! `boltfs umount` removes such a mount and releases the lock. For an ordinary user, this works
+//! only if fusectl is mounted on `/sys/fs/fuse/connections`. Without fusectl, boltfs mounts for
+//! that user as with `--noprefetch`, which avoids the usual cause of the hang. <!-- T123 -->
 
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt;

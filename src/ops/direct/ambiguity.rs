@@ -2,6 +2,15 @@
 //!
 //! The write is refused if it is certainly wrong, unsafe if the stored keys contradict it, and gets
 //! a warning if they cannot tell.
+//!
+//! `pages//about` means the key `/about` of the bucket `pages`, if that key exists. Otherwise the
+//! two slashes count as one, and a write creates the key `about`. That write is unsafe if all keys
+//! of the bucket start with a slash. It gets a warning if some keys do, or if the bucket is empty.
+//! If the bucket has the key `/`, then `pages//` could mean that key or the whole bucket, so `rm`
+//! and `mv` refuse it without `--force`. <!-- U345 -->
+//!
+//! If a path spells two keys, a write with `--force` creates the name as typed. If an existing path
+//! also spells another key, a write warns, and names both.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;

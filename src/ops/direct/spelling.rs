@@ -4,6 +4,20 @@
 //! A slash may separate two names or belong to a key, so an operand can be read in several ways.
 //! The readings that lead furthest through existing entries count. Among these, the operand as a
 //! path comes first.
+//!
+//! `a%2Fb` always means the key `a/b`, never a key with the text `a%2Fb`. A decimal is never
+//! matched as a binary number against a text key: `1818325876` does not find `last`, although both
+//! have the same four bytes. If `files` has both a bucket `a` and a key `a/k`, then `put`, `mkdir`
+//! and `mv` to `files/a/k` create `k` in the bucket `a`, with a warning. `mkdir DB files/docs/`
+//! creates the bucket `docs` even if a key `docs/` exists. <!-- U303 -->
+//!
+//! A destination of `mv` never means a source, so `mv DB f/a%2Fb f/a/b` moves the key into the
+//! bucket `a`. Nor does the destination `f/dir/` mean the key `dir/`.
+//!
+//! With `--int`, a decimal means a key of 8 bytes, also as a new name, in a glob such as
+//! `users/2*`, and in `--from` and `--to`. The name in hex is accepted too. If `years` lacks the
+//! number 2024, `years/2024` finds the text key `2024`. But `ls` refuses `--to 2024` among keys
+//! that are not big-endian numbers. <!-- U330 -->
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

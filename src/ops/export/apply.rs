@@ -1,4 +1,7 @@
 //! Commits the changes in an exported directory to its database.
+//!
+//! `apply` refuses an export that belongs to neither the user nor root, or in whose `.boltfs` the
+//! copy of the database was replaced. A full disk of the export does not prevent the commit.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -14,6 +14,17 @@
 //! One value need not show the encoding of every field of its type. So another value of that type
 //! may supply the missing proof. It never changes the type that a step has chosen. A Go struct
 //! that has gained or lost fields is still the same type.
+//!
+//! An unedited copy of a record thus keeps its bytes in a bucket of text, unless that bucket has a
+//! JSON object, or JSON of the copy's own type, such as an array. <!-- V50 -->
+//!
+//! A new file with `"ann"` can be text that you have typed, or a copy of a gob string. If boltfs
+//! cannot tell which, it refuses the file, and `--force` stores the text. The same holds for JSON
+//! that may be a copy of a binary list or a gob map. A file that has only a number or a boolean,
+//! and no template, is always stored as text, so copy such gob values with `--raw`. <!-- V320 -->
+//!
+//! In MessagePack, a field that is nil or missing does not show its type. A time or bytes in such a
+//! field are encoded as in the other values of the bucket, provided that these agree. <!-- V321 -->
 
 use std::sync::Arc;
 

@@ -1,4 +1,8 @@
 //! Finds the mount at a path given by the user, and connects to its mount daemon.
+//!
+//! If the daemon does not answer within two seconds, a command names the process that it waits for.
+//! Cancelling the command changes nothing. A `boltfs umount` that is suspended, as by Ctrl-Z, does
+//! not block other commands. <!-- T32 -->
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -2,6 +2,16 @@
 //!
 //! The mount daemon does the work on request. If this command runs in another mount namespace, it
 //! also unmounts the copy of the mount there.
+//!
+//! After `umount -l`, the commit waits until no process uses the mount. `boltfs umount DB` names
+//! these processes, and exits with 1. <!-- T131 -->
+//!
+//! The first of several unmounts decides what happens to the edits, and all get its report.
+//! `boltfs umount --discard` fails if an earlier unmount has decided to commit. Ctrl-C in
+//! `boltfs umount` neither commits nor discards: the edits stay pending, or in the
+//! journal. <!-- T69 -->
+//!
+//! If another file system is mounted over the mount, the command fails, and unmounts neither.
 
 use std::path::Path;
 use std::time::Duration;

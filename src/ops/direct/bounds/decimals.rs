@@ -1,5 +1,17 @@
 //! Refuses a range of decimal text keys that selects other keys than the same range of numbers:
 //! byte by byte, `100` is below `50`.
+//!
+//! As text, `100` sorts before `50`, so `--to 50` among the text keys `1` to `120` would include
+//! `100`. Without `--force`, `ls` refuses a range if text order and numeric order would select
+//! different keys. It tests every key that it would print, but only a sample of the others, so it
+//! can miss a key that is wrongly left out. With `--limit`, it tests only the bound at which the
+//! listing ends. <!-- U343 -->
+//!
+//! `ls` accepts the start of a date, such as `--from 2026` among keys like `202601`. It only warns
+//! if a bound is shorter than every key and may be a prefix, or if the only bound is a path at
+//! which the listing starts, such as `--from jobs/50`. Keys with leading zeros have no such
+//! prefixes: without `--limit`, `--from 10 --to 20` among `0001` to `0120` gets a warning or is
+//! refused. <!-- U501 -->
 
 use std::cmp::Ordering;
 use std::ops::{ControlFlow, Range};

@@ -2,6 +2,18 @@
 //!
 //! Both rules apply with `--exact`, where correct scripts rely on a comparison of bytes. So they are
 //! narrow: `--to '~'`, `--to 9999` and `--from users/` all stay valid.
+//!
+//! If `$day` is empty, `ls DB log --to "log/$day"` gets the bound `log/`, which is the listed
+//! bucket itself. `ls` refuses such a `--to`, also with `--exact` or with an operand such as
+//! `'log/2026-*'`, unless you give `--reverse` or `--force`. The bound is accepted if `log/` is
+//! itself a line of the listing, or if a listed key starts with the text `log/`. <!-- U346 -->
+//!
+//! With `--exact`, bounds are not compared with the form of the keys. The text `10` sorts after
+//! small binary IDs, so `--to 10` without `--int` would select all of the IDs 1 to 30. A text
+//! `--to` that starts with a digit, or is `null`, therefore needs `--force` if the last key that it
+//! selects in a bucket is a binary number of 4 or 8 bytes. A bound with its bucket, such as
+//! `--to users/10`, is accepted. So is a decimal that this last key does not exceed, such as
+//! `--to 9999`. <!-- U504 -->
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;

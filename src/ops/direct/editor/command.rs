@@ -1,4 +1,7 @@
 //! The command line that starts the user's editor.
+//!
+//! The editor is the shell command in `$EDITOR`, else in `$VISUAL`, else `vi`. If it appends a
+//! newline to an edited binary value, the edit is refused without `--force`. <!-- U78 -->
 
 use std::env;
 use std::ffi::{OsStr, OsString};
