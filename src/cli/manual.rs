@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | boltfs(1) | the options of a mount, and `manual/boltfs.md` |
 //! | boltfs-COMMAND(1) | the command's help, and its section of `manual/commands.md`, if any |
-//! | boltfs-semantics(7) | docs/reference/semantics.md and docs/reference/semantics-etcd.md |
+//! | boltfs-semantics(7) | the pages of docs/reference/, except the file formats |
 
 use std::io::{self, Write};
 
@@ -17,8 +17,12 @@ use super::version::VERSION;
 
 const OVERVIEW: &str = include_str!("manual/boltfs.md");
 const COMMAND_NOTES: &str = include_str!("manual/commands.md");
-const SEMANTICS: [&str; 2] = [
+const SEMANTICS: [&str; 6] = [
     include_str!("../../docs/reference/semantics.md"),
+    include_str!("../../docs/reference/keys.md"),
+    include_str!("../../docs/reference/values.md"),
+    include_str!("../../docs/reference/mounts.md"),
+    include_str!("../../docs/reference/copies.md"),
     include_str!("../../docs/reference/semantics-etcd.md"),
 ];
 

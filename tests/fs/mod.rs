@@ -1,4 +1,4 @@
-//! Tests of the statements in docs/reference/semantics.md, on the file system without a mount.
+//! Tests of the statements in docs/reference/, on the file system without a mount.
 
 // Quick tier: needs bbolt.
 mod attributes;

@@ -1,4 +1,4 @@
-//! The guarantees of docs/reference/semantics.md that the tests of tools do not reach, in a real mount.
+//! The guarantees of docs/reference/ that the tests of tools do not reach, in a real mount.
 
 use std::fs::{self, File};
 use std::io::Write;

@@ -7,8 +7,14 @@ use regex::Regex;
 
 use crate::sources::{self, root};
 
-const PAGES: [&str; 3] =
-    ["docs/guide.md", "docs/reference/semantics.md", "docs/reference/semantics-etcd.md"];
+const PAGES: [&str; 6] = [
+    "docs/guide.md",
+    "docs/reference/keys.md",
+    "docs/reference/values.md",
+    "docs/reference/mounts.md",
+    "docs/reference/copies.md",
+    "docs/reference/semantics-etcd.md",
+];
 
 /// Returns the line that the table of contents must have for `line`, if `line` is a heading.
 fn entry_for(line: &str) -> Option<String> {

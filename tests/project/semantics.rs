@@ -10,7 +10,14 @@ use regex::Regex;
 
 use crate::sources::{self, root};
 
-const PAGES: [&str; 2] = ["docs/reference/semantics.md", "docs/reference/semantics-etcd.md"];
+const PAGES: [&str; 6] = [
+    "docs/reference/semantics.md",
+    "docs/reference/keys.md",
+    "docs/reference/values.md",
+    "docs/reference/mounts.md",
+    "docs/reference/copies.md",
+    "docs/reference/semantics-etcd.md",
+];
 
 fn read_page(page: &str) -> String {
     fs::read_to_string(root().join(page)).unwrap()

@@ -146,12 +146,15 @@ fn the_semantics_page_has_every_statement() {
     assert!(text.contains("10. A mount is as private"), "the main guarantees are missing");
     let semantics = concat!(
         include_str!("../../../docs/reference/semantics.md"),
+        include_str!("../../../docs/reference/keys.md"),
+        include_str!("../../../docs/reference/values.md"),
+        include_str!("../../../docs/reference/mounts.md"),
+        include_str!("../../../docs/reference/copies.md"),
         include_str!("../../../docs/reference/semantics-etcd.md"),
     );
-    let titles: Vec<_> = semantics
-        .lines()
-        .filter_map(|line| Some(line.strip_prefix("- **")?.split_once("**")?.0))
-        .collect();
+    // The headings, and the statements in bold.
+    let title = regex::Regex::new(r"(?m)^###? .+|\*\*[^*\[]+\*\*\s").unwrap();
+    let titles: Vec<_> = title.find_iter(semantics).map(|found| found.as_str()).collect();
     assert!(titles.len() > 50, "{titles:?}");
     // man(1) pads, breaks and hyphenates lines.
     let letters = |text: &str| text.replace(|c: char| !c.is_ascii_alphanumeric(), "");

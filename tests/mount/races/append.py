@@ -3,7 +3,7 @@ descriptor that they keep until it is stale. Every read must return the committe
 followed by consecutive lines of each writer. ESTALE is allowed.
 
 Discards race with both reads and writes. A read never overlaps a write: the kernel's page cache
-can then return zeros without any discard (docs/reference/semantics.md, "Files and directories").
+can then return zeros without any discard (docs/reference/mounts.md, "Files and directories").
 """
 
 import errno, os, sys, threading, time
