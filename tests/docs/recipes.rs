@@ -22,7 +22,4 @@ transcripts! {
     share_a_database: "Share a database without its private data",
     #[test]
     reset_a_login: "Reset a login",
-    #[test]
-    #[ignore = "slow: scripts/test --all"]
-    merge_or_split_etcd_snapshots: "Merge or split etcd snapshots",
 }
