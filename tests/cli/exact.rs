@@ -176,7 +176,7 @@ fn the_refusal_to_delete_the_root_advises_no_wildcard() {
 #[test]
 fn the_guide_stops_a_script_whose_variable_is_empty() {
     const LINE: &str = r#"name=$(boltfs name -- "$key") || exit"#;
-    assert!(include_str!("../../docs/guide.md").contains(LINE));
+    assert!(include_str!("../../docs/scripts.md").contains(LINE));
     let case = case_with(&[("b/k", TEXT)]);
     case.sh(&format!(r#"set +e; key=; {LINE}; boltfs rm --exact -rf db "b/$name""#))
         .expect_failure();

@@ -42,7 +42,4 @@ transcripts! {
     a_running_application: "A running application",
     #[test]
     dumps_and_fixtures: "Dumps and fixtures",
-    // Quick tier: needs bbolt, fuse, jq.
-    #[test]
-    in_scripts: "In scripts",
 }

@@ -4,12 +4,13 @@ mod damage;
 mod etcd;
 mod etcd_recovery;
 mod guide;
-mod guide_keys;
 mod kubernetes;
 mod programs;
 // Quick tier: needs bbolt, fuse, jq.
 mod readme;
 mod recipes;
+mod scripts;
+mod scripts_keys;
 mod transcript;
 mod troubleshooting;
 

@@ -1,4 +1,4 @@
-//! The guide's recipes for keys from variables, run over generated keys.
+//! The recipes of docs/scripts.md for keys from variables, run over generated keys.
 
 use std::collections::BTreeSet;
 
@@ -9,9 +9,9 @@ use crate::common::process::free_url;
 use crate::common::rng::{Rng, seeded};
 use crate::etcd::support::keys::served_keys;
 
-/// Returns the first command of the guide that contains `words`.
+/// Returns the first command of the page that contains `words`.
 fn command_with(words: &str) -> &'static str {
-    let lines = include_str!("../../docs/guide.md").lines();
+    let lines = include_str!("../../docs/scripts.md").lines();
     lines.filter_map(|line| line.strip_prefix("$ ")).find(|line| line.contains(words)).expect(words)
 }
 

@@ -1,0 +1,16 @@
+//! Runs the transcripts of docs/scripts.md.
+
+use super::transcript::transcripts;
+
+transcripts! {
+    page: "docs/scripts.md",
+    not_run: [],
+    // Quick tier: needs bbolt, fuse, jq.
+    #[test]
+    keys_from_variables: "Keys from variables",
+    #[test]
+    binary_keys: "Binary keys",
+    // Quick tier: needs bbolt, fuse, jq.
+    #[test]
+    a_mount_for_one_command: "A mount for one command",
+}
