@@ -1,10 +1,5 @@
 //! Crash recovery: finds the journal of a killed mount, and recovers its edits, drops them, or
 //! refuses the mount because they do not fit the database.
-//!
-//! A journal is damaged if it has an invalid record other than an unfinished last one. If no copy
-//! of such a journal can be kept, nothing is changed. If a later record shows that the database
-//! already has the edits, they count as committed. A journal with a damaged header or a read error
-//! is left untouched, and so is any journal that is recovered with `--output`.
 
 pub mod command;
 pub mod committed;
@@ -220,6 +215,10 @@ fn find_committed(
 /// A journal that starts from another state is refused, unless the user has decided to discard it
 /// or to recover a part, or this mount leaves it alone. A journal that is no longer needed is
 /// removed.
+///
+/// A journal is damaged if it has an invalid record other than an unfinished last one. If no copy
+/// of it can be kept, nothing is changed. If a later record shows that the database has the edits,
+/// they count as committed.
 fn recover_or_drop(
     store: &Store,
     leftover: &LeftoverJournal,

@@ -1,8 +1,4 @@
 //! An object as a manifest for `kubectl apply`: without the fields that kube-apiserver sets.
-//!
-//! A manifest omits a cluster IP, health check port or node that Kubernetes has assigned. It keeps
-//! one that a client such as Helm has set, according to `managedFields` or the last applied
-//! configuration. <!-- K443 -->
 
 use std::fmt;
 
@@ -192,6 +188,9 @@ pub fn strip(mut object: Node) -> Node {
 }
 
 /// Returns the fields of `spec` that a client may choose, but has left to the cluster.
+///
+/// A field counts as chosen if `managedFields` or the last applied configuration shows that a
+/// client has set it. <!-- K443 -->
 fn assigned_fields(object: &Node) -> Vec<&'static str> {
     let groups: &[&[&'static str]] = match built_in_kind(object) {
         // A headless service must stay headless.

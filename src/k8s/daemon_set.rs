@@ -3,11 +3,6 @@
 //! The controller takes a Pod for current if its label has this number, whatever its spec is. So
 //! kube-apiserver raises the number with each change of the template. The controllers of the other
 //! workloads compare the templates themselves, or their hashes.
-//!
-//! A changed template raises this number and `metadata.generation`. No edit lowers them. For
-//! a corrupt DaemonSet, they continue from its last readable revision. A copy of a revision in the
-//! database, an undo, an undelete and a write with `--raw` store both numbers as they are.
-//! `etcd encode` raises neither number. <!-- K441 -->
 
 use super::custom_resources::is_same;
 use crate::value::object::{Node, Value};
@@ -16,6 +11,10 @@ use crate::value::object::{Node, Value};
 pub const TEMPLATE_GENERATION: &str = "deprecated.daemonset.template.generation";
 
 /// Gives `written` at least the generations that it would have as an update of `old`.
+///
+/// A changed template raises the template generation and `metadata.generation`. For a corrupt
+/// DaemonSet, both continue from its last readable revision. A copy of a stored revision, an undo,
+/// an undelete and a write with `--raw` keep both numbers as they are. <!-- K441 -->
 pub fn advance_generations(written: &mut Node, old: &Node) {
     let template = ["spec", "template"];
     let is_changed =

@@ -1,9 +1,4 @@
 //! The cluster IPs and node ports that kube-apiserver allocates to a Service.
-//!
-//! A Service keeps the cluster IPs and node ports that an update omits, unless its new type has
-//! none. A Service with another UID that replaces an existing one gets the cluster IPs of the
-//! existing one. That does not apply if one of the two is headless and the other is not.
-//! <!-- K155 -->
 
 use std::net::IpAddr;
 
@@ -111,7 +106,7 @@ pub fn remove_addresses(service: &mut Node) {
 }
 
 /// Gives `service` the allocations of `old` that it omits, and removes those that its new type does
-/// not allow, as the server does in an update.
+/// not allow, as the server does in an update. <!-- K155 -->
 pub fn keep_allocations(service: &mut Node, old: &Node) {
     let has_lost = |needs: fn(&Node) -> bool| needs(old) && !needs(service);
     let is_balancer = |service: &Node| service_type(service) == "LoadBalancer";

@@ -1,7 +1,4 @@
 //! Decides whether a mount that has ended commits, discards or keeps its edits.
-//!
-//! If a COMMAND fails in a script, its edits are discarded. But edits that `--recover` has brought
-//! back from an earlier mount stay in the journal. If the terminal is closed, all edits stay there.
 
 use nix::sys::signal::Signal;
 

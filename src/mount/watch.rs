@@ -2,19 +2,6 @@
 //!
 //! Only finished work is committed. The kernel refuses to unmount while a file is open, so an
 //! unmount interrupts no write. Any other end may, and the mount is then [cut off](CutOff).
-//!
-//! When a mount ends, a program counts as writing if it has a file of the mount open or mapped for
-//! writing. It also counts if it makes an edit within 0.1 seconds after boltfs has received Ctrl-C
-//! or SIGTERM. If the mount is busy, but `/proc` shows boltfs no process that uses it, boltfs
-//! assumes a writer too. For example, an ordinary user cannot see the open files of a program that
-//! only root may read. <!-- T600 -->
-//!
-//! While another mount namespace has a private copy of the mount, a program that keeps looking up
-//! files can make a signal cut the mount off, although it only reads.
-//!
-//! A SIGHUP that was ignored when boltfs started, as under `nohup`, stays ignored. If a mount ends
-//! without committing its edits, and you did not ask for that, its report gives the
-//! reason. <!-- T132 -->
 
 use std::process::ExitStatus;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -68,7 +55,7 @@ pub enum SessionEnd {
     Failed(io::Error),
 }
 
-/// The reason why the edits of a mount may be unfinished, and are not committed.
+/// The reason why the edits of a mount may be unfinished, and are not committed. <!-- T600 -->
 #[derive(Debug, PartialEq, Eq)]
 pub enum CutOff {
     /// The mount got SIGHUP.
@@ -295,6 +282,9 @@ impl Watch<'_> {
 
     /// Cuts the mount off if an invisible process, which may be writing, holds the detached `place`.
     /// A loop of short reads escapes a search too, but cannot open another file by now.
+    ///
+    /// While another mount namespace has a private copy of the mount, a reader that keeps looking
+    /// up files can be taken for such a process.
     fn look_for_hidden_user(&mut self, place: &Mount) {
         let start = Instant::now();
         while self.cut_off.is_none() && self.own_mount.is_alive() && users(place).is_empty() {

@@ -1,10 +1,5 @@
 //! Repairs a database file in one transaction: its structure, or by a rollback to the newest state
 //! that passes all tests.
-//!
-//! If the tree is intact, `repair` changes no content; afterwards bbolt can open, check and write
-//! the file. If the freelist was lost, or pages are neither in use nor free for no known reason,
-//! `repair` cannot rule out stale pages, and reports the content as unverified. A power failure
-//! during a repair loses nothing. <!-- D15 -->
 
 use std::path::{Path, PathBuf};
 

@@ -3,9 +3,6 @@
 //!
 //! The rollback is a transaction with a higher ID, and leaves the same tree in both meta pages. So
 //! the ID of an undone transaction is never the last one again, and a rollback cannot be undone.
-//!
-//! The rollback is refused if the database has a journal, or is in an etcd data directory. If there
-//! is no space for the copy `DB.old-DATE`, `--force` skips that copy.
 
 use std::path::Path;
 

@@ -2,12 +2,6 @@
 //!
 //! Keys are compared byte by byte, so the text `10` is above every small binary number. The form
 //! of a bucket's keys is inferred from a sample.
-//!
-//! If the keys are binary numbers, times or hashes, `ls` refuses a text bound such as `--to 10`,
-//! unless that key exists. If the keys are binary numbers of one width, it also refuses hex of
-//! another width, such as `0x0a` among keys of 8 bytes. If the keys start with text, as `user1`
-//! does, this check accepts any bound. `ls` infers the form from a sample of the keys. With
-//! `--force`, it compares the bytes as typed. <!-- U120 -->
 
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -55,7 +49,7 @@ pub struct Mismatch<'a> {
 /// For example, the keys are the IDs 1 to 500 as 8-byte big-endian numbers, and the bound is the
 /// text `10`. Its bytes, `0x3130`, are above every ID, so the user probably means
 /// `0x000000000000000a`. This conclusion is wrong if the bucket also has a few text keys such as
-/// `10-old`, and the user means those.
+/// `10-old`, and the user means those. <!-- U120 -->
 pub fn mismatch<'a>(
     bound: &[u8],
     spelling: Spelling,

@@ -1,11 +1,6 @@
 //! Detects the format of a value, for `--decoded`, `--values`, `diff` and the warnings on an edit.
 //!
 //! A value does not carry its type, and can parse in several formats. [`readings`] ranks them.
-//!
-//! A new value is compared with its bucket if the bucket has several values, and they are all JSON
-//! objects, gob, protobuf or MessagePack. The edit is unsafe if the new value is empty, is text
-//! among binary values, or starts with `{` among JSON objects and does not parse. Any other
-//! difference in format is only risky. <!-- V45 -->
 
 use super::decoded::out::MAX_INPUT;
 use super::decoded::{msgpack, numbers, protobuf};

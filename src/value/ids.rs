@@ -3,23 +3,6 @@
 //! Most applications take the ID of a new record from the bucket's sequence (`NextSequence`) and
 //! store it as a big-endian uint64. bbolt enforces neither, so a bucket's convention is inferred
 //! from a sample of its keys.
-//!
-//! A key looks the same after a move or a copy, but has other bytes. For example,
-//! `boltfs mv --int DB years/2024 done/2024` turns the text key `2024` into a number if `done` is
-//! empty. `cp -a` between mounts with and without `--int` can do the same, or the reverse. Such a
-//! copy is unsafe in a bucket that has no keys of the new form, but boltfs no longer detects it
-//! after the recovery of a journal. <!-- V335 -->
-//!
-//! Keys that are easily confused are unsafe too. With `--int`, a write to `users/3` changes an
-//! existing text key `3`, although other keys of `users` are numbers. Or the name of a new key is a
-//! decimal below 0 or from 2^56 on. Or a new decimal key has another form than the other keys, such
-//! as the number 2025 among years that are text. With or without `--int`, the binary key `0x00ff`
-//! is created in a bucket that has a key with the text `0x00ff`. <!-- V500 -->
-//!
-//! It is safe to add IDs to a bucket with the sequence 0 in two cases. In the first, you move them
-//! from a bucket that still exists, as when a job goes from `pending` to `done`. In the second, the
-//! bucket is nested, two or more of its siblings have keys, and all of those have IDs and the
-//! sequence 0 too. <!-- V336 -->
 
 use std::cmp::Reverse;
 
@@ -175,7 +158,7 @@ pub fn check_new_key(
 
 /// Returns a warning if `key` and the key of its `original` are one decimal, once as text and once
 /// as a number. A copy between mounts of which one has `--int` does that. If the keys in `sample`
-/// already have the new form, the copy is a migration.
+/// already have the new form, the copy is a migration. <!-- V335 -->
 pub fn check_copy(key: &[u8], original: &[u8], sample: &[Vec<u8>]) -> Option<Warning> {
     let was_number = int::read(original).is_some();
     let number = int::read(original).or_else(|| int::parse(original))?;
@@ -200,7 +183,7 @@ pub fn uuid(text: &[u8]) -> Option<Vec<u8>> {
     hex::decode(digits.collect::<Vec<_>>())
 }
 
-/// Like [`check_new_key`], without the sequence.
+/// Like [`check_new_key`], without the sequence. <!-- V500 -->
 pub fn check_key_form(
     key: &[u8],
     sample: &[Vec<u8>],

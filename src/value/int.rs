@@ -5,12 +5,6 @@
 //! other key, so a name or a content never changes with its neighbors.
 //!
 //! The reverse is ambiguous for a value: the content `7` is also text. [`save`] decides.
-//!
-//! With `--int`, the text `14` and the number 14 look alike. A new key is unsafe if it seems to be
-//! a copy that turns text into a number, or a number into text. For example, the text `14` becomes
-//! a number if you copy it into an empty bucket. A new number is also unsafe in a bucket that has
-//! both numbers and decimals as text, unless the same key in a sibling bucket shows the right
-//! form. <!-- V331 -->
 
 use std::io::Write;
 
@@ -178,7 +172,7 @@ impl Siblings {
     }
 }
 
-/// The reason why a decimal may not be meant as it is stored.
+/// The reason why a decimal may not be meant as it is stored. <!-- V331 -->
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DecimalDoubt {
     /// The old value, or the other values of the bucket, seem to be little-endian or floats.

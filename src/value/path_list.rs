@@ -2,10 +2,6 @@
 //!
 //! A name is UTF-8 without control characters, so a line ending is never a part of a path. Any other
 //! such byte shows that the input is no list of paths, which `rm -f` must not ignore.
-//!
-//! `rm --files-from` reads all paths before it locks the database, expands no wildcard, and commits
-//! once. CRLF, a byte order mark, blank lines and repeated paths are accepted. An empty list
-//! changes nothing. <!-- U66 -->
 
 use std::borrow::Cow;
 
@@ -16,6 +12,8 @@ use crate::host::failure::{Failure, Result};
 pub const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// Returns the paths in `list`, each of which ends in `separator`. Blank entries are skipped.
+///
+/// CRLF, a byte order mark, repeated paths and an empty list are accepted. <!-- U66 -->
 ///
 /// # Errors
 /// An entry cannot be a path.

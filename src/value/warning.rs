@@ -2,9 +2,6 @@
 //!
 //! Each has a [`Class`] and two forms: a few words for `.boltfs/pending`, and a sentence for the
 //! report of a commit, which may be followed by its effect and by a hint.
-//!
-//! A value also counts as broken if text replaces a binary Go time, or if only the line endings of
-//! a binary value have changed. A change of a JSON member to or from null is no change of its type.
 
 use std::borrow::Cow;
 use std::mem::discriminant;
@@ -43,6 +40,9 @@ pub enum Warning {
         lengths: Option<Lengths>,
     },
     /// The value of a new key is not in the format of all stored values of its bucket.
+    ///
+    /// The bucket must have several values, all of them JSON objects, gob, protobuf or
+    /// MessagePack. <!-- V45 -->
     OtherFormat {
         /// The name of that format.
         format: &'static str,

@@ -106,6 +106,9 @@ impl LockedDb {
     /// Checks the current state. Unless it is sound, the report lets a commit only append: pages
     /// that appear free may hold the data that the tree has lost.
     ///
+    /// Leaked pages stay as they are. A file that the check calls sound is not examined for stale
+    /// pages. <!-- D360 -->
+    ///
     /// # Errors
     /// The cure of the file is a rollback. Even a commit that only appends would destroy it, because
     /// it overwrites the older meta page and replaces the pages that show the loss.

@@ -1,11 +1,5 @@
 //! The write transaction, and handles to its buckets. A handle locks the staged changes for one
 //! operation, which `BucketMut` performs. No code of the caller runs under that lock.
-//!
-//! If `Db::check` reports an error or a warning, the commits of that `Db` only append pages. Leaked
-//! pages, which are neither in use nor in the freelist, stay as they are. If `boltfs check` advises
-//! a rollback for such a file, a commit is refused until the program calls
-//! `Db::allow_commit_after_lost_write`. The library does not look for stale pages in a file that
-//! `Db::check` calls sound. <!-- D360 -->
 
 use std::borrow::Cow;
 use std::fmt;

@@ -10,9 +10,6 @@
 //! home is `bob`. The conclusion is wrong if the application has moved the keys since the backup.
 //!
 //! Memory use is about 200 bytes for each leaf, and does not depend on the number of keys.
-//!
-//! An orphaned or stale page goes to the bucket of the backup that has its content, even if the top
-//! level is lost. <!-- R722 -->
 
 use std::collections::HashMap;
 use std::collections::hash_map::{Entry, RandomState};
@@ -216,6 +213,8 @@ impl<'a> Homes<'a> {
     }
 
     /// Returns the home of page `pgid`.
+    ///
+    /// An orphaned or stale page goes to its home even if the top level is lost. <!-- R722 -->
     pub fn of(&self, pgid: u64) -> Option<BucketId> {
         self.winners.get(&pgid).map(|winner| winner.bucket)
     }

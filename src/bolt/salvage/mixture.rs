@@ -3,10 +3,9 @@
 //! never had as a whole.
 //!
 //! If the only damage is zeroed pages or a truncation, and the top-level buckets of both meta pages
-//! have largely the same names, `salvage` and `-o salvage` keep every intact page in its bucket. A
-//! zeroed leaf thus costs at most its own keys. Its hole is filled only from the transaction of the
-//! other meta page, unless the file is truncated or you give `--likely`. An emptied bucket is an
-//! exception. If only the meta pages are lost, an intact B+tree is copied as it is. <!-- R183 -->
+//! have largely the same names, every intact page stays in its bucket. A hole is then filled only
+//! from the state of the other meta page. The exceptions are a truncated file, an emptied bucket,
+//! and `--likely`. <!-- R183 -->
 
 use std::collections::HashMap;
 

@@ -1,5 +1,8 @@
 //! Orphaned pages: intact but unreachable pages, assembled into subtrees by following branch and
 //! bucket links. The root of each subtree has lost its parent.
+//!
+//! Only a proof reattaches a subtree. The others go to `lost+found`, unless a guess takes
+//! them. <!-- R4 -->
 
 use super::pages::Pages;
 use super::walk::Link;

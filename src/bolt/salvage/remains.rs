@@ -3,10 +3,6 @@
 //!
 //! A well-formed page that does not fit its link has no remains: a lost write leaves such pages, and
 //! their keys are outdated or belong to another bucket.
-//!
-//! A branch page keeps its intact children. A leaf without overflow pages keeps the elements that
-//! touch no 512-byte sector with a misordered or out-of-range key. Damage that leaves the keys in
-//! order goes unnoticed. <!-- R725 -->
 
 use std::ops::RangeInclusive;
 
@@ -42,6 +38,9 @@ struct Part<'a> {
 
 impl<'a> Remains<'a> {
     /// Returns the remains of the page that `hole` links to, if there are any.
+    ///
+    /// A branch page keeps its intact children, and a leaf without overflow pages keeps its
+    /// undamaged elements. <!-- R725 -->
     pub fn of(survey: &Survey<'a>, hole: &Hole<'a>) -> Option<Remains<'a>> {
         let (pages, pgid) = (survey.pages, hole.link.pgid);
         let page = pages.page(pgid).ok()?;

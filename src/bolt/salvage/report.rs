@@ -1,10 +1,4 @@
 //! The results of a salvage, and their messages.
-//!
-//! `salvage` and a rollback report how many keys are in their original buckets, and whether more
-//! may be missing. That number excludes keys that were placed by a guess, and those in
-//! `lost+found`. Keys in the subtree of a page that is known to be stale count neither as kept nor
-//! as lost. If `salvage` has seen a stale page, it warns that keys may be in the wrong
-//! bucket. <!-- R14 -->
 
 use super::fill::Rule;
 use crate::bolt::check::{show_key, show_path};

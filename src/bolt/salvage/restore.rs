@@ -11,11 +11,6 @@
 //!
 //! A leaf closes its whole range to later sources: a key that it lacks was deleted. Nothing is guessed
 //! from similar keys.
-//!
-//! A sequence that may be outdated rises to that in the backup. If the backup's sequence covered
-//! the bucket's IDs, the sequence also rises to the largest recovered ID. A bucket whose current
-//! sequence is lower than in the backup counts as created again, and gets no keys from
-//! it. <!-- R723 -->
 
 use std::cell::OnceCell;
 use std::cmp::Reverse;

@@ -8,12 +8,6 @@
 //!   newer of two valid meta pages. An older state is never presented as the latest.
 //! - The freelist and the other snapshot are kept only as long as the root is that of their meta
 //!   page. They prove which orphaned pages were in use, and prove nothing about another root.
-//!
-//! The root page holds the names of the top-level buckets. If it survives a truncation, `salvage`
-//! uses it, however much else is lost. If it is cut off, `salvage` uses an older root only if a
-//! meta page or a freelist confirms that root; for etcd's files and with `--likely`, it uses the
-//! best candidate. Without a root, all keys go to `lost+found`, where nested buckets keep their
-//! names. You can then choose one of the listed candidates with `--root`. <!-- R13 -->
 
 use super::catalog::Catalog;
 use super::pages::Pages;

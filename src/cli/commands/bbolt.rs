@@ -1,11 +1,8 @@
 //! `boltfs buckets`, `keys` and `get`, which take the operands of the `bbolt` program and print what
 //! it prints for text.
 //!
-//! `du` and `info` are the same as `stats`. `buckets`, `keys` and `get` take keys as they are
-//! stored (`a/b`, not `a%2Fb`), and print text as the `bbolt` program does. Their `--format` and
-//! `--parse-format`, and `compact -o`, work as in `bbolt`, but `compact` never writes into an
-//! existing file. A database with the name `du`, `info`, `buckets`, `keys`, `get`, `tree`, `edit`,
-//! `mkdir` or `create` can still be mounted by that name. <!-- U104 -->
+//! `--format` and `--parse-format` work as in `bbolt`. A database that is named like one of these
+//! commands can still be mounted by that name. <!-- U104 -->
 
 mod format;
 

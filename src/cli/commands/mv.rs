@@ -1,10 +1,4 @@
 //! `boltfs mv`: renames or moves keys and buckets in one transaction.
-//!
-//! Several sources are moved into an existing bucket, or to a prefix of etcd keys that ends in `/`.
-//! If two of them have the same name, nothing is moved. Wildcards are not expanded in the
-//! destination, nor by `put` and `mkdir`: `users/a*` creates the key `a*`. If such a new name would
-//! match another entry, such as `users/ann`, the edit is unsafe, except with
-//! `--force`. <!-- U65 -->
 
 use std::ffi::OsString;
 
@@ -45,6 +39,9 @@ pub struct MvArgs {
 
 impl MvArgs {
     /// Moves the keys and buckets and prints the report. Returns the exit status.
+    ///
+    /// If two sources have the same name, nothing is moved. A new name whose wildcards would match
+    /// another entry makes the edit unsafe, except with `--force`. <!-- U65 -->
     ///
     /// # Errors
     /// The database cannot be opened, or the move is refused. Nothing was changed.

@@ -1,10 +1,4 @@
 //! `boltfs rm`: deletes keys and buckets in one transaction.
-//!
-//! The etcd key `app/x` has the path `.etcd/%noslash/app/x`, so `app/*` does not select it. `rm -f`
-//! normally ignores a missing path, but fails if the same path below `.etcd/%noslash/` would delete
-//! live keys, also with `--exact`. It only warns with `--force`, or if the path has one component,
-//! such as `app`. This check is skipped if the path starts with an existing bucket, or with one of
-//! etcd's own, such as `lease`. <!-- U347 -->
 
 use std::ffi::OsString;
 use std::fs::File;

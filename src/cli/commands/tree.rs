@@ -1,9 +1,4 @@
-//! `boltfs tree`: draws the buckets of a database on a terminal.
-//!
-//! On a terminal, `tree` draws up to 16 levels of buckets, each with the number of its own keys and
-//! the stored size of their values, and shortens long lists of buckets. In a pipe, `tree` prints
-//! what `ls -R` prints. On a terminal, `cat` shows a binary value as `--decoded` does; it refuses
-//! the value with `--raw`, and above 4 MiB. <!-- U123 -->
+//! `boltfs tree`: draws the buckets of a database on a terminal. <!-- U123 -->
 
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::ops::ControlFlow;

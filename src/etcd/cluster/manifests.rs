@@ -4,9 +4,6 @@
 //! Three sets of objects are omitted: those that the cluster recreates with the same content, Jobs
 //! and Pods that have finished, and those that cannot be applied unchanged. All omissions are
 //! recorded by kind and reason.
-//!
-//! ServiceAccounts precede Secrets. Services whose manifest keeps an address precede the other
-//! Services, so that Kubernetes does not assign that address to one of those. <!-- K500 -->
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -108,7 +105,7 @@ const RUNTIME_KINDS: [&str; 9] = [
     "VolumeAttachment",
 ];
 
-/// The groups of objects, in the order in which they are applied.
+/// The groups of objects, in the order in which they are applied. <!-- K500 -->
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum ApplyRank {
     Namespace,

@@ -3,11 +3,6 @@
 //! not intend.
 //!
 //! [`save`](crate::k8s::display::save) has already checked that each object can be decoded.
-//!
-//! A value that kube-apiserver could not read needs `--force`: a malformed object, a non-object or
-//! another kind among the objects of a resource, or an API version that the cluster does not know.
-//! So do a key that does not match the object's kind, namespace and name, ciphertext that was moved
-//! to another key, and plaintext among encrypted values. <!-- K10 -->
 
 mod allocations;
 mod siblings;
@@ -166,6 +161,9 @@ impl Validator<'_> {
         }
     }
 
+    /// Returns the concerns about the `value` of `key`. These include plaintext among encrypted
+    /// values, a malformed object, another kind than the resource has, an unknown API version, and
+    /// a key that does not match the object. <!-- K10 -->
     fn check(
         &mut self,
         key: &[u8],

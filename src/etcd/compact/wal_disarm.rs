@@ -3,11 +3,6 @@
 //! A member that joins, and a repair from a backup, replay the WAL. Without the disarm, they would
 //! refuse the puts that etcd has accepted after the compaction.
 //!
-//! One committed request is appended for each NOSPACE alarm. The directory must be sound, and have
-//! no other alarm. The WAL must be fully replayed, writable and unlocked, have room, and have no
-//! torn record or hard link. Otherwise, and with `--ignore-wal`, the alarm is cleared in the
-//! database alone. A kill or a torn write at any step loses no key. <!-- K456 -->
-//!
 //! # Invariant
 //!
 //! Only the zeros after the last record are overwritten, in one write, as etcd appends. The new
@@ -51,6 +46,10 @@ pub struct WalDisarm {
 impl WalDisarm {
     /// Encodes a disarm for each alarm of `opened`. Returns `None` if there is no WAL to which they
     /// can be appended safely. Writes nothing.
+    ///
+    /// The directory must be sound, and have no alarm but NOSPACE. The WAL must be fully replayed,
+    /// and have no torn record or hard link. Without a disarm, the alarm is cleared in the database
+    /// alone. <!-- K456 -->
     pub fn plan(opened: &Opened, options: &WalOptions) -> Option<WalDisarm> {
         let state = &opened.snapshot;
         let is_sound = opened.plan.is_none() && opened.doubt().is_none();

@@ -1,10 +1,7 @@
 //! The user that etcd runs as, and the files of a data directory that this user cannot open.
 //!
 //! A data directory does not record etcd's user, so the owner of the directory stands for it.
-//!
-//! `check` fails if that user cannot open a needed file. `repair` corrects the owner and mode,
-//! unless the file has hard links or a symbolic link leads to it. Each new `member` is accessible
-//! to that user. <!-- K54 -->
+//! <!-- K54 -->
 
 use std::fs::{self, File, Metadata, Permissions};
 use std::io;

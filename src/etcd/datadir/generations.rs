@@ -1,8 +1,5 @@
 //! The other `member` directories of a data directory, which earlier repairs, restores and commits
 //! have written or replaced. Clients may have seen their revisions.
-//!
-//! After a restore, the printed way back leads to the last `member` on which etcd has run, unless
-//! the replaced one has later writes.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -25,6 +22,8 @@ pub fn predecessors_of(place: &Path) -> impl Iterator<Item = PathBuf> + use<> {
 impl Kept {
     /// Returns the newest generation of `member` on which etcd has run, if etcd has never run on
     /// the kept one.
+    ///
+    /// The way back after a restore leads there, unless the replaced `member` has later writes.
     pub fn last_served(&self, member: &Path) -> Option<Kept> {
         let has_run = |path: &PathBuf| DataDir::of_member(path).has_run();
         self.member.as_ref().filter(|kept| !has_run(kept))?;

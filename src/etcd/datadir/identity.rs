@@ -1,8 +1,4 @@
 //! The members of a data directory's recovered state, with the names and peer URLs that it lacks.
-//!
-//! If no file says which member a directory belongs to, a repair needs `--name`. If no file has the
-//! member's peer URL, it also needs `--peer-url`. `--name` is refused for a sound directory, except
-//! with `--force-new-cluster`. <!-- K321 -->
 
 use super::diagnosis::DirectoryFiles;
 use crate::bolt::Snapshot;

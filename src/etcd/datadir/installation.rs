@@ -1,7 +1,4 @@
 //! The program that runs etcd on a data directory, as far as it changes how a member starts or joins.
-//!
-//! For a directory whose path ends in `server/db/etcd`, or that has the files `name` and `config`,
-//! boltfs prints the steps of k3s and RKE2 in place of `etcdctl member add`. <!-- K723 -->
 
 use std::path::{Path, PathBuf};
 
@@ -38,7 +35,7 @@ impl Installation {
     }
 
     /// Examines the directory that contains the `member` of `directory`. A copy of k3s's directory
-    /// has another path, but still has the files `name` and `config`.
+    /// has another path, but still has the files `name` and `config`. <!-- K723 -->
     pub fn of(directory: &DataDir) -> Installation {
         let root = directory.member().parent().unwrap_or(directory.member());
         let has_files = root.join("name").is_file() && root.join("config").is_file();

@@ -4,10 +4,8 @@
 //! the database. The `consistent_index` of an earlier database then counts the wrong entries. Its
 //! keys need not show that: under an alarm, etcd may have refused every put of the WAL.
 //!
-//! If such a database is copied to `member/snap/db`, `check` exits with 1. `repair` treats the file
-//! as a backup, adds the writes of the WAL, and exits with 1, unless a later input of `--from`
-//! gives the exact state. Only the keys can show the mismatch if a restore has kept the member IDs,
-//! or if etcd has since run on the copied file and has no alarm. <!-- K459 -->
+//! If such a database is copied to `member/snap/db`, a repair treats it as a backup, and adds the
+//! writes of the WAL. Only a later input can make that result exact. <!-- K459 -->
 
 use super::members::added_after;
 use crate::etcd::meta::Cluster;

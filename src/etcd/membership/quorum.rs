@@ -3,11 +3,6 @@
 //! An acknowledged write is in the WALs of a quorum, and the committed index on disk lags behind
 //! it. So WALs can prove that an entry is committed. They never prove that it is not: a WAL that
 //! lacks the entry may be an older copy.
-//!
-//! `check DIR1 DIR2 …` reports that the cluster can start only if the WALs of a quorum reach the
-//! highest committed index. For example, two of three members that were reverted to older VM
-//! snapshots could elect a leader that lacks committed writes. If a quorum has undamaged WALs that
-//! lack a committed entry, no repair counts as exact. <!-- K281 -->
 
 use super::peers::quorum_size;
 use crate::etcd::meta::Member;
@@ -167,7 +162,7 @@ fn concerns_end_of_wal(doubt: &Unproved) -> bool {
     )
 }
 
-/// The voting members whose WALs reach the highest committed index.
+/// The voting members whose WALs reach the highest committed index. <!-- K281 -->
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reach {
     /// The others are no quorum, so every leader that can be elected has all committed entries.

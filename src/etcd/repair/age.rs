@@ -2,11 +2,6 @@
 //!
 //! Applications put the same values again, so a record that equals a put of the WAL need not come
 //! from that put. No record of an older state does, and so none of them may serve as an anchor.
-//!
-//! For example, a backup at raft index 59 is older than a WAL that begins at index 104, even if it
-//! has some of the WAL's values. But if it has most of the WAL's puts, it counts as newer than the
-//! WAL, because a restore of the cluster restarts the raft index. For this count, a conditional
-//! update that expects revision N matches only a record after N. <!-- K452 -->
 
 use std::collections::HashMap;
 
@@ -27,7 +22,7 @@ use crate::etcd::wal::request::{Put, PutCondition, Request};
 /// Example: the WAL begins at entry 104, and has 25 puts. A backup at index 59 has 5 of their
 /// values, which the application puts at each start: it is older. A backup at index 7 has all 25:
 /// it is from after a restore. The answer is wrong for a later cluster that has overwritten and
-/// compacted most of the values, unless they were put under `mod = N`.
+/// compacted most of the values, unless they were put under `mod = N`. <!-- K452 -->
 pub fn precedes_wal(state: &Snapshot, wal: &Wal<'_>) -> bool {
     let cluster = Cluster::read(state);
     let (Some(applied), Some(first_run)) = (cluster.consistent_index, wal.runs().next()) else {

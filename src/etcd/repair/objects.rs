@@ -3,9 +3,6 @@
 //!
 //! A bad sector inside a value leaves the pages and the record well-formed. If the WAL no longer has
 //! the put, only a backup tells such damage from an object that a client has written that way.
-//!
-//! `repair --from` repairs a sound directory if the inputs change only Kubernetes objects that do
-//! not decode, and have them intact with the same `mod_revision`. <!-- K702 -->
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,7 +15,7 @@ use crate::host::text::plural::count;
 
 /// Compares the states that a repair gives `without` and `with` its inputs. Returns the fault of the
 /// directory, if the live keys differ only in `undecodable` objects, which decode in the second
-/// state and have the same `mod_revision` there.
+/// state and have the same `mod_revision` there. <!-- K702 -->
 pub fn find_fault(
     undecodable: &BTreeSet<Vec<u8>>,
     without: &Snapshot,

@@ -3,11 +3,6 @@
 //! The test rests on records: some agree, and none contradicts. Member IDs prove nothing, because a
 //! repair changes them, and two clusters with the same names and URLs share them.
 //!
-//! A repair takes nothing from a backup that the directory's records contradict, or whose writes
-//! the cluster abandoned when it returned to an earlier state. Without evidence either way, a
-//! backup needs `--force`, and the result is not exact. The same rules apply to another member in
-//! `--from` whose raft log ends before the directory's WAL begins. <!-- K236 -->
-//!
 //! # Invariant
 //!
 //! etcd never changes a record, and two histories that have diverged never meet again. So a record
@@ -73,6 +68,10 @@ pub fn ownership(backup: &Snapshot, databases: &[&Snapshot]) -> Ownership {
 
 /// Compares `backup` with a data directory: with the records on all `pages` of its databases, used
 /// or free, and with its `wal`.
+///
+/// A repair takes nothing from a backup that the records contradict, or whose writes the cluster
+/// has abandoned. Another member counts as a backup if its raft log ends before `wal`
+/// begins. <!-- K236 -->
 pub fn relation(backup: &Snapshot, pages: &[&Map], wal: &Wal<'_>) -> Relation {
     let cluster = Cluster::read(backup);
     let applied = cluster.consistent_index.unwrap_or(0);

@@ -2,11 +2,6 @@
 //! state loses or leaves in doubt, and the reasons not to write it.
 //!
 //! `check` prints the plan, and `repair`, `etcd restore` and `salvage` run it.
-//!
-//! A repair needs `--force` if the WAL directory is missing, if it would drop most keys, if most of
-//! the database is lost and neither the WAL nor a snapshot has the lost data, or if users and roles
-//! were changed by WAL entries that are lost. So does the repair of an undamaged one-member
-//! directory that lacks writes of `--from`. <!-- K63 -->
 
 mod loss;
 mod next_step;
@@ -279,6 +274,9 @@ pub enum Refusal {
     /// The WAL directory is missing, and may be elsewhere.
     NoWalDirectory,
     /// No member has a name, or the WAL does not show which of several is this one.
+    ///
+    /// The repair then needs `--name`, and also `--peer-url` if no file has the peer
+    /// URL. <!-- K321 -->
     NoMemberName,
     /// The keys of the v2 store would be lost.
     V2Keys,
@@ -286,6 +284,7 @@ pub enum Refusal {
 
 impl Refusal {
     /// Returns the flag of `boltfs repair` that overrides the refusal, if there is one.
+    /// <!-- K63 -->
     pub fn flag(&self) -> Option<&'static str> {
         match self {
             Refusal::LostUsers => None,

@@ -10,15 +10,6 @@
 //!   comes back, because a key that was deleted on purpose must stay deleted.
 //!
 //! A deletion with a cause belongs to the incident of that cause.
-//!
-//! The report counts the keys that stay deleted in the same burst and in later incidents.
-//! <!-- K600 -->
-//!
-//! Kubernetes deletes some objects in normal operation, such as replaced Pods and expired Events.
-//! These deletions are not listed as incidents. Such a key comes back only if the user names it, or
-//! names a directory that has had only routine deletions. It also comes back if it was deleted with
-//! its namespace, or in one request with a key of a listed incident, as by `etcdctl del --prefix`.
-//! <!-- K317 -->
 
 use std::collections::{BTreeMap, HashSet};
 use std::ops::{Bound, Range};
@@ -96,6 +87,10 @@ impl<'a> Incidents<'a> {
 
     /// Returns true if the deletion at `position` is normal operation: no listed incident has led
     /// to it.
+    ///
+    /// Such a key comes back only if the user names it, or names a directory that has had only
+    /// routine deletions. A key also comes back if it was deleted with its namespace, or in one
+    /// request with a key of a listed incident. <!-- K317 -->
     pub fn is_routine(&self, position: usize) -> bool {
         let top = self.top(position);
         top.is_routine() && !top.is_collateral

@@ -3,16 +3,6 @@
 //!
 //! boltfs does not know kube-apiserver's present key file, but the live values show keys that are
 //! in it.
-//!
-//! A restored Secret is encrypted again with the key of the newest live Secret, if
-//! `--encryption-config` decrypts both. The same holds for other resources. A Secret from the
-//! database's own history is not encrypted again if it was written later than every live Secret.
-//! <!-- K442 -->
-//!
-//! If boltfs lacks the encryption keys to encrypt a restored value again, it compares the key names
-//! that the encrypted values start with. Restoring a Secret that is encrypted with `key1` needs
-//! `--force` if there are live Secrets, and none uses `key1`. If there are no live Secrets, a
-//! Secret from `--from` comes back with a warning. <!-- K501 -->
 
 use std::collections::{HashMap, HashSet};
 
@@ -46,7 +36,7 @@ impl<'a> LiveValues<'a> {
 
 impl Planner<'_, '_> {
     /// Encrypts the planned values with the key of the newest live value of their resource, where
-    /// the given keys allow that, and notes those whose key may be retired.
+    /// the given keys allow that, and notes those whose key may be retired. <!-- K442 K501 -->
     ///
     /// # Errors
     /// The resource has live values, and none uses the key of a planned one. `force` accepts that.

@@ -1,16 +1,4 @@
 //! The input and the result of planning an undelete.
-//!
-//! `etcd undelete` lists the affected keys, and exits with 1, if it cannot find a value, if the WAL
-//! leaves in doubt which value a key had, if a dependent may be missing, or if a live key has
-//! another value. It does the same if an object's volume, address, owner or CRD is gone, or now
-//! belongs to another object. <!-- K194 -->
-//!
-//! `etcd undelete` also exits with 1 if the deletion began before the oldest known revision, or if
-//! the user names a directory from which other incidents of the same burst have deleted keys. The
-//! same holds if a value comes from a backup, and a conditional update, a conditional deletion or a
-//! version number proves that the key was written again after that backup. <!-- K502 -->
-//!
-//! An object whose namespace is gone is refused.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -56,7 +44,7 @@ pub struct UndeletePlan {
     /// The outcome for each incident and name of the request.
     pub targets: Vec<TargetOutcome>,
     /// The number of keys that stay deleted, by the revision of their incident. Covers the undone
-    /// incidents, their bursts, and all later incidents.
+    /// incidents, their bursts, and all later incidents. <!-- K600 -->
     pub remaining: BTreeMap<i64, u64>,
     /// The sources of the earlier values that are refused or uncertain, by key.
     pub locations: BTreeMap<Vec<u8>, ValueLocation>,
@@ -183,7 +171,7 @@ pub enum KeyFinding {
 }
 
 impl KeyFinding {
-    /// Returns true if some of the deleted data may not come back.
+    /// Returns true if some of the deleted data may not come back. <!-- K194 K502 -->
     pub fn is_loss(&self) -> bool {
         !matches!(
             self,

@@ -1,10 +1,4 @@
 //! The verdict on several members of a cluster: their quorum, and the member to continue with.
-//!
-//! `check DIR1 DIR2 …` checks the pages and records of the member that it chooses, or of a sound
-//! one if that member is to be replaced. It warns of that member's alarms and errors, such as an
-//! undecodable Secret or a full disk, and then does not say that the cluster will work. These
-//! warnings do not change the exit status, and do not turn a start into a repair. `repair` of an
-//! undamaged directory names such obstacles too, but decrypts no object. <!-- K407 -->
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
@@ -253,6 +247,7 @@ impl<'a> ClusterVerdict<'a> {
 
     /// Returns the recovery that the members need. No obstacle turns a start into a repair: a bad
     /// object is on every member, and a full disk may hold only copies of the directories.
+    /// <!-- K407 -->
     pub fn outcome(&self) -> ClusterOutcome<'_> {
         if self.directories.iter().any(MemberDirectory::may_be_running) {
             return ClusterOutcome::MayBeRunning;

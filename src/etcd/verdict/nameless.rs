@@ -1,11 +1,5 @@
 //! The notes on members without a name, which may never have started. They are the same for a
 //! database file, a data directory and several members.
-//!
-//! `check` names the active alarms of a file or a sound directory, and each member that never
-//! started. For a file or a damaged directory, it can only report that a member has no name. Such a
-//! member may be healthy, because some releases of etcd 3.5 do not store its name in the database.
-//! `check` does not compare several database files with each other; `diff` compares two.
-//! <!-- K451 -->
 
 use serde_json::{Value, json};
 

@@ -6,11 +6,6 @@
 //! 2. A request that an alarm or a missing permission refuses changes nothing.
 //! 3. Revoking a lease deletes its keys in their order, in one revision.
 //! 4. A compaction is only scheduled. etcd performs it when it starts.
-//!
-//! If etcd has refused a transaction because it reads a compacted or future revision, boltfs does
-//! not apply it either, unless the database shows its writes. boltfs warns, because etcd up to 3.6
-//! is inconsistent here: the other members apply the writes of that transaction, and so does a
-//! member that restarts. <!-- K503 -->
 
 pub mod auth;
 pub mod leases;
@@ -376,6 +371,7 @@ impl<'a> Applier<'a> {
 
     /// Returns true if another member applies the writes of a request that this one refuses. Up to
     /// 3.6, a member on which no client waits drops the reads before it checks the request.
+    /// <!-- K503 -->
     fn is_applied_without_reads(&self, data: &[u8], request: &Request<'a>) -> bool {
         if self.minor.is_some_and(|minor| minor >= 7) {
             return false;

@@ -4,10 +4,6 @@
 //! up to release 1.0.0. The WAL then never disarms the alarm, so a replay would refuse every later
 //! put. The alarm can only have ended at a restart of etcd, which begins with the empty entry of a
 //! new leader. That entry is read as the missing request.
-//!
-//! `check`, repairs and the rebuilt history use the database to see at which restart the alarm
-//! ended. A member that joins cannot, so `etcd compact` warns if it would replay the alarm.
-//! <!-- K453 -->
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -75,7 +71,7 @@ impl OfflineDisarms {
     /// Example: the alarm is raised at entry 50, etcd restarts at 60 and at 70, and the database has
     /// no alarm. If it has a value that only entry 75 puts, but none that only the entries 61 to 69
     /// put, the result is 70. If a compaction has removed the values of those entries, 70 is too
-    /// late. A replay then ends below the revision of the database, and is refuted.
+    /// late. A replay then ends below the revision of the database, and is refuted. <!-- K453 -->
     pub fn proved_by(database: &Snapshot, wal: &Wal<'_>) -> OfflineDisarms {
         let cluster = Cluster::read(database);
         let Some(applied) = cluster.consistent_index else {

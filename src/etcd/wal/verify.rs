@@ -4,11 +4,9 @@
 //! `final_state` also covers the entries before it, but only the last request on each key and
 //! lease. Both prove nothing where requests may have failed. `values` needs no outcomes.
 //!
-//! If the database lacks a revision after its last compaction, someone may have removed the record
-//! on purpose before the WAL began. `check` therefore reports damage only if the WAL has the puts
-//! of earlier revisions. If the WAL does not reach back to the cluster's creation, only
-//! unconditional puts and conditional updates count as such puts. A request that creates a key if
-//! it is absent does not count. <!-- K504 -->
+//! A missing revision may have been removed on purpose before the WAL began. It counts only if the
+//! WAL has the puts of earlier revisions. Unless the WAL begins with the cluster, these must be
+//! unconditional puts or conditional updates. <!-- K504 -->
 
 mod applied_state;
 mod final_state;

@@ -11,11 +11,6 @@
 //! | renames it | the commit [follows](renames) the file to its new path |
 //!
 //! While the lease is held, this process must not open the database again: it would wait for itself.
-//!
-//! If a program opens the snapshot for writing during the commit that follows a plain unmount,
-//! boltfs stops delaying it, and keeps the journal. A bbolt program then fails with "invalid
-//! database". `cp backup DB` stops the commit, so that DB has the content of the
-//! backup. <!-- T500 -->
 
 mod fill;
 pub(in crate::fs) mod lease;
@@ -66,7 +61,7 @@ impl Store {
     }
 
     /// Ends the lease if a writer waits for a file that is about to be replaced. `cp backup db` takes
-    /// no lock, and would otherwise succeed in overwriting the deleted file.
+    /// no lock, and would otherwise succeed in overwriting the deleted file. <!-- T500 -->
     ///
     /// # Errors
     /// The writer has changed the file, which must then stay.

@@ -2,11 +2,6 @@
 //!
 //! The writer refuses the bytes that it takes from such a page itself. But an edit can also bring
 //! them as new content: an append to the value, a `cp`, or the move of an etcd key.
-//!
-//! A commit that would copy a marked value is refused, and keeps its edits. You can delete or
-//! replace the value; that commit gets no undo record. `compact`, `dump`, `wipe`, `redact`,
-//! `etcd restore` and `--from` refuse a file with a marked value, also with
-//! `--force`. <!-- D704 -->
 
 use memchr::memmem;
 

@@ -5,12 +5,6 @@
 //! a check of the whole file. Every command that copies or writes a database runs that check. A
 //! command that only shows data runs it if the database is [small](is_small), so that reading one
 //! key of a huge file stays quick.
-//!
-//! `check` reports a wrong SHA-256 as an error. `dump`, `repair`, and every command that copies or
-//! compacts the snapshot, also with `--output`, finish their work and exit with 1. An edit of the
-//! snapshot itself only prints a warning. `etcd restore` needs `--skip-hash-check`. <!-- D55 --> In
-//! a file without the buckets `key` and `members`, only the last 32 bytes can be a
-//! hash. <!-- D705 -->
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -1,16 +1,5 @@
 //! Runs the tests for lost writes, and words the messages about them that several commands share.
 //! [`LostWriteVerdict`](super::verdict::LostWriteVerdict) decides what the results mean.
-//!
-//! boltfs treats a database as etcd's if it has the buckets `key`, `meta` and `members_removed`,
-//! whatever they contain. `check` reports an element of `key` that is not an MVCC record as an
-//! error, and a leaf page without any record as stale. `repair` and `etcd restore` report such a
-//! file as damaged. <!-- D56 -->
-//!
-//! `compact`, `snapshot` and `wipe` refuse a damaged database. If the damage is stale pages,
-//! `--force` overrides this for `compact` and `wipe`. `snapshot` still copies a damaged database
-//! that is in use or only has stale pages, but exits with 1. An export of a whole database with
-//! stale pages also exits with 1. `snapshot` can miss a stale overflow page, and stale pages of a
-//! busy database, so `check` the copy. <!-- R22 -->
 
 use std::path::Path;
 
@@ -68,6 +57,8 @@ pub(super) fn search_other_roots(
 }
 
 /// Runs the tests that read only the pages of `state`, with those that `program` makes possible.
+///
+/// In etcd's bucket `key`, a leaf without any MVCC record counts as stale. <!-- D56 -->
 pub(super) fn find_stale_pages(
     state: &Snapshot,
     program: Option<&dyn Program>,

@@ -4,13 +4,8 @@
 //! then skipped. So each reader only records the error, and `cli/read_errors.rs` reports it once.
 //! Only the files that were [watched](watch) count, and not temporary copies or outputs.
 //!
-//! If the disk fails to read the database, a WAL segment or a `.snap` file, a command ends by
-//! naming the file, and advises a rescue copy. A result that needs no lost byte keeps its exit
-//! status. A read error in a backup of `--from` refuses the command. After 256 unreadable pages,
-//! the rest of the file counts as unreadable too. <!-- D700 -->
-//!
-//! No command shows or stores other bytes in place of the unreadable ones. `export` fails and
-//! leaves nothing. <!-- D706 --> `check` exits with at least 1. <!-- D702 -->
+//! A result that needs no lost byte keeps its exit status, but `check` exits with at least
+//! 1. <!-- D700 D702 -->
 
 use std::collections::BTreeMap;
 use std::fs::File;

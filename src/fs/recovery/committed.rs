@@ -2,9 +2,6 @@
 //!
 //! A program that has read the database during the commit has the old state, and may then delete
 //! the database. Such a journal is the only copy of the edits. It never blocks a mount or a command.
-//!
-//! `discard DB` and `wipe` remove all such journals. A read-write mount removes those whose commit
-//! is one of the database's last two transactions, and names the others. <!-- T501 -->
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -65,6 +62,9 @@ pub fn list(database: &Path) -> Vec<PathBuf> {
 
 /// Removes the kept journals whose edits the mounted state has. Returns the newest one whose edits
 /// start from that state: an old copy has then replaced the database.
+///
+/// A journal is removed only if its commit is one of the database's last two
+/// transactions. <!-- T501 -->
 pub(super) fn review(store: &Store) -> Option<PathBuf> {
     let db_owner = store.base.file().metadata().map(|db| db.uid()).ok();
     let mut lacking = None;

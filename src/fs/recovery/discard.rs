@@ -2,11 +2,6 @@
 //!
 //! The database is not locked, so its application may be running. The journal's own lock shows
 //! whether a process still writes to it.
-//!
-//! `boltfs discard DB` removes the journal of DB, and neither locks nor changes the database's
-//! content. It refuses a journal that is in use, or that may belong to another user or file. It
-//! also removes the journals that were kept after a commit, and names each. Discarding the edits of
-//! a mount leaves those journals. <!-- U76 -->
 
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
@@ -32,7 +27,7 @@ use crate::value::name::NameStyle;
 const IN_USE: &str = "is being written by another mount, or by boltfs edit";
 
 /// Removes the journal of `database`, and those that were [kept](committed) after their commits.
-/// Returns the report, which names each.
+/// Returns the report, which names each. <!-- U76 -->
 ///
 /// # Errors
 /// A journal is in use, or may belong to another user or database. It is then left unchanged.

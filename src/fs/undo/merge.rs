@@ -4,15 +4,6 @@
 //! This keeps an invariant: a value disappears only if the commit has stored that very value, and
 //! if it cannot be a moved value whose old key is not restored. Likewise, a deleted key comes back
 //! only if it cannot be a moved value that a later transaction has deleted.
-//!
-//! Such a deleted key is a conflict unless `--force` is given, as in `apply --merge`. Any change
-//! that deletes a key and stores its value under another key counts as a move. For an empty value,
-//! the two keys must also have the same name. <!-- U340 -->
-//!
-//! If a commit raised a sequence from 7 to 20, an undo sets it back to 7 only if the bucket is
-//! still as the commit left it, because the application may have assigned more IDs. If a sequence
-//! is now lower than before the commit, the undo raises it again, provided that the commit changed
-//! the sequence or that the undo restores a deleted entry of its bucket. <!-- U505 -->
 
 use std::collections::HashSet;
 
@@ -86,7 +77,7 @@ pub(super) struct UndoDecisions {
 }
 
 /// The treatment of a key that may have been moved, and was deleted at its new place. Two unrelated
-/// keys with one value look like a move, too.
+/// keys with one value look like a move, too. <!-- U340 -->
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeletedMoves {
     /// The old key is a conflict.
@@ -358,6 +349,8 @@ impl<'a> Merge<'a> {
     }
 
     /// Decides whether the bucket `id` gets back the sequence `old`, which the commit has changed.
+    ///
+    /// A sequence is lowered only if the bucket is still as the commit has left it. <!-- U505 -->
     fn decide_sequence(&mut self, id: BucketId, old: u64) -> UndoDecision {
         let MergedBucket { counterpart, is_blocked, .. } = *self.bucket(id);
         let is_as_committed =

@@ -1,8 +1,4 @@
 //! Attributes: stat, chmod, chown, utimes, truncate.
-//!
-//! Reading updates no timestamp. Inode numbers change only when edits are discarded. Directories
-//! have one link, and files report a block size of 128 KiB. With `--output` or `--dry-run`, read
-//! permission on the database is enough to edit.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -15,6 +11,8 @@ pub(super) const SET_GROUP_ID: u16 = 0o2000;
 const GROUP_EXECUTE: u16 = 0o010;
 
 /// The result of stat(2).
+///
+/// Reading updates no timestamp, and inode numbers change only when edits are discarded.
 #[derive(Debug, Clone, Copy)]
 pub struct Attr {
     /// The inode number.

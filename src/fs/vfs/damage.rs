@@ -1,14 +1,4 @@
 //! Reports the damage (corruption) that a mount runs into: each location once, with its bucket.
-//!
-//! If a page's header counts too few keys, the others are hidden, not lost. Looking them up gives
-//! EIO. The page cannot be edited, and no commit overwrites it. <!-- D13 -->
-//!
-//! Corruption can put a key on a page where bbolt's `Get` does not find it. Such a key can be read,
-//! but not changed. Creating a second key with its name in that bucket is refused, at the latest by
-//! the commit. <!-- D24 -->
-//!
-//! A cycle of buckets is not followed, and a bucket with several parents is shown in at most 16
-//! places.
 
 use std::collections::BTreeSet;
 use std::io;

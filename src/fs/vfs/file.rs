@@ -1,8 +1,4 @@
 //! Files: read, write, truncate.
-//!
-//! A read that overlaps a write can get old content from the kernel's cache. The staged value is
-//! correct, and so is every `read` after the last `write`. `sendfile`, `splice` and `mmap` need a
-//! `stat` first.
 
 use std::cell::Cell;
 use std::sync::Arc;

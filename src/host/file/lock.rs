@@ -1,10 +1,4 @@
 //! Takes bbolt's `flock(2)` on an open database, and waits for a holder that is about to release it.
-//!
-//! A lock that an application takes through overlayfs or mergerfs may not show on the underlying
-//! file. boltfs therefore also looks in `/proc` for a process that has the file mapped and
-//! exclusively locked. If there is one, a write is refused without `--force`, and `--wait` waits
-//! for that process. A reader, or a process that waits for the lock, causes no such
-//! refusal. <!-- R181 -->
 
 mod holders;
 mod in_use;

@@ -90,6 +90,7 @@ fn leads_through_fuse(link: &Path, path: &Path) -> bool {
 }
 
 /// Refuses a write to the locked `file`, at `path`, if an application uses it all the same.
+/// <!-- R181 -->
 ///
 /// # Errors
 /// [`find_writer`] finds a process.

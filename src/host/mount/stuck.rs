@@ -7,10 +7,6 @@
 //!
 //! `/proc` of older kernels does not show the connection of a descriptor. So a daemon keeps a
 //! [`marker`] open, whose name has the device number of its mount.
-//!
-//! `boltfs umount` removes such a mount and releases the lock. For an ordinary user, this works
-//! only if fusectl is mounted on `/sys/fs/fuse/connections`. Without fusectl, boltfs mounts for
-//! that user as with `--noprefetch`, which avoids the usual cause of the hang. <!-- T123 -->
 
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt;
@@ -95,6 +91,9 @@ pub(super) fn marker(device: Device) -> Option<OwnedFd> {
 }
 
 /// Returns true if this user has a way to abort the connection of `mount`.
+///
+/// An ordinary user needs fusectl for that. Otherwise the mount runs as with `--noprefetch`, which
+/// avoids the usual cause of the hang. <!-- T123 -->
 pub fn can_abort(mount: &Mount) -> bool {
     rustix::process::geteuid().is_root()
         || rustix::fs::access(abort_file(mount.device), Access::WRITE_OK).is_ok()

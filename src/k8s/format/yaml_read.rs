@@ -2,11 +2,6 @@
 //!
 //! Such a scalar stays [`Value::Plain`] until its type is known: Kubernetes' reader (YAML 1.1)
 //! reads `0644` as a number and `yes` as a boolean, whatever the user meant.
-//!
-//! Layout, comments, UTF-16, a byte order mark and `\r\n` do not change an object, and unquoted
-//! values are read as by kubectl. Typographic quotes, other encodings, a YAML merge that repeats an
-//! earlier key (`{a: 1, <<: {a: 2}}`), and several objects in one object's file are refused.
-//! <!-- K28 -->
 
 use std::collections::HashMap;
 
@@ -19,6 +14,8 @@ use crate::value::object::{FieldPath, MapMember, Node, Reason, ValidationError, 
 const MERGE_KEY: &str = "<<";
 
 /// Parses a single YAML document.
+///
+/// Typographic quotes are refused, and so is a merge that repeats an earlier key. <!-- K28 -->
 ///
 /// # Errors
 /// The text is not valid YAML, has several documents, or uses an unsupported feature.

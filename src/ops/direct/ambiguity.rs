@@ -2,15 +2,6 @@
 //!
 //! The write is refused if it is certainly wrong, unsafe if the stored keys contradict it, and gets
 //! a warning if they cannot tell.
-//!
-//! `pages//about` means the key `/about` of the bucket `pages`, if that key exists. Otherwise the
-//! two slashes count as one, and a write creates the key `about`. That write is unsafe if all keys
-//! of the bucket start with a slash. It gets a warning if some keys do, or if the bucket is empty.
-//! If the bucket has the key `/`, then `pages//` could mean that key or the whole bucket, so `rm`
-//! and `mv` refuse it without `--force`. <!-- U345 -->
-//!
-//! If a path spells two keys, a write with `--force` creates the name as typed. If an existing path
-//! also spells another key, a write warns, and names both.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -55,6 +46,9 @@ fn reading_in_buckets<'a>(operand: &'a Operand<'_>) -> Option<&'a Reading> {
     (!reading.segments.first().is_some_and(|top| is_tree(&top.key))).then_some(reading)
 }
 
+/// Reports a slash that the path drops, as in `pages//about` if there is no key `/about`. The write
+/// is unsafe if all keys of the bucket start with a slash. It gets a warning if some keys do, or if
+/// the bucket is empty. <!-- U345 -->
 fn report_dropped_slash(operand: &Operand<'_>, reading: &Reading, slash: DroppedSlash) {
     let (before, after) = reading.path.as_bytes().split_at(slash.offset);
     // The name has a slash of its own.

@@ -3,15 +3,6 @@
 //! The editor works on a file in a private temporary directory, and only that file is read back. So
 //! its swap files and backups never become keys. Each saved text is staged, and thus journaled,
 //! before the user is asked anything. The directory is removed only if that loses no typing.
-//!
-//! With `--encryption-config`, the temporary file of an etcd key is in `/dev/shm`. At a terminal,
-//! the user can correct a refused or unsafe edit, or keep it for later. To open a bucket, and with
-//! `--salvage`, `edit` mounts the database instead. A new key whose name resembles an existing key,
-//! as `03` does the number 3, needs `--force`. <!-- U51 -->
-//!
-//! `edit` removes its temporary directory after a commit, after the answer "discard", or if the
-//! editor has exited without saving anything new. Otherwise `edit` keeps the directory, and prints
-//! its path. <!-- U77 -->
 
 pub mod command;
 mod draft;
@@ -106,7 +97,7 @@ pub enum TextOption {
     Values,
 }
 
-/// Opens a key in the user's editor, commits the result, and prints the report.
+/// Opens a key in the user's editor, commits the result, and prints the report. <!-- U51 -->
 ///
 /// # Errors
 /// The path cannot be a key, the editor cannot be started, or its text cannot be staged.
@@ -246,7 +237,7 @@ impl<'a> Editor<'a> {
     }
 
     /// Removes the editor's directory, or returns a note with its name if it may have text that the
-    /// user still needs.
+    /// user still needs. <!-- U77 -->
     fn close(self, saved: EditorOutcome) -> Option<Note> {
         let draft = self.draft;
         let is_needed = match saved {

@@ -3,17 +3,7 @@
 //! A path cannot spell every key: it has no empty names, `%` and `0x` start escapes, and the name
 //! of a key that is also a prefix leads to the directory. The commands that work on single keys
 //! therefore look for a live key with the operand's bytes first, and continue with its path in the
-//! key tree.
-//!
-//! `cat`, `put`, `edit`, `rm` and `mv` take a live etcd key as you would type it for etcdctl, such
-//! as `/t//node`. An operand is read as a file path instead, with its escapes, if it equals no live
-//! key, starts with a raw bucket or `.etcd/`, or is a destination that ends in `/`. <!-- U100 -->
-//!
-//! A new key is created exactly as typed, even below an existing key; `put` can also create a key
-//! that is a prefix of others. But if the operand is the path of an existing key, the write goes to
-//! that key, with a warning. For example, `/a%25` is the path of the key `/a%`, and `/a%` can be
-//! the path of the key `/a`. To create a key that ends in a slash or does not start with one, give
-//! its path in `.etcd/`. <!-- U106 -->
+//! key tree. <!-- U100 -->
 
 use std::ffi::{OsStr, OsString};
 use std::ops::ControlFlow;
@@ -106,6 +96,9 @@ impl KeyOperand {
 }
 
 /// Returns the key that `put` writes for `typed`, which starts with a slash, and gives its warnings.
+///
+/// A new key is created as typed, unless `typed` is the path of an existing key. For example, a
+/// write to `/a%25` goes to the key `/a%`, with a warning. <!-- U106 -->
 ///
 /// # Errors
 /// The operand stands for no key of etcd.

@@ -2,12 +2,6 @@
 //!
 //! Searches, destinations, bounds and hints all take the keys from an [`Operand`], so the same text
 //! means the same keys everywhere. [`spelling`] has the search behind it.
-//!
-//! A path that ends in `/` or `/.` names only buckets. A leading slash marks an etcd key:
-//! `/registry/…` means `.etcd/registry/…`. But `/members/…` means the *raw bucket* `members`, a
-//! bucket of the bbolt file, if all MVCC records are readable and no revision has an etcd key at or
-//! below `/members`. The same holds for the other raw buckets. `put` warns if it creates a key at
-//! such a path, and `mv` of an etcd key to such a path is an unsafe edit. <!-- U64 -->
 
 use std::borrow::Cow;
 use std::cell::OnceCell;

@@ -5,19 +5,9 @@
 //! The readings that lead furthest through existing entries count. Among these, the operand as a
 //! path comes first.
 //!
-//! `a%2Fb` always means the key `a/b`, never a key with the text `a%2Fb`. A decimal is never
-//! matched as a binary number against a text key: `1818325876` does not find `last`, although both
-//! have the same four bytes. If `files` has both a bucket `a` and a key `a/k`, then `put`, `mkdir`
-//! and `mv` to `files/a/k` create `k` in the bucket `a`, with a warning. `mkdir DB files/docs/`
-//! creates the bucket `docs` even if a key `docs/` exists. <!-- U303 -->
-//!
-//! A destination of `mv` never means a source, so `mv DB f/a%2Fb f/a/b` moves the key into the
-//! bucket `a`. Nor does the destination `f/dir/` mean the key `dir/`.
-//!
-//! With `--int`, a decimal means a key of 8 bytes, also as a new name, in a glob such as
-//! `users/2*`, and in `--from` and `--to`. The name in hex is accepted too. If `years` lacks the
-//! number 2024, `years/2024` finds the text key `2024`. But `ls` refuses `--to 2024` among keys
-//! that are not big-endian numbers. <!-- U330 -->
+//! For example, if `files` has both a bucket `a` and a key `a/k`, a write to `files/a/k` creates
+//! `k` in the bucket, with a warning. A destination of `mv` never means a source, so
+//! `mv DB f/a%2Fb f/a/b` moves the key into the bucket `a`. <!-- U303 -->
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -273,6 +263,9 @@ pub fn read(vfs: &Vfs, typed: &[u8], spellings: Spellings) -> Readings {
 }
 
 /// Returns the keys that `text` spells.
+///
+/// With `--int`, a decimal is the name of a number, and spells the text key. If `years` lacks the
+/// number 2024, `years/2024` therefore finds the text `2024`. <!-- U330 -->
 pub fn keys(text: &[u8], spellings: Spellings, style: NameStyle) -> Vec<Vec<u8>> {
     if spellings == Spellings::Guessed {
         let mut keys = vec![text.to_vec(), [b"/", text].concat()];

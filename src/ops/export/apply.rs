@@ -1,7 +1,4 @@
 //! Commits the changes in an exported directory to its database.
-//!
-//! `apply` refuses an export that belongs to neither the user nor root, or in whose `.boltfs` the
-//! copy of the database was replaced. A full disk of the export does not prevent the commit.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -59,6 +56,9 @@ impl ApplyRequest {
 
 /// Commits the changes in an exported `directory` in one transaction, and prints the report.
 /// Returns the exit status.
+///
+/// An export is refused if it belongs to neither the user nor root, or if its base copy was
+/// replaced. The commit does not need space on the export's disk.
 ///
 /// # Errors
 /// The directory was not exported or contains something that a database cannot hold, or the

@@ -1,9 +1,5 @@
 //! The fallback of `boltfs DB -- COMMAND` without FUSE: the command runs on a temporary export.
 //! If a mount point was given, the command finds the files there, or runs only with `--force`.
-//!
-//! If the mount point is not an empty directory of the user, the exit status is 125. With
-//! `--force`, the command finds the files only in `$BOLTFS_MOUNT`. An export with edits is kept if
-//! the commit fails, the terminal is closed or boltfs is killed.
 
 use std::ffi::OsString;
 use std::fs::{self, File, Permissions};

@@ -14,17 +14,6 @@
 //! One value need not show the encoding of every field of its type. So another value of that type
 //! may supply the missing proof. It never changes the type that a step has chosen. A Go struct
 //! that has gained or lost fields is still the same type.
-//!
-//! An unedited copy of a record thus keeps its bytes in a bucket of text, unless that bucket has a
-//! JSON object, or JSON of the copy's own type, such as an array. <!-- V50 -->
-//!
-//! A new file with `"ann"` can be text that you have typed, or a copy of a gob string. If boltfs
-//! cannot tell which, it refuses the file, and `--force` stores the text. The same holds for JSON
-//! that may be a copy of a binary list or a gob map. A file that has only a number or a boolean,
-//! and no template, is always stored as text, so copy such gob values with `--raw`. <!-- V320 -->
-//!
-//! In MessagePack, a field that is nil or missing does not show its type. A time or bytes in such a
-//! field are encoded as in the other values of the bucket, provided that these agree. <!-- V321 -->
 
 use std::sync::Arc;
 
@@ -49,6 +38,9 @@ const NO_TEMPLATE: &str =
     "no stored value shows how to encode it: edit a copy of one (plain JSON needs no --values)";
 
 /// The refusal of JSON among text that may as well be typed as copied from a binary value.
+///
+/// For example, `"ann"` can be text, or a copy of a gob string. `--force` stores the
+/// text. <!-- V320 -->
 const COPIED_OR_TYPED: &str =
     "this may be a copy of a binary value, or plain JSON: write either without --values";
 
@@ -217,7 +209,7 @@ impl SavedFile<'_> {
     }
 
     /// Encodes `node` over `template`, which lacks a time or bytes that `node` has. Other values of
-    /// the bucket show the encoding of these fields alone, and must agree on it.
+    /// the bucket show the encoding of these fields alone, and must agree on it. <!-- V321 -->
     fn fill_by_examples(&self, template: &Template<'_>, node: &Node) -> Option<SaveOutcome> {
         let Template::Part(part) = template else {
             return None;
@@ -295,7 +287,7 @@ impl SavedFile<'_> {
     }
 
     /// Step 3 in a bucket of text. Only the exact rendering of a stored record or time is binary
-    /// there, and only if the bucket stores neither objects nor that type as JSON.
+    /// there, and only if the bucket stores neither objects nor that type as JSON. <!-- V50 -->
     fn save_among_text(&self, node: &Node, neighbors: &Neighbors) -> SaveOutcome {
         let own_type = JsonType::of(node);
         // `{}` and `[]` have no indented line, and are typed more often than copied.

@@ -1,8 +1,4 @@
 //! Finds the mount at a path given by the user, and connects to its mount daemon.
-//!
-//! If the daemon does not answer within two seconds, a command names the process that it waits for.
-//! Cancelling the command changes nothing. A `boltfs umount` that is suspended, as by Ctrl-Z, does
-//! not block other commands. <!-- T32 -->
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -121,6 +117,7 @@ fn not_mounted(path: &Path, command: &'static str, point: &Path, table: &[Mount]
 
 /// Returns the failure for the database at `path` if its mount is not in `table`, but lives on:
 /// after `umount -l`, or in another mount namespace. No command can reach that daemon.
+/// <!-- T131 -->
 fn detached_mount(path: &Path, table: &[Mount]) -> Option<Failure> {
     let database = find_file(path).ok()?;
     let is_detached = |&pid: &u32| {
@@ -279,6 +276,9 @@ pub enum NoAnswer {
 ///
 /// Waits for an answer for at most `timeout`. Without one it waits indefinitely, and after a while
 /// prints which process it is waiting for.
+///
+/// Cancelling the wait changes nothing, and a suspended client does not block other
+/// clients. <!-- T32 -->
 ///
 /// # Errors
 /// The daemon belongs to another user, does not answer, cannot prove that it serves the mount, or

@@ -2,16 +2,6 @@
 //!
 //! The mount daemon does the work on request. If this command runs in another mount namespace, it
 //! also unmounts the copy of the mount there.
-//!
-//! After `umount -l`, the commit waits until no process uses the mount. `boltfs umount DB` names
-//! these processes, and exits with 1. <!-- T131 -->
-//!
-//! The first of several unmounts decides what happens to the edits, and all get its report.
-//! `boltfs umount --discard` fails if an earlier unmount has decided to commit. Ctrl-C in
-//! `boltfs umount` neither commits nor discards: the edits stay pending, or in the
-//! journal. <!-- T69 -->
-//!
-//! If another file system is mounted over the mount, the command fails, and unmounts neither.
 
 use std::path::Path;
 use std::time::Duration;
@@ -46,6 +36,9 @@ const ATTEMPTS: u32 = 50;
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 
 /// Unmounts the mount that contains `path`, and returns the daemon's report.
+///
+/// Of several concurrent unmounts, all get the report of the first. `--discard` fails if the first
+/// has decided to commit. If another file system covers the mount, neither is unmounted.
 ///
 /// # Errors
 /// No database is mounted there, the mount is busy, or the daemon exited without a report.

@@ -1,10 +1,5 @@
 //! Executes the requests of the WAL on the keys that the pages show.
 //!
-//! If entries in the middle of the WAL are lost, boltfs may have to guess whether a later request,
-//! such as a conditional update, has succeeded. It then lists the key as doubtful. A request is not
-//! applied if the users and roles of its time deny it. If boltfs cannot tell which revision the
-//! cluster had reached, the report gives a proved lower bound, not an estimate. <!-- K288 -->
-//!
 //! **Invariant.** Before and after each step, etcd's true revision lies within the bounds of the
 //! timeline, the true state of each key that has caught up is one of its `known` states, and each
 //! certain answer about a lease is true. Every step keeps this: `evaluate` draws only conclusions
@@ -265,6 +260,9 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
     }
 
     /// Passes over unreadable entries. Every key and every lease is unknown afterwards.
+    ///
+    /// The outcome of a later conditional update may then be a guess, which makes its key
+    /// doubtful. <!-- K288 -->
     fn skip_unreadable(&mut self, step: &WalStep<'a>) {
         let revisions = self.timeline.created_by(self.step);
         self.note_unseen(revisions);

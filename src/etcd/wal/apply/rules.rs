@@ -3,9 +3,6 @@
 //! A data directory records the minor version of the cluster, but not the patch release. Replay
 //! therefore judges a request by the first and by the latest patch release. If they disagree, the
 //! entry is an [`Ambiguity`].
-//!
-//! Patch releases differ on a put in a nested transaction during a NOSPACE alarm, and on some
-//! permission checks.
 
 use std::fmt;
 

@@ -12,11 +12,6 @@
 //! - The meta pages are written last.
 //!
 //! Nothing is synced, because a file without a name does not survive a power failure.
-//!
-//! In `umount mnt; cp DB copy`, `cp` gets the new state of a snapshot too, unless DB has another
-//! hard link. If the disk fills up, boltfs is killed or the file lease expires, `cp` gets the old
-//! state or the new one, and the journal is kept. After such a failure, a copy with the old state
-//! may lack a valid SHA-256. <!-- T174 -->
 
 use std::io;
 use std::ops::Range;
@@ -24,6 +19,8 @@ use std::ops::Range;
 use crate::bolt::{DbFile, Disk};
 
 /// Makes `replaced` equal to `successor`.
+///
+/// After an interruption, `replaced` may have the old state without a valid SHA-256. <!-- T174 -->
 ///
 /// # Errors
 /// Any I/O error.

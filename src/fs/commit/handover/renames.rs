@@ -1,10 +1,4 @@
-//! Follows a database that is renamed after the unmount.
-//!
-//! If the database or its directory is renamed after the unmount, the commit goes to the new path,
-//! which the report names. A deleted database gets no commit, and neither does one that was moved
-//! or replaced while it was mounted. The edits then survive as after a failed commit. <!-- T173 -->
-//!
-//! Neither an etcd data directory nor the file of `--output` is followed.
+//! Follows a database that is renamed after the unmount. <!-- T173 -->
 
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;

@@ -1,8 +1,5 @@
 //! The backup of `boltfs salvage --from`: the reasons to refuse it, and the report on its use.
-//!
-//! A backup with a damaged tree or a read error is refused, and so is etcd's data on either side. A
-//! backup with less than 5 % of the smaller file's key-value pairs in common needs
-//! `--force`. <!-- R724 -->
+//! <!-- R724 -->
 
 use std::path::{Path, PathBuf};
 

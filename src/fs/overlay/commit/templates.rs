@@ -3,8 +3,6 @@
 //!
 //! The first values of the file's bucket usually suffice. The index of all values is built only
 //! when they do not.
-//!
-//! Building that index reads all values of the database once.
 
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};

@@ -84,6 +84,7 @@ pub(super) fn highest_id_in_unused(old: Merged<'_>, new: Merged<'_>, ino: Ino) -
 /// sequence. Both are wrong for an application that starts to use the sequence of this bucket later.
 ///
 /// The second case needs two or more sibling buckets with keys, and all of them must have such IDs.
+/// <!-- V336 -->
 fn has_ids_from_elsewhere(old: Merged<'_>, new: Merged<'_>, ino: Ino) -> bool {
     let created = new.staged.entries(ino, Bound::Unbounded).filter(|(_, entry)| match *entry {
         Entry::Node { ino, .. } => !is_moved_from_remaining_bucket(old, new, ino),

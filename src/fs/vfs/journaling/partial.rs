@@ -5,10 +5,6 @@
 //! 2. `merge` decides each change, and skips the changes that depend on a skipped one.
 //! 3. `staging` turns the other changes into the records of a new journal, and tries them. If the
 //!    file system refuses one, it is skipped too, and this step is repeated.
-//!
-//! The merge skips a key that the journal and the database have changed differently, edits in a
-//! bucket that is gone, and a sequence that would decrease. A removed bucket to which the
-//! application has since added keys stays, with only those keys.
 
 mod merge;
 mod net;

@@ -1,17 +1,5 @@
 //! Refuses a range of decimal text keys that selects other keys than the same range of numbers:
 //! byte by byte, `100` is below `50`.
-//!
-//! As text, `100` sorts before `50`, so `--to 50` among the text keys `1` to `120` would include
-//! `100`. Without `--force`, `ls` refuses a range if text order and numeric order would select
-//! different keys. It tests every key that it would print, but only a sample of the others, so it
-//! can miss a key that is wrongly left out. With `--limit`, it tests only the bound at which the
-//! listing ends. <!-- U343 -->
-//!
-//! `ls` accepts the start of a date, such as `--from 2026` among keys like `202601`. It only warns
-//! if a bound is shorter than every key and may be a prefix, or if the only bound is a path at
-//! which the listing starts, such as `--from jobs/50`. Keys with leading zeros have no such
-//! prefixes: without `--limit`, `--from 10 --to 20` among `0001` to `0120` gets a warning or is
-//! refused. <!-- U501 -->
 
 use std::cmp::Ordering;
 use std::ops::{ControlFlow, Range};
@@ -102,7 +90,7 @@ impl DecimalKeys {
 impl SelectedEntries<'_> {
     /// Verifies that the lower and the upper bound select the same decimal keys in both orders.
     /// Only warns if a bound may be a prefix, or if the only bound is a path at which the listing
-    /// starts: a script resumes with the last path that it has read.
+    /// starts: a script resumes with the last path that it has read. <!-- U501 -->
     ///
     /// # Errors
     /// A key is in one of the two ranges only.
@@ -262,7 +250,7 @@ impl SelectedEntries<'_> {
     ///
     /// For example, the keys are `1` to `200`, and the range is from `10` to `20`. The key `100` is
     /// in the range by its bytes but not by its number, so it is misplaced. The search misses a key
-    /// that the range wrongly leaves out, if that key is not in the sample.
+    /// that the range wrongly leaves out, if that key is not in the sample. <!-- U343 -->
     fn find_misplaced(&self, group: &[PathEntry], range: &KeyRange) -> Option<Misplaced> {
         let bounds = [&range.from, &range.to].into_iter().flatten().filter(|key| is_id(key));
         let mut places: Vec<_> = bounds.map(Vec::as_slice).collect();

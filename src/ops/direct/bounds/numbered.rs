@@ -2,12 +2,7 @@
 //!
 //! As bytes, `H:1000` precedes `H:500`. A refusal would also stop the ranges that mean this order,
 //! such as `--from 2026-03-1 --to 2026-03-2`. Those print only numbers on one side of the bound, so
-//! the sign of a mistake is a listing with numbers on both sides.
-//!
-//! Among the keys `H:1` to `H:1200`, `--to H:500` includes `H:1000`. `ls` warns once if a bucket
-//! prints numbers both within and beyond such a bound. Numbers with a leading zero or a suffix do
-//! not count. There is no warning with `--force` or `--exact`, nor for the bound at which the
-//! listing starts if that bound is a path or the listing has `--limit`. <!-- U742 -->
+//! the sign of a mistake is a listing with numbers on both sides. <!-- U742 -->
 
 use super::ListBound;
 use crate::bolt::text::is_text;

@@ -2,18 +2,6 @@
 //!
 //! Both rules apply with `--exact`, where correct scripts rely on a comparison of bytes. So they are
 //! narrow: `--to '~'`, `--to 9999` and `--from users/` all stay valid.
-//!
-//! If `$day` is empty, `ls DB log --to "log/$day"` gets the bound `log/`, which is the listed
-//! bucket itself. `ls` refuses such a `--to`, also with `--exact` or with an operand such as
-//! `'log/2026-*'`, unless you give `--reverse` or `--force`. The bound is accepted if `log/` is
-//! itself a line of the listing, or if a listed key starts with the text `log/`. <!-- U346 -->
-//!
-//! With `--exact`, bounds are not compared with the form of the keys. The text `10` sorts after
-//! small binary IDs, so `--to 10` without `--int` would select all of the IDs 1 to 30. A text
-//! `--to` that starts with a digit, or is `null`, therefore needs `--force` if the last key that it
-//! selects in a bucket is a binary number of 4 or 8 bytes. A bound with its bucket, such as
-//! `--to users/10`, is accepted. So is a decimal that this last key does not exceed, such as
-//! `--to 9999`. <!-- U504 -->
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -28,7 +16,7 @@ use crate::ops::direct::range::sample_keys;
 use crate::value::bound::{Mismatch, RangeEnd, is_text_above_number};
 
 impl SelectedEntries<'_> {
-    /// Verifies the upper bound, which the user has given as `typed`.
+    /// Verifies the upper bound, which the user has given as `typed`. <!-- U504 -->
     ///
     /// # Errors
     /// The bound is the listed bucket itself. With `--exact`, also if the bound is a number, a date
@@ -65,7 +53,7 @@ impl SelectedEntries<'_> {
     /// and is the start of no listed key.
     ///
     /// For example, `--to "log/$day"` with an empty variable is the key `log/`, which is above every
-    /// date. But the bucket `users` may have the keys `users/al` and `users/bo`.
+    /// date. But the bucket `users` may have the keys `users/al` and `users/bo`. <!-- U346 -->
     fn lacks_last_name(&self, typed: &OsStr, upper: &ListBound) -> bool {
         // `/log/` is a key that starts with a slash.
         if !typed.as_bytes().ends_with(b"/") || typed.as_bytes().starts_with(b"/") {

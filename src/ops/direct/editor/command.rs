@@ -1,7 +1,4 @@
 //! The command line that starts the user's editor.
-//!
-//! The editor is the shell command in `$EDITOR`, else in `$VISUAL`, else `vi`. If it appends a
-//! newline to an edited binary value, the edit is refused without `--force`. <!-- U78 -->
 
 use std::env;
 use std::ffi::{OsStr, OsString};
@@ -9,7 +6,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::Path;
 
 /// Returns the command that opens `file` in `$EDITOR`, else `$VISUAL`, else vi. As for git, the
-/// variable is a shell command to which the file is appended.
+/// variable is a shell command to which the file is appended. <!-- U78 -->
 pub fn to_edit(file: &Path) -> Vec<OsString> {
     with_operand(br#" "$1""#, file.as_os_str())
 }
