@@ -4,8 +4,8 @@
 //! then skipped. So each reader only records the error, and `cli/read_errors.rs` reports it once.
 //! Only the files that were [watched](watch) count, and not temporary copies or outputs.
 //!
-//! A result that needs no lost byte keeps its exit status, but `check` exits with at least
-//! 1. <!-- D700 D702 -->
+//! A result that needs no lost byte keeps its exit status, but `check` exits with
+//! at least 1. <!-- D700 D702 -->
 
 use std::collections::BTreeMap;
 use std::fs::File;
