@@ -275,16 +275,25 @@ impl<'a> Walk<'a> {
     /// Returns a request that can change keys, in the form of a transaction. Notes the effect that
     /// any other request has on the walk.
     fn read_txn(&mut self, data: &'a [u8]) -> Option<Txn<'a>> {
-        match Request::read(data) {
-            Ok(Request::Alarm { .. } | Request::Auth(_) | Request::Other(_)) | Err(_) => {
+        match Request::read_or_unknown(data) {
+            Request::Alarm { .. } | Request::Auth(_) | Request::Other(_) => {
                 self.can_refuse_all = true;
                 None
             }
-            Ok(Request::Revoke(_)) => {
+            Request::Revoke(_) => {
                 self.has_revocation = true;
                 None
             }
-            Ok(request) => request.into_txn(),
+            request @ (Request::Put(_) | Request::Delete(_) | Request::Transaction(_)) => {
+                request.into_txn()
+            }
+            Request::Nothing
+            | Request::V2 { .. }
+            | Request::Compact(_)
+            | Request::Grant { .. }
+            | Request::ClusterVersion(_)
+            | Request::Member(_)
+            | Request::Checkpoint(_) => None,
         }
     }
 

@@ -165,21 +165,32 @@ pub fn certain_puts<'a>(
     let mut values = HashMap::new();
     let skipped = wal.last_unverifiable(last_index);
     for entry in wal.after(skipped).take_while(|entry| entry.index <= last_index) {
-        match request_of(entry) {
-            Some((data, Request::Put(put))) if cannot_fail(&put) && auth.permits_request(data) => {
+        let Some((data, request)) = request_of(entry) else {
+            continue;
+        };
+        match request {
+            Request::Put(put) if cannot_fail(&put) && auth.permits_request(data) => {
                 values.insert(put.key, put.value);
             }
             // Before a change of alarms or permissions, etcd may have refused any request.
-            Some((_, Request::Alarm { .. } | Request::Auth(_) | Request::Other(_))) => {
+            Request::Alarm { .. } | Request::Auth(_) | Request::Other(_) => {
                 values = HashMap::new();
             }
-            Some((_, request)) => {
+            Request::Put(_) | Request::Transaction(_) => {
                 let write = Write::of_request(entry.index, &request);
                 for put in write.iter().flat_map(|write| &write.puts) {
                     values.remove(put.key);
                 }
             }
-            None => {}
+            Request::Nothing
+            | Request::V2 { .. }
+            | Request::Delete(_)
+            | Request::Compact(_)
+            | Request::Grant { .. }
+            | Request::Revoke(_)
+            | Request::ClusterVersion(_)
+            | Request::Member(_)
+            | Request::Checkpoint(_) => {}
         }
     }
     values

@@ -173,7 +173,11 @@ impl<'a> Steps<'a> {
                 self.changes_auth = true;
                 self.switches_auth |= change.is_switch();
             }
-            request => {
+            Request::Nothing
+            | Request::V2 { .. }
+            | Request::ClusterVersion(_)
+            | Request::Member(_) => return,
+            request @ (Request::Put(_) | Request::Delete(_) | Request::Transaction(_)) => {
                 let Some(txn) = request.into_txn() else {
                     return;
                 };

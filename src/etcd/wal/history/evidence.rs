@@ -194,11 +194,23 @@ pub struct HistoryFacts<'a> {
 impl<'a> HistoryFacts<'a> {
     pub fn gather(database: CompactedDatabase<'a>, requests: &Requests<'a>) -> HistoryFacts<'a> {
         // A request that cannot be decoded may have changed anything: start after it.
-        let last_unknown = requests
-            .encoded
-            .iter()
-            .map(|data| Request::read(data))
-            .rposition(|request| matches!(request, Err(_) | Ok(Request::Other(_))));
+        let last_unknown =
+            requests.encoded.iter().rposition(|data| match Request::read_or_unknown(data) {
+                Request::Other(_) => true,
+                Request::Nothing
+                | Request::V2 { .. }
+                | Request::Put(_)
+                | Request::Delete(_)
+                | Request::Transaction(_)
+                | Request::Compact(_)
+                | Request::Grant { .. }
+                | Request::Revoke(_)
+                | Request::Alarm { .. }
+                | Request::ClusterVersion(_)
+                | Request::Member(_)
+                | Request::Checkpoint(_)
+                | Request::Auth(_) => false,
+            });
         let encoded = &requests.encoded[last_unknown.map_or(0, |last| last + 1)..];
         let mut evidence = HistoryFacts {
             revision: database.revision.max(1),

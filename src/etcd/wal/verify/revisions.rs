@@ -63,7 +63,14 @@ pub fn first_unreflected<'a>(
                 continue;
             }
             Request::Other(_) => return None,
-            _ => continue,
+            Request::Nothing
+            | Request::V2 { .. }
+            | Request::Compact(_)
+            | Request::Alarm { .. }
+            | Request::ClusterVersion(_)
+            | Request::Member(_)
+            | Request::Checkpoint(_)
+            | Request::Auth(_) => continue,
         };
 
         let min_revision = min_verifiable_revision(applied.compacted, compaction, index);

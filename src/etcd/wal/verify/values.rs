@@ -158,7 +158,15 @@ impl<'a> Attempts<'a> {
                     attempts.by_length.clear();
                     attempts.starts_empty = false;
                 }
-                request => {
+                Request::Nothing
+                | Request::V2 { .. }
+                | Request::Compact(_)
+                | Request::Grant { .. }
+                | Request::Revoke(_)
+                | Request::ClusterVersion(_)
+                | Request::Member(_)
+                | Request::Checkpoint(_) => {}
+                request @ (Request::Put(_) | Request::Delete(_) | Request::Transaction(_)) => {
                     if let Some(txn) = request.into_txn() {
                         attempts.add(index, &txn);
                     }
