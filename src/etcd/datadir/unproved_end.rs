@@ -13,6 +13,8 @@ use crate::etcd::wal::request::KeyRange;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::text::{plural, visible};
 
+const KEEP_ADVICE: &str = "to keep such requests, add --include-uncommitted";
+
 /// The requests after the last entry that is known to be committed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnprovedEnd {
@@ -80,8 +82,23 @@ impl UnprovedEnd {
         [("delete", &self.deletions), ("put", &self.puts)]
     }
 
-    /// Returns the warning, with the first keys.
+    /// Returns the warning for a command that leaves the WAL in place.
     pub fn warning(&self) -> Message {
+        self.warning_with(KEEP_ADVICE)
+    }
+
+    /// Returns the warning for a command that may go on to replace `member`. The new WAL lacks the
+    /// skipped requests, so the option alone would no longer bring them back.
+    pub fn warning_before_replacement(&self) -> Message {
+        self.warning_with(&format!("{KEEP_ADVICE}; once the member is replaced, go back first"))
+    }
+
+    fn warning_with(&self, advice: &str) -> Message {
+        self.warning_without_hint().with_all((!self.is_applied).then(|| Note::hint(advice)))
+    }
+
+    /// Returns the warning, with the first keys.
+    pub fn warning_without_hint(&self) -> Message {
         let requests = plural::subject(self.requests, "request");
         let what = if self.is_applied {
             format!(
@@ -99,18 +116,15 @@ impl UnprovedEnd {
             let keys: Vec<_> = keys.iter().cloned().collect();
             Note::detail(format!("{verb}: {}", plural::names(&keys)))
         });
-        let hint = Note::hint("to keep such requests, add --include-uncommitted");
         Message::warning(what)
             .with_all(lists)
             .with_all((!self.changes_keys()).then(|| Note::detail("no key is put or deleted")))
-            .with_all((!self.is_applied).then_some(hint))
     }
 
     /// Returns the [`warning`](Self::warning) as a part of another message, without its hint.
     pub fn notes(&self) -> Vec<Note> {
-        let Message { text, notes, .. } = self.warning();
-        let details = notes.into_iter().filter(|note| !note.is_advice());
-        std::iter::once(Note::warning(text)).chain(details).collect()
+        let Message { text, notes, .. } = self.warning_without_hint();
+        std::iter::once(Note::warning(text)).chain(notes).collect()
     }
 
     /// Returns a line for each key, for the report file.

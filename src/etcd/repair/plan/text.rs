@@ -311,8 +311,15 @@ impl Plan {
         let is_of_others = |doubt: &&Unproved| matches!(doubt, Unproved::OtherMembers { .. });
         let of_others = self.report.unproved.iter().filter(is_of_others);
         let mut notes = self.own_losses();
+        notes.extend(self.note_on_skipped_requests());
         notes.extend(of_others.map(|doubt| Note::warning(doubt.to_string())));
         notes
+    }
+
+    /// Names the option that keeps the skipped requests, while their WAL is still in place.
+    pub(crate) fn note_on_skipped_requests(&self) -> Option<Note> {
+        let text = "--include-uncommitted keeps the requests that are left out";
+        self.has_skipped_requests().then(|| Note::fact(text))
     }
 
     /// Returns the outcome with all losses as one string, for JSON.
@@ -321,7 +328,7 @@ impl Plan {
         std::iter::once(self.outcome()).chain(losses).collect::<Vec<_>>().join("; ")
     }
 
-    /// Like [`losses`](Self::losses), without the writes that other members may have.
+    /// Like [`losses`](Self::losses), without advice and the writes that other members may have.
     pub(crate) fn own_losses(&self) -> Vec<Note> {
         let mut notes = Vec::new();
         if self.exactness() == Exactness::Mixture && !self.report.lacks_database {
@@ -337,9 +344,6 @@ impl Plan {
         let others: Vec<_> = self.loss_clauses().into_iter().skip(1).collect();
         if !others.is_empty() {
             notes.push(Note::warning(others.join("; ")));
-        }
-        if self.has_skipped_requests() {
-            notes.push(Note::fact("--include-uncommitted keeps the requests that are left out"));
         }
         notes
     }

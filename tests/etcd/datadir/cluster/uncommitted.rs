@@ -53,6 +53,42 @@ fn printed_edits_keep_the_last_acknowledged_write() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_advice_brings_a_skipped_write_back_after_the_member_is_replaced() {
+    let cluster = Cluster::new(RARE_COMMITS);
+    let [first, second, third] = cluster.grow(cluster.start(0));
+    first.ask(&["put", "/b", "1"]);
+    first.ask(&["snapshot", "save", cluster.case.join("before.db").to_str().unwrap()]);
+    first.ask(&["put", "/acknowledged", "1"]);
+    first.kill();
+    drop((second, third));
+    cluster.sh("mv m0 killed");
+    let run = |line: &str| cluster.sh(&format!("{line} || test $? = 1"));
+    let skip_write = |line: &str| {
+        cluster.sh("rm -rf m0 NEWDIR; cp -a --sparse=always killed m0");
+        let report = run(line);
+        cluster.sh("ls -d m0/member.old-*; not boltfs cat m0 /acknowledged --include-uncommitted");
+        report
+    };
+    let is_served = || key_names(&cluster.start(0)).iter().any(|key| key == "/acknowledged");
+
+    for damage in ["true", "rm m0/member/snap/db"] {
+        let report = skip_write(&format!("{damage}; boltfs repair m0 --force-new-cluster"));
+        assert_eq!(report.matches("--include-uncommitted").count(), 1, "{report}");
+        let report = run(advised_command(&report, "skipped requests, before etcd starts: "));
+        cluster.sh(advised_command(&report, "put the result in place: "));
+        assert!(is_served(), "{report}");
+    }
+    for command in ["rm m0 .etcd/b", "etcd restore m0 m0", "etcd restore before.db m0 --wal m0"] {
+        let report = skip_write(&format!("boltfs {command}"));
+        assert_contains(advised_command(&report, "add --include-uncommitted"), "go back first");
+        cluster.sh(advised_command(&report, "to go back, stop etcd and run: "));
+        run(&format!("boltfs {command} --include-uncommitted"));
+        assert!(is_served(), "{report}");
+    }
+}
+
+#[test]
 fn undelete_prints_the_flag_only_while_entries_are_skipped() {
     let case = Case::with(|_| {});
     let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd/releases/3.6.tar.xz");

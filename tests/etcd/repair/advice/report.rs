@@ -149,16 +149,19 @@ fn a_state_that_stops_at_a_lost_write_counts_and_lists_the_later_ones() {
     d.corrupt_record("value090-");
     // Nothing proves that the unreadable entry was a write.
     let outcome = "90 keys as of revision 91; at least 9 later writes are lost";
-    for command in ["check d", "repair d"] {
+    let [_, repaired] = ["check d", "repair d"].map(|command| {
         let report = dirs.exits(1, command);
         assert_first_line(&report, outcome);
         assert!(!report.contains("--from"), "{report}");
-    }
+        report
+    });
     let file = dirs.sh("cat d/repair-*.txt");
     assert_eq!(file.matches("left out: /app/k09").count(), 9, "{file}");
-    let report = dirs.sh(&format!("not {}", printed_command(&file, "boltfs repair")));
-    assert_first_line(&report, "a mixture");
-    assert_eq!(dirs.keys_served("NEWDIR").len(), 99);
+    for advice in [file, repaired] {
+        let again = printed_command(&advice, "boltfs repair");
+        assert_first_line(&dirs.sh(&format!("rm -rf NEWDIR; not {again}")), "a mixture");
+        assert_eq!(dirs.keys_served("NEWDIR").len(), 99);
+    }
 }
 
 #[test]
