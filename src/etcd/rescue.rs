@@ -10,9 +10,11 @@ use super::datadir::deleted;
 use super::datadir::path::directory_refusal;
 use super::datadir::wal_files::GUARD;
 use super::directory::DataDir;
+use crate::fs::commit::destination::NewFileOption;
 use crate::fs::copy::rescue::{self, Entry, EntryKind, Loss};
 use crate::fs::database::advice::for_path_error;
-use crate::fs::database::locate;
+use crate::fs::database::archive::ArchiveFormat;
+use crate::fs::database::{file_type, locate};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::resolve;
@@ -53,9 +55,9 @@ pub fn copy(user_path: &Path, wal_dir: Option<&Path>, output: &Path) -> Result<R
     let again = Note::step("then copy it").run(CommandLine::again());
     let path = locate(user_path, "check the path")?;
     if !path.is_dir() {
-        let _locked = rescue::lock(&path, again)?;
-        let output = Output::claim(output, &path)?;
-        let loss = rescue::copy_file(&path, kind_of_file(&path), &output.path)?;
+        let locked = rescue::lock(&path, again)?;
+        let output = Output::claim(output, NewFileOption::Rescue, &path)?;
+        let loss = rescue::copy_file(&path, kind_of_file(&locked, &path), &output.path)?;
         // `snap` or `db` may be a link to another disk.
         let unresolved = resolve::absolute(user_path).ok();
         let directory =
@@ -73,15 +75,17 @@ pub fn copy(user_path: &Path, wal_dir: Option<&Path>, output: &Path) -> Result<R
     let database = resolve::confined(&directory.database());
     let _locked = database.exists().then(|| rescue::lock(&database, again)).transpose()?;
     let entries = list_entries(&directory, wal_dir.is_some())?;
-    let output = Output::claim(output, &database)?;
+    let output = Output::claim(output, NewFileOption::Rescue, &database)?;
     let losses = rescue::copy_directory(&entries, &output.path)?;
     Ok(Rescued { path: output.path.clone(), source: RescuedSource::Directory(directory), losses })
 }
 
-/// Returns the kind of a file that the user has named: all but etcd's other files are databases.
-fn kind_of_file(path: &Path) -> EntryKind {
-    let is_other = path.extension().is_some_and(|end| end == "wal" || end == "snap");
-    if is_other { EntryKind::File } else { EntryKind::Database }
+/// Returns the kind of the `file` that the user has named. A damaged database may have no magic
+/// number, so every file of an unknown format counts as one.
+fn kind_of_file(file: &fs::File, path: &Path) -> EntryKind {
+    let is_of_raft = path.extension().is_some_and(|end| end == "wal" || end == "snap");
+    let has_other_format = ArchiveFormat::of(file).is_some() || file_type::of_file(path).is_some();
+    if is_of_raft || has_other_format { EntryKind::File } else { EntryKind::Database }
 }
 
 /// Lists the entries of the copy of `directory`, parents first. A missing directory is left out,

@@ -7,6 +7,7 @@ pub mod doubt;
 pub mod file_type;
 pub mod last_write;
 pub mod lost_writes;
+pub mod marked_archive;
 pub mod read_errors;
 pub mod verdict;
 

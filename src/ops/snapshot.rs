@@ -39,8 +39,8 @@ impl Output {
     ///
     /// # Errors
     /// The file exists, or another command has claimed it.
-    pub fn claim(output: &Path, database: &Path) -> Result<Output> {
-        let path = resolve_new(output, NewFileOption::Output, database, None)?;
+    pub fn claim(output: &Path, option: NewFileOption, database: &Path) -> Result<Output> {
+        let path = resolve_new(output, option, database, None)?;
         let claim = output_lock::claim(&path)?;
         warn_of_edits(database);
         Ok(Output { path, _claim: claim })

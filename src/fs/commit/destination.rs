@@ -96,13 +96,15 @@ pub enum NewFileOption {
     Output,
     /// `--report`
     Report,
+    /// The output of `snapshot --rescue`, which has the format of its source.
+    Rescue,
 }
 
 impl std::fmt::Display for NewFileOption {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             NewFileOption::Backup => "backup",
-            NewFileOption::Output => "output",
+            NewFileOption::Output | NewFileOption::Rescue => "output",
             NewFileOption::Report => "report",
         })
     }
@@ -144,7 +146,9 @@ pub fn resolve_new(
     }
     if path.symlink_metadata().is_ok() || path == journal::path_of(database) {
         let advice = match option {
-            NewFileOption::Output => advice_for_output_with_journal(&path, database),
+            NewFileOption::Output | NewFileOption::Rescue => {
+                advice_for_output_with_journal(&path, database)
+            }
             NewFileOption::Backup | NewFileOption::Report => None,
         };
         let what = format!("the {option} file {shown} exists already, and is never replaced");
@@ -155,7 +159,8 @@ pub fn resolve_new(
         let next = "give a file in a directory that you can write to";
         cannot_create(&e, next)
     })?;
-    if option != NewFileOption::Report && has_archive_name(user_path) {
+    let is_plain_database = matches!(option, NewFileOption::Backup | NewFileOption::Output);
+    if is_plain_database && has_archive_name(user_path) {
         logging::warn(format!(
             "despite its name, {shown} will be a plain database: boltfs writes no archives"
         ));

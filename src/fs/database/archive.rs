@@ -20,6 +20,7 @@ use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 
 use super::last_write::LastWrite;
+use super::marked_archive::{first_mark, pipe_start};
 use crate::bolt::{DbFile, Disk, Metas, OpenError};
 use crate::fs::database::advice::{other_temp_dir, warn_of_dry_run_refusal};
 use crate::host::command_line::CommandLine;
@@ -78,6 +79,8 @@ pub fn has_archive_name(name: &Path) -> bool {
 enum Problem {
     /// The archive is truncated or corrupted, or cannot be read.
     Damaged(io::Error),
+    /// The archive is a rescue copy, whose first mark is at this offset.
+    Marked(u64),
     /// The archive may be sound, but uses a feature that boltfs lacks: the rest of a sentence.
     Unsupported(String),
     /// The content exceeds [`LIMIT_GIB`].
@@ -117,6 +120,9 @@ impl Problem {
         };
         let (what, next) = match self {
             Problem::Damaged(e) => unreadable(format!("is truncated or corrupted: {e}")),
+            Problem::Marked(offset) => unreadable(format!(
+                "is a rescue copy of an archive, and is usable only up to byte {offset}"
+            )),
             Problem::Unsupported(reason) => unreadable(reason.clone()),
             Problem::TooLarge => {
                 unreadable(format!("holds more than {LIMIT_GIB} GiB, the most that boltfs unpacks"))
@@ -595,7 +601,12 @@ impl DatabaseSearch {
 
 fn find_database(archive: &mut Archive<'_>, path: &Path) -> Result<File, Problem> {
     let mut search = DatabaseSearch::default();
-    archive.walk(&mut |member| search.visit(member))?;
+    let walked = archive.walk(&mut |member| search.visit(member));
+    // A Zstandard frame need not have a checksum, so even a successful walk can have read a mark.
+    if let Some(offset) = first_mark(archive.file) {
+        return Err(Problem::Marked(offset));
+    }
+    walked?;
     let (name, file) = search.extracted.ok_or(Problem::NoDatabase)?;
     if let Some(nested) = search.nested_archive {
         logging::warn(format!(
@@ -667,22 +678,27 @@ const HEAD_LEN: usize = 512;
 /// directory `unpacked`.
 fn unpack_command(archive: &Archive<'_>, path: &Path, problem: &Problem) -> String {
     let shown = path.maybe_quote();
+    let mark = if let Problem::Marked(offset) = problem { Some(*offset) } else { None };
+    let read_by = |filter: &str| match mark {
+        Some(mark) => pipe_start(path, mark, filter),
+        None => format!("{filter} <{shown}"),
+    };
     // Without --long, zstd has the same limit on the window as boltfs.
-    let zstd = format!("zstd -dc --long=31 {shown}");
+    let zstd = read_by("zstd -dc --long=31");
     // The decoder yields nothing before its window is full, so the content may be unknown.
     let name = path.to_string_lossy();
     let has_tar_name = name.ends_with(".tar.zst") || name.ends_with(".tzst");
     let command = match archive.format {
-        ArchiveFormat::Gzip if archive.is_tar => format!("tar -xf {shown} -C unpacked"),
-        ArchiveFormat::Gzip => format!("gzip -dc <{shown} >unpacked/db"),
+        ArchiveFormat::Gzip if archive.is_tar => read_by("tar -xzf - -C unpacked"),
+        ArchiveFormat::Gzip => format!("{} >unpacked/db", read_by("gzip -dc")),
         ArchiveFormat::Zstd if archive.is_tar || has_tar_name => {
             format!("{zstd} | tar -xf - -C unpacked")
         }
         ArchiveFormat::Zstd => format!("{zstd} >unpacked/db"),
         // unzip needs the directory at the end of the file. bsdtar does not, but is rarely there.
-        ArchiveFormat::Zip if matches!(problem, Problem::Damaged(_)) => {
-            zip_database_command(archive, path)
-                .unwrap_or_else(|| format!("bsdtar -xf - -C unpacked <{shown}"))
+        ArchiveFormat::Zip if matches!(problem, Problem::Damaged(_) | Problem::Marked(_)) => {
+            zip_database_command(archive, path, read_by)
+                .unwrap_or_else(|| read_by("bsdtar -xf - -C unpacked"))
         }
         ArchiveFormat::Zip => format!("unzip {shown} -d unpacked"),
     };
@@ -690,8 +706,12 @@ fn unpack_command(archive: &Archive<'_>, path: &Path, problem: &Problem) -> Stri
 }
 
 /// Returns the command that cuts the database out of a zip archive. Returns `None` if the archive
-/// has no database, several, or a WAL.
-fn zip_database_command(archive: &Archive<'_>, path: &Path) -> Option<String> {
+/// has no database, several, or a WAL. `read_by` makes the archive the input of a command.
+fn zip_database_command(
+    archive: &Archive<'_>,
+    path: &Path,
+    read_by: impl Fn(&str) -> String,
+) -> Option<String> {
     let file = DbFile::from_file(archive.file.try_clone().ok()?, path);
     let bytes = file.map().ok()?;
     let mut database = None;
@@ -713,9 +733,8 @@ fn zip_database_command(archive: &Archive<'_>, path: &Path) -> Option<String> {
         (_, 0) => (member.data, String::new()),
         (_, len) => (member.data, format!(" | head -c {len}")),
     };
-    let shown = path.maybe_quote();
-    let first_byte = start + 1;
-    Some(format!("tail -c +{first_byte} {shown}{filter} >unpacked/db"))
+    let tail = read_by(&format!("tail -c +{}", start + 1));
+    Some(format!("{tail}{filter} >unpacked/db"))
 }
 
 /// A member of a zip archive, as its own header describes it. Offsets are in the archive.

@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+use super::marked_archive::{first_mark, pipe_start};
 use crate::host::command_line::CommandLine;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
@@ -42,7 +43,11 @@ impl FileType {
                 )
                 .run(restore.placeholder("NEW_DIRECTORY"))
             }
-            Advice::Unpack(command) => Note::hint("unpack it first").run(on_file(command)),
+            Advice::Unpack(command) => match File::open(path).ok().as_ref().and_then(first_mark) {
+                Some(mark) => Note::hint("unpack the part before the first unreadable block")
+                    .run(pipe_start(path, mark, &command.replace("{}", "-"))),
+                None => Note::hint("unpack it first").run(on_file(command)),
+            },
             Advice::Print(command) => Note::hint("to print it").run(on_file(command)),
             Advice::OpenDirectory(tool) => {
                 Note::hint(format!("the whole directory is the database: open it with {tool}"))

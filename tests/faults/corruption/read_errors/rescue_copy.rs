@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::{MARK, PAGE, attach, case_with_photo, find, mark, rescue_advice, sector};
+use super::{MARK, PAGE, attach, case_with_photo, find, mark, rescue_advice, said, sector};
 use crate::common::case::Case;
 use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::{Node, Options, Oracle, Rng, Tree};
@@ -28,6 +28,42 @@ fn the_advised_copy_keeps_the_attributes_and_replaces_nothing() {
          not boltfs check COPY >said; grep -q '\"photo\"' said; not grep -e stale -e --rescue said
          echo mine >COPY; not {rescue}; test $(cat COPY) = mine"
     ));
+}
+
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_copy_of_an_archive_is_unpacked_only_up_to_its_first_mark() {
+    let case = Case::new();
+    // A compressor stores random bytes as they are, so a decompressor would copy the mark.
+    fs::write(case.join("noise"), Rng::new(1).bytes(200 * PAGE)).unwrap();
+    case.sh_ok("boltfs put db b/noise noise; mv db original");
+    let original = fs::read(case.join("original")).unwrap();
+    for (name, pack, bad_block, result) in [
+        ("a.gz", "gzip <original", 150, "unpacked/db"),
+        // In a database, this block would be a meta page, which gets no mark.
+        ("b.gz", "gzip <original", 1, "unpacked/db"),
+        ("a.tar.gz", "tar -cz original", 150, "unpacked/original"),
+        ("a.zst", "zstd --no-check <original", 150, "unpacked/db"),
+        ("a.zip", "zip -q - original", 150, "unpacked/db"),
+        ("a.tar", "tar -c original", 150, "original"),
+        ("a.xz", "xz <original", 150, "copy.db"),
+        ("a.bz2", "bzip2 -1 <original", 150, "copy.db"),
+    ] {
+        case.sh_ok(&format!("{pack} >{name}; rm -rf new; mkdir new"));
+        let disk = attach(&case, name);
+        disk.fail(name, sector(bad_block * PAGE));
+        let copied =
+            case.sh_ok(&format!("cd new; not boltfs snapshot --rescue ../disk/{name} {name}"));
+        assert!(!copied.stderr.contains("plain database"), "{copied}");
+        let checked = case.sh(&format!("cd new; {}", copied.advice("with the copy")));
+        let report = said(&checked.expect_failure());
+        let hint = report.lines().find_map(|line| line.strip_prefix("hint: unpack"));
+        let (_, unpack) = hint.and_then(|hint| hint.split_once(": ")).expect(&report);
+        case.sh(&format!("cd new; {unpack}"));
+        let unpacked = fs::read(case.join("new").join(result)).expect(unpack);
+        assert!(original.starts_with(&unpacked), "{unpack}");
+        assert!(unpacked.len() > bad_block * PAGE / 2, "{unpack}: {}", unpacked.len());
+    }
 }
 
 /// Returns buckets with small values, and a few that take several pages.
