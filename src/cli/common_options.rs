@@ -1,4 +1,4 @@
-//! The options that several commands share. `boltfs --help` and boltfs(1) describe them. The help
+//! The options that several commands share. `boltfs --help` and boltfs(1) describe them. The `-h`
 //! and the man page of a command only name them, so that its own subject stands out.
 
 use clap::{Arg, Args, Command};
@@ -6,23 +6,9 @@ use clap::{Arg, Args, Command};
 use super::commands::args::{EditArgs, SnapshotFlag, SourceArgs};
 use super::mount_flags::MountFlags;
 
-/// The width of the list of common options, in columns.
-const WIDTH: usize = 80;
-
-/// The group of the common options that have no heading.
-const GENERAL: &str = "General";
-
 /// The shared declarations of options. A command that rewords one gives it a meaning of its own,
 /// and keeps it in its help.
 pub struct CommonOptions(Vec<Arg>);
-
-/// The common options of one command under one heading.
-pub struct Group {
-    /// The heading, without the word "options".
-    pub name: String,
-    /// The options, such as `--values <FORM>`.
-    pub options: Vec<String>,
-}
 
 impl CommonOptions {
     /// Collects the declarations.
@@ -49,20 +35,13 @@ impl CommonOptions {
         };
         !arg.is_hide_set() && (arg.is_global_set() || self.0.iter().any(is_same))
     }
+}
 
-    /// Hides the common options of `command`, and returns them by their headings.
-    pub fn take_from(&self, command: Command) -> (Command, Vec<Group>) {
-        let mut groups: Vec<Group> = Vec::new();
-        for arg in command.get_arguments().filter(|arg| self.contain(arg)) {
-            let heading = arg.get_help_heading().unwrap_or(GENERAL);
-            let name = heading.trim_end_matches(" options");
-            match groups.iter_mut().find(|group| group.name == name) {
-                Some(group) => group.options.push(usage(arg)),
-                None => groups.push(Group { name: name.to_owned(), options: vec![usage(arg)] }),
-            }
-        }
-        (command.mut_args(|arg| if self.contain(&arg) { arg.hide(true) } else { arg }), groups)
-    }
+/// Hides the options of `command` that `is_folded` selects. Returns their names, such as
+/// `--values <FORM>`.
+pub fn fold(command: Command, is_folded: impl Fn(&Arg) -> bool) -> (Command, Vec<String>) {
+    let names = command.get_arguments().filter(|arg| is_folded(arg)).map(usage).collect();
+    (command.mut_args(|arg| if is_folded(&arg) { arg.hide(true) } else { arg }), names)
 }
 
 /// Returns the spellings of an option, such as `-n/--dry-run`.
@@ -79,24 +58,4 @@ fn usage(arg: &Arg) -> String {
         Some([value]) if arg.get_action().takes_values() => format!("{names} <{value}>"),
         _ => names,
     }
-}
-
-/// Returns the paragraph of a command's help that names `groups`, with an empty line after it.
-pub fn paragraph(groups: &[Group]) -> String {
-    let mut lines = Vec::new();
-    for Group { name, options } in groups {
-        let mut line = format!("  {name:9}");
-        for option in options {
-            if line.len() + option.len() + ", ".len() > WIDTH {
-                lines.push(std::mem::replace(&mut line, format!("  {:9}", "")));
-            }
-            line.extend([" ", option, ","]);
-        }
-        line.pop();
-        lines.push(line);
-    }
-    if lines.is_empty() {
-        return String::new();
-    }
-    format!("Common options (boltfs --help describes them):\n{}\n\n", lines.join("\n"))
 }

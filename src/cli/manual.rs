@@ -12,7 +12,7 @@ use clap::Command;
 use clap_mangen::Man;
 use clap_mangen::roff::{Inline, Roff, bold, italic, roman};
 
-use super::common_options::CommonOptions;
+use super::common_options::{CommonOptions, fold};
 use super::version::VERSION;
 
 const OVERVIEW: &str = include_str!("manual/boltfs.md");
@@ -134,7 +134,7 @@ pub fn semantics() -> io::Result<ManPage> {
 /// Returns the page of one command.
 fn command_page(command: &Subcommand, common: &CommonOptions) -> io::Result<ManPage> {
     let usage = command.definition.clone().render_usage().to_string();
-    let (definition, groups) = common.take_from(command.definition.clone());
+    let (definition, options) = fold(command.definition.clone(), |arg| common.contain(arg));
     let definition = with_all_options(definition);
     let mut page = ManPage::new(&command.page_name(), 1, &summary(&definition))?;
     let mut text = String::from("# SYNOPSIS\n");
@@ -155,7 +155,6 @@ fn command_page(command: &Subcommand, common: &CommonOptions) -> io::Result<ManP
 
     Man::new(definition.clone()).render_options_section(&mut page.text)?;
 
-    let options: Vec<_> = groups.into_iter().flat_map(|group| group.options).collect();
     let mut text =
         format!("*boltfs*(1) describes the common options: `{}`.\n\n", options.join("`, `"));
     text += &examples(&definition);

@@ -5,6 +5,9 @@ use std::collections::BTreeSet;
 use crate::common::case::Case;
 use crate::common::mount::boltfs;
 
+const FOR_ETCD: &str = "--etcd --k8s --bump-revision --mark-compacted --from --force-new-cluster \
+    --encryption-config --wal-dir --include-uncommitted --keep-later --ignore-wal --name --peer-url";
+
 /// Returns the commands that `boltfs --help` lists.
 pub fn listed_commands() -> BTreeSet<String> {
     let help = boltfs().arg("--help").run().expect_success().text();
@@ -170,9 +173,6 @@ fn option_sections(command: &str) -> Vec<(String, Vec<String>)> {
 
 #[test]
 fn the_options_for_etcd_come_last_and_only_in_the_long_help() {
-    const FOR_ETCD: &str = "--etcd --k8s --bump-revision --mark-compacted --from \
-        --force-new-cluster --encryption-config --wal-dir --include-uncommitted --keep-later \
-        --ignore-wal --name --peer-url";
     let is_in_list =
         |line: &String| FOR_ETCD.split(' ').any(|name| line.split(' ').next() == Some(name));
     let mut with_section = 0;
@@ -203,7 +203,44 @@ fn the_options_for_etcd_come_last_and_only_in_the_long_help() {
 }
 
 #[test]
-fn a_command_only_names_the_common_options_and_the_main_help_describes_them() {
+fn the_long_help_has_one_entry_for_each_option_that_the_short_help_only_names() {
+    let mut described = 0;
+    for command in listed_commands() {
+        let short = help_of(&command, "-h");
+        let Some((_, more)) = short.split_once(" --help):\n") else {
+            continue;
+        };
+        let (more, _) = more.split_once("\n\n").unwrap();
+        let sections = option_sections(&command);
+        for option in more.split([' ', ',', '/', '\n']).filter(|word| word.starts_with('-')) {
+            if names_option(FOR_ETCD, option) {
+                continue;
+            }
+            let lines = sections.iter().flat_map(|(_, lines)| lines);
+            let entries = lines.filter(|line| names_option(line, option));
+            assert_eq!(entries.count(), 1, "{command} {option}");
+            described += 1;
+        }
+    }
+    assert!(described > 150, "{described}");
+}
+
+#[test]
+fn the_help_of_force_names_the_replacement_of_a_binary_value() {
+    for command in ["put", "apply", "commit", "umount"] {
+        let help = help_of(command, "--help").split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(help.contains("replace a binary value"), "{help}");
+    }
+    application().sh_ok(
+        "printf '{\"1\":' >broken
+         not boltfs put --values all db settings/smtp broken
+         boltfs put --values all db settings/smtp broken --force
+         boltfs cat --raw db settings/smtp | cmp - broken",
+    );
+}
+
+#[test]
+fn a_command_only_names_the_common_options_for_etcd_and_the_main_help_describes_them() {
     let main = boltfs().arg("--help").run().expect_success().text();
     let manual = boltfs().args(&["generate", "man"]).run().expect_success().text();
     for detail in ["Talos", "BOLTFS_STRICT"] {
@@ -219,11 +256,12 @@ fn a_command_only_names_the_common_options_and_the_main_help_describes_them() {
         };
         let (common, _) = common.split_once("\n\n").unwrap();
         for option in common.split([' ', ',', '/', '\n']).filter(|word| word.starts_with("--")) {
+            assert!(option == "--help" || names_option(FOR_ETCD, option), "{command}: {option}");
             assert!(main.contains(&format!(" {option} ")), "{command}: {option}");
             named += 1;
         }
     }
-    assert!(named > 200, "{named}");
+    assert!(named > 120, "{named}");
 }
 
 #[test]

@@ -222,7 +222,8 @@ pub struct PolicyArgs {
     /// Commits edits that etcd or kube-apiserver could not read, and gives up a newer commit whose
     /// meta page is damaged, or the rollback after a lost write. In an etcd data directory it also
     /// drops the keys of the v2 store, and ignores edits of cluster members. It does not ask about
-    /// unsafe edits, and writes even if a process uses the database without a visible lock.
+    /// unsafe edits, and writes even if a process uses the database without a visible lock. With
+    /// --values, it lets broken JSON replace a binary value, and stores that JSON as text.
     #[arg(long)]
     force: bool,
 }
@@ -412,6 +413,7 @@ pub fn force_long_help(extra_cases: &str) -> String {
         "Commit even if boltfs would refuse\n\n\
          This overrides all of these refusals at once:\n\
          {extra_cases}\
+         - with --values, broken JSON would replace a binary value, and be stored as text\n\
          - etcd or kube-apiserver could not read the result\n\
          - a Kubernetes object is at the wrong key, or needs a running kube-apiserver\n\
          - a newer commit whose meta page is damaged would be destroyed\n\
