@@ -92,9 +92,11 @@ const READ: &str = "read show print";
 const WRITE: &str = "set write";
 const REMOVE: &str = "del delete remove";
 const UNDO: &str = "revert rollback";
-const RESTORE: &str = "boltfs dump {DB} {FROM} | boltfs load {TARGET}";
+const RESTORE: &str = "boltfs dump {DB} {FROM} | boltfs load {LOADED}";
 const COPY: &str =
     r#"boltfs --raw {DB} -- sh -c 'cd "$BOLTFS_MOUNT" && cp -a "./$0" "./$1"' {FROM} {TO}"#;
+const COPY_ACROSS: &str = "mkdir from to && boltfs -r --raw {DB} from -- boltfs --raw {TARGET} to -- \
+    cp -a from/{FROM} to/{TO} && rmdir from to";
 
 /// All forms. The first one that fits is suggested.
 #[rustfmt::skip]
@@ -108,6 +110,9 @@ pub const GUESSES: &[Guess] = &[
     guess("search", "DB WORD", "search the values", "boltfs grep {DB} {WORD}", "grep"),
     guess("search", "WORD DB", "search the values", "boltfs grep {DB} {WORD}", "grep"),
     guess("find", "DB WORD", "search the paths", "boltfs ls -R {DB} | grep -F -e {WORD}", "ls"),
+    guess("find", "DB -name GLOB", "search the names", "boltfs ls -R {DB} | grep -E {GLOB}", "ls"),
+    guess("find", "DB BUCKET -name GLOB", "search the names",
+        "boltfs ls -R {DB} {BUCKET} | grep -E {GLOB}", "ls"),
     guess("stat pages", "DB", "show the space usage", "boltfs stats {DB}", "stats"),
     guess("pending info stat", "EDITED", "list the edits", "boltfs status {EDITED}", "status"),
     guess("compare", "DB FILE", "compare the databases", "boltfs diff {DB} {FILE}", "diff"),
@@ -123,8 +128,9 @@ pub const GUESSES: &[Guess] = &[
     guess(REMOVE, "DB BUCKET", "remove the bucket and its keys", "boltfs rm -r {DB} {BUCKET}",
         "rm"),
     guess("rename move", "DB FROM TO", "rename it", "boltfs mv {DB} {FROM} {TO}", "mv"),
-    guess("copy cp", "DB TARGET FROM", "copy it into the other database", RESTORE, "load"),
-    guess("copy cp", "DB FROM TARGET", "copy it into the other database", RESTORE, "load"),
+    guess("copy cp", "DB LOADED FROM", "copy it into the other database", RESTORE, "load"),
+    guess("copy cp", "DB FROM LOADED", "copy it into the other database", RESTORE, "load"),
+    guess("copy cp", "DB FROM TARGET TO", "copy it into the other database", COPY_ACROSS, "load"),
     guess("copy cp", "DB TARGET", "copy all keys into the other database",
         "boltfs dump {DB} | boltfs load {TARGET}", "load"),
     guess("copy cp backup", "DB NEW", "copy the database", "boltfs snapshot {DB} {NEW}",
@@ -218,13 +224,13 @@ fn fill_template(guess: &Guess, arguments: &[OsString]) -> Option<String> {
     Some(line)
 }
 
-/// Returns true if `argument` can be the operand `name`. An option never can: it may change the
-/// meaning of the command, as `-n` does.
+/// Returns true if `argument` can be the operand `name`. An option must be `name` itself: any other
+/// may change the meaning of the command, as `-n` does.
 fn is_valid_operand(name: &str, argument: &OsStr) -> bool {
     let path = Path::new(argument);
     let bytes = argument.as_encoded_bytes();
-    if bytes.starts_with(b"-") {
-        return false;
+    if bytes.starts_with(b"-") || name.starts_with('-') {
+        return argument == name;
     }
     let has_directory = || Path::new(".").join(path).parent().is_some_and(Path::is_dir);
     let is_mount = || path.join(".boltfs/info").exists();
@@ -232,6 +238,11 @@ fn is_valid_operand(name: &str, argument: &OsStr) -> bool {
     match name {
         "DB" => is_database(path),
         "TARGET" => is_certainly_database(path),
+        // `load` creates its database. Only the extension tells a new one from a new bucket.
+        "LOADED" => {
+            let has_extension = path.extension().is_some_and(|end| end == "db");
+            is_certainly_database(path) || (has_extension && is_valid_operand("NEW", argument))
+        }
         "FILE" => path.is_file(),
         "LINES" => path.is_file() && starts_with_object(path),
         "NEW" => path.symlink_metadata().is_err() && has_directory(),
@@ -267,6 +278,7 @@ fn names_existing_keys(guess: &Guess, arguments: &[OsString]) -> bool {
 fn creates_foreign_bucket(guess: &Guess, arguments: &[OsString]) -> bool {
     let (database, path) = match arguments {
         [database, path, ..] if guess.words == WRITE => (database, path),
+        [_, _, target, to] if guess.line == COPY_ACROSS => (target, to),
         [database, _, to] if guess.operands == "DB FROM TO" => (database, to),
         _ => return false,
     };
@@ -336,12 +348,37 @@ fn quote_operand(name: &str, argument: &OsStr) -> String {
         let encoded = key_name(argument.as_encoded_bytes());
         return String::from_utf8_lossy(&encoded).maybe_quote().to_string();
     }
+    if name == "GLOB" {
+        return regex_for_name(&argument.to_string_lossy()).maybe_quote().to_string();
+    }
     argument.maybe_quote().to_string()
+}
+
+/// Returns the pattern of `grep -E` for the paths whose last name matches `glob`.
+fn regex_for_name(glob: &str) -> String {
+    let mut regex = String::from("(^|/)");
+    let mut rest = glob.chars();
+    while let Some(character) = rest.next() {
+        match (character, rest.as_str().split_once(']')) {
+            ('*', _) => regex.push_str("[^/]*"),
+            ('?', _) => regex.push_str("[^/]"),
+            ('[', Some((class, after))) => {
+                match class.strip_prefix(['!', '^']) {
+                    Some(excluded) => regex.extend(["[^/", excluded, "]"]),
+                    None => regex.extend(["[", class, "]"]),
+                }
+                rest = after.chars();
+            }
+            _ if r"\.+()[{|^$".contains(character) => regex.extend(['\\', character]),
+            _ => regex.push(character),
+        }
+    }
+    regex + "/?$"
 }
 
 /// Encodes a `KEY` operand as a file name of a mount, unless it already is a valid one. Users of
 /// other programs are used to typing a key as it is stored.
-fn key_name(typed: &[u8]) -> Vec<u8> {
+pub(super) fn key_name(typed: &[u8]) -> Vec<u8> {
     if name::decode(typed, Parent::Other).is_ok() {
         typed.to_vec()
     } else {

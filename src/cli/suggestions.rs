@@ -5,7 +5,9 @@
 //! `boltfs stauts db` is a mount of the file `stauts`. Guesses that need no such care wait for a
 //! failure, in [`after_failure`].
 
+mod copy;
 mod grep;
+mod listing;
 mod options;
 mod typo;
 
@@ -17,6 +19,7 @@ use clap::Command;
 
 use super::aliases::{self, is_certainly_database, is_database, is_text_file, see_help};
 use super::help::definition;
+use crate::etcd::{is_etcd, open};
 use crate::fs::program::TREE;
 use crate::host::command_line::CommandLine;
 use crate::host::terminal::message::{Message, Note};
@@ -245,7 +248,7 @@ pub fn after_failure(args: &[OsString]) -> Option<Note> {
 
 /// Like [`after_failure`], for `args` that the argument parser has refused.
 pub fn after_usage_error(args: &[OsString]) -> Option<Note> {
-    after_failure(args).or_else(|| dump_instead_of_export(args))
+    after_failure(args).or_else(|| dump_instead_of_export(args)).or_else(|| listing::hint(args))
 }
 
 /// Returns the hint for `boltfs export DB` or `export DB --json`, whose user expects one stream.
@@ -275,10 +278,24 @@ fn unknown_command(args: &[OsString]) -> Option<Note> {
     let &[first, second, ..] = &operand_indices(args, &boltfs)[..] else { return None };
     let word = args[first].to_str().filter(|word| may_be_command(word))?;
     let is_unknown = boltfs.find_subcommand(word).is_none() && !exists(&args[first]);
-    (is_unknown && is_certainly_database(Path::new(&args[second]))).then(|| {
-        Note::hint(format!("{word} is no command either; list them"))
-            .run(CommandLine::mount().flag("--help"))
-    })
+    let database = Path::new(&args[second]);
+    if !is_unknown || !is_certainly_database(database) {
+        return None;
+    }
+    if word == "log" {
+        return Some(history_hint(database));
+    }
+    let hint = Note::hint(format!("{word} is no command either; list them"));
+    Some(hint.run(CommandLine::mount().flag("--help")))
+}
+
+/// Returns the hint for `boltfs log DB`. Only etcd keeps a history in its database.
+fn history_hint(database: &Path) -> Note {
+    if database.is_dir() || open::peek(database).is_some_and(|state| is_etcd(&state)) {
+        Note::hint("to list the changes of etcd's keys").run(CommandLine::on("etcd log", database))
+    } else {
+        Note::hint("to see the commits that can be undone").run(CommandLine::on("undo", database))
+    }
 }
 
 /// Returns the corrected command line as a hint, if the first operand of a subcommand cannot be
@@ -413,7 +430,9 @@ fn interpret_unknown_word(
         closest_command(word, boltfs)
             .map(|command| suggest_line_or_help("try", command, &other_args))
     };
-    let hint = aliases::suggestion(word, &other_args).or_else(correct_typo)?;
+    let hint = copy::hint(word, &other_args)
+        .or_else(|| aliases::suggestion(word, &other_args))
+        .or_else(correct_typo)?;
     Some(mistake(format!("{word} is neither a file nor a command"), [hint]))
 }
 

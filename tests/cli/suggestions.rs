@@ -29,6 +29,8 @@ const FORMS: &[(&str, &str, &str)] = &[
     ("", "db 'me te'", "grep -x 'b/text:some text' out"),
     ("", "three db", "grep -x b/line:three out"),
     ("", "db eep/", "grep -x c/deep/k out"),
+    ("", "db -name '[!a-s]?x*'", "echo b/text | cmp - out"),
+    ("", "db c -name 'de*'", "echo c/deep/ | cmp - out"),
     ("", "db", "grep -i pages out"),
     (MOUNTED, "mnt", "grep b/text out"),
     ("cp db other; boltfs rm other b/text; status=1", "db other", "grep -e '-some text' out"),
@@ -42,6 +44,7 @@ const FORMS: &[(&str, &str, &str)] = &[
     ("", "db b/text b/moved", "not boltfs cat db b/text; boltfs cat db b/moved"),
     ("cp db backup; boltfs rm -r db b", "backup db b", "boltfs diff backup db"),
     ("cp db backup; boltfs rm db b/text", "backup b/text db", "boltfs diff backup db"),
+    ("cp db backup", "backup c db e", "boltfs cat db e/deep/k; not test -e from"),
     ("cp db backup; boltfs rm -r db b c", "backup db", "boltfs diff backup db"),
     ("", "db other", "boltfs diff db other"),
     ("boltfs sequence db c 7", "db c e", "boltfs cat db e/deep/k; boltfs sequence db e | grep 7"),
@@ -221,4 +224,74 @@ fn the_guesses_for_json_output_lead_to_a_dump() {
     for args in ["export db", "export --json db", "export db -", "export db --format json"] {
         run_suggestion("", args, "boltfs dump --json db | cmp - out");
     }
+}
+
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn each_spelling_of_cp_gets_the_command_that_copies() {
+    let before = "boltfs create other; boltfs mkdir other e";
+    for (operands, copy) in [
+        ("db b/json other b/json", "other b/json"),
+        ("db:b/json other:b/json", "other b/json"),
+        ("-r db/b other/b/", "other b/json"),
+        ("-a db:b other:", "other b/json"),
+        ("db b new.db", "new.db b/json"),
+        ("db/b/json other/e/renamed", "other e/renamed"),
+        ("db b/json other e", "other e/json"),
+        ("db:b db:e", "db e/json"),
+    ] {
+        let check =
+            format!("boltfs cat --raw db b/json >stored; boltfs cat --raw {copy} | cmp - stored");
+        run_suggestion(before, &format!("cp {operands}"), &check);
+    }
+    let case = Case::rich();
+    let refused = case.sh_ok(&format!("{before}; not 2 boltfs cp db other --bucket c"));
+    case.sh_ok(&refused.advice("the other database").replace("PATH", "c"));
+    case.sh_ok("boltfs cat other c/deep/k; not boltfs ls other b");
+}
+
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_guessed_prefix_or_depth_gets_the_command_that_lists() {
+    let odd_keys = "for key in 'a%2F[b]c' a%2Fb; do echo v | boltfs put --exact db c/$key; done";
+    let cluster = concat!("cp '", env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db' db");
+    for (before, args, listed) in [
+        ("", "ls db b --prefix te", "b/text"),
+        ("", "ls --prefix=te --limit 5 db b/", "b/text"),
+        ("", "ls --prefix b/te db", "b/text"),
+        ("", "ls --prefix db c/d", "c/deep/"),
+        ("", "ls -R db c/d --prefix", "c/deep/k"),
+        (odd_keys, "ls db c --prefix 'a/[b]'", "'c/a%2F[b]c'"),
+        (cluster, "ls db --prefix /registry/secr", ".etcd/registry/secrets/"),
+        (cluster, "ls db .etcd --prefix /registry/secr", ".etcd/registry/secrets/"),
+        ("", "tree -L 1 db", "b/ c/ d/"),
+        ("", "tree db c -L1", "c/deep/"),
+        ("", "tree db c/ -L 9", "c/deep/ c/deep/k"),
+        ("", "tree -d -L 2 db", "b/ c/ d/ c/deep/"),
+    ] {
+        run_suggestion(before, args, &format!("printf '%s\\n' {listed} | diff - out"));
+    }
+}
+
+#[test]
+fn log_gets_the_command_that_shows_the_history() {
+    for (case, key, hint, shown) in [
+        (Case::new(), "b/k", "can be undone", "b/k"),
+        (Case::cluster(), ".etcd/added", "etcd's keys", "/added"),
+    ] {
+        let refused = case.sh_ok(&format!("echo new | boltfs put db {key}; not boltfs log db"));
+        assert!(case.sh_ok(refused.advice(hint)).text().contains(shown), "{refused}");
+    }
+}
+
+#[test]
+fn ls_with_values_names_json_only_at_a_terminal_that_gets_only_names() {
+    Case::new().sh_ok(
+        r#"shown() { NO_COLOR=1 script -qec "boltfs ls db b $*" /dev/null | tr -d '\r'; }
+           shown --values all >out
+           test "$(grep -v ^hint: out)" = "$(shown)"
+           sh -c "$(sed -n 's/^hint: [^:]*: //p' out)" | grep '"value"'
+           { shown --values all -l; shown --values all --json; boltfs ls db b --values all; } &>out
+           not grep hint: out"#,
+    );
 }
