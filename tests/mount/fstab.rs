@@ -113,8 +113,8 @@ fn umount_returns_when_the_edits_are_committed_as_root() {
          printf slow > mnt/b/k
          pid=$(daemon)
          kill -STOP $pid
-         umount mnt &
-         sleep 1
+         umount mnt 2>said &
+         until grep -s waiting said; do kill -0 $!; sleep 0.05; done
          kill -0 $!
          test $(mounted_type) = fuse.boltfs
          kill -CONT $pid

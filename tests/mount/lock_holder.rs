@@ -11,19 +11,20 @@ use crate::common::process::{WAIT_LIMIT, needs_root, run_within, wait_until};
 /// Waits until `boltfs --wait` or its daemon sleeps with the database open, as it does between two
 /// attempts to take the lock.
 pub fn await_waiting_for_lock(case: &Case, boltfs: &Running) {
-    let is_waiting = |pid: i32| {
-        let Ok(files) = fs::read_dir(format!("/proc/{pid}/fd")) else {
-            return false;
-        };
-        let has_database = files
-            .flatten()
-            .any(|file| fs::read_link(file.path()).is_ok_and(|path| path == case.db()));
-        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-        has_database && stat.contains(") S ")
-    };
+    let is_waiting = |pid| sleeps_with_database(case, pid);
     wait_until("boltfs waits for the lock", WAIT_LIMIT, || {
         is_waiting(boltfs.id().cast_signed()) || case.daemons().into_iter().any(is_waiting)
     });
+}
+
+fn sleeps_with_database(case: &Case, pid: i32) -> bool {
+    let Ok(files) = fs::read_dir(format!("/proc/{pid}/fd")) else {
+        return false;
+    };
+    let has_database =
+        files.flatten().any(|file| fs::read_link(file.path()).is_ok_and(|path| path == case.db()));
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+    has_database && stat.contains(") S ")
 }
 
 #[test]
@@ -73,13 +74,20 @@ fn a_process_that_has_released_the_lock_does_not_block() {
 fn the_next_command_waits_for_the_commit_after_umount() {
     let case = Case::new();
     case.sh_ok("boltfs db mnt; echo new > mnt/b/k");
-    let user = case.start("sleep 3 < mnt/b/k");
+    let user = case.start("sleep 600 < mnt/b/k");
     case.sh_ok(&format!(
         "until readlink /proc/{}/fd/0 | grep mnt/b/k; do sleep 0.05; done
-         fusermount3 -uz mnt
-         boltfs cat db b/k",
+         fusermount3 -uz mnt",
         user.id()
     ));
+    let reader = case.start("boltfs cat db b/k >read");
+    wait_until("cat waits for the lock", WAIT_LIMIT, || {
+        sleeps_with_database(&case, reader.id().cast_signed())
+    });
+    drop(user);
+    let (status, message) = reader.end();
+    assert_eq!(status, 0, "{message}");
+    assert_eq!(fs::read_to_string(case.join("read")).unwrap(), "new");
     assert_eq!(case.value("b", "k").as_deref(), Some("new"));
 }
 

@@ -183,8 +183,11 @@ impl Writers {
     pub fn start(gateway: &Gateway, count: usize, seed: u64) -> Writers {
         let threads = (0..count).map(|namespace| {
             let gateway = gateway.clone();
-            let mut rng = Rng::new(seed ^ namespace as u64);
-            thread::spawn(move || write_like_apiserver(&gateway, namespace, &mut rng))
+            let mut client = Client::new(namespace, seed);
+            thread::spawn(move || {
+                while client.write(&gateway).is_some() {}
+                client.confirmed
+            })
         });
         Writers(threads.collect())
     }
@@ -198,20 +201,63 @@ impl Writers {
     }
 }
 
-/// Creates, updates and deletes objects as kube-apiserver does, until etcd no longer answers.
-/// Returns the writes that etcd has confirmed.
-fn write_like_apiserver(gateway: &Gateway, namespace: usize, rng: &mut Rng) -> Vec<Confirmed> {
-    let mut confirmed = Vec::new();
-    let mut mod_revisions = vec![0; 50];
-    let mut stale_revisions = vec![0; 50];
-    let mut lease = Value::Null;
-    for step in 0.. {
-        if step % 40 == 0 {
-            match gateway.call("lease/grant", &json!({"TTL": 3600})) {
-                Ok(answer) => lease = answer.map_or(Value::Null, |answer| answer["ID"].clone()),
-                Err(_) => break,
+/// The clients of [`Writers`] in one thread. The order of their requests depends only on the seed.
+pub struct OrderedWriters {
+    clients: Vec<Client>,
+    rng: Rng,
+}
+
+impl OrderedWriters {
+    pub fn new(count: usize, seed: u64) -> OrderedWriters {
+        let clients = (0..count).map(|namespace| Client::new(namespace, seed)).collect();
+        OrderedWriters { clients, rng: Rng::new(!seed) }
+    }
+
+    /// Writes until etcd has reached `revision`.
+    pub fn write_until(&mut self, gateway: &Gateway, revision: i64) {
+        loop {
+            let next = self.rng.below(self.clients.len());
+            if self.clients[next].write(gateway).expect("etcd answers") >= revision {
+                return;
             }
         }
+    }
+}
+
+/// A client that creates, updates and deletes the objects of one namespace as kube-apiserver does.
+struct Client {
+    namespace: usize,
+    rng: Rng,
+    requests: usize,
+    lease: Value,
+    mod_revisions: Vec<i64>,
+    stale_revisions: Vec<i64>,
+    /// The writes that etcd has confirmed.
+    confirmed: Vec<Confirmed>,
+}
+
+impl Client {
+    fn new(namespace: usize, seed: u64) -> Client {
+        Client {
+            namespace,
+            rng: Rng::new(seed ^ namespace as u64),
+            requests: 0,
+            lease: Value::Null,
+            mod_revisions: vec![0; 50],
+            stale_revisions: vec![0; 50],
+            confirmed: Vec::new(),
+        }
+    }
+
+    /// Sends one transaction. Returns etcd's revision, or `None` if etcd no longer answers.
+    fn write(&mut self, gateway: &Gateway) -> Option<i64> {
+        let Client { namespace, rng, requests, lease, mod_revisions, stale_revisions, confirmed } =
+            self;
+        if requests.is_multiple_of(40) {
+            let answer = gateway.call("lease/grant", &json!({"TTL": 3600})).ok()?;
+            *lease = answer.map_or(Value::Null, |answer| answer["ID"].clone());
+        }
+        *requests += 1;
         let index = rng.below(mod_revisions.len());
         let name = format!("/registry/pods/ns{namespace}/pod-{index}");
         let key = text(&name);
@@ -238,11 +284,9 @@ fn write_like_apiserver(gateway: &Gateway, namespace: usize, rng: &mut Rng) -> V
             "success": [operation],
             "failure": [{"request_range": {"key": key}}],
         });
-        let Ok(Some(answer)) = gateway.call("kv/txn", &request) else {
-            break;
-        };
+        let answer = gateway.call("kv/txn", &request).ok()??;
+        let revision = number(&answer["header"]["revision"]);
         if answer["succeeded"] == true {
-            let revision = number(&answer["header"]["revision"]);
             confirmed.push(Confirmed { revision, key: name, is_deletion });
             stale_revisions[index] = mod_revisions[index];
             mod_revisions[index] = if is_deletion { 0 } else { revision };
@@ -251,6 +295,6 @@ fn write_like_apiserver(gateway: &Gateway, namespace: usize, rng: &mut Rng) -> V
             let found = &answer["responses"][0]["response_range"]["kvs"][0];
             mod_revisions[index] = number(&found["mod_revision"]);
         }
+        Some(revision)
     }
-    confirmed
 }

@@ -11,7 +11,7 @@ use crate::common::{Etcd, TempDir};
 use crate::etcd::support::data_dirs::copy_directory;
 use crate::etcd::support::gateway::Gateway;
 use crate::etcd::support::keys::{served_revision, served_state};
-use crate::etcd::support::traffic::{Confirmed, Writers};
+use crate::etcd::support::traffic::{Confirmed, OrderedWriters, Writers};
 
 /// Deletes a key, and compacts at that revision, which makes etcd 3.4 drop the tombstone.
 fn compact_at_a_deletion(etcd: &Etcd) -> Confirmed {
@@ -96,15 +96,14 @@ fn log_lists_correct_revisions_wherever_the_wal_begins() {
         let etcd = Etcd::start_new(&dir.join("data"), "one");
         let watch = Watch::start(&etcd, &dir);
         let gateway = Gateway::new(&etcd);
-        let writers = Writers::start(&gateway, 3, seed);
-        gateway.wait_for_revision(1200);
+        let mut writers = OrderedWriters::new(3, seed);
+        writers.write_until(&gateway, 1200);
         let compacted = served_revision(&etcd);
         watch.wait_for_revision(compacted);
-        etcd.ask(&["compact", &compacted.to_string()]);
-        gateway.wait_for_revision(compacted + 200);
+        etcd.ask(&["compact", "--physical", &compacted.to_string()]);
+        writers.write_until(&gateway, compacted + 200);
         let data = etcd.data.clone();
         etcd.kill();
-        writers.join();
         let history = watch.end();
 
         for first in [60, 400, 900] {
@@ -138,7 +137,7 @@ fn log_lists_correct_revisions_wherever_the_wal_begins() {
             let missing = all - listed.range(first as i64..compacted).count();
             assert!(missing <= uncertain, "from {first}: {missing}, {uncertain}");
             // Only the first writes in the WAL are uncertain, so their number does not grow with
-            // the history. It depends on the order of the clients' writes: about 55 ± 15.
+            // the history. The number depends on the seed: about 55 ± 15.
             assert!(uncertain < 160, "from {first}: {uncertain} of {all}");
         }
     });
