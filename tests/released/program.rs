@@ -15,6 +15,7 @@
 //! | ba320b2 | 0.8.0 | `0.8.0`: the same; its journal and export (format 5) also have `--int` |
 //! | 70aef49 | 0.9.0 | `0.9.0`: the same |
 //! | c079a46 | 1.0.0 | `1.0.0`: the same |
+//! | a8daf05 | 1.1.0 | `1.1.0`: the same |
 
 // Quick tier: needs bbolt.
 mod dumps;
