@@ -15,7 +15,7 @@ use crate::host::command_line::CommandLine;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::finder::Finder;
-use crate::ops::direct::path::foreign_bucket;
+use crate::ops::direct::path::{find_exact, foreign_bucket};
 use crate::value::dump::parse::verify_start;
 use crate::value::name::{self, Parent};
 
@@ -95,7 +95,7 @@ const UNDO: &str = "revert rollback";
 const RESTORE: &str = "boltfs dump {DB} {FROM} | boltfs load {LOADED}";
 const COPY: &str =
     r#"boltfs --raw {DB} -- sh -c 'cd "$BOLTFS_MOUNT" && cp -a "./$0" "./$1"' {FROM} {TO}"#;
-const COPY_ACROSS: &str = "mkdir from to && boltfs -r --raw {DB} from -- boltfs --raw {TARGET} to -- \
+const COPY_ACROSS: &str = "mkdir -p from to && boltfs -r --raw {DB} from -- boltfs --raw {TARGET} to -- \
     cp -a from/{FROM} to/{TO} && rmdir from to";
 
 /// All forms. The first one that fits is suggested.
@@ -260,6 +260,10 @@ fn is_valid_operand(name: &str, argument: &OsStr) -> bool {
 /// Returns false if `guess` is about keys that the database lacks. Only the database tells whether
 /// two operands are a bucket and its key, or two paths.
 fn names_existing_keys(guess: &Guess, arguments: &[OsString]) -> bool {
+    // cp(1) in a mount knows no other spelling of a key, and gets no wildcard in quotes.
+    if let (COPY_ACROSS, [database, from, ..]) = (guess.line, arguments) {
+        return inspect(Path::new(database), |store| find_exact(store, from).ok()?).is_some();
+    }
     let [database, first, second] = arguments else {
         return true;
     };
@@ -304,7 +308,7 @@ fn is_key(database: &Path, path: &OsStr) -> Option<bool> {
 }
 
 /// Returns the result of `read`; `None` if `database` cannot be opened.
-fn inspect<T>(database: &Path, read: impl FnOnce(&Store) -> Option<T>) -> Option<T> {
+pub(super) fn inspect<T>(database: &Path, read: impl FnOnce(&Store) -> Option<T>) -> Option<T> {
     let opened = open::to_check(database, &open::Options::default()).ok()?;
     read(&opened.store_for_paths(program_of(&opened.snapshot)).ok()?)
 }
@@ -362,6 +366,9 @@ fn regex_for_name(glob: &str) -> String {
         match (character, rest.as_str().split_once(']')) {
             ('*', _) => regex.push_str("[^/]*"),
             ('?', _) => regex.push_str("[^/]"),
+            ('/', _) => regex.push_str("%2F"),
+            // The glob may have the percent sign of a key, or an escape of its name.
+            ('%', _) => regex.push_str("%(25)?"),
             ('[', Some((class, after))) => {
                 match class.strip_prefix(['!', '^']) {
                     Some(excluded) => regex.extend(["[^/", excluded, "]"]),

@@ -248,6 +248,9 @@ fn each_spelling_of_cp_gets_the_command_that_copies() {
     let refused = case.sh_ok(&format!("{before}; not 2 boltfs cp db other --bucket c"));
     case.sh_ok(&refused.advice("the other database").replace("PATH", "c"));
     case.sh_ok("boltfs cat other c/deep/k; not boltfs ls other b");
+    let refused = case.sh_ok("not 2 boltfs cp db 'b/t*' other b");
+    case.sh_ok(&refused.advice("the other database").replace("PATH", "'b/t*'"));
+    case.sh_ok("boltfs cat other b/text");
 }
 
 #[test]
@@ -264,6 +267,11 @@ fn a_guessed_prefix_or_depth_gets_the_command_that_lists() {
         (odd_keys, "ls db c --prefix 'a/[b]'", "'c/a%2F[b]c'"),
         (cluster, "ls db --prefix /registry/secr", ".etcd/registry/secrets/"),
         (cluster, "ls db .etcd --prefix /registry/secr", ".etcd/registry/secrets/"),
+        (odd_keys, "find db -name 'a/b*'", "c/a%2Fb"),
+        (odd_keys, "find db -name a%2Fb", "c/a%2Fb"),
+        ("echo v | boltfs put db c/50%25", "find db -name 50%", "c/50%25"),
+        ("boltfs mkdir db c/deep/er", "tree -d -L 1 db /c", "c/deep/"),
+        ("boltfs mkdir db c/deep/er", "tree -d -L 1 db ./c", "c/deep/"),
         ("", "tree -L 1 db", "b/ c/ d/"),
         ("", "tree db c -L1", "c/deep/"),
         ("", "tree db c/ -L 9", "c/deep/ c/deep/k"),

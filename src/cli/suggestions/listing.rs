@@ -1,16 +1,17 @@
 //! The commands that do what `ls --prefix` and `tree -L` ask for. Neither option exists.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
 use clap::Command;
 
 use super::options::operand_indices;
-use crate::cli::aliases::{is_database, key_name};
+use crate::cli::aliases::{inspect, is_database, key_name};
 use crate::cli::help::definition;
 use crate::fs::program::TREE;
 use crate::host::command_line::CommandLine;
 use crate::host::terminal::message::Note;
+use crate::ops::direct::path::{path_components, resolve_etcd_key};
 
 /// The parts of a command line with a guessed option.
 struct GuessedListing {
@@ -86,7 +87,11 @@ impl GuessedListing {
     /// Returns a plain `ls`, or `ls -R` with a filter on the number of names in a path.
     fn depth_hint(mut self, ls: &Command) -> Option<Note> {
         let levels: u8 = self.value.as_ref()?.parse().ok().filter(|&levels| levels > 0)?;
-        let above = self.path.as_ref().map_or(0, |path| Path::new(path).components().count());
+        let typed = OsStr::new(self.path.as_deref().unwrap_or_default());
+        // `ls` prints an etcd key below `.etcd`.
+        let printed =
+            inspect(Path::new(&self.database), |store| Some(resolve_etcd_key(store, typed)));
+        let above = path_components(printed.as_deref().unwrap_or(typed)).len();
         let parents = above + usize::from(levels) - 1;
         // In tree(1), `-d` lists only directories.
         let only_buckets = self.options.extract_if(.., |option| option == "-d").count() > 0;
