@@ -251,3 +251,13 @@ fn a_match_in_a_value_that_was_not_decoded_gets_a_hint() {
            grep 'add --decoded' msgs"#,
     );
 }
+
+#[test]
+fn a_refusal_of_files_without_match_keeps_the_hint_on_binary_values() {
+    let output = Case::new().sh_ok(
+        r#"printf '{"u":"a\\/n"}' | boltfs put -p db c/escaped
+           printf 'a/n\n%.0s' {1..99} | gzip | boltfs put --raw db c/packed
+           not 2 boltfs grep -L db a/n c"#,
+    );
+    assert!(output.stderr.contains("add --decoded"), "{output}");
+}
