@@ -33,6 +33,7 @@ mod owners;
 mod paths;
 mod pipes;
 mod printer;
+#[cfg(feature = "mount")]
 mod progress;
 mod ranges;
 #[path = "../released/program.rs"]

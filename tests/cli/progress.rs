@@ -1,6 +1,12 @@
 //! The progress line of bulk edits, at a pseudo-terminal. Each test holds a command back until the line
 //! is due, so that the speed of the machine does not matter.
 
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader, Write};
+
+use rustix::fs::{Mode, OFlags};
+use rustix::pty::{OpenptFlags, openpt, ptsname, unlockpt};
+
 use crate::common::case::Case;
 use crate::common::{Node, Oracle};
 
@@ -21,7 +27,7 @@ fn log() -> Case {
 
 /// Runs `line` at a terminal. Returns the output, which the file `screen` has meanwhile.
 fn at_terminal(case: &Case, line: &str) -> String {
-    std::fs::write(case.join("line"), line).unwrap();
+    fs::write(case.join("line"), line).unwrap();
     case.sh_ok("script -qefc 'bash line' screen").text()
 }
 
@@ -67,7 +73,7 @@ fn a_dry_run_from_a_pipe_shows_each_phase() {
     let screen =
         at_terminal(&log(), &format!("{} | boltfs load -n db >list", until_shown("lines")));
     assert_shows(&screen, &["reading standard input: ", "staging edits", "reviewing edits"]);
-    assert!(screen.contains(" KiB\r"), "{screen:?}");
+    assert!(screen.contains(" KiB \r"), "{screen:?}");
 }
 
 // Proves U900.
@@ -105,13 +111,41 @@ fn no_line_goes_to_a_file_or_disturbs_typed_input() {
     let case = log();
     let output = case.sh_ok(&format!("{} boltfs load -n db lines", delaying("read", "lines")));
     assert!(!output.stderr.contains('\r'), "{output}");
-    let typed = case.sh_ok(
-        "touch screen
-         { until grep -q Ctrl-D screen; do sleep 0.1; done; sleep 0.7; cat lines; printf '\\4'; } |
-             script -qefc 'stty -echo; boltfs load db' screen",
-    );
-    assert!(!typed.text().contains("reading"), "{typed}");
+
+    // script(1) can lose a part of a long input.
+    let master = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC).unwrap();
+    unlockpt(&master).unwrap();
+    let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
+    let slave =
+        rustix::fs::open(ptsname(&master, Vec::new()).unwrap(), flags, Mode::empty()).unwrap();
+    let line = "stty -echo; exec strace -o trace -P $(tty) \
+        -e inject=read:delay_enter=700ms:when=1 boltfs load db";
+    let mut load = case.command("bash");
+    load.args(["-c", line]).stdin(slave.try_clone().unwrap()).stderr(slave);
+    let mut child = load.spawn().unwrap();
+    drop(load);
+    let mut keyboard = File::from(master);
+    let mut screen = BufReader::new(keyboard.try_clone().unwrap()).lines().map(Result::unwrap);
+    assert!(screen.any(|line| line.contains("Ctrl-D")));
+    keyboard.write_all(&fs::read(case.join("lines")).unwrap()).unwrap();
+    keyboard.write_all(b"\x04").unwrap();
+    let next_line = screen.next().unwrap();
+    assert!(!next_line.contains("reading"), "{next_line:?}");
+    assert!(child.wait().unwrap().success());
     assert_eq!(case.value("log", "entry-of-the-log-05000").as_deref(), Some("new"));
+}
+
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn writing_goes_on_in_bytes_after_the_values() {
+    let case = log();
+    // The commit copies this neighbor of the last key.
+    case.sh_ok("head -c 6M /dev/zero | boltfs put --force db log/z");
+    let line = format!(
+        "{} | strace -o trace -P \"$PWD/db\" -e inject=pwrite64:delay_enter=200ms boltfs load db",
+        until_shown("lines")
+    );
+    assert_shows(&at_terminal(&case, &line), &["writing db: 100 %", "writing db: 6."]);
 }
 
 #[test]

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use crate::bolt::{DbFile, Disk, Map};
 use crate::fs::store::Store;
 use crate::host::file::space::Room;
-use crate::host::terminal::progress::Phase;
+use crate::host::terminal::progress::{Completed, Phase};
 
 /// Granularity of the copy-on-write, in bytes.
 const BLOCK: usize = 4096;
@@ -228,10 +228,16 @@ impl Store {
         &'a self,
         disk: &'a DbFile,
     ) -> ProgressDisk<'a, impl FnMut(u64, u64) -> io::Result<()> + Send> {
+        /// The bytes that a commit may write beyond its values before their share says nothing.
+        const MAX_OVERHEAD: u64 = 4 << 20;
         let total_bytes = self.vfs.bytes_to_write();
         let mut show_progress = self.progress.of(Phase::Writing);
         ProgressDisk::new(disk, total_bytes, move |written_bytes, total_bytes| {
             show_progress(written_bytes, total_bytes);
+            // For small values and deletions, the keys and the neighbors take most of the pages.
+            if written_bytes > total_bytes.saturating_add(MAX_OVERHEAD) {
+                self.progress.report(Phase::Writing, Completed::Bytes(written_bytes));
+            }
             Ok(())
         })
     }

@@ -84,7 +84,8 @@ impl fmt::Display for Completed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
             Completed::Percent(percent) => write!(f, "{percent} %"),
-            Completed::Bytes(bytes) => f.write_str(&size(bytes)),
+            // The source of a pipe may print a message after this line.
+            Completed::Bytes(bytes) => write!(f, "{} ", size(bytes)),
             Completed::Entries(count) => write!(f, "{count} entries"),
         }
     }
