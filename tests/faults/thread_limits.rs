@@ -1,12 +1,13 @@
 //! A thread that only adds speed is optional.
 
 use crate::common::Oracle;
-use crate::common::case::Case;
+use crate::common::case::{Case, assert_failed};
 use crate::common::process::needs_root;
 use crate::corruption::read_errors::all_commands::command_lines;
 
-/// The commands that need a mount, or start another program.
-const WITH_PROCESSES: [&str; 4] = ["commit", "umount", "edit", "etcd shell"];
+/// The commands that need a mount, another program, or an export. An export needs the thread that
+/// cleans up after a signal.
+const WITH_THREADS: [&str; 6] = ["export", "apply", "commit", "umount", "edit", "etcd shell"];
 
 /// Returns a case whose database `intact` is large enough for a parallel check and a parallel search.
 fn large_database() -> Case {
@@ -40,7 +41,7 @@ fn each_command_works_without_a_second_thread_as_root() {
         (output, Oracle::shared().dump(&case.db()).unwrap().count())
     };
     let mut successes = 0;
-    for (_, lines) in command_lines().filter(|(command, _)| !WITH_PROCESSES.contains(command)) {
+    for (_, lines) in command_lines().filter(|(command, _)| !WITH_THREADS.contains(command)) {
         let (expected, expected_counts) = run("", lines);
         let (limited, counts) = run("--nproc=1", lines);
         assert_eq!(limited.code(), expected.code(), "{lines}: {}", limited.stderr);
@@ -48,7 +49,8 @@ fn each_command_works_without_a_second_thread_as_root() {
         assert_eq!(counts, expected_counts, "{lines}");
         successes += usize::from(limited.is_success());
     }
-    assert!(successes >= 40, "{successes}");
+    assert!(successes >= 38, "{successes}");
+    assert_failed(&run("--nproc=1", "boltfs export db out").0, 1, "ulimit -u");
 }
 
 // Proves U901.

@@ -6,6 +6,7 @@ use std::thread::{self, Scope};
 use super::edit_notes::{CommitNotes, Inspection, NoteCollector, inspection_failed};
 use crate::fs::store::Store;
 use crate::fs::vfs::StagedSnapshot;
+use crate::host::process::limits::is_address_space_limited;
 use crate::host::process::panic_message;
 use crate::host::terminal::progress::{Phase, ProgressReporter};
 use crate::value::warning::Warning;
@@ -59,12 +60,16 @@ impl Store {
         let progress = Arc::new(ProgressReporter::default());
         let of_surveyor = Arc::clone(&progress);
         let survey = move || self.survey(staged, &of_surveyor);
-        let surveyor = thread::Builder::new().spawn_scoped(scope, survey);
+        let surveyor = if is_address_space_limited() {
+            None
+        } else {
+            thread::Builder::new().spawn_scoped(scope, survey).ok()
+        };
         move || match surveyor {
-            Ok(surveyor) => progress
+            Some(surveyor) => progress
                 .shown_in(&self.progress, || surveyor.join())
                 .unwrap_or_else(|panic| inspection_failed(panic_message::of(&*panic))),
-            Err(_) => self.survey(staged, &self.progress),
+            None => self.survey(staged, &self.progress),
         }
     }
 
