@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use boltfs::bolt::{self, Disk};
+use boltfs::fs::journal::JournalReader;
 use boltfs::fs::vfs::Error;
 
 use crate::common::fs::{Fs, bucket, tree, value};
@@ -383,8 +384,11 @@ fn a_whole_value_is_journaled_like_a_truncation_and_a_write() {
                     assert_eq!(put.is_ok(), in_steps.save(path, bytes).is_ok(), "{path}");
                 }
             }
-            let journal = |fs: &Fs| fs.journal().map(|disk| disk.bytes());
-            assert!(journal(&at_once) == journal(&in_steps), "the journals differ");
+            let journals = [&at_once, &in_steps].map(|fs| fs.journal().map(|disk| disk.bytes()));
+            let [actual, expected] = journals.each_ref().map(|journal| {
+                journal.as_ref().map(|bytes| Vec::from_iter(JournalReader::new(bytes).unwrap()))
+            });
+            assert_eq!(actual, expected);
             assert_eq!(at_once.pending(), in_steps.pending());
         }
     });

@@ -212,7 +212,7 @@ impl Vfs {
     }
 
     /// Sets the content of the new or existing `key` in `dir`, which may be the root, as one edit.
-    /// The journal gets the records of a truncation or a creation, and of a write. No time is
+    /// The journal gets a truncation or a creation, and a write, in one record. No time is
     /// updated, because only commands without a mount call this function.
     ///
     /// # Errors
