@@ -75,6 +75,7 @@ impl RmArgs {
             None => Vec::new(),
         };
         let listed = path_list::parse(&list, if self.null { 0 } else { b'\n' })?;
+        drop(list);
         let mut source = self.exact.applied_to(self.source.source());
         source.view.stored_sizes = true;
         self.edit.run(&source, |store| remove(store, &self.paths, &listed, options))

@@ -63,7 +63,7 @@ impl Vfs {
     /// [`Error::NameTooLong`], [`Error::Invalid`] for a name that is not canonical.
     pub fn create(&self, dir: Ino, name: &[u8], mode: u32, uid: u32, gid: u32) -> Result<Attr> {
         let dir = self.dir_to_edit(dir, name);
-        self.create_node(dir, EntryRef::Name(name), NodeKind::File, Access { mode, uid, gid })
+        self.create_node(dir, EntryRef::Name(name), NodeKind::File, Some(Access { mode, uid, gid }))
     }
 
     /// Creates an empty directory: a bucket.
@@ -72,23 +72,29 @@ impl Vfs {
     /// As [`create`](Self::create), but buckets are allowed in the root.
     pub fn mkdir(&self, dir: Ino, name: &[u8], mode: u32, uid: u32, gid: u32) -> Result<Attr> {
         let dir = self.dir_to_edit(dir, name);
-        self.create_node(dir, EntryRef::Name(name), NodeKind::Directory, Access { mode, uid, gid })
+        self.create_node(
+            dir,
+            EntryRef::Name(name),
+            NodeKind::Directory,
+            Some(Access { mode, uid, gid }),
+        )
     }
 
     /// Creates the empty file or directory `key` in `dir`, with the mount's default mode and owner.
     pub(super) fn make_key(&self, dir: Ino, key: &[u8], kind: NodeKind) -> Result<Ino> {
         let Attrs { mode, uid, gid, .. } = self.initial_attrs(kind);
         let access = Access { mode: mode.into(), uid, gid };
-        Ok(self.create_node(dir, EntryRef::Key(key), kind, access)?.ino)
+        Ok(self.create_node(dir, EntryRef::Key(key), kind, Some(access))?.ino)
     }
 
-    /// Creates the empty file or directory `entry_ref` in `dir`.
+    /// Creates the empty file or directory `entry_ref` in `dir`. Without `access`, the node has the
+    /// initial attributes, which take no memory.
     fn create_node(
         &self,
         dir: Ino,
         entry_ref: EntryRef<'_>,
         kind: NodeKind,
-        access: Access,
+        access: Option<Access>,
     ) -> Result<Attr> {
         if entry_ref.is_fixed(dir) {
             return Err(Error::Exists);
@@ -122,14 +128,15 @@ impl Vfs {
             })
         })?;
         edit.copy_up(copy_ups);
-        let attrs = new_attrs(&edit, dir, kind, access);
+        let attrs = access.map(|access| new_attrs(&edit, dir, kind, access));
         let node = StagedNode {
             content: (kind == NodeKind::File).then(Arc::default),
-            attrs: Some(Box::new(attrs)),
+            attrs: attrs.map(Box::new),
             ..StagedNode::new(kind)
         };
         let ino = entry.add_to(&mut edit, node);
         self.touch(&mut edit, dir, NodeKind::Directory);
+        let attrs = attrs.unwrap_or_else(|| self.initial_attrs(kind));
         Ok(Attr { ino, kind, size: 0, attrs, nlink: 1, volatile: false })
     }
 
@@ -207,7 +214,7 @@ impl Vfs {
     pub fn bucket_by_key(&self, dir: Ino, key: &[u8]) -> Result<Ino> {
         match self.find_key(dir, key)? {
             Some(ino) => Ok(ino),
-            None => self.make_key(dir, key, NodeKind::Directory),
+            None => Ok(self.create_node(dir, EntryRef::Key(key), NodeKind::Directory, None)?.ino),
         }
     }
 
