@@ -137,19 +137,6 @@ fn no_line_goes_to_a_file_or_disturbs_typed_input() {
 
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn writing_goes_on_in_bytes_after_the_values() {
-    let case = log();
-    // The commit copies this neighbor of the last key.
-    case.sh_ok("head -c 6M /dev/zero | boltfs put --force db log/z");
-    let line = format!(
-        "{} | strace -o trace -P \"$PWD/db\" -e inject=pwrite64:delay_enter=200ms boltfs load db",
-        until_shown("lines")
-    );
-    assert_shows(&at_terminal(&case, &line), &["writing db: 100 %", "writing db: 6."]);
-}
-
-#[test]
-#[ignore = "slow: scripts/test --all"]
 fn a_slow_write_is_not_blamed_on_the_check() {
     let case = log();
     // A file of this size is checked by the commit, which has one leaf to read.

@@ -246,9 +246,35 @@ impl Store {
 #[cfg(test)]
 mod tests {
     use std::fs;
+    use std::sync::{Arc, mpsc};
 
     use super::*;
-    use crate::fs::database::OpenMode;
+    use crate::fs::commit::destination::Destination;
+    use crate::fs::database::doubt::DatabaseDoubts;
+    use crate::fs::database::{self, OpenMode};
+    use crate::fs::store::StoreRole;
+
+    #[test]
+    fn progress_goes_on_in_bytes_beyond_the_estimate() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("db");
+        let opened = database::create(&path).unwrap().open(&path, Default::default()).unwrap();
+        let (view, doubts) = (Default::default(), DatabaseDoubts::about(&path));
+        let store = Store::new(view, Destination::DryRun, StoreRole::Command, opened, doubts, None)
+            .unwrap();
+        let file = DbFile::from_file(tempfile::tempfile().unwrap(), &path);
+        let (sender, reports) = mpsc::channel();
+        store.progress.during(
+            Arc::new(move |_, completed| sender.send(completed).unwrap()),
+            || {
+                let disk = store.with_progress(&file);
+                for _ in 0..2 {
+                    disk.write_all_at(&vec![0; 3 << 20], 0).unwrap();
+                }
+            },
+        );
+        assert_eq!(Vec::from_iter(reports), [Completed::Percent(100), Completed::Bytes(6 << 20)]);
+    }
 
     #[test]
     fn writes_are_read_back_and_the_file_is_unchanged() {
