@@ -90,3 +90,37 @@ fn a_joined_member_starts_as_itself_with_the_peer_url_that_it_got_after_the_back
     assert_contains(&etcd.ask(&["member", "list"]), &format!(", m1, {}, ", cluster.peers[1]));
     assert_contains(&etcd.ask(&["get", "/k"]), "saved");
 }
+
+// Proves K722.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_cluster_that_has_replaced_every_member_of_the_backup_is_not_foreign() {
+    let cluster = Cluster::new(&[]);
+    let backup = cluster.case.join("backup.db");
+    let first = cluster.start(0);
+    first.ask(&["put", "/k", "saved"]);
+    first.ask(&["snapshot", "save", backup.to_str().unwrap()]);
+    first.stop();
+    // The restore gives `m0` a new ID.
+    cluster.sh("boltfs etcd restore backup.db m0");
+    let members = cluster.grow(cluster.start(0));
+    members[1].ask(&["put", "/k", "later"]);
+    // A snapshot commits the database.
+    members[1].ask(&["snapshot", "save", cluster.case.join("later.db").to_str().unwrap()]);
+    drop(members);
+    cluster.sh("mv m1 killed");
+
+    for options in [String::new(), format!("--name m1 --peer-url {}", cluster.peers[1])] {
+        cluster.sh("rm -rf m1; cp -a --sparse=always killed m1");
+        let report = cluster.sh(&format!("boltfs etcd restore backup.db m1 {options}"));
+        assert_contains(&report, "on each other member, stop etcd");
+        let etcd = cluster.start(1);
+        assert_contains(&etcd.ask(&["member", "list"]), &format!(", m1, {}, ", cluster.peers[1]));
+        assert_contains(&etcd.ask(&["get", "/k"]), "saved");
+    }
+
+    let other = grown_cluster("2-voter");
+    let report = other.sh_ok(&format!("boltfs etcd restore '{}' m1", backup.display())).stderr;
+    assert_contains(&report, "another cluster");
+    assert_eq!(only_member(&other, "m1"), ("m0".to_owned(), cluster.peers[0].clone()));
+}
