@@ -1,5 +1,5 @@
-//! Damage that leaves every record of etcd's database readable: a wrong page header, or a bad
-//! sector inside a Kubernetes object.
+//! Damage that leaves records of etcd's database readable: a wrong page header, or a bad sector
+//! that begins inside a value.
 
 use serde_json::Value;
 
@@ -108,6 +108,34 @@ fn the_bad_object_of_a_client_leads_to_its_removal() {
         assert_contains(first_hint(&report), "remove the objects");
         dirs.sh("rm -rf d/member.old-*");
     }
+}
+
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_value_in_which_a_bad_sector_begins_is_doubtful_and_no_other() {
+    let changes: [fn(&mut [u8]); 4] = [
+        |page| page[1024..1536].fill(0),
+        |page| page[1024..1536].fill(0xff),
+        |page| page[1536..2048].fill(0x5a),
+        // One bit in the separator of a record's key.
+        |page| *page[1024..].iter_mut().find(|byte| **byte == b'_').unwrap() ^= 1,
+    ];
+    let mut garbled_count = 0;
+    for change in changes {
+        let (dirs, source, d) = small_etcd(Recent);
+        // The WAL lacks this key. A defragmented file has no other copy of its page.
+        dirs.sh("boltfs compact d/member/snap/db --in-place");
+        d.change_pages_with("value102-", change);
+        let report = dirs.exits(1, "repair d");
+        let doubtful = report.lines().find(|line| line.contains("doubtful: ")).unwrap_or_default();
+        for (key, served) in &dirs.keys_served("d") {
+            let is_garbled = served.value != source.keys[key].value;
+            let name = String::from_utf8_lossy(key.as_ref());
+            assert_eq!(doubtful.contains(&*name), is_garbled, "{name}: {report}");
+            garbled_count += usize::from(is_garbled);
+        }
+    }
+    assert!(garbled_count >= 2, "{garbled_count}");
 }
 
 // Proves K703.

@@ -31,7 +31,7 @@ pub struct PageRecord<'a> {
     pub record: Record<'a>,
     /// The B+tree of the newest root has the record.
     pub is_in_tree: bool,
-    /// The value may be damaged: it has a page of zeros, or copies differ.
+    /// The value may be damaged: it has a page of zeros or a bad sector, or copies differ.
     pub is_suspect: bool,
     pub origin: RecordOrigin,
     pub removal: Removal,

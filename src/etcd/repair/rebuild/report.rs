@@ -22,7 +22,7 @@ pub enum KeyDoubt {
     /// The record seems to have been compacted.
     #[error("left out: probably deleted, but no deletion was found")]
     LeftOut,
-    /// An overflow page of the value may be stale.
+    /// An overflow page of the value may be stale, or one of its sectors is bad.
     #[error("a part of the value may be damaged")]
     Value,
     /// The WAL and the B+tree disagree.
