@@ -207,7 +207,8 @@ fn a_changed_value_is_not_called_a_missing_write() {
     dirs.sh("LC_ALL=C sed -i s/value110-/VALUE110-/g d/member/snap/db");
     let refusal = exits_unchanged(&dirs.case, "d", 1, "repair d --from early.snapshot");
     assert!(!refusal.contains("lacks writes"), "{refusal}");
-    dirs.sh(printed_command(&refusal, "boltfs etcd restore"));
+    let first_hint = refusal.lines().find(|line| line.starts_with("hint: ")).expect(&refusal);
+    dirs.sh(printed_command(first_hint, "boltfs etcd restore"));
     assert_exact(&source.keys, &dirs.keys_served("d"));
 }
 
