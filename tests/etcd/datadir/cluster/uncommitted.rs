@@ -75,6 +75,9 @@ fn the_advice_brings_a_skipped_write_back_after_the_member_is_replaced() {
     for damage in ["true", "rm m0/member/snap/db"] {
         let report = skip_write(&format!("{damage}; boltfs repair m0 --force-new-cluster"));
         assert_eq!(report.matches("--include-uncommitted").count(), 1, "{report}");
+        let file = cluster.sh("cat m0/repair-*.txt");
+        let first_mention = file.lines().find(|line| line.contains("--include-uncommitted"));
+        assert_contains(first_mention.expect(&file), "member.old-");
         let report = run(advised_command(&report, "skipped requests, before etcd starts: "));
         cluster.sh(advised_command(&report, "put the result in place: "));
         assert!(is_served(), "{report}");
