@@ -140,6 +140,11 @@ fn deny_requests_after_a_gap(in_gap: fn(&Gateway)) -> DataDirs {
     let app = json!({"permType": "READWRITE", "key": text("/app/"), "range_end": text("/app0")});
     call(&root, "auth/role/grant", json!({"name": "app", "perm": app}));
     call(&root, "auth/user/grant", json!({"user": "guest", "role": "app"}));
+    // After a change of its users, the read buffer of etcd 3.5 can return an outdated root user.
+    etcd.stop();
+    let etcd = dirs.start("d");
+    let anonymous = Gateway::new(&etcd);
+    let root = anonymous.log_in("root", "pw").expect("root");
     let backup = dirs.case.join("nightly.db");
     let backup = backup.to_str().unwrap();
     etcd.ask(&["--user=root:pw", "snapshot", "save", backup]);
