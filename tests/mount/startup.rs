@@ -181,3 +181,16 @@ fn a_new_database_is_locked_until_it_is_mounted() {
     assert!(!case.join("new").exists(), "{output}");
     assert_failed(&case.boltfs(&["new", "mnt"]), 1, "new does not exist");
 }
+
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_warning_for_the_next_command_misses_the_output_of_the_mount_as_root() {
+    needs_root!();
+    // The first lookup of `.etcd` warns of encrypted objects. The delay holds back each redirection.
+    Case::cluster().sh_ok(
+        "strace -f -o trace -e trace=/^dup -e inject=/^dup:delay_enter=300ms sh -c \
+             'boltfs db mnt; ls mnt/.etcd; boltfs umount mnt' 2>messages
+         grep 'nothing to commit' messages
+         not grep Secrets messages",
+    );
+}

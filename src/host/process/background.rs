@@ -134,12 +134,17 @@ pub fn detach_and_report() -> io::Result<()> {
     let _ = rustix::process::setsid();
     std::env::set_current_dir("/")?;
     let null = std::fs::OpenOptions::new().read(true).write(true).open("/dev/null")?;
-    io::stdout().write_all(LIVE)?;
-    io::stdout().flush()?;
-    rustix::stdio::dup2_stdin(&null)?;
-    rustix::stdio::dup2_stdout(&null)?;
+    // The user's next command can cause a warning as soon as the parent has the report.
+    let stderr = rustix::io::fcntl_dupfd_cloexec(io::stderr(), 0);
     if !io::stderr().is_terminal() {
         rustix::stdio::dup2_stderr(&null)?;
     }
+    if let Err(e) = io::stdout().write_all(LIVE).and_then(|()| io::stdout().flush()) {
+        // If standard error cannot be restored, only the message is missing.
+        let _ = stderr.and_then(rustix::stdio::dup2_stderr);
+        return Err(e);
+    }
+    rustix::stdio::dup2_stdin(&null)?;
+    rustix::stdio::dup2_stdout(&null)?;
     Ok(())
 }
