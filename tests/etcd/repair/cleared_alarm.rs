@@ -119,6 +119,24 @@ fn without_a_database_the_later_puts_are_reported_and_can_be_kept() {
     assert_exact(&truth, &dirs.keys_served("lost"));
 }
 
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_restore_in_place_says_to_go_back_before_the_later_puts_can_be_kept() {
+    let dirs = with_alarm(0);
+    clear_in_database(&dirs);
+    let truth = keep_writing(&dirs);
+    dirs.sh("rm d/member/snap/db");
+    let warning = "go back before you repeat";
+    let elsewhere = dirs.exits(1, "etcd restore nightly.db restored --wal d");
+    assert!(!elsewhere.contains(warning), "{elsewhere}");
+
+    let report = dirs.exits(1, "etcd restore nightly.db d --wal d");
+    assert_contains(&report, warning);
+    dirs.sh(printed_after(&report, "stop etcd and run"));
+    dirs.exits(1, "etcd restore nightly.db d --wal d --keep-later");
+    assert_eq!(wrong_values(&truth, &dirs.keys_served("d")), [""; 0]);
+}
+
 // Proves K453, K506.
 #[test]
 #[ignore = "slow: scripts/test --all"]
