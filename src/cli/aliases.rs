@@ -9,7 +9,8 @@ use std::path::Path;
 
 use super::programs::program_of;
 use crate::bolt::meta::MAGIC;
-use crate::etcd::open;
+use crate::etcd::{is_etcd, open};
+use crate::fs::program::TREE;
 use crate::fs::store::Store;
 use crate::host::command_line::CommandLine;
 use crate::host::terminal::message::Note;
@@ -93,6 +94,8 @@ const WRITE: &str = "set write";
 const REMOVE: &str = "del delete remove";
 const UNDO: &str = "revert rollback";
 const RESTORE: &str = "boltfs dump {DB} {FROM} | boltfs load {LOADED}";
+/// A dump has no keys of etcd.
+const RESTORE_ETCD: &str = "boltfs ls -R --json {ETCD} {ETCD_KEY} | boltfs load {TARGET}";
 const COPY: &str =
     r#"boltfs --raw {DB} -- sh -c 'cd "$BOLTFS_MOUNT" && cp -a "./$0" "./$1"' {FROM} {TO}"#;
 const COPY_ACROSS: &str = "mkdir -p from to && boltfs -r --raw {DB} from -- boltfs --raw {TARGET} to -- \
@@ -109,6 +112,11 @@ pub const GUESSES: &[Guess] = &[
     guess(READ, "DB", "print all keys and values", "boltfs dump {DB}", "cat"),
     guess("search", "DB WORD", "search the values", "boltfs grep {DB} {WORD}", "grep"),
     guess("search", "WORD DB", "search the values", "boltfs grep {DB} {WORD}", "grep"),
+    // A listing of the top level omits `.etcd`.
+    guess("find", "ETCD WORD", "search the paths",
+        "boltfs ls -R {ETCD} . .etcd | grep -F -e {WORD}", "ls"),
+    guess("find", "ETCD -name GLOB", "search the names",
+        "boltfs ls -R {ETCD} . .etcd | grep -E {GLOB}", "ls"),
     guess("find", "DB WORD", "search the paths", "boltfs ls -R {DB} | grep -F -e {WORD}", "ls"),
     guess("find", "DB -name GLOB", "search the names", "boltfs ls -R {DB} | grep -E {GLOB}", "ls"),
     guess("find", "DB BUCKET -name GLOB", "search the names",
@@ -128,6 +136,10 @@ pub const GUESSES: &[Guess] = &[
     guess(REMOVE, "DB BUCKET", "remove the bucket and its keys", "boltfs rm -r {DB} {BUCKET}",
         "rm"),
     guess("rename move", "DB FROM TO", "rename it", "boltfs mv {DB} {FROM} {TO}", "mv"),
+    guess("copy cp", "ETCD TARGET ETCD_KEY", "copy it into the other database", RESTORE_ETCD,
+        "load"),
+    guess("copy cp", "ETCD ETCD_KEY TARGET", "copy it into the other database", RESTORE_ETCD,
+        "load"),
     guess("copy cp", "DB LOADED FROM", "copy it into the other database", RESTORE, "load"),
     guess("copy cp", "DB FROM LOADED", "copy it into the other database", RESTORE, "load"),
     guess("copy cp", "DB FROM TARGET TO", "copy it into the other database", COPY_ACROSS, "load"),
@@ -237,6 +249,8 @@ fn is_valid_operand(name: &str, argument: &OsStr) -> bool {
     let is_export = || path.join(".boltfs/origin").exists();
     match name {
         "DB" => is_database(path),
+        "ETCD" => is_etcd_database(path),
+        "ETCD_KEY" => (path.has_root() || path.starts_with(TREE)) && !is_database(path),
         "TARGET" => is_certainly_database(path),
         // `load` creates its database. Only the extension tells a new one from a new bucket.
         "LOADED" => {
@@ -325,6 +339,12 @@ pub fn is_certainly_database(path: &Path) -> bool {
         start.get(PAGE_HEADER_LEN..).is_some_and(|meta| meta.starts_with(&MAGIC.to_le_bytes()))
     };
     is_database(path) && (path.is_dir() || read_start(path).is_some_and(has_magic))
+}
+
+/// Returns true if `path` is an etcd data directory, or a database that etcd has written.
+pub fn is_etcd_database(path: &Path) -> bool {
+    is_certainly_database(path)
+        && (path.is_dir() || open::peek(path).is_some_and(|state| is_etcd(&state)))
 }
 
 /// Returns true if the file begins with text, which not even a damaged database does.

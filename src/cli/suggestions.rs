@@ -19,7 +19,6 @@ use clap::Command;
 
 use super::aliases::{self, is_certainly_database, is_database, is_text_file, see_help};
 use super::help::definition;
-use crate::etcd::{is_etcd, open};
 use crate::fs::program::TREE;
 use crate::host::command_line::CommandLine;
 use crate::host::terminal::message::{Message, Note};
@@ -291,7 +290,7 @@ fn unknown_command(args: &[OsString]) -> Option<Note> {
 
 /// Returns the hint for `boltfs log DB`. Only etcd keeps a history in its database.
 fn history_hint(database: &Path) -> Note {
-    if database.is_dir() || open::peek(database).is_some_and(|state| is_etcd(&state)) {
+    if aliases::is_etcd_database(database) {
         Note::hint("to list the changes of etcd's keys").run(CommandLine::on("etcd log", database))
     } else {
         Note::hint("to see the commits that can be undone").run(CommandLine::on("undo", database))

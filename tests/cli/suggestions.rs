@@ -15,6 +15,13 @@ const KILLED: &str = "boltfs db mnt
     flock db true
     not boltfs umount mnt";
 const LINES: &str = r#"echo '{"path":"b/text","text":"new"}' >lines"#;
+const CLUSTER: &str = concat!("cp '", env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db' db");
+const LOST_SECRETS: &str = concat!(
+    "cp '",
+    env!("CARGO_MANIFEST_DIR"),
+    "/examples/cluster.db' backup; cp backup db; boltfs rm -r db /registry/secrets"
+);
+const HAS_SECRETS: &str = "boltfs ls db /registry/secrets";
 
 /// One row for each entry of [`GUESSES`], in the same order: the setup, the operands, and the
 /// check. The output of the suggested command is in the file `out`.
@@ -28,6 +35,8 @@ const FORMS: &[(&str, &str, &str)] = &[
     ("", "db", "grep 'some text' out"),
     ("", "db 'me te'", "grep -x 'b/text:some text' out"),
     ("", "three db", "grep -x b/line:three out"),
+    (CLUSTER, "db ry/secr", "grep -x .etcd/registry/secrets/ out"),
+    (CLUSTER, "db -name '[ms]e*s'", "grep -x .etcd/registry/secrets/ out; grep -x members/ out"),
     ("", "db eep/", "grep -x c/deep/k out"),
     ("", "db -name '[!a-s]?x*'", "echo b/text | cmp - out"),
     ("", "db c -name 'de*'", "echo c/deep/ | cmp - out"),
@@ -42,6 +51,8 @@ const FORMS: &[(&str, &str, &str)] = &[
     ("", "db b/text c/deep/k", "not boltfs cat db b/text; not boltfs cat db c/deep/k"),
     ("", "db c", "not boltfs ls db c; boltfs ls db b"),
     ("", "db b/text b/moved", "not boltfs cat db b/text; boltfs cat db b/moved"),
+    (LOST_SECRETS, "backup db /registry/secrets", HAS_SECRETS),
+    (LOST_SECRETS, "backup .etcd/registry/secrets db", HAS_SECRETS),
     ("cp db backup; boltfs rm -r db b", "backup db b", "boltfs diff backup db"),
     ("cp db backup; boltfs rm db b/text", "backup b/text db", "boltfs diff backup db"),
     ("cp db backup", "backup c db e", "boltfs cat db e/deep/k; not test -e from"),
@@ -257,7 +268,6 @@ fn each_spelling_of_cp_gets_the_command_that_copies() {
 #[ignore = "slow: scripts/test --all"]
 fn a_guessed_prefix_or_depth_gets_the_command_that_lists() {
     let odd_keys = "for key in 'a%2F[b]c' a%2Fb; do echo v | boltfs put --exact db c/$key; done";
-    let cluster = concat!("cp '", env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db' db");
     for (before, args, listed) in [
         ("", "ls db b --prefix te", "b/text"),
         ("", "ls --prefix=te --limit 5 db b/", "b/text"),
@@ -265,8 +275,8 @@ fn a_guessed_prefix_or_depth_gets_the_command_that_lists() {
         ("", "ls --prefix db c/d", "c/deep/"),
         ("", "ls -R db c/d --prefix", "c/deep/k"),
         (odd_keys, "ls db c --prefix 'a/[b]'", "'c/a%2F[b]c'"),
-        (cluster, "ls db --prefix /registry/secr", ".etcd/registry/secrets/"),
-        (cluster, "ls db .etcd --prefix /registry/secr", ".etcd/registry/secrets/"),
+        (CLUSTER, "ls db --prefix /registry/secr", ".etcd/registry/secrets/"),
+        (CLUSTER, "ls db .etcd --prefix /registry/secr", ".etcd/registry/secrets/"),
         (odd_keys, "find db -name 'a/b*'", "c/a%2Fb"),
         (odd_keys, "find db -name a%2Fb", "c/a%2Fb"),
         ("echo v | boltfs put db c/50%25", "find db -name 50%", "c/50%25"),
