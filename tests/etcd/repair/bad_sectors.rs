@@ -106,6 +106,7 @@ fn the_bad_object_of_a_client_leads_to_its_removal() {
     for status in [1, 0] {
         let report = exits_unchanged(&dirs.case, "d", status, "repair d --from backup");
         assert_contains(first_hint(&report), "remove the objects");
+        assert!(!report.contains("not damaged"), "{report}");
         dirs.sh("rm -rf d/member.old-*");
     }
 }
