@@ -80,6 +80,8 @@ fn a_joined_member_starts_as_itself_with_the_peer_url_that_it_got_after_the_back
     cluster.peers[1] = free_url();
     let id = own.split(',').next().unwrap();
     members[1].ask(&["member", "update", id, "--peer-urls", &cluster.peers[1]]);
+    // Until the next write, the files of etcd 3.4 may not show that the update is committed.
+    members[1].ask(&["put", "/k", "later"]);
     // A snapshot commits the database.
     members[1].ask(&["snapshot", "save", cluster.case.join("later.db").to_str().unwrap()]);
     drop(members);
@@ -122,5 +124,48 @@ fn a_cluster_that_has_replaced_every_member_of_the_backup_is_not_foreign() {
     let other = grown_cluster("2-voter");
     let report = other.sh_ok(&format!("boltfs etcd restore '{}' m1", backup.display())).stderr;
     assert_contains(&report, "another cluster");
-    assert_eq!(only_member(&other, "m1"), ("m0".to_owned(), cluster.peers[0].clone()));
+    assert_eq!(only_member(&other, "m1"), identity(1));
+}
+
+/// Returns the peer URL in the `member add` of `report`, unless that has only a placeholder.
+fn added_peer_url(report: &str) -> Option<&str> {
+    let step = report.lines().find(|line| line.contains("member add"))?;
+    let (_, url) = step.split_once("--peer-urls=")?;
+    url.split_whitespace().next().filter(|&url| url != "URL")
+}
+
+// Proves K722.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn after_any_two_backups_a_member_keeps_its_identity_and_adds_only_its_peers() {
+    const BACKUPS: [&str; 5] = ["fresh", "early", "replaced", "foreign-one", "foreign-two"];
+    let case = grown_cluster("3-whole");
+    let [second, third] = [1, 2].map(|number| member_id(&case, number));
+    let source = env!("CARGO_MANIFEST_DIR");
+    case.sh_ok(&format!(
+        r#"cp '{source}/examples/cluster.db' foreign-one.db
+           cp '{source}/tests/fixtures/etcd-sample.db' foreign-two.db
+           cp fresh.db early.db; boltfs rm --force early.db members/{second} members/{third}
+           cp fresh.db replaced.db
+           printf '{{"id":1,"peerURLs":["http://gone:1"],"name":"gone"}}' |
+               boltfs put --force replaced.db members/1"#
+    ));
+    for number in [0, 1] {
+        let peers: Vec<_> = (0..3).filter(|&other| other != number).map(peer_url).collect();
+        for (first, second) in BACKUPS.into_iter().flat_map(|it| BACKUPS.map(|next| (it, next))) {
+            case.sh_ok(&format!("rm -rf d; cp -a --sparse=always m{number} d"));
+            for (round, backup) in [first, second].into_iter().enumerate() {
+                let report = case.sh_ok(&format!("boltfs etcd restore {backup}.db d")).stderr;
+                let context = format!("m{number}, {first}, {second}: {report}");
+                assert_eq!(only_member(&case, "d"), identity(number), "{context}");
+                assert!(report.contains("on each other member, stop etcd"), "{context}");
+                // After the first restore, only the backup lists other members.
+                match added_peer_url(&report) {
+                    Some("http://gone:1") => assert!(round > 0, "{context}"),
+                    Some(url) => assert!(peers.iter().any(|peer| peer == url), "{context}"),
+                    None => assert!(round > 0, "{context}"),
+                }
+            }
+        }
+    }
 }
