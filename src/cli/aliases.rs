@@ -117,6 +117,8 @@ pub const GUESSES: &[Guess] = &[
         "boltfs ls -R {ETCD} . .etcd | grep -F -e {WORD}", "ls"),
     guess("find", "ETCD -name GLOB", "search the names",
         "boltfs ls -R {ETCD} . .etcd | grep -E {GLOB}", "ls"),
+    guess("find", "ETCD ROOT -name GLOB", "search the names",
+        "boltfs ls -R {ETCD} . .etcd | grep -E {GLOB}", "ls"),
     guess("find", "DB WORD", "search the paths", "boltfs ls -R {DB} | grep -F -e {WORD}", "ls"),
     guess("find", "DB -name GLOB", "search the names", "boltfs ls -R {DB} | grep -E {GLOB}", "ls"),
     guess("find", "DB BUCKET -name GLOB", "search the names",
@@ -251,6 +253,7 @@ fn is_valid_operand(name: &str, argument: &OsStr) -> bool {
         "DB" => is_database(path),
         "ETCD" => is_etcd_database(path),
         "ETCD_KEY" => (path.has_root() || path.starts_with(TREE)) && !is_database(path),
+        "ROOT" => matches!(bytes, b"/" | b"." | b"./"),
         "TARGET" => is_certainly_database(path),
         // `load` creates its database. Only the extension tells a new one from a new bucket.
         "LOADED" => {

@@ -37,6 +37,7 @@ const FORMS: &[(&str, &str, &str)] = &[
     ("", "three db", "grep -x b/line:three out"),
     (CLUSTER, "db ry/secr", "grep -x .etcd/registry/secrets/ out"),
     (CLUSTER, "db -name '[ms]e*s'", "grep -x .etcd/registry/secrets/ out; grep -x members/ out"),
+    (CLUSTER, "db / -name secrets", "grep -x .etcd/registry/secrets/ out"),
     ("", "db eep/", "grep -x c/deep/k out"),
     ("", "db -name '[!a-s]?x*'", "echo b/text | cmp - out"),
     ("", "db c -name 'de*'", "echo c/deep/ | cmp - out"),
