@@ -169,3 +169,27 @@ fn after_any_two_backups_a_member_keeps_its_identity_and_adds_only_its_peers() {
         }
     }
 }
+
+// Proves K722.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_renamed_member_does_not_add_its_former_self() {
+    let foreign = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
+    for (history, size) in [("2-voter", 2), ("3-whole", 3)] {
+        let case = grown_cluster(history);
+        for (number, backup) in (0..size).flat_map(|it| [(it, "fresh.db"), (it, foreign)]) {
+            let restore = format!(
+                "rm -rf d; cp -a --sparse=always m{number} d
+                 boltfs etcd restore '{backup}' d --name new --peer-url http://new:1"
+            );
+            let report = case.sh_ok(&restore).stderr;
+            let peers = || (0..size).filter(|&other| other != number);
+            let added = added_peer_url(&report).expect(&report);
+            assert!(peers().any(|peer| peer_url(peer) == added), "m{number}: {report}");
+            let lacking = report.lines().find_map(|line| line.split_once("cluster lacks "));
+            let mut names: Vec<_> = lacking.expect(&report).1.split(", ").collect();
+            names.sort_unstable();
+            assert_eq!(names, peers().map(|peer| identity(peer).0).collect::<Vec<_>>());
+        }
+    }
+}
