@@ -229,7 +229,10 @@ impl Sequence<'_> {
         second.kill();
         let id = &answer["header"]["member_id"];
         call(&Gateway::new(first), "cluster/member/remove", json!({"ID": id}));
-        self.dirs.sh("rm -r two");
+        // A snapshot commits the database. If a kill left the learner in it, `etcd compact` would
+        // keep the alarm, as in any cluster of several members.
+        save(first, "committed");
+        self.dirs.sh("rm -r two committed");
     }
 }
 

@@ -202,6 +202,10 @@ fn a_wal_that_is_not_safe_to_continue_stays_unchanged() {
 #[ignore = "slow: scripts/test --all"]
 fn a_later_compaction_repeats_the_warning_until_its_cure_has_run() {
     let member = FullMember::with_alarms(1);
+    // etcd 3.4 stores its applied index only with a write. Until then, a replay raises the alarm.
+    let etcd = member.dirs.start("d");
+    etcd.ask(&["del", "/app/k004"]);
+    etcd.stop();
     member.dirs.sh("mv d/member/wal wal; boltfs etcd compact d; mv wal d/member/wal");
     let before = member.wal_bytes();
     let report = member.dirs.exits(0, "etcd compact d");
