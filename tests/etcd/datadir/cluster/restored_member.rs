@@ -174,22 +174,62 @@ fn after_any_two_backups_a_member_keeps_its_identity_and_adds_only_its_peers() {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_renamed_member_does_not_add_its_former_self() {
+    // `rename` restores into `d`, with a new name and a new peer URL.
+    const FUNCTIONS: &str = r#"
+        restore() { boltfs etcd restore "$1" d "${@:2}" 2>report; }
+        rename() { restore "$@" --name new --peer-url http://new:1; }"#;
+    const SCRIPTS: [&str; 9] = [
+        "rename fresh.db",
+        "rename foreign.db",
+        "rename d",
+        "restore foreign-one.db --name control-plane-1",
+        "restore fresh.db && rename fresh.db",
+        "rename fresh.db && rename fresh.db",
+        "rename fresh.db && restore fresh.db",
+        "rename fresh.db && restore fresh.db --name newer --peer-url http://newer:1",
+        // With --wal, the status is 1 if the other members may have later writes.
+        "rename fresh.db && { rename fresh.db --wal d/member.old-* || test $? = 1; }",
+    ];
     let foreign = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
     for (history, size) in [("2-voter", 2), ("3-whole", 3)] {
         let case = grown_cluster(history);
-        for (number, backup) in (0..size).flat_map(|it| [(it, "fresh.db"), (it, foreign)]) {
-            let restore = format!(
-                "rm -rf d; cp -a --sparse=always m{number} d
-                 boltfs etcd restore '{backup}' d --name new --peer-url http://new:1"
-            );
-            let report = case.sh_ok(&restore).stderr;
+        case.sh_ok(&format!(
+            "cp '{foreign}' foreign.db; cp foreign.db foreign-one.db
+             boltfs rm --force foreign-one.db members/dd212e7b59732e04"
+        ));
+        for (number, script) in (0..size).flat_map(|it| SCRIPTS.map(|script| (it, script))) {
+            let output = case.sh(&format!(
+                "{FUNCTIONS}
+                 rm -rf d; cp -a --sparse=always m{number} d
+                 trap 'cat report >&2' EXIT
+                 {script}"
+            ));
+            let context = format!("{history}, m{number}, {script}: {output}");
+            assert_eq!(output.code(), Some(0), "{context}");
+            let report = output.stderr;
             let peers = || (0..size).filter(|&other| other != number);
-            let added = added_peer_url(&report).expect(&report);
-            assert!(peers().any(|peer| peer_url(peer) == added), "m{number}: {report}");
+            match added_peer_url(&report) {
+                Some(url) => assert!(peers().any(|peer| peer_url(peer) == url), "{context}"),
+                // After the first restore, only the backup lists other members. It may lack names.
+                None => assert!(script.contains("&&"), "{context}"),
+            }
             let lacking = report.lines().find_map(|line| line.split_once("cluster lacks "));
-            let mut names: Vec<_> = lacking.expect(&report).1.split(", ").collect();
-            names.sort_unstable();
-            assert_eq!(names, peers().map(|peer| identity(peer).0).collect::<Vec<_>>());
+            let lacking: Vec<_> = lacking.expect(&context).1.split(", ").collect();
+            assert_eq!(lacking.len(), peers().count(), "{context}");
+            for (name, url) in peers().map(identity) {
+                assert!(lacking.iter().any(|it| *it == name || it.contains(&url)), "{context}");
+            }
         }
     }
+}
+
+// Proves K722.
+#[test]
+fn a_renamed_member_with_new_peers_adds_those_and_not_the_members_of_the_backup() {
+    let case = grown_cluster("3-whole");
+    let members = "new=http://new:1,peer=http://peer:1";
+    case.sh_ok(&format!("boltfs etcd restore fresh.db m0 --name new --initial-cluster {members}"));
+    let report = case.sh_ok("boltfs etcd restore fresh.db m0").stderr;
+    assert_eq!(added_peer_url(&report), Some("http://peer:1"), "{report}");
+    assert_contains(&report, "cluster lacks peer\n");
 }
