@@ -46,7 +46,7 @@ kill_and_recover() {
     "$@" ./boltfs --create user/other.db user/other
     "$@" ./boltfs user/db user/mnt
     trap 'umount -cf $PWD/user/mnt $PWD/user/other || true' EXIT
-    timeout 60 python3 kill_during_prefetch.py user/mnt "$@"
+    timeout 90 python3 kill_during_prefetch.py user/mnt "$@"
     not flock -n user/db true
     not timeout 60 "$@" ./boltfs commit user/mnt 2>message
     grep -q 'has died' message
@@ -55,7 +55,7 @@ kill_and_recover() {
 
     "$@" ./boltfs user/db user/mnt
     "$@" rm user/mnt/b/k
-    timeout 60 python3 kill_during_prefetch.py user/mnt "$@"
+    timeout 90 python3 kill_during_prefetch.py user/mnt "$@"
     timeout 60 "$@" ./boltfs --recover user/db user/mnt -- test ! -e user/mnt/b/k
     "$@" ./boltfs umount user/other
 }

@@ -49,8 +49,12 @@ def wait_until(condition):
 
 
 def wait_until_blocked(thread):
-    """Waits until the thread sleeps on the lock of a page."""
-    wait_until(lambda: re.search("folio_wait|folio_lock|lock_page|on_page", read(thread, "wchan")))
+    """Waits until the thread sleeps on the lock of a page.
+
+    `wchan` names the kernel function that waits, as `folio_wait_bit_common`. If the kernel's
+    compiler has inlined that function, `wchan` names a caller, as `__filemap_get_folio`.
+    """
+    wait_until(lambda: re.search("folio|page|filemap", read(thread, "wchan")))
 
 
 def threads(prefix):
