@@ -155,7 +155,7 @@ fn planted(word: &str, rng: &mut Rng) -> Planted {
         planted = wrapped(planted, rng);
     }
     if rng.one_in(30) {
-        let nest = *rng.pick(&[protobuf, gob]);
+        let nest = if rng.one_in(2) { protobuf } else { gob };
         planted.bytes = (0..20).fold(planted.bytes, |bytes, _| nest(&bytes));
         planted.is_doubtful = true;
     }
