@@ -17,6 +17,12 @@ pub struct Layer {
 }
 
 impl Layer {
+    /// Returns the number of bytes that the database file must have. The empty range of a database
+    /// that is shorter than an OS page lies beyond the end of the file.
+    pub(super) fn min_file_len(&self) -> u64 {
+        if self.below.is_empty() { 0 } else { self.below.end }
+    }
+
     /// Fills `buf` from `offset`, reading the middle range from `under`.
     pub fn read_exact_at(&self, under: &File, buf: &mut [u8], offset: u64) -> io::Result<()> {
         let mut rest = buf;

@@ -125,3 +125,15 @@ fn truncation_below_the_layer_is_detected() {
     assert!(lost.is_err());
     assert_eq!(now.map().cut(), Some(1 << 20));
 }
+
+#[test]
+fn a_database_shorter_than_an_os_page_does_not_count_as_truncated() {
+    let directory = tempdir().unwrap();
+    let path = directory.path().join("db");
+    // Only the four pages in use, without the padding of a new file.
+    fs::write(&path, &crate::bolt::empty_database(512)[..4 * 512]).unwrap();
+    let file = open_writable(&path);
+    assert!(file.size().unwrap() < os_page_size() as u64);
+    let layer = Layered::new(&file, &open(&file), tempfile().unwrap()).unwrap();
+    assert!(!layer.map().unwrap().has_lost_any());
+}
