@@ -208,16 +208,18 @@ fn a_renamed_member_does_not_add_its_former_self() {
             assert_eq!(output.code(), Some(0), "{context}");
             let report = output.stderr;
             let peers = || (0..size).filter(|&other| other != number);
+            // After the first restore, only the backup lists other members. It may lack names.
+            let may_lack_names = script.contains("&&");
             match added_peer_url(&report) {
                 Some(url) => assert!(peers().any(|peer| peer_url(peer) == url), "{context}"),
-                // After the first restore, only the backup lists other members. It may lack names.
-                None => assert!(script.contains("&&"), "{context}"),
+                None => assert!(may_lack_names, "{context}"),
             }
             let lacking = report.lines().find_map(|line| line.split_once("cluster lacks "));
             let lacking: Vec<_> = lacking.expect(&context).1.split(", ").collect();
             assert_eq!(lacking.len(), peers().count(), "{context}");
             for (name, url) in peers().map(identity) {
-                assert!(lacking.iter().any(|it| *it == name || it.contains(&url)), "{context}");
+                let is_peer = |it: &&str| *it == name || (may_lack_names && it.contains(&url));
+                assert!(lacking.iter().any(is_peer), "{context}");
             }
         }
     }
