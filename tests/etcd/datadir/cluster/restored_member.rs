@@ -1,6 +1,7 @@
 //! The member that a restored directory becomes.
 
 use super::Cluster;
+use crate::common::Etcd;
 use crate::common::process::free_url;
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::grown::{grown_cluster, identity, member_id, only_member, peer_url};
@@ -221,6 +222,64 @@ fn a_renamed_member_does_not_add_its_former_self() {
                 let is_peer = |it: &&str| *it == name || (may_lack_names && it.contains(&url));
                 assert!(lacking.iter().any(is_peer), "{context}");
             }
+        }
+    }
+}
+
+// Proves K722.
+#[test]
+fn a_member_in_a_new_directory_does_not_add_the_member_that_it_replaces() {
+    const WARNING: &str = "do not add that one";
+    let case = grown_cluster("3-whole");
+    for (source, number) in [("fresh.db", 0), ("m0", 0), ("m1", 1), ("fresh.db --wal m1", 1)] {
+        let restore = |options: &str| {
+            // With --wal, the status is 1 if the other members may have later writes.
+            let script =
+                format!("rm -rf d; boltfs etcd restore {source} d {options} || test $? = 1");
+            case.sh_ok(&script).stderr
+        };
+        let report = restore("--name new --peer-url http://new:1");
+        assert_contains(&report, "member add");
+        assert_ne!(added_peer_url(&report), Some(&peer_url(number)[..]), "{report}");
+        assert_contains(&report, WARNING);
+
+        // The old peer URL shows which member is replaced.
+        let report = restore(&format!("--name new --peer-url {}", peer_url(number)));
+        assert_contains(&report, "member add");
+        assert_ne!(added_peer_url(&report), Some(&peer_url(number)[..]), "{report}");
+        assert!(!report.contains(WARNING), "{report}");
+    }
+}
+
+// Proves K722.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_steps_of_a_renamed_member_lead_to_a_cluster_of_three() {
+    for directory in ["m0", "new"] {
+        let mut cluster = Cluster::new(&[]);
+        let members = cluster.grow(cluster.start(0));
+        members[0].ask(&["put", "/k", "saved"]);
+        members[0].ask(&["snapshot", "save", cluster.case.join("backup.db").to_str().unwrap()]);
+        drop(members);
+
+        cluster.peers[0] = free_url();
+        let url = &cluster.peers[0];
+        let restore =
+            format!("boltfs etcd restore backup.db {directory} --name new --peer-url {url}");
+        let report = cluster.sh(&restore);
+        // For the placeholder, the operator chooses a machine that exists.
+        let first_url = added_peer_url(&report).unwrap_or(&cluster.peers[1]);
+        let first = (1..3).find(|&number| cluster.peers[number] == first_url).expect(&report);
+        // `Cluster::launch` expects the members to join in the order of their numbers.
+        cluster.peers.swap(1, first);
+
+        cluster.sh("mv m1 m1.old; mv m2 m2.old");
+        let flags = ["--strict-reconfig-check=false"];
+        let renamed = Etcd::launch(&cluster.case.join(directory), "new", &cluster.peers[0], &flags);
+        renamed.wait_until_healthy();
+        for member in &cluster.grow(renamed) {
+            assert_eq!(member.ask(&["member", "list"]).matches(", started, ").count(), 3);
+            assert_contains(&member.ask(&["get", "/k"]), "saved");
         }
     }
 }
