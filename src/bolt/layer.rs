@@ -12,17 +12,12 @@ use super::failed_files;
 pub struct Layer {
     /// The overlay, as long as the whole database.
     pub file: File,
-    /// The byte range that is read from the database file, aligned to the OS page size.
+    /// The byte range that is read from the database file, aligned to the OS page size. An empty
+    /// range is `0..0`, so that it lies neither beyond the end of the file nor inside a write.
     pub below: Range<u64>,
 }
 
 impl Layer {
-    /// Returns the number of bytes that the database file must have. The empty range of a database
-    /// that is shorter than an OS page lies beyond the end of the file.
-    pub(super) fn min_file_len(&self) -> u64 {
-        if self.below.is_empty() { 0 } else { self.below.end }
-    }
-
     /// Fills `buf` from `offset`, reading the middle range from `under`.
     pub fn read_exact_at(&self, under: &File, buf: &mut [u8], offset: u64) -> io::Result<()> {
         let mut rest = buf;

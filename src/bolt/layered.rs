@@ -86,7 +86,8 @@ fn create_layer(file: File, source: &DbFile, base: &Snapshot) -> io::Result<Laye
         None => {
             // The whole OS pages between the two meta pages and the high-water mark.
             let start = (2 * base.page_size() as u64).next_multiple_of(unit);
-            start..(in_use / unit * unit).max(start)
+            let end = in_use / unit * unit;
+            if start < end { start..end } else { 0..0 }
         }
     };
     let layer = Layer { file, below };

@@ -126,14 +126,49 @@ fn truncation_below_the_layer_is_detected() {
     assert_eq!(now.map().cut(), Some(1 << 20));
 }
 
+/// Creates the bucket `name` with one value of `len` bytes.
+fn commit_value(disk: &dyn Disk, base: &Snapshot, name: u8, len: usize) {
+    let put = Edit::Put(vec![name; len].into());
+    let edits: Edits<'_> = Box::new([Ok((b"key"[..].into(), put))].into_iter());
+    let edit = Edit::Bucket(BucketEdit { source: Source::New, sequence: None, edits });
+    let changes = Changes {
+        edits: Box::new([Ok((vec![name].into(), edit))].into_iter()),
+        moved: Default::default(),
+    };
+    commit(disk, base, None, changes, &CommitOptions::default()).unwrap();
+}
+
+/// Covers databases and writes that end on either side of each OS page boundary. Most of these
+/// databases have no whole OS page after their meta pages.
 #[test]
-fn a_database_shorter_than_an_os_page_does_not_count_as_truncated() {
+fn a_layer_over_a_database_of_few_os_pages_equals_a_copy() {
+    const PAGE_SIZE: usize = 512;
     let directory = tempdir().unwrap();
-    let path = directory.path().join("db");
-    // Only the four pages in use, without the padding of a new file.
-    fs::write(&path, &crate::bolt::empty_database(512)[..4 * 512]).unwrap();
-    let file = open_writable(&path);
-    assert!(file.size().unwrap() < os_page_size() as u64);
-    let layer = Layered::new(&file, &open(&file), tempfile().unwrap()).unwrap();
-    assert!(!layer.map().unwrap().has_lost_any());
+    let [path, copy_path] = ["db", "copy"].map(|name| directory.path().join(name));
+    let in_use = |file: &DbFile| {
+        let snapshot = open(file);
+        assert!(!snapshot.map().has_lost_any());
+        snapshot.map()[..snapshot.meta().bytes_in_use().unwrap() as usize].to_vec()
+    };
+    let lengths = || (0..3 * os_page_size()).step_by(os_page_size() / 4);
+    for first_len in [None].into_iter().chain(lengths().map(Some)) {
+        fs::write(&path, crate::bolt::empty_database(PAGE_SIZE as u32)).unwrap();
+        let file = open_writable(&path);
+        if let Some(len) = first_len {
+            commit_value(&file, &open(&file), b'a', len);
+        }
+        // Only the pages in use, without the padding of a new file.
+        let before = in_use(&file);
+        file.set_len(before.len() as u64).unwrap();
+        for len in lengths() {
+            fs::write(&copy_path, &before).unwrap();
+            let copy = open_writable(&copy_path);
+            commit_value(&copy, &open(&copy), b'b', len);
+            let base = open(&file);
+            let layer = Layered::new(&file, &base, tempfile().unwrap()).unwrap();
+            commit_value(&layer, &base, b'b', len);
+            assert!(in_use(&layer.finish()) == in_use(&copy), "{first_len:?}, {len}");
+        }
+        assert!(fs::read(&path).unwrap() == before);
+    }
 }
