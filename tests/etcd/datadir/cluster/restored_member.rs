@@ -233,20 +233,23 @@ fn a_member_in_a_new_directory_does_not_add_the_member_that_it_replaces() {
     let case = grown_cluster("3-whole");
     for (source, number) in [("fresh.db", 0), ("m0", 0), ("m1", 1), ("fresh.db --wal m1", 1)] {
         let restore = |options: &str| {
-            // With --wal, the status is 1 if the other members may have later writes.
-            let script =
-                format!("rm -rf d; boltfs etcd restore {source} d {options} || test $? = 1");
-            case.sh_ok(&script).stderr
+            let output = case.sh(&format!("rm -rf d; boltfs etcd restore {source} d {options}"));
+            // With --wal, the status is 1, because the other members may have later writes.
+            assert_eq!(output.code(), Some(i32::from(source.contains("--wal"))), "{output}");
+            output.stderr
         };
         let report = restore("--name new --peer-url http://new:1");
-        assert_contains(&report, "member add");
-        assert_ne!(added_peer_url(&report), Some(&peer_url(number)[..]), "{report}");
+        assert_contains(&report, "member add NAME --peer-urls=URL");
         assert_contains(&report, WARNING);
 
         // The old peer URL shows which member is replaced.
         let report = restore(&format!("--name new --peer-url {}", peer_url(number)));
-        assert_contains(&report, "member add");
-        assert_ne!(added_peer_url(&report), Some(&peer_url(number)[..]), "{report}");
+        let mut peers = (0..3).filter(|&other| other != number).map(peer_url);
+        match added_peer_url(&report) {
+            Some(url) => assert!(peers.any(|peer| peer == url), "{report}"),
+            // Without a WAL, only the first member has a name.
+            None => assert_eq!(source, "fresh.db", "{report}"),
+        }
         assert!(!report.contains(WARNING), "{report}");
     }
 }
@@ -267,6 +270,7 @@ fn the_steps_of_a_renamed_member_lead_to_a_cluster_of_three() {
         let restore =
             format!("boltfs etcd restore backup.db {directory} --name new --peer-url {url}");
         let report = cluster.sh(&restore);
+        assert_eq!(added_peer_url(&report).is_some(), directory == "m0", "{report}");
         // For the placeholder, the operator chooses a machine that exists.
         let first_url = added_peer_url(&report).unwrap_or(&cluster.peers[1]);
         let first = (1..3).find(|&number| cluster.peers[number] == first_url).expect(&report);
