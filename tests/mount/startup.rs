@@ -36,13 +36,17 @@ fn under_a_memory_limit_a_mount_works_or_fails_cleanly() {
     };
     for kilobytes in (30..300).step_by(10).map(|megabytes| megabytes << 10).skip_while(is_too_small)
     {
-        let line = format!("ulimit -v {kilobytes}; exec boltfs db mnt");
-        if try_mount(&case, &line) {
-            mounted += 1;
-            case.sh_ok("fusermount3 -u mnt");
-            case.await_end();
-        } else {
-            failed += 1;
+        // By default, glibc reserves a 64 MiB arena for each thread that finds room, so a race
+        // decides whether the mount has enough memory. With one arena, the limit alone decides.
+        for allocator in ["", "MALLOC_ARENA_MAX=1"] {
+            let line = format!("ulimit -v {kilobytes}; {allocator} exec boltfs db mnt");
+            if try_mount(&case, &line) {
+                mounted += 1;
+                case.sh_ok("fusermount3 -u mnt");
+                case.await_end();
+            } else {
+                failed += 1;
+            }
         }
     }
     assert!(failed > 0 && mounted > 0, "{failed} failed, {mounted} mounted");
