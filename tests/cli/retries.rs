@@ -45,6 +45,13 @@ const RETRIES: &[Retry] = &[
         options: ALL,
     },
     Retry {
+        case: Case::new,
+        setup: "boltfs rm db b/k; put_new; BOLTFS_UNDO=0 boltfs rm db b/k",
+        refused: "undo db 3..4",
+        hint: ("these later writes instead", ""),
+        options: ALL,
+    },
+    Retry {
         case: Case::cluster,
         setup: "cp db other; boltfs put -p other .etcd/new/key <<<x; boltfs dump other key >dump",
         refused: "load db dump",

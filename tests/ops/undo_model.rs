@@ -7,7 +7,9 @@
 
 mod generate;
 mod range;
+mod range_promise;
 mod revert;
+mod scripts;
 mod undo;
 mod world;
 

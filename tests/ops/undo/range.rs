@@ -3,6 +3,7 @@
 use super::application_commits;
 use super::records::{RECORDS, bbolt_commits, put};
 use crate::common::case::Case;
+use crate::common::tree::Edit;
 use crate::ops::assert_refused;
 
 /// Returns a case whose transactions 3 to 6 change `b/text` twice, delete `b/line`, and move `c`.
@@ -62,6 +63,74 @@ fn a_conflict_names_its_transaction_and_the_printed_command_undoes_the_rest() {
     expected.content().assert_same(&case.content(), "after --partial");
 }
 
+/// Returns a case whose transactions 3 and 4 replace the bucket `b`, as a script does.
+fn after_replacing_a_bucket() -> Case {
+    let case = Case::rich().with_undo_records();
+    case.sh_ok(
+        "boltfs dump db b | sed 's/some text/new/' >new; boltfs rm -r db b; boltfs load db <new",
+    );
+    case
+}
+
+fn deletion(bucket: &str, key: &str) -> Edit {
+    Edit::Delete { path: vec![bucket.into()], key: key.into() }
+}
+
+// Proves U902.
+#[test]
+fn a_key_that_the_application_has_deleted_returns_only_with_force() {
+    let without_key = Case::rich();
+    bbolt_commits(&without_key, deletion("b", "line"));
+    for (hint, expected) in
+        [("to undo the rest", without_key), ("these later writes instead", Case::rich())]
+    {
+        let case = after_replacing_a_bucket();
+        bbolt_commits(&case, deletion("b", "line"));
+        assert_refused(&case, "undo db 3..4", "transactions 3 to 4: b/line");
+        case.sh_ok(case.sh("boltfs undo db 3..4").advice(hint));
+        expected.content().assert_same(&case.content(), hint);
+    }
+}
+
+// Proves U902.
+#[test]
+fn a_partial_undo_keeps_the_only_copy_of_a_value_that_two_commits_have_moved() {
+    let (copy, delete) = ("printf value | boltfs put db b/new", "boltfs rm db b/k");
+    for commits in [format!("{copy}; {delete}"), format!("{delete}; {copy}")] {
+        for flags in ["--partial", "--partial --force"] {
+            let case = Case::new().with_undo_records();
+            case.sh_ok(&format!("{commits}; printf v | boltfs put db b/other"));
+            bbolt_commits(&case, put("b", "k", b"default"));
+            case.sh_ok(&format!("boltfs undo db 3..5 {flags}"));
+            let found = ["k", "new", "other"].map(|key| case.value("b", key));
+            let expected = [Some("default"), Some("value"), None];
+            assert_eq!(found.each_ref().map(Option::as_deref), expected, "{commits} {flags}");
+        }
+    }
+}
+
+// Proves U902.
+#[test]
+fn a_partial_undo_does_not_revive_a_key_with_a_conflict() {
+    let case = Case::new().with_undo_records();
+    case.sh_ok("boltfs rm db b/k");
+    bbolt_commits(&case, put("b", "k", b"default"));
+    case.sh_ok("printf new | boltfs put db b/k; printf v | boltfs put db b/other");
+    bbolt_commits(&case, deletion("b", "k"));
+    case.sh_ok("boltfs undo db 3..6 --partial");
+    assert_eq!(["k", "other"].map(|key| case.value("b", key)), [None, None]);
+}
+
+// Proves U902.
+#[test]
+fn a_partial_undo_restores_a_bucket_at_the_path_that_a_rename_has_left_empty() {
+    let case = Case::new().with_undo_records();
+    case.sh_ok("boltfs rm -r db b; printf new | boltfs put -p db b/k; boltfs mv db b moved");
+    bbolt_commits(&case, put("moved", "later", b"v"));
+    case.sh_ok("boltfs undo db 3..5 --partial");
+    assert_eq!(case.value("b", "k").as_deref(), Some("value"));
+}
+
 // Proves U732.
 #[test]
 fn a_partial_undo_lists_twenty_conflicts_in_all_and_its_dry_run_lists_each() {
@@ -102,7 +171,7 @@ fn a_stale_record_inside_the_range_stays_and_a_step_that_is_undone_is_skipped() 
     let case = after_four_commits();
     let report = case.sh_ok(&format!(
         r#"file=$(echo {RECORDS}/5-*); mv "$file" "${{file%.undo}}.stale"
-           BOLTFS_UNDO=0 boltfs undo db 4; boltfs undo db 3..6"#
+           boltfs undo db 4; boltfs undo db 3..6"#
     ));
     assert!(report.stderr.contains("1 transaction is kept"), "{report}");
     assert_eq!(case.value("b", "line"), None);

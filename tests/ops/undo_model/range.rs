@@ -1,7 +1,9 @@
 //! Compares the undo of a range with the undos of its commits, one by one and newest first. bbolt
-//! writes in between, and reads both results.
+//! writes in between, and reads both results. [`range_promise`](super::range_promise) tests the
+//! conflicts that only a range has.
 
 use super::generate::{self, FORMS};
+use super::scripts::keys;
 use super::world::{Counts, Previous, World};
 use super::{commit, commit_without_record, write_anywhere, write_nearby};
 use crate::common::Tree;
@@ -45,6 +47,14 @@ fn undo_one_by_one(world: &mut World<'_>, txids: &[u64]) -> (Tree, bool) {
     (content, has_conflict)
 }
 
+/// Asserts that each key of `result` is as the `single_undos` leave it, or as it was `before`.
+fn assert_only_leaves_out(before: &Tree, single_undos: &Tree, result: &Tree) {
+    let [before, single_undos, result] = [before, single_undos, result].map(keys);
+    for path in before.keys().chain(single_undos.keys()).chain(result.keys()) {
+        assert!([before.get(path), single_undos.get(path)].contains(&result.get(path)), "{path:?}");
+    }
+}
+
 // Proves U732.
 #[test]
 fn a_range_equals_its_single_undos() {
@@ -62,11 +72,18 @@ fn a_range_equals_its_single_undos() {
         let (before, bytes) = (world.state.content.clone(), world.bytes());
         let command = format!("boltfs undo db {}..{}", txids[0], txids[txids.len() - 1]);
         let mut output = world.sh(&command);
+        let has_conflict = has_conflict || output.stderr.contains("with later writes");
         if has_conflict {
             assert!(output.code() == Some(1) && world.bytes() == bytes, "{output}");
             output = world.sh(&format!("{command} --partial"));
         }
-        expected.assert_same(&world.case.content(), "after the undo of the range");
+        let result = world.case.content();
+        if output.stderr.contains("  transactions ") {
+            assert_only_leaves_out(&before, &expected, &result);
+            world.count("ranges with conflicts of their own");
+            return;
+        }
+        expected.assert_same(&result, "after the undo of the range");
         assert_eq!(output.is_success(), expected != before, "{output}");
         if output.is_success() {
             world.count(if has_conflict { "partial ranges" } else { "whole ranges" });
