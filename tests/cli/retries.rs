@@ -48,7 +48,7 @@ const RETRIES: &[Retry] = &[
         case: Case::new,
         setup: "boltfs rm db b/k; put_new; BOLTFS_UNDO=0 boltfs rm db b/k",
         refused: "undo db 3..4",
-        hint: ("these later writes instead", ""),
+        hint: ("these later writes", ""),
         options: ALL,
     },
     Retry {

@@ -82,7 +82,7 @@ fn a_key_that_the_application_has_deleted_returns_only_with_force() {
     let without_key = Case::rich();
     bbolt_commits(&without_key, deletion("b", "line"));
     for (hint, expected) in
-        [("to undo the rest", without_key), ("these later writes instead", Case::rich())]
+        [("to undo the rest", without_key), ("these later writes", Case::rich())]
     {
         let case = after_replacing_a_bucket();
         bbolt_commits(&case, deletion("b", "line"));
@@ -90,6 +90,15 @@ fn a_key_that_the_application_has_deleted_returns_only_with_force() {
         case.sh_ok(case.sh("boltfs undo db 3..4").advice(hint));
         expected.content().assert_same(&case.content(), hint);
     }
+}
+
+#[test]
+fn no_hint_offers_the_rest_if_each_change_has_a_conflict() {
+    let case = Case::new().with_undo_records();
+    case.sh_ok("boltfs rm db b/k; printf new | boltfs put db b/k");
+    bbolt_commits(&case, deletion("b", "k"));
+    let refusal = case.sh("boltfs undo db 3..4").expect_failure().stderr;
+    assert!(refusal.contains("--force") && !refusal.contains("--partial"), "{refusal}");
 }
 
 // Proves U902.
