@@ -76,7 +76,15 @@ fn count_limits(world: &mut World<'_>, history: &History, result: &Keys) {
 
 fn check_whole_undo(world: &mut World<'_>, history: &History, result: &Tree) {
     let result_keys = keys(result);
-    let lost: Vec<_> = lost_writes(history, &result_keys).iter().map(|it| text(it)).collect();
+    let now = keys(&world.state.content);
+    let is_left_by_script =
+        |path: &Path| history.superseded.contains(path) && result_keys.get(path) == now.get(path);
+    let (left, lost): (Vec<_>, Vec<_>) =
+        lost_writes(history, &result_keys).into_iter().partition(is_left_by_script);
+    if !left.is_empty() {
+        world.count("limit: writes that the script has reversed");
+    }
+    let lost: Vec<_> = lost.iter().map(|it| text(it)).collect();
     assert!(lost.is_empty(), "the application's writes to {lost:?} are lost");
     count_limits(world, history, &result_keys);
     world.count("whole ranges");
