@@ -22,7 +22,7 @@ use crate::common::process::run;
 use crate::common::rng::{Floor, Rng, assert_floor, seeded};
 use crate::common::temp::TempDir;
 use crate::common::tier::Tier;
-use history::{Accident, Backup, Fate, Ledger, State, read_state};
+use history::{Accident, Backup, Fate, Ledger, Machine, State, read_state};
 use operator::{Ending, Operator, Recovery};
 
 /// The phrases in which "lost" reports no loss.
@@ -32,6 +32,8 @@ const DENIALS: [&str; 2] = ["nothing is lost", "of this member is lost"];
 const HAS_RESULT: &str = "recoveries with a result";
 const IS_REPAIRED: &str = "results of a repair";
 const IS_EXACT: &str = "results that equal the ledger";
+const HAS_DELETED: &str = "repairs of a cluster with a deleted machine";
+const HAS_MOVED: &str = "repairs after which a moved machine joins";
 const IS_COMPARED: &str = "comparisons with a result from less input";
 
 /// Returns the keys in which two states differ.
@@ -160,6 +162,11 @@ impl Trial<'_> {
         (!members.is_empty()).then(|| members.join(", "))
     }
 
+    fn unreachable_member(&self) -> Option<String> {
+        let members = &self.recovery.unreachable;
+        (!members.is_empty()).then(|| members.join(", "))
+    }
+
     fn misjudged_backup(&self) -> Option<String> {
         let phrases: &[&str] = match self.accident.backup {
             Backup::None => &[],
@@ -235,6 +242,7 @@ impl Judge {
             ("6. old members can boot beside the new cluster", trial.second_cluster()),
             ("7. a warning is not printed", recovery.unprinted_doubts.first().cloned()),
             ("8. writes of an intact WAL are dropped", trial.below_wal()),
+            ("9. a step adds a deleted or moved machine", trial.unreachable_member()),
         ];
         for (assertion, violation) in assertions {
             *self.counts.entry(assertion).or_default() += usize::from(violation.is_some());
@@ -249,8 +257,13 @@ impl Judge {
         if recovery.state.is_none() {
             println!("# {name} ends in a refusal: {accident:?}\n{}", recovery.transcript);
         }
+        let machines = accident.machines();
+        let has_joined = |number: usize| recovery.added.contains(&format!("m{number}"));
+        let mut moved = (0..machines.len()).filter(|&number| machines[number] == Machine::Moved);
         for (outcome, applies) in [
             ("cases", true),
+            (HAS_DELETED, recovery.report.is_some() && machines.contains(&Machine::Deleted)),
+            (HAS_MOVED, moved.any(has_joined)),
             (IS_EXACT, recovery.state == Some(ledger.state_at(i64::MAX))),
             ("the operator chooses a side", recovery.is_undecided),
             (HAS_RESULT, recovery.state.is_some()),
@@ -296,6 +309,8 @@ fn judge_generated_recoveries(mut judge: Judge) {
         (IS_REPAIRED, Floor { quick: 2, full: 65 }),
         (IS_EXACT, Floor { quick: 1, full: 40 }),
         (IS_COMPARED, Floor { quick: 1, full: 40 }),
+        (HAS_DELETED, Floor { quick: 0, full: 4 }),
+        (HAS_MOVED, Floor { quick: 0, full: 1 }),
     ] {
         assert_floor(outcome, judge.counts.get(outcome).copied().unwrap_or(0), floor);
     }
@@ -325,11 +340,32 @@ fn a_sample_of_recoveries_ends_at_real_members_of_one_cluster() {
         let ledger = accident.ledger(recordings);
         let recovery = Operator::new(&accident, &ledger, recordings, Ending::Running).recover();
         if recovery.report.is_some() {
-            assert_eq!(recovery.running_members, accident.fates.len(), "{}", recovery.transcript);
+            let machines = accident.machines().into_iter();
+            let existing = machines.filter(|&machine| machine != Machine::Deleted).count();
+            assert_eq!(recovery.running_members, existing, "{}", recovery.transcript);
         }
         grown += usize::from(recovery.running_members > 1);
     });
     assert_floor("clusters that have grown again", grown, Floor { quick: 0, full: 4 });
+}
+
+// Proves K1001.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_steps_add_a_moved_machine_and_no_deleted_one() {
+    let judge = Judge::new();
+    let recordings = judge.recordings.path();
+    for (second, added) in [(Fate::StoppedEarly, &["m1"][..]), (Fate::Gone, &[])] {
+        let fates = vec![Fate::Sound, second, Fate::Gone];
+        let accident = Accident { is_purged: true, fates, backup: Backup::None, is_moved: false };
+        let ledger = accident.ledger(recordings);
+        let mut operator = Operator::new(&accident, &ledger, recordings, Ending::Running);
+        let report = operator.run("boltfs repair m0 --force-new-cluster --include-uncommitted");
+        operator.follow_steps(&report.text(), "m0");
+        let recovery = operator.recovery;
+        assert!(recovery.added == added && recovery.unreachable.is_empty(), "{report}");
+        assert_eq!(recovery.running_members, 1 + added.len(), "{report}");
+    }
 }
 
 // Proves K325.

@@ -251,7 +251,8 @@ fn a_forced_start_without_later_writes_does_not_hide_the_other_members() {
         let fresh = "rm -rf d; cp -a --sparse=always m0 d";
         let report = cluster.sh(&format!("{fresh}; boltfs {task} || test $? = 1"));
         assert_contains(&report, "1 other member may have later writes");
-        assert_contains(&report, &format!("member add m1 --peer-urls={}", cluster.peers[1]));
+        assert_contains(&report, "member add");
+        assert_contains(&report, &format!("m1 ({})", cluster.peers[1]));
     }
 }
 

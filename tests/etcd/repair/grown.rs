@@ -98,7 +98,7 @@ fn generated_wal_damage_neither_splits_a_cluster_nor_swaps_its_members() {
         }
         assert_eq!(only_member(&case, &own), identity(number), "{what}: {output}");
         assert!(output.contains("on each other member, stop etcd"), "{what}: {output}");
-        assert!(!output.contains(&format!("member add {own}")), "{what}: {output}");
+        assert!(output.contains("member add NAME --peer-urls=URL"), "{what}: {output}");
     });
     assert_floor("members that the files identify", kept, Floor { quick: 2, full: 40 });
     assert_floor("members that the user must name", asked, Floor { quick: 0, full: 8 });

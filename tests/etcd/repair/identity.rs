@@ -98,5 +98,6 @@ fn the_other_members_in_a_snap_file_still_prevent_a_split() {
     let list = etcd.ask(&["member", "list"]);
     assert_contains(&list, &format!(", m1, {}, ", cluster.peers[1]));
     let add = printed_command(&report, "etcdctl member add");
+    let add = add.replace("NAME", "m0").replace("URL", &cluster.peers[0]);
     etcd.ask(&add.split(' ').skip(1).collect::<Vec<_>>());
 }

@@ -63,3 +63,12 @@ pub fn only_member(case: &Case, directory: &str) -> (String, String) {
 pub fn identity(number: usize) -> (String, String) {
     (format!("m{number}"), peer_url(number))
 }
+
+/// Returns the peer URLs of the members that `report` lists as last recorded, in ascending order.
+pub fn recorded_urls(report: &str) -> Vec<&str> {
+    let list = report.lines().find_map(|line| line.split_once("were last recorded as "));
+    let members = list.into_iter().flat_map(|(_, members)| members.split(", "));
+    let mut urls: Vec<_> = members.filter_map(|member| member.split(['(', ')']).nth(1)).collect();
+    urls.sort_unstable();
+    urls
+}

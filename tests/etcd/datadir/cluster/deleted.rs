@@ -2,16 +2,20 @@
 
 use crate::common::case::Case;
 use crate::etcd::support::assert_contains;
-use crate::etcd::support::grown::{grown_cluster, member_id, peer_url};
+use crate::etcd::support::grown::{grown_cluster, member_id, peer_url, recorded_urls};
 
-/// Deletes the members with these `numbers` from `m0`. Returns the hints of the report.
-fn hints_after_deleting(case: &Case, numbers: &[usize]) -> Vec<String> {
+/// Deletes the members with these `numbers` from `m0`. Returns the report of the commit.
+fn report_after_deleting(case: &Case, numbers: &[usize]) -> String {
     let paths: Vec<_> =
         numbers.iter().map(|&n| format!("members/{}", member_id(case, n))).collect();
     let report = case.sh_ok(&format!("boltfs rm m0 {} 2>&1", paths.join(" "))).text();
     assert_eq!(report.matches("the revision is raised").count(), 1, "{report}");
     let (_, after_commit) = report.split_once("committed transaction").expect(&report);
-    after_commit.lines().filter(|line| line.starts_with("hint: ")).map(str::to_owned).collect()
+    after_commit.to_owned()
+}
+
+fn hints_of(report: &str) -> Vec<String> {
+    report.lines().filter(|line| line.starts_with("hint: ")).map(str::to_owned).collect()
 }
 
 /// Returns true if the report of one more edit of `m0` says to stop other members.
@@ -28,7 +32,7 @@ fn retirement(number: usize) -> String {
 fn the_only_other_member_is_retired_first_and_never_added() {
     for history in ["2-voter", "2-learner"] {
         let case = grown_cluster(history);
-        let hints = hints_after_deleting(&case, &[1]);
+        let hints = hints_of(&report_after_deleting(&case, &[1]));
         assert_contains(&hints[0], &retirement(1));
         assert_contains(&hints[1], "start etcd");
         assert_eq!(hints.len(), 2, "{hints:?}");
@@ -41,11 +45,11 @@ fn the_only_other_member_is_retired_first_and_never_added() {
 fn a_kept_member_keeps_its_steps() {
     for (deleted, kept) in [(1, 2), (2, 1)] {
         let case = grown_cluster("3-purged");
-        let hints = hints_after_deleting(&case, &[deleted]);
+        let report = report_after_deleting(&case, &[deleted]);
+        let hints = hints_of(&report);
         assert_contains(&hints[0], &retirement(deleted));
-        let later = hints[1..].join("\n");
-        assert_contains(&later, &format!("member add m{kept} --peer-urls={}", peer_url(kept)));
-        assert!(!later.contains(&peer_url(deleted)) && !later.contains("repeat"), "{later}");
+        assert_contains(&hints[1..].join("\n"), "member add NAME --peer-urls=URL");
+        assert_eq!(recorded_urls(&report), [0, kept].map(peer_url), "{report}");
         assert!(later_edit_warns_of_others(&case));
     }
 }
@@ -54,7 +58,7 @@ fn a_kept_member_keeps_its_steps() {
 #[test]
 fn two_deleted_members_may_have_quorum_so_a_later_edit_still_warns_of_them() {
     let case = grown_cluster("3-whole");
-    let hints = hints_after_deleting(&case, &[1, 2]);
+    let hints = hints_of(&report_after_deleting(&case, &[1, 2]));
     for number in [1, 2] {
         assert_contains(&hints[..2].join("\n"), &retirement(number));
     }

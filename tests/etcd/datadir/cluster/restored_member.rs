@@ -1,10 +1,15 @@
-//! The member that a restored directory becomes.
+//! The member that a restored directory becomes, and the members that the report lists.
 
 use super::Cluster;
 use crate::common::Etcd;
 use crate::common::process::free_url;
 use crate::etcd::support::assert_contains;
-use crate::etcd::support::grown::{grown_cluster, identity, member_id, only_member, peer_url};
+use crate::etcd::support::grown::{
+    grown_cluster, identity, member_id, only_member, peer_url, recorded_urls,
+};
+
+const ADD_STEP: &str = "member add NAME --peer-urls=URL";
+const STOP_STEP: &str = "on each other member, stop etcd";
 
 // Proves K722.
 #[test]
@@ -59,7 +64,7 @@ fn a_backup_from_before_the_growth_gets_the_steps_for_the_later_members() {
     case.sh_ok(&format!("boltfs rm --force fresh.db members/{second} members/{third}"));
     for number in [0, 1] {
         let report = case.sh_ok(&format!("boltfs etcd restore fresh.db m{number}")).stderr;
-        assert_contains(&report, "on each other member, stop etcd");
+        assert_contains(&report, STOP_STEP);
         assert_contains(&report, "m2");
         assert_eq!(only_member(&case, &format!("m{number}")), identity(number));
     }
@@ -67,7 +72,7 @@ fn a_backup_from_before_the_growth_gets_the_steps_for_the_later_members() {
     assert_contains(&refusal.expect_failure().stderr, "--name NAME");
 }
 
-// Proves K722.
+// Proves K722, K1000.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_joined_member_starts_as_itself_with_the_peer_url_that_it_got_after_the_backup() {
@@ -88,7 +93,9 @@ fn a_joined_member_starts_as_itself_with_the_peer_url_that_it_got_after_the_back
     drop(members);
 
     let report = cluster.sh("boltfs etcd restore backup.db m1");
-    assert!(!report.contains("member add m1"), "{report}");
+    let mut peers = cluster.peers.clone();
+    peers.sort_unstable();
+    assert_eq!(recorded_urls(&report), peers, "{report}");
     let etcd = cluster.start(1);
     assert_contains(&etcd.ask(&["member", "list"]), &format!(", m1, {}, ", cluster.peers[1]));
     assert_contains(&etcd.ask(&["get", "/k"]), "saved");
@@ -116,7 +123,7 @@ fn a_cluster_that_has_replaced_every_member_of_the_backup_is_not_foreign() {
     for options in [String::new(), format!("--name m1 --peer-url {}", cluster.peers[1])] {
         cluster.sh("rm -rf m1; cp -a --sparse=always killed m1");
         let report = cluster.sh(&format!("boltfs etcd restore backup.db m1 {options}"));
-        assert_contains(&report, "on each other member, stop etcd");
+        assert_contains(&report, STOP_STEP);
         let etcd = cluster.start(1);
         assert_contains(&etcd.ask(&["member", "list"]), &format!(", m1, {}, ", cluster.peers[1]));
         assert_contains(&etcd.ask(&["get", "/k"]), "saved");
@@ -128,17 +135,10 @@ fn a_cluster_that_has_replaced_every_member_of_the_backup_is_not_foreign() {
     assert_eq!(only_member(&other, "m1"), identity(1));
 }
 
-/// Returns the peer URL in the `member add` of `report`, unless that has only a placeholder.
-fn added_peer_url(report: &str) -> Option<&str> {
-    let step = report.lines().find(|line| line.contains("member add"))?;
-    let (_, url) = step.split_once("--peer-urls=")?;
-    url.split_whitespace().next().filter(|&url| url != "URL")
-}
-
-// Proves K722.
+// Proves K722, K1000.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn after_any_two_backups_a_member_keeps_its_identity_and_adds_only_its_peers() {
+fn after_any_two_backups_a_member_keeps_its_identity_and_lists_only_its_cluster() {
     const BACKUPS: [&str; 5] = ["fresh", "early", "replaced", "foreign-one", "foreign-two"];
     let case = grown_cluster("3-whole");
     let [second, third] = [1, 2].map(|number| member_id(&case, number));
@@ -152,20 +152,22 @@ fn after_any_two_backups_a_member_keeps_its_identity_and_adds_only_its_peers() {
                boltfs put --force replaced.db members/1"#
     ));
     for number in [0, 1] {
-        let peers: Vec<_> = (0..3).filter(|&other| other != number).map(peer_url).collect();
         for (first, second) in BACKUPS.into_iter().flat_map(|it| BACKUPS.map(|next| (it, next))) {
             case.sh_ok(&format!("rm -rf d; cp -a --sparse=always m{number} d"));
             for (round, backup) in [first, second].into_iter().enumerate() {
                 let report = case.sh_ok(&format!("boltfs etcd restore {backup}.db d")).stderr;
                 let context = format!("m{number}, {first}, {second}: {report}");
                 assert_eq!(only_member(&case, "d"), identity(number), "{context}");
-                assert!(report.contains("on each other member, stop etcd"), "{context}");
+                assert!(report.contains(STOP_STEP), "{context}");
+                assert!(report.contains(ADD_STEP), "{context}");
                 // After the first restore, only the backup lists other members.
-                match added_peer_url(&report) {
-                    Some("http://gone:1") => assert!(round > 0, "{context}"),
-                    Some(url) => assert!(peers.iter().any(|peer| peer == url), "{context}"),
-                    None => assert!(round > 0, "{context}"),
+                let mut expected = Vec::from([0, 1, 2].map(peer_url));
+                if round > 0 && backup == "replaced" {
+                    expected.push("http://gone:1".to_owned());
+                } else if round > 0 && backup != "fresh" {
+                    expected.clear();
                 }
+                assert_eq!(recorded_urls(&report), expected, "{context}");
             }
         }
     }
@@ -174,7 +176,7 @@ fn after_any_two_backups_a_member_keeps_its_identity_and_adds_only_its_peers() {
 // Proves K722.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn a_renamed_member_does_not_add_its_former_self() {
+fn a_renamed_member_still_lists_its_former_cluster() {
     // `rename` restores into `d`, with a new name and a new peer URL.
     const FUNCTIONS: &str = r#"
         restore() { boltfs etcd restore "$1" d "${@:2}" 2>report; }
@@ -207,51 +209,106 @@ fn a_renamed_member_does_not_add_its_former_self() {
             ));
             let context = format!("{history}, m{number}, {script}: {output}");
             assert_eq!(output.code(), Some(0), "{context}");
-            let report = output.stderr;
-            let peers = || (0..size).filter(|&other| other != number);
-            // After the first restore, only the backup lists other members. It may lack names.
-            let may_lack_names = script.contains("&&");
-            match added_peer_url(&report) {
-                Some(url) => assert!(peers().any(|peer| peer_url(peer) == url), "{context}"),
-                None => assert!(may_lack_names, "{context}"),
-            }
-            let lacking = report.lines().find_map(|line| line.split_once("cluster lacks "));
-            let lacking: Vec<_> = lacking.expect(&context).1.split(", ").collect();
-            assert_eq!(lacking.len(), peers().count(), "{context}");
-            for (name, url) in peers().map(identity) {
-                let is_peer = |it: &&str| *it == name || (may_lack_names && it.contains(&url));
-                assert!(lacking.iter().any(is_peer), "{context}");
-            }
+            let members: Vec<_> = (0..size).map(peer_url).collect();
+            assert_eq!(recorded_urls(&output.stderr), members, "{context}");
+            assert!(output.stderr.contains(ADD_STEP), "{context}");
         }
     }
 }
 
-// Proves K722.
+// Proves K1001.
 #[test]
-fn a_member_in_a_new_directory_does_not_add_the_member_that_it_replaces() {
-    const WARNING: &str = "do not add that one";
+fn no_way_to_a_new_cluster_names_a_member_to_add() {
     let case = grown_cluster("3-whole");
-    for (source, number) in [("fresh.db", 0), ("m0", 0), ("m1", 1), ("fresh.db --wal m1", 1)] {
-        let restore = |options: &str| {
-            let output = case.sh(&format!("rm -rf d; boltfs etcd restore {source} d {options}"));
-            // With --wal, the status is 1, because the other members may have later writes.
-            assert_eq!(output.code(), Some(i32::from(source.contains("--wal"))), "{output}");
-            output.stderr
-        };
-        let report = restore("--name new --peer-url http://new:1");
-        assert_contains(&report, "member add NAME --peer-urls=URL");
-        assert_contains(&report, WARNING);
-
-        // The old peer URL shows which member is replaced.
-        let report = restore(&format!("--name new --peer-url {}", peer_url(number)));
-        let mut peers = (0..3).filter(|&other| other != number).map(peer_url);
-        match added_peer_url(&report) {
-            Some(url) => assert!(peers.any(|peer| peer == url), "{report}"),
-            // Without a WAL, only the first member has a name.
-            None => assert_eq!(source, "fresh.db", "{report}"),
-        }
-        assert!(!report.contains(WARNING), "{report}");
+    for command in [
+        "etcd restore fresh.db d",
+        "etcd restore fresh.db new --name new --peer-url http://new:1",
+        "etcd restore d new",
+        "etcd restore fresh.db new --wal d",
+        "repair d --force-new-cluster",
+        "put d cluster/x /dev/null",
+    ] {
+        let script = format!("rm -rf d new; cp -a --sparse=always m1 d; boltfs {command} 2>&1");
+        let report = case.sh(&script).text();
+        let steps: Vec<_> = report.lines().filter(|line| line.contains("member add")).collect();
+        let [step] = steps[..] else { panic!("{command}: {report}") };
+        assert!(step.contains(". only if ") && step.ends_with(ADD_STEP), "{command}: {report}");
+        assert_eq!(recorded_urls(&report), [0, 1, 2].map(peer_url), "{command}: {report}");
     }
+}
+
+// Proves K1000.
+#[test]
+fn the_backup_of_another_cluster_causes_no_step_but_the_replaced_peers_do() {
+    let case = grown_cluster("3-whole");
+    let foreign = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
+    case.sh_ok(&format!("cp '{foreign}' foreign.db; boltfs etcd restore foreign.db foreign"));
+    for source in ["foreign.db", "foreign", "foreign.db --initial-cluster a=http://a:1"] {
+        let script =
+            format!("rm -rf d; cp -a --sparse=always m1 d; boltfs etcd restore {source} d");
+        let report = case.sh_ok(&script).stderr;
+        assert_contains(&report, STOP_STEP);
+        assert_eq!(recorded_urls(&report), [0, 1, 2].map(peer_url), "{source}: {report}");
+    }
+
+    // The directory has had peers, and has since run as a cluster of one.
+    let url = free_url();
+    case.sh_ok(&format!("boltfs etcd restore m1 m1 --peer-url {url}"));
+    Etcd::start_existing(&case.join("m1"), "m1", &url).stop();
+    let report = case.sh_ok("boltfs etcd restore foreign.db m1").stderr;
+    assert!(!report.contains(STOP_STEP) && !report.contains("member add"), "{report}");
+    assert!(recorded_urls(&report).is_empty() && !report.contains("other member"), "{report}");
+}
+
+// Proves K1002.
+#[test]
+fn a_restore_warns_only_if_it_has_assumed_the_member() {
+    let case = grown_cluster("3-whole");
+    let [second, third] = [1, 2].map(|number| member_id(&case, number));
+    case.sh_ok(&format!(
+        "cp fresh.db single.db; boltfs rm --force single.db members/{second} members/{third}"
+    ));
+    for (arguments, is_assumed) in [
+        ("fresh.db new", true),
+        ("fresh.db new --dry-run", true),
+        ("single.db new", false),
+        ("fresh.db m1", false),
+        ("m2 new", false),
+        ("fresh.db new --name m0", false),
+        ("fresh.db new --peer-url http://a:1", false),
+        ("fresh.db new --initial-cluster a=http://a:1", false),
+    ] {
+        let report = case.sh_ok(&format!("rm -rf new; boltfs etcd restore {arguments}")).stderr;
+        let warning = report.lines().find(|line| line.contains("is assumed to be m0 "));
+        assert_eq!(warning.is_some(), is_assumed, "{arguments}: {report}");
+        assert!(warning.is_none_or(|it| it.contains("--name NAME --peer-url URL")), "{report}");
+    }
+    let options = format!("--name m1 --peer-url {}", peer_url(1));
+    case.sh_ok(&format!(
+        "boltfs etcd restore fresh.db d; boltfs etcd restore fresh.db d {options}"
+    ));
+    assert_eq!(only_member(&case, "d"), identity(1));
+}
+
+// Proves K1001.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_printed_way_back_ends_the_outage_after_a_wrong_member_add() {
+    let case = grown_cluster("2-voter");
+    let url = free_url();
+    let report = case.sh_ok(&format!("boltfs etcd restore m0 m0 --peer-url {url}")).stderr;
+    let start = || Etcd::start_existing(&case.join("m0"), "m0", &url);
+    let etcd = start();
+    let keys = etcd.everything();
+    etcd.add_member("deleted", &free_url(), &[]);
+    etcd.stop();
+
+    let detail = report.lines().find(|line| line.contains("if that member cannot start"));
+    let way_back = detail.and_then(|detail| detail.split('`').nth(1)).expect(&report);
+    case.sh_ok(&way_back.replace("DIR", "m0"));
+    let etcd = start();
+    assert!(etcd.everything() == keys);
+    etcd.ask(&["put", "/after", "1"]);
 }
 
 // Proves K722.
@@ -269,13 +326,7 @@ fn the_steps_of_a_renamed_member_lead_to_a_cluster_of_three() {
         let url = &cluster.peers[0];
         let restore =
             format!("boltfs etcd restore backup.db {directory} --name new --peer-url {url}");
-        let report = cluster.sh(&restore);
-        assert_eq!(added_peer_url(&report).is_some(), directory == "m0", "{report}");
-        // For the placeholder, the operator chooses a machine that exists.
-        let first_url = added_peer_url(&report).unwrap_or(&cluster.peers[1]);
-        let first = (1..3).find(|&number| cluster.peers[number] == first_url).expect(&report);
-        // `Cluster::launch` expects the members to join in the order of their numbers.
-        cluster.peers.swap(1, first);
+        assert_contains(&cluster.sh(&restore), ADD_STEP);
 
         cluster.sh("mv m1 m1.old; mv m2 m2.old");
         let flags = ["--strict-reconfig-check=false"];
@@ -290,11 +341,10 @@ fn the_steps_of_a_renamed_member_lead_to_a_cluster_of_three() {
 
 // Proves K722.
 #[test]
-fn a_renamed_member_with_new_peers_adds_those_and_not_the_members_of_the_backup() {
+fn a_renamed_member_with_new_peers_lists_those_and_not_the_members_of_the_backup() {
     let case = grown_cluster("3-whole");
     let members = "new=http://new:1,peer=http://peer:1";
     case.sh_ok(&format!("boltfs etcd restore fresh.db m0 --name new --initial-cluster {members}"));
     let report = case.sh_ok("boltfs etcd restore fresh.db m0").stderr;
-    assert_eq!(added_peer_url(&report), Some("http://peer:1"), "{report}");
-    assert_contains(&report, "cluster lacks peer\n");
+    assert_eq!(recorded_urls(&report), ["http://new:1", "http://peer:1"], "{report}");
 }

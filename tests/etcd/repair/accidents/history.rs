@@ -181,6 +181,15 @@ impl Fate {
     }
 }
 
+/// The machine of a member after the accident. No file shows its state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Machine {
+    Unchanged,
+    Deleted,
+    /// The machine has another peer URL than the recorded one.
+    Moved,
+}
+
 /// The snapshot that the operator has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Backup {
@@ -217,6 +226,17 @@ impl Accident {
         } else {
             Accident::random(rng)
         }
+    }
+
+    /// Returns the machine of each member. A member that is gone has lost its machine, and a member
+    /// that was stopped early has been moved meanwhile.
+    pub fn machines(&self) -> Vec<Machine> {
+        let machine = |fate: &Fate| match fate {
+            Fate::Gone => Machine::Deleted,
+            Fate::StoppedEarly => Machine::Moved,
+            _ => Machine::Unchanged,
+        };
+        self.fates.iter().map(machine).collect()
     }
 
     /// Returns true if a member of the ledger's history is left. Otherwise no file knows of it.

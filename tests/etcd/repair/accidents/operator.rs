@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-use super::history::{Accident, Backup, Fate, Ledger, State, read_state};
+use super::history::{Accident, Backup, Fate, Ledger, Machine, State, read_state};
 use super::running::RunningCluster;
 use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
@@ -42,6 +42,10 @@ pub struct Recovery {
     pub second_cluster: Vec<String>,
     /// The old members that were started as they were.
     pub started: Vec<String>,
+    /// The members that the steps have added to the new cluster.
+    pub added: Vec<String>,
+    /// The added members that cannot answer at the peer URL of the step.
+    pub unreachable: Vec<String>,
     /// The number of real members that have served `state` as one cluster.
     pub running_members: usize,
 }
@@ -147,6 +151,32 @@ impl<'a> Operator<'a> {
 
     fn fate(&self, member: &str) -> Fate {
         self.accident.fates[member[1..].parse::<usize>().unwrap()]
+    }
+
+    fn machine(&self, member: &str) -> Machine {
+        self.accident.machines()[member[1..].parse::<usize>().unwrap()]
+    }
+
+    /// Returns the member that the `etcdctl member add` of `step` adds. For the placeholders, the
+    /// operator takes the next of the `waiting` machines, if there is one. A step that names a member
+    /// is run as printed, with the recorded peer URL.
+    fn member_to_add<'m>(&mut self, step: &'m str, waiting: &mut Vec<&'m str>) -> Option<&'m str> {
+        let added = match members_in(step).next() {
+            Some(named) => {
+                if self.machine(named) != Machine::Unchanged {
+                    self.recovery.unreachable.push(named.to_owned());
+                }
+                waiting.retain(|&other| other != named);
+                named
+            }
+            None => {
+                let is_conditional = step.starts_with("only if another machine exists");
+                assert!(is_conditional || !waiting.is_empty(), "no machine is left for {step:?}");
+                waiting.pop()?
+            }
+        };
+        self.recovery.added.push(added.to_owned());
+        Some(added)
     }
 
     /// Runs a line in a shell. The same line twice is a loop.
@@ -289,7 +319,8 @@ impl<'a> Operator<'a> {
         let others = MEMBERS[..self.accident.fates.len()].iter().filter(|&&other| other != member);
         let others: Vec<_> = others.copied().collect();
         let mut cluster = None;
-        let mut absent = others.clone();
+        let mut waiting = others.clone();
+        waiting.retain(|other| self.machine(other) != Machine::Deleted);
         let mut added = None;
         let hints = hints(report);
         let steps: Vec<_> =
@@ -313,8 +344,8 @@ impl<'a> Operator<'a> {
                 if self.ending == Ending::Running {
                     cluster = Some(RunningCluster::start(&directory, member, &others));
                 }
-            } else if step.text.starts_with("add one other member") {
-                added = absent.pop();
+            } else if step.text.contains(": etcdctl member add ") {
+                added = self.member_to_add(step.text, &mut waiting);
                 if let (Some(cluster), Some(name)) = (&mut cluster, added) {
                     cluster.add(name);
                 }
@@ -323,7 +354,7 @@ impl<'a> Operator<'a> {
                     cluster.launch(&self.place.join(name), name, step.text);
                 }
             } else if step.text.starts_with("repeat the last two steps") {
-                if !absent.is_empty() {
+                if !waiting.is_empty() {
                     next -= 3;
                 }
             } else if let Some(command) = step.command.filter(|it| !it.starts_with("boltfs")) {

@@ -56,7 +56,7 @@ fn perform(judge: &Judge, task: Task, accident: &Accident, ending: Ending) {
     let recovery = operator.recovery;
     assert!(recovery.state == Some(expected), "{}", recovery.transcript);
     assert!(recovery.second_cluster.is_empty(), "{}", recovery.transcript);
-    assert!(!report.contains("member remove"), "{report}");
+    assert!(recovery.unreachable.is_empty() && !report.contains("member remove"), "{report}");
     let members = accident.fates.len();
     let warning = report.find("can form a second cluster");
     assert_eq!(warning.is_some(), members > 1, "{report}");

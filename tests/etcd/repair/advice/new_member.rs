@@ -108,6 +108,8 @@ fn the_etcdctl_commands_follow_the_start_and_work_with_authentication() {
         let etcd = cluster.launch(0);
         let disarm = printed_etcdctl(&report, "alarm disarm");
         wait_until("the alarm is cleared", WAIT_LIMIT, || etcd.ctl(&disarm).is_success());
-        etcd.ask(&printed_etcdctl(&report, "member add"));
+        let filled_in =
+            report.replace("--peer-urls=URL", &format!("--peer-urls={}", cluster.peers[1]));
+        etcd.ask(&printed_etcdctl(&filled_in, "member add"));
     }
 }
