@@ -35,6 +35,12 @@ struct State {
     /// The unreadable ranges, each with the inode number of its file.
     bad: Vec<(u64, Range<u64>)>,
     failed: u64,
+    /// The inode numbers of the files that cannot be looked up, each with its error.
+    unopenable: Vec<(u64, Errno)>,
+    /// The inode number of the file whose first read makes the disk drop out.
+    last_file: Option<u64>,
+    /// Every lookup, read and request for attributes fails.
+    has_dropped_out: bool,
 }
 
 impl FailingDisk {
@@ -71,6 +77,19 @@ impl FailingDisk {
     pub fn fail(&self, name: &str, bad: Range<u64>) {
         let inode = fs::metadata(self.content.join(name)).unwrap().ino();
         lock(&self.state).bad.push((inode, bad));
+    }
+
+    /// Makes each lookup of the file `name` fail with `error`, as a corrupt inode does with EIO.
+    pub fn fail_lookup(&self, name: &str, error: Errno) {
+        let inode = fs::metadata(self.content.join(name)).unwrap().ino();
+        lock(&self.state).unopenable.push((inode, error));
+    }
+
+    /// Makes the disk drop out at the first read of the file `name`. From then on, reads and requests
+    /// for attributes give ENOTCONN, and no name is found, as below an empty mount point.
+    pub fn drop_out_at(&self, name: &str) {
+        let inode = fs::metadata(self.content.join(name)).unwrap().ino();
+        lock(&self.state).last_file = Some(inode);
     }
 
     /// Returns the mount point.
@@ -170,10 +189,23 @@ fn reply_empty(result: io::Result<()>, reply: ReplyEmpty) {
 
 impl Filesystem for Disk {
     fn lookup(&self, _req: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        self.reply_entry(Ok(()), &self.path(parent, name), reply);
+        let path = self.path(parent, name);
+        let inode = fs::metadata(&path).map(|status| status.ino()).ok();
+        let state = lock(&self.0);
+        if state.has_dropped_out {
+            return reply.error(Errno::ENOENT);
+        }
+        if let Some(&(_, error)) = state.unopenable.iter().find(|(bad, _)| Some(*bad) == inode) {
+            return reply.error(error);
+        }
+        drop(state);
+        self.reply_entry(Ok(()), &path, reply);
     }
 
     fn getattr(&self, _req: &Request, node: INodeNo, _fh: Option<FileHandle>, reply: ReplyAttr) {
+        if lock(&self.0).has_dropped_out {
+            return reply.error(Errno::ENOTCONN);
+        }
         reply.attr(&Duration::ZERO, &attr(node, &self.file(node).metadata().unwrap()));
     }
 
@@ -296,6 +328,10 @@ impl Filesystem for Disk {
             *inode == node.0 && bad.start < offset + len as u64 && offset < bad.end
         };
         let mut state = lock(&self.0);
+        state.has_dropped_out |= state.last_file == Some(node.0);
+        if state.has_dropped_out {
+            return reply.error(Errno::ENOTCONN);
+        }
         if state.bad.iter().any(overlaps) {
             state.failed += 1;
             return reply.error(Errno::EIO);

@@ -2,9 +2,12 @@
 
 use std::fs;
 
-use super::{MARK, PAGE, attach, find, rescue_advice, sector};
+use fuser::Errno;
+
+use super::{MARK, PAGE, attach, find, mark, rescue_advice, sector};
 use crate::common::Etcd;
 use crate::common::case::Case;
+use crate::common::process::needs_root;
 
 const DB: &str = "d/member/snap/db";
 
@@ -98,6 +101,83 @@ fn the_copy_of_a_directory_has_its_own_wal_and_follows_links() {
          boltfs repair COPY || test $? = 1",
     );
     member.assert_serves_all("COPY");
+}
+
+// Proves R1000.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_copied_database_stays_if_the_disk_drops_out() {
+    let member = Member::new();
+    let case = &member.case;
+    let wal = member.file("d/member/wal/*.wal");
+    let later = "member/wal/0000000000000009-0000000000000099.wal";
+    case.sh_ok(&format!("echo x >d/{later}; chmod 750 d/member; chmod 640 {wal}"));
+    let disk = attach(case, "d");
+    disk.drop_out_at(&wal);
+    let said = case.sh_ok("not boltfs snapshot --rescue disk/d COPY").stderr;
+    assert!(said.contains("not connected") && said.contains("make another copy"), "{said}");
+    assert!(said.contains(later) && !said.contains("no WAL"), "{said}");
+    assert!(!said.contains("all that can be read"), "{said}");
+    case.sh_ok(&format!(
+        "cmp {DB} COPY/member/snap/db; test $(stat -c %a COPY/member) = 750
+         test $(stat -c %a.%Y COPY/{}) = $(stat -c %a.%Y {wal})",
+        wal.trim_start_matches("d/")
+    ));
+    assert!(fs::read(case.join("COPY").join(later)).unwrap() == mark(0, PAGE));
+}
+
+// Proves R1001.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_file_that_cannot_be_opened_is_one_marked_block() {
+    let member = Member::new();
+    let case = &member.case;
+    case.sh_ok("echo m >d/name");
+    let (wal, snap) = (member.file("d/member/wal/*.wal"), member.file("d/member/snap/*.snap"));
+    for file in [DB, &wal, &snap, "d/name"] {
+        let disk = attach(case, "d");
+        disk.fail_lookup(file, Errno::EIO);
+        let said = case.sh_ok("rm -rf COPY; not boltfs snapshot --rescue disk/d COPY").stderr;
+        assert!(said.contains(&format!("{file}: the whole file")), "{said}");
+        let name = file.trim_start_matches("d/");
+        assert!(fs::read(case.join("COPY").join(name)).unwrap() == mark(0, PAGE), "{file}");
+        let others = case.sh("diff -rq -x '*.tmp' d COPY").text();
+        assert_eq!(others, format!("Files {file} and COPY/{name} differ\n"));
+        if file == DB || file == wal {
+            let options =
+                format!("--force --force-new-cluster --name m --peer-url {}", member.peer);
+            case.sh_ok(&format!(
+                "not boltfs check COPY; boltfs repair COPY {options} || test $? = 1"
+            ));
+            member.assert_serves_all("COPY");
+        }
+    }
+    for error in [Errno::EACCES, Errno::ENOENT] {
+        let disk = attach(case, "d");
+        disk.fail_lookup(&wal, error);
+        case.sh_ok("not boltfs snapshot --rescue disk/d refused; test ! -e refused");
+    }
+}
+
+// Proves R1002.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn only_a_database_must_fit_before_it_is_read_as_root() {
+    needs_root!();
+    let member = Member::new();
+    // The zeros are allocated, and become holes in a copy.
+    let script = format!(
+        "mkdir small; mount -t tmpfs -o size=2M none small
+         head -c 4M /dev/zero >>$(echo d/member/wal/*.wal)
+         boltfs snapshot --rescue d small/copy; rm -r small/copy
+         head -c 4M /dev/zero >>{DB}
+         for source in d {DB}; do
+             not strace -fyo trace -e trace=pread64 boltfs snapshot --rescue $source small/copy 2>said
+             grep -q 'it needs' said; test -z \"$(ls -A small)\"; not grep -E 'snap/db>, .*, [0-9]{{5,}}, ' trace
+             boltfs snapshot --rescue $source small/copy --force; rm -r small/copy
+         done"
+    );
+    member.case.sh_in_namespace(&script).expect_success();
 }
 
 // Proves R702.
