@@ -22,5 +22,6 @@ pub mod running;
 mod snap_files;
 pub mod spare_segment;
 pub mod state;
+pub mod successor;
 pub mod unproved_end;
 pub mod wal_files;

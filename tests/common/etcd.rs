@@ -75,11 +75,22 @@ impl Etcd {
     /// Starts the process, and does not wait until it answers.
     #[track_caller]
     pub fn launch(data: &Path, name: &str, peer: &str, options: &[&str]) -> Etcd {
+        Etcd::launch_as(server(), data, name, peer, options)
+    }
+
+    /// As [`launch`](Self::launch), with a `command` that executes etcd with its further arguments.
+    #[track_caller]
+    pub fn launch_as(
+        mut command: Command,
+        data: &Path,
+        name: &str,
+        peer: &str,
+        options: &[&str],
+    ) -> Etcd {
         let client = free_url();
         let log = data.with_extension("log");
         let out =
             File::create(&log).unwrap_or_else(|e| panic!("cannot create {}: {e}", log.display()));
-        let mut command = server();
         command
             .args(["--name", name, "--data-dir"])
             .arg(data)
@@ -268,7 +279,12 @@ impl Drop for Etcd {
 }
 
 fn server() -> Command {
-    let mut command = new_command("etcd");
+    server_through("etcd")
+}
+
+/// Returns a command for `program`, with the environment that etcd needs.
+pub fn server_through(program: &str) -> Command {
+    let mut command = new_command(program);
     if cfg!(target_arch = "aarch64") {
         command.env("ETCD_UNSUPPORTED_ARCH", "arm64");
     }

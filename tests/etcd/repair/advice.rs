@@ -7,6 +7,7 @@ mod flags;
 mod later_writes;
 mod members;
 mod new_member;
+mod new_path;
 mod outlook;
 mod quorum;
 mod report;

@@ -92,7 +92,7 @@ fn the_copy_of_a_directory_has_its_own_wal_and_follows_links() {
     disk.fail(&segment, sector(member.pages_of_large_value(&segment)[0]));
     let rescue = rescue_advice(&case.sh("boltfs etcd get d --wal-dir disk/wal"), &segment);
     let output = case.sh_ok(&format!("not {rescue}"));
-    assert!(output.stderr.contains("--data-dir COPY, and without --wal-dir"), "{output}");
+    assert!(output.stderr.contains("--wal-dir, remove that flag"), "{output}");
     case.sh_ok(
         "cmp d/name COPY/name; cmp linked COPY/member/snap/db; test $(stat -c %a COPY/member) = 750
          test -z \"$(find COPY -type l -o -name other -o -name '*.tmp')\"
