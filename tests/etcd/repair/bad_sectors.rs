@@ -5,7 +5,9 @@ use serde_json::Value;
 
 use super::damage::MemberFiles;
 use super::load::small_etcd;
-use super::{assert_exact, boltfs, exits_unchanged, fill, printed_after, put, read_keys, save};
+use super::{
+    assert_exact, boltfs, exits_unchanged, fill, printed_after, put, read_keys, save, wrong_values,
+};
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;
 use crate::etcd::support::data_dirs::WalSpan::Recent;
@@ -137,6 +139,58 @@ fn the_value_in_which_a_bad_sector_begins_is_doubtful_and_no_other() {
         }
     }
     assert!(garbled_count >= 2, "{garbled_count}");
+}
+
+// Proves K1004.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_bad_sector_costs_only_the_records_that_touch_it() {
+    const SECTOR: usize = 512;
+    let dirs = DataDirs::new();
+    let etcd = dirs.start("first");
+    // The records are so small that the element headers of a leaf take more than one sector.
+    for number in 0..120 {
+        put(&Gateway::new(&etcd), &format!("/k{number:03}"), "v");
+    }
+    save(&etcd, "first.snapshot");
+    etcd.kill();
+    // The WAL of the restored cluster lacks the puts, and a packed file has no second copy of them.
+    dirs.restore("first.snapshot", "intact");
+    let etcd = dirs.start("intact");
+    fill(&Gateway::new(&etcd), 0..2);
+    let truth = read_keys(&Gateway::new(&etcd));
+    etcd.stop();
+    dirs.sh("boltfs compact intact/member/snap/db --in-place");
+
+    let bytes = std::fs::read(dirs.case.join("intact/member/snap/db")).unwrap();
+    let leaf = bytes.chunks(4096).find(|page| page.windows(5).any(|key| key == b"/k002")).unwrap();
+    let field = |at: usize| u32::from_le_bytes(leaf[at..at + 4].try_into().unwrap()) as usize;
+    let count = usize::from(leaf[COUNT]);
+    // The leaf has the first keys, in order. Each has a header, and its data.
+    let parts = |number: usize| {
+        let header = 16 + 16 * number;
+        let data = header + field(header + 4);
+        [header..header + 16, data..data + field(header + 8) + field(header + 12)]
+    };
+    for (start, len, byte) in [(2048, SECTOR, 0), (3072, SECTOR, 0xff), (SECTOR, 64, 0)] {
+        dirs.copy("intact", "d");
+        MemberFiles(dirs.case.join("d"))
+            .change_pages_with("/k002", |page| page[start..start + len].fill(byte));
+        let is_hit = |&number: &usize| {
+            parts(number).iter().any(|part| part.start < start + len && start < part.end)
+        };
+        let hit: Vec<_> = (0..count).filter(is_hit).collect();
+        assert!(hit.last().is_some_and(|last| last + 1 < count), "no record follows {hit:?}");
+
+        assert_contains(&dirs.exits(1, "repair d"), "missing");
+        let (mut expected, mut served) = (truth.clone(), dirs.keys_served("d"));
+        for key in hit.iter().map(|number| format!("/k{number:03}").into_bytes()) {
+            expected.remove(&key);
+            served.remove(&key);
+        }
+        assert!(served.keys().eq(expected.keys()), "{start}: {} keys", served.len());
+        assert_eq!(wrong_values(&expected, &served), [""; 0]);
+    }
 }
 
 // Proves K703.
