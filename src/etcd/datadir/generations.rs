@@ -19,15 +19,19 @@ pub fn predecessors_of(place: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     backups_of(place).into_iter().rev().filter(|path| path.extension() != Some("undone".as_ref()))
 }
 
+/// Returns the newest directory that the one at `member` has replaced, and on which etcd has run.
+fn last_served_before(member: &Path) -> Option<PathBuf> {
+    predecessors_of(member).find(|path| DataDir::of_member(path).has_run())
+}
+
 impl Kept {
     /// Returns the newest generation of `member` on which etcd has run, if etcd has never run on
     /// the kept one.
     ///
     /// The way back after a restore leads there, unless the replaced `member` has later writes.
     pub fn last_served(&self, member: &Path) -> Option<Kept> {
-        let has_run = |path: &PathBuf| DataDir::of_member(path).has_run();
-        self.member.as_ref().filter(|kept| !has_run(kept))?;
-        let served = predecessors_of(member).find(has_run)?;
+        self.member.as_ref().filter(|kept| !DataDir::of_member(kept).has_run())?;
+        let served = last_served_before(member)?;
         // A generation links to its WAL, if that lay outside of `member`.
         let wal = self.wal.as_ref().map(|_| fs::read_link(served.join("wal")));
         Some(Kept { member: Some(served), wal: wal.transpose().ok()? })
@@ -84,6 +88,15 @@ impl DataDir {
     /// Returns the [`served_revision`](Self::served_revision) if it is higher than `revision`.
     pub(in crate::etcd) fn served_revision_after(&self, revision: i64) -> Option<ServedRevision> {
         self.served_revision().filter(|served| served.revision > revision)
+    }
+
+    /// Returns the newest `member.old-…` on which etcd has run, if this directory is a result of boltfs
+    /// on which it never has.
+    pub fn origin_of_unused_result(&self) -> Option<PathBuf> {
+        if self.has_run() || !self.member().exists() {
+            return None;
+        }
+        last_served_before(self.member())
     }
 
     /// Returns true if this `member` has replaced one that had the NOSPACE alarm.

@@ -2,10 +2,13 @@
 //! a command that makes a new cluster names their keys.
 
 use super::Cluster;
+use crate::common::Etcd;
 use crate::common::case::Case;
+use crate::common::process::free_url;
 use crate::etcd::datadir::{advised_command, key_names};
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::RARE_COMMITS;
+use crate::etcd::support::grown::grown_cluster;
 
 const MISPLACED_KEY: &str = "/registry/configmaps/shop/wrong";
 const MISPLACED: &str =
@@ -89,6 +92,33 @@ fn the_advice_brings_a_skipped_write_back_after_the_member_is_replaced() {
         run(&format!("boltfs {command} --include-uncommitted"));
         assert!(is_served(), "{report}");
     }
+}
+
+// Proves K1005.
+#[test]
+fn the_repair_of_an_unused_result_names_the_member_that_has_its_skipped_writes() {
+    let case = grown_cluster("2-voter");
+    let url = free_url();
+    let repair = |options: &str| {
+        let line = format!("boltfs repair m0 --force-new-cluster {options} 2>&1");
+        let output = case.sh(&line);
+        let text = output.text();
+        let warning = text.lines().find(|line| line.contains("an earlier result"));
+        (warning.map(str::to_owned), output.code())
+    };
+    assert_eq!(repair(&format!("--name m0 --peer-url {url}")).0, None);
+    let original = case.sh_ok("printf %s m0/member.old-*").text();
+    // The second repair in place replaces a result, too.
+    for options in ["--dry-run", "--output new", "--include-uncommitted", ""] {
+        let (warning, status) = repair(options);
+        assert!(
+            warning.as_ref().is_some_and(|it| it.ends_with(&original)),
+            "{options}: {warning:?}"
+        );
+        assert_eq!(status, Some(0), "{options}");
+    }
+    Etcd::start_existing(&case.join("m0"), "m0", &url).stop();
+    assert_eq!(repair(""), (None, Some(0)));
 }
 
 #[test]
