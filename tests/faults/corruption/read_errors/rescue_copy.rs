@@ -81,10 +81,33 @@ fn random_content(rng: &mut Rng, page_size: usize) -> Tree {
     content
 }
 
+/// Returns true if `block` lies behind the last element of the branch or leaf page that it is in.
+fn is_unused_end(bytes: &[u8], page_size: usize, block: usize) -> bool {
+    let id = block / page_size;
+    let page = &bytes[id * page_size..];
+    let field = |at: usize, len: usize| {
+        page[at..at + len].iter().rev().fold(0, |number, &byte| number << 8 | usize::from(byte))
+    };
+    let (flags, count) = (field(8, 2), field(10, 2));
+    if field(0, 8) != id || !matches!(flags, 1 | 2) {
+        return false;
+    }
+    let last = 16 * count;
+    let end = match (count, flags) {
+        (0, _) => 16,
+        (_, 1) => last + field(last, 4) + field(last + 4, 4),
+        _ => last + field(last + 4, 4) + field(last + 8, 4) + field(last + 12, 4),
+    };
+    end <= block % page_size
+}
+
 /// Returns the rescue copy of `bytes` as the format describes it, after the loss of `block`.
 fn expected_copy(bytes: &[u8], page_size: usize, block: usize) -> Vec<u8> {
     let mut copy = bytes.to_vec();
     copy[block..block + PAGE].fill(0);
+    if is_unused_end(bytes, page_size, block) {
+        return copy;
+    }
     for (number, page) in copy.chunks_mut(page_size).enumerate().skip(2) {
         let start = number * page_size;
         if start < block + PAGE && block < start + page_size {
@@ -114,6 +137,10 @@ fn a_bad_sector_costs_only_the_values_on_its_pages() {
         let copy = fs::read(case.join("copy")).unwrap();
         assert!(copy == expected_copy(&bytes, page_size, bad / PAGE * PAGE), "{page_size}, {bad}");
 
+        if is_unused_end(&bytes, page_size, bad / PAGE * PAGE) {
+            assert!(Oracle::shared().dump(&case.join("copy")).unwrap() == case.content());
+            return;
+        }
         // The promise about single values is for a leaf whose first page is intact.
         let is_intact = |id: u64| {
             copy[id as usize * page_size..][..16] == bytes[id as usize * page_size..][..16]
@@ -143,6 +170,36 @@ fn a_bad_sector_costs_only_the_values_on_its_pages() {
         with_lost_value += 1;
     });
     assert_floor("lost values", with_lost_value, Floor { quick: 3, full: 50 });
+}
+
+// Proves R1003.
+#[test]
+fn a_bad_sector_in_the_unused_end_of_a_large_page_costs_no_key() {
+    const PAGE_SIZE: usize = 4 * PAGE;
+    // The elements of the only leaf end in its second block.
+    let mut data = Tree::default();
+    for number in 0..40 {
+        data.nodes.insert(format!("key{number:02}").into_bytes(), Node::Value(vec![b'v'; 150]));
+    }
+    let mut content = Tree::default();
+    content.nodes.insert("data".into(), Node::Bucket(data));
+    let options = Options { page_size: Some(PAGE_SIZE as u32), ..Options::default() };
+    let case = Case::with(|db| Oracle::shared().create(db, &content, options).unwrap());
+    let leaf = find(&fs::read(case.db()).unwrap(), b"key39").unwrap() / PAGE_SIZE * PAGE_SIZE;
+    for (blocks, is_marked) in
+        [(&[2, 3][..], false), (&[1], true), (&[0, 3], true), (&[1, 2], true)]
+    {
+        let disk = attach(&case, "db");
+        blocks.iter().for_each(|block| disk.fail("db", sector(leaf + block * PAGE)));
+        case.sh_ok("rm -f copy; not boltfs snapshot --rescue disk/db copy");
+        if is_marked {
+            let copy = fs::read(case.join("copy")).unwrap();
+            assert!(copy[leaf..leaf + PAGE_SIZE] == mark(leaf, PAGE_SIZE), "{blocks:?}");
+        } else {
+            case.sh_ok("cmp db copy");
+            assert!(Oracle::shared().dump(&case.join("copy")).unwrap() == content);
+        }
+    }
 }
 
 // Proves D700, D704, R702.
