@@ -6,3 +6,4 @@ mod encodings;
 mod int;
 mod numeric_keys;
 mod risky_edits;
+mod spoiled;
