@@ -1,5 +1,6 @@
 //! `boltfs grep`, judged by GNU grep in a mount.
 
+mod escapes;
 mod planted;
 mod records;
 
@@ -209,11 +210,11 @@ fn a_match_that_an_escape_of_go_hides_gets_a_hint() {
            printf 'R&D' | boltfs put db users/text
            for options in -l '-L --force' -v '-F --raw'; do
                boltfs grep $options db 'R&D' 2>msgs >/dev/null
-               grep -F 'search for \\u0026' msgs
+               grep -F '\u0026 for &' msgs
            done
            boltfs grep -l db 'R\\u0026D' | grep users/go
            not boltfs grep db '<b>' 2>msgs
-           grep u003c msgs
+           grep 'has an escape' msgs
            not boltfs grep db 'Q&A' 2>msgs
            boltfs grep -q db 'R&D' 2>>msgs
            boltfs grep db '\<team\>' 2>>msgs

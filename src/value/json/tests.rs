@@ -252,3 +252,16 @@ fn limits() {
     assert_eq!(len(max_lines + 1), None);
     assert!(show(&lines(max_lines + 1)).is_none());
 }
+
+#[test]
+fn documents_are_found_between_any_bytes() {
+    let found = |bytes: &'static [u8]| -> Vec<_> {
+        documents(bytes).map(|document| str::from_utf8(document).unwrap()).collect()
+    };
+    assert_eq!(found(b"\x01{\"\xc3\xbc\":[1]}\xff[ 2 ] []"), ["{\"ü\":[1]}", "[ 2 ]"]);
+    assert_eq!(found(br#"[{"a":[1]},{"b":2}"#), [r#"{"a":[1]}"#, r#"{"b":2}"#]);
+    assert_eq!(found(br#"{{"a":1} ["{"b":2}"#), [r#"{"a":1}"#, r#"{"b":2}"#]);
+    assert_eq!(found(br#"{"a":[1],"n":NaN,"b":[2]}"#), ["[1]", "[2]"]);
+    let unclosed = [b"[".repeat(3 * MAX_DEPTH / 2), b"1,".repeat(1000), b"[7]".to_vec()].concat();
+    assert_eq!(Vec::from_iter(documents(&unclosed)), [b"[7]"]);
+}

@@ -70,8 +70,7 @@ fn leaf(word: &str, rng: &mut Rng) -> Planted {
         0 => literal(format!("\x1b[31m{text}\x1b[m").into()),
         1 => literal([b"\xff\xfe", text.as_bytes()].concat()),
         2 => literal(format!("say \"{text}\"\n\tnext line").into()),
-        // JSON must escape a backslash, and a user searches for that spelling.
-        3 | 4 if !word.contains('\\') => {
+        3 | 4 => {
             let document = format!(r#"{{"id":7,"note":{}}}"#, json_string(&text, rng));
             let json = if rng.one_in(3) { format!("{document}\r\n").repeat(2) } else { document };
             let is_literal = json.contains(word);
@@ -264,5 +263,36 @@ fn no_key_is_listed_that_only_its_spacing_keeps_from_matching() {
            not boltfs grep -L db '"role": .*admin' lines >listed; test "$(cat listed)" = lines/a
            printf '{"on":true}' | gzip | boltfs put -p db packed/a
            not 2 boltfs grep -L --decoded db '"on":true' packed >listed; test ! -s listed"#,
+    );
+}
+
+// Proves U741, V1103.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_search_reads_as_much_of_a_stream_as_can_be_decoded() {
+    let case = Case::new();
+    let text: String = (0..30_000).map(|n| format!("user{n}@example.com\n")).collect();
+    let mut zlib = Vec::new();
+    ZlibEncoder::new(&mut zlib, Compression::fast()).write_all(text.as_bytes()).unwrap();
+    std::fs::write(case.join("zlib"), zlib).unwrap();
+    std::fs::write(case.join("text"), text).unwrap();
+    case.sh_ok(
+        r#"store() { boltfs put -p db $1 2>/dev/null; }
+           zstd -q --long=27 <text | store whole/window
+           pzstd -q <text | store whole/skippable
+           # A hash with the header of zlib.
+           printf '\x78\x9c\x4b\x04\x13\xfe\x77\x01\xc8\x9a\x31\x02' | store whole/hash
+           { head -c -4 zlib; printf 0000; } | store cut/checksum
+           head -c -20 zlib | store cut/zlib
+           gzip <text | head -c -20 | store cut/gzip
+           zstd -q --long=27 <text | head -c -20 | store cut/zstd
+           { cat text; head -c 5000000 /dev/zero | tr '\0' x; } >large
+           zstd -q --long=27 <large | store cut/large-zstd
+           gzip <large | store cut/large-gzip
+           boltfs cat --decoded db whole/window >shown; grep 'can be zstd' shown
+           test "$(boltfs grep -L --decoded db user1234@ whole cut)" = whole/hash
+           test "$(boltfs grep -l --decoded db user1234@ | wc -l)" = 8
+           not 2 boltfs grep -L --decoded db absent whole cut >listed 2>msgs
+           boltfs ls db whole | cmp - listed; grep '6 values' msgs"#,
     );
 }
