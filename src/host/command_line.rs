@@ -19,6 +19,7 @@ use super::text::quote::Quotable;
 const CHECK_VARIABLE: &str = "BOLTFS_CHECK_ADVICE";
 
 const OUTPUT: &str = "--output";
+const SNAPSHOT: &str = "--snapshot";
 
 /// A `boltfs` command. `Display` gives the line for a shell.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -91,6 +92,15 @@ impl CommandLine {
     pub fn again() -> Self {
         let args = invocation::current().iter().flat_map(|typed| &typed.args).cloned().collect();
         CommandLine::of_args(args)
+    }
+
+    /// Returns the user's own command line with `--snapshot`, if the command takes that option, and
+    /// is not meant to edit.
+    pub fn again_on_snapshot() -> Option<Self> {
+        if invocation::current().is_some_and(|typed| typed.is_for_editing) {
+            return None;
+        }
+        Some(CommandLine::again().flag(SNAPSHOT)).filter(CommandLine::is_valid)
     }
 
     /// Starts with complete arguments, such as a corrected form of the user's.
@@ -246,7 +256,8 @@ impl CommandLine {
         let opening = opening.iter().map(|option| (option.flag, option.value.clone()));
         let output = self.destination(invocation).map(|file| (OUTPUT, Some(Word::Path(file))));
         for (flag, value) in opening.chain(output).chain(self.precautions(invocation)) {
-            if self.has_flag(flag) || self.left_out.contains(&flag) {
+            let prevents_edits = flag == SNAPSHOT && self.name.is_empty() && !self.has_flag("-r");
+            if self.has_flag(flag) || self.left_out.contains(&flag) || prevents_edits {
                 continue;
             }
             let longer = command.clone().with(Argument::Option { flag, value });
@@ -376,9 +387,14 @@ mod tests {
                 options: Vec::new(),
             }),
             mount_point: None,
+            is_for_editing: false,
             reader: Audience::Here,
             is_valid: |args| {
-                let refused = if args[0] == "ls" { OUTPUT } else { "--snapshot" };
+                let refused = if args[0] == "ls" || args[0] == "-r" || args[0] == "/d" {
+                    OUTPUT
+                } else {
+                    "--snapshot"
+                };
                 !args.contains(&refused.into())
             },
         };
@@ -396,6 +412,13 @@ mod tests {
         );
         assert_eq!(completed(&CommandLine::on("rm", "/d")), "boltfs rm /d --wal-dir '/my wal'");
         assert_eq!(completed(&CommandLine::on("ls", "/other")), "boltfs ls /other");
+    }
+
+    #[test]
+    fn only_a_read_only_mount_keeps_the_snapshot() {
+        let mount = |command: CommandLine| completed(&command.database("/d").without("--wal-dir"));
+        assert_eq!(mount(CommandLine::mount()), "boltfs /d");
+        assert_eq!(mount(CommandLine::mount().flag("-r")), "boltfs -r /d --snapshot");
     }
 
     #[test]

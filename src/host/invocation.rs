@@ -37,6 +37,8 @@ pub struct ProcessInvocation {
     pub output: Option<NamedDatabase>,
     /// The absolute path of the directory to mount on, if the command is a mount and names one.
     pub mount_point: Option<PathBuf>,
+    /// The command is `edit`, or a mount without `-r`.
+    pub is_for_editing: bool,
     /// The reader of the messages, unless a thread [addresses](Audience::address) another.
     pub reader: Audience,
     /// Returns true if the argument parser accepts these arguments.
@@ -207,6 +209,7 @@ mod tests {
             }],
             output: None,
             mount_point: None,
+            is_for_editing: false,
             reader: Audience::Here,
             is_valid: |_| true,
         };

@@ -1,6 +1,8 @@
 //! Tests of the command line: arguments, help, messages, and the rules that every command follows.
 
 mod advice;
+#[cfg(feature = "mount")]
+mod aliases;
 mod check_json;
 #[cfg(feature = "mount")]
 mod containers;

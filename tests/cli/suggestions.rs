@@ -1,7 +1,7 @@
 //! For a mistyped or guessed command, boltfs suggests another one. Each suggestion must run as
-//! printed, and do what the user intended.
+//! printed, and do what the user intended. One that can change a database has placeholders instead.
 
-use boltfs::cli::aliases::{GUESSES, ONLY_HELP};
+use boltfs::cli::aliases::{GENERAL_FORMS, GUESSES, ONLY_HELP};
 
 use crate::common::case::Case;
 
@@ -14,14 +14,7 @@ const KILLED: &str = "boltfs db mnt
     kill -9 $(jq .pid mnt/.boltfs/info)
     flock db true
     not boltfs umount mnt";
-const LINES: &str = r#"echo '{"path":"b/text","text":"new"}' >lines"#;
 const CLUSTER: &str = concat!("cp '", env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db' db");
-const LOST_SECRETS: &str = concat!(
-    "cp '",
-    env!("CARGO_MANIFEST_DIR"),
-    "/examples/cluster.db' backup; cp backup db; boltfs rm -r db /registry/secrets"
-);
-const HAS_SECRETS: &str = "boltfs ls db /registry/secrets";
 
 /// One row for each entry of [`GUESSES`], in the same order: the setup, the operands, and the
 /// check. The output of the suggested command is in the file `out`.
@@ -44,42 +37,48 @@ const FORMS: &[(&str, &str, &str)] = &[
     ("", "db", "grep -i pages out"),
     (MOUNTED, "mnt", "grep b/text out"),
     ("cp db other; boltfs rm other b/text; status=1", "db other", "grep -e '-some text' out"),
-    ("", "db b/text new", IS_NEW),
-    ("", "db e k \"it's {DB}\"", "test \"$(boltfs cat db e/k)\" = \"it's {DB}\""),
     ("export EDITOR='sed -i s/.*/new/'", "db b text", IS_NEW),
-    ("", "db b/text", IS_GONE),
-    ("", "db b text", IS_GONE),
-    ("", "db b/text c/deep/k", "not boltfs cat db b/text; not boltfs cat db c/deep/k"),
-    ("", "db c", "not boltfs ls db c; boltfs ls db b"),
-    ("", "db b/text b/moved", "not boltfs cat db b/text; boltfs cat db b/moved"),
-    (LOST_SECRETS, "backup db /registry/secrets", HAS_SECRETS),
-    (LOST_SECRETS, "backup .etcd/registry/secrets db", HAS_SECRETS),
-    ("cp db backup; boltfs rm -r db b", "backup db b", "boltfs diff backup db"),
-    ("cp db backup; boltfs rm db b/text", "backup b/text db", "boltfs diff backup db"),
-    ("cp db backup", "backup c db e", "boltfs cat db e/deep/k; not test -e from"),
-    ("cp db backup; boltfs rm -r db b c", "backup db", "boltfs diff backup db"),
-    ("", "db other", "boltfs diff db other"),
-    ("boltfs sequence db c 7", "db c e", "boltfs cat db e/deep/k; boltfs sequence db e | grep 7"),
     ("", "other", "boltfs check other"),
     ("", "other mnt", "mkdir mnt/e; boltfs umount mnt; boltfs ls other e"),
-    (LINES, "db lines", IS_NEW),
-    (LINES, "other lines", "boltfs cat other b/text | grep -x new"),
-    ("boltfs export db files; printf new >files/b/text", "files", IS_NEW),
-    (MOUNTED, "mnt", "boltfs umount --discard mnt; boltfs cat db b/text | grep -x new"),
-    (MOUNTED, "mnt", IS_NEW),
-    (MOUNTED, "mnt", IS_OLD),
-    (MOUNTED, "mnt", "grep -x 'some text' mnt/b/text"),
     ("boltfs rm db b/text", "db", "grep -e '-some text' out"),
     ("", "db", "grep -i 'no error\\|ok\\|sound' out"),
-    (KILLED, "db mnt", "grep -x new mnt/b/text"),
     ("", "db other", "boltfs diff db other"),
-    ("cp db before", "db", "test $(stat -c %s db) -lt $(stat -c %s before)"),
     ("", "db other", "test $(stat -c %s other) -lt $(stat -c %s db)"),
     ("", "fish", "grep 'complete -c boltfs' out"),
     ("", "", "grep '^.TH BOLTFS' out"),
     ("", "db", "grep -E '^ *6 .*[(]all' out"),
     ("", "db b", "grep -E '^ *5 .*[(]all of b' out"),
 ];
+
+/// One row for each entry of [`GENERAL_FORMS`], in the same order: the setup, and the check. The
+/// command runs with [`PLACEHOLDERS`] filled in.
+#[rustfmt::skip]
+const GENERAL_ROWS: &[(&str, &str)] = &[
+    ("", IS_NEW),
+    ("printf new >file", IS_NEW),
+    ("", IS_GONE),
+    ("", "not boltfs ls db b; boltfs ls db c"),
+    ("", "not boltfs cat db b/text; boltfs cat db b/moved"),
+    ("", "boltfs cat other c/deep/k; not boltfs ls other b"),
+    ("", "grep -x 'some text' file"),
+    ("", "grep -x 'some text' files/b/text"),
+    ("", "boltfs diff db other"),
+    (MOUNTED, "boltfs umount --discard mnt; boltfs cat db b/text | grep -x new"),
+    ("boltfs export db files; printf new >files/b/text", IS_NEW),
+    (MOUNTED, IS_NEW),
+    (MOUNTED, IS_OLD),
+    ("boltfs rm db b/text", "grep -e '-some text' out"),
+    (MOUNTED, "grep -x 'some text' mnt/b/text"),
+    ("", "grep -i 'no error\\|ok\\|sound' out"),
+    (KILLED, "grep -x new mnt/b/text"),
+    ("", "test $(stat -c %s other) -lt $(stat -c %s db)"),
+    ("cp db before", "test $(stat -c %s db) -lt $(stat -c %s before)"),
+];
+
+/// A script for `sed` that fills in the placeholders of a general form.
+const PLACEHOLDERS: &str = "s,OTHER_DB,other,; s,NEW_FILE,other,; s,DB,db,; s,BUCKET,b,; \
+    s,KEY,text,; s,VALUE,new,; s,FROM,b/text,; s,TO,b/moved,; s,PATH,c,; s,FILE,file,; \
+    s,DIR,files,; s,MOUNTPOINT,mnt,";
 
 /// Defines `suggested ARGS`, which prints the command that `boltfs ARGS` suggests, if any.
 const SUGGESTED: &str = r#"suggested() {
@@ -112,8 +111,6 @@ fn every_suggestion_runs_and_has_the_intended_effect() {
     assert_eq!(FORMS.len(), GUESSES.len(), "each form needs a row");
     for (guess, (before, operands, check)) in GUESSES.iter().zip(FORMS) {
         let (first, others) = guess.words.split_once(' ').unwrap_or((guess.words, ""));
-        // `boltfs backup DB NEW` is an alias, which runs at once.
-        let others = others.replace("backup", "");
         let before = format!(
             "{before}\nfor word in {first} {others}; do
                  test \"$(suggested $word {operands})\" = \"$(suggested {first} {operands})\"
@@ -135,6 +132,9 @@ fn unmatched_operands_suggest_an_existing_help_page() {
         .collect();
     // A command gets the error of the argument parser.
     words.retain(|word| !["edit", "vi", "vim", "info"].contains(word));
+    words.retain(|word| {
+        !GENERAL_FORMS.iter().any(|form| form.words.split(' ').any(|it| it == *word))
+    });
     words.sort_unstable();
     words.dedup();
     let lines = format!(
@@ -158,11 +158,11 @@ fn a_corrected_command_line_runs_as_suggested() {
         ("db ls b", "grep b/text out"),
         ("db cat", is_help),
         ("dupm db", "grep 'some text' out"),
-        ("compcat db", is_help),
+        ("dupm", is_help),
         ("--dry-run compact --in-place db", is_help),
-        ("del -n db b text", is_help),
-        ("del db b c", is_help),
-        ("del db b/text b/none", is_help),
+        ("read -n db b text", is_help),
+        ("read db b c", is_help),
+        ("read db b/text b/none", is_help),
         ("read db c/deep k", "grep -x v out"),
         ("mnt", is_help),
     ] {
@@ -240,29 +240,39 @@ fn the_guesses_for_json_output_lead_to_a_dump() {
 
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn each_spelling_of_cp_gets_the_command_that_copies() {
-    let before = "boltfs create other; boltfs mkdir other e";
-    for (operands, copy) in [
-        ("db b/json other b/json", "other b/json"),
-        ("db:b/json other:b/json", "other b/json"),
-        ("-r db/b other/b/", "other b/json"),
-        ("-a db:b other:", "other b/json"),
-        ("db b new.db", "new.db b/json"),
-        ("db/b/json other/e/renamed", "other e/renamed"),
-        ("db b/json other e", "other e/json"),
-        ("db:b db:e", "db e/json"),
-    ] {
-        let check =
-            format!("boltfs cat --raw db b/json >stored; boltfs cat --raw {copy} | cmp - stored");
-        run_suggestion(before, &format!("cp {operands}"), &check);
+fn every_general_form_has_the_intended_effect_once_it_is_filled_in() {
+    assert_eq!(GENERAL_ROWS.len(), GENERAL_FORMS.len(), "each form needs a row");
+    for (form, (before, check)) in GENERAL_FORMS.iter().zip(GENERAL_ROWS) {
+        // `import` is an alias, unless its operand is an export.
+        let word = form.words.rsplit(' ').next().unwrap();
+        let purpose = form.purpose;
+        Case::rich().sh_ok(&format!(
+            r#"{before}
+               not 2 boltfs {word} 2>msgs
+               sh -c "$(sed -n 's/^hint: to {purpose}: //p' msgs | sed '{PLACEHOLDERS}')" >out
+               {check}"#
+        ));
     }
-    let case = Case::rich();
-    let refused = case.sh_ok(&format!("{before}; not 2 boltfs cp db other --bucket c"));
-    case.sh_ok(&refused.advice("the other database").replace("PATH", "c"));
-    case.sh_ok("boltfs cat other c/deep/k; not boltfs ls other b");
-    let refused = case.sh_ok("not 2 boltfs cp db 'b/t*' other b");
-    case.sh_ok(&refused.advice("the other database").replace("PATH", "'b/t*'"));
-    case.sh_ok("boltfs cat other b/text");
+}
+
+// Proves U1103.
+#[test]
+fn no_hint_for_a_guessed_word_changes_a_database() {
+    Case::rich().sh_ok(&format!(
+        r#"{SUGGESTED}
+           cp db before; cp db other; mkdir folder
+           cp $samples/cluster.db etcd.db
+           boltfs export db files; printf new >files/b/text
+           for guess in 'cp db:b new.db:b' 'cp db b folder/' 'copy db other' 'delete db b' \
+               'move db b other' 'write db b text new' 'set db b text new' 'shrink db' \
+               'import files' 'save files' 'mkdri db e' 'wiep db' 'etcd del etcd.db /registry/secrets' \
+               'etcd mv etcd.db /registry/secrets /e' 'etcd mkdir db e'; do
+               suggested $guess >lines; grep ^hint: msgs
+               not grep -E '\b(db|files)\b' lines
+               sh lines </dev/null >/dev/null || true
+           done
+           cmp db before; cmp other before; cmp etcd.db $samples/cluster.db"#
+    ).replace("$samples", concat!("'", env!("CARGO_MANIFEST_DIR"), "/examples'")));
 }
 
 #[test]

@@ -43,8 +43,6 @@ fn a_snapshot_mount_does_not_lock_the_database() {
     assert!(!case.is_locked());
     case.sh_ok("grep -qx value mnt/b/k");
     case.boltfs(&["umount", "mnt"]).expect_success();
-    let editable = case.boltfs(&["--snapshot", "db", "mnt"]);
-    assert_eq!(editable.code(), Some(2), "{editable}");
 }
 
 // Proves R7.

@@ -1,5 +1,5 @@
 use super::*;
-use crate::cli::aliases::{GUESSES, ONLY_HELP};
+use crate::cli::aliases::{GENERAL_FORMS, GUESSES, ONLY_HELP};
 use crate::cli::is_valid;
 
 fn words(line: &str) -> Vec<OsString> {
@@ -52,6 +52,10 @@ fn the_parser_accepts_every_guess() {
         }
         assert_accepted(&line);
     }
+    for form in GENERAL_FORMS {
+        let without_redirection = form.line.split(['<', '>']).next().unwrap();
+        assert_accepted(&with_database(without_redirection));
+    }
     let commands = GUESSES.iter().map(|guess| guess.command);
     for command in commands.chain(ONLY_HELP.iter().map(|(_, command)| *command)) {
         assert_accepted(&String::from(see_help(command).command.unwrap()));
@@ -62,11 +66,13 @@ fn the_parser_accepts_every_guess() {
 fn an_unknown_command_gets_the_line_that_was_meant() {
     for (line, expected) in [
         ("count DB users", "to count the keys: boltfs stats DB users"),
-        ("etcd del DB /k", "to delete a key: boltfs rm DB /k"),
-        ("etcd rm DB /k /l", "to delete a key: boltfs rm DB /k /l"),
-        ("etcd delete DB k", "see: boltfs rm --help"),
-        ("etcd del --prefix DB /k", "see: boltfs rm --help"),
-        ("etcd del /k", "see: boltfs rm --help"),
+        ("etcd cat DB /k /l", "to read a key: boltfs cat DB /k /l"),
+        ("etcd cat DB k", "see: boltfs cat --help"),
+        ("etcd cat --prefix DB /k", "see: boltfs cat --help"),
+        ("etcd cat /k", "see: boltfs cat --help"),
+        ("etcd wipe DB", "see: boltfs wipe --help"),
+        ("ectd get DB /k", "try: boltfs etcd get DB /k"),
+        ("ectd compact DB", "did you mean etcd?"),
         ("etcd ls DB", "to list the keys: boltfs ls DB .etcd"),
         ("etcd check DB", "try: boltfs check DB"),
         ("etcd snapshot save DB", "see: boltfs snapshot --help"),
@@ -149,9 +155,9 @@ fn a_word_near_a_command_gets_a_suggestion() {
         let (_, command) = message.rsplit_once(": ").unwrap();
         command.to_owned()
     };
-    assert_eq!(suggestion_for("unmount mnt"), "boltfs umount mnt");
-    assert_eq!(suggestion_for("-v unmount mnt"), "boltfs umount -v mnt");
-    assert_eq!(suggestion_for("unmount"), "boltfs umount --help");
+    assert_eq!(suggestion_for("unmount mnt"), "did you mean umount?");
+    assert_eq!(suggestion_for("-v chekc db"), "boltfs check -v db");
+    assert_eq!(suggestion_for("chekc"), "boltfs check --help");
     assert_eq!(suggestion_for("stauts"), "boltfs status");
     assert_eq!(suggestion_for("staus"), "boltfs status");
     assert_eq!(suggestion_for("dif mnt"), "boltfs diff mnt");
@@ -183,6 +189,7 @@ fn an_unambiguous_alias_is_expanded() {
         ("mount db mnt -r", "db mnt -r"),
         ("-r open db mnt", "-r db mnt"),
         ("mount", "status"),
+        ("set --help", "put --help"),
         ("sh Cargo.toml", "Cargo.toml --shell"),
         ("backup Cargo.toml copy", "snapshot Cargo.toml copy"),
         ("--backup b -oraw vi Cargo.toml /k", "edit --backup b -oraw Cargo.toml /k"),
@@ -241,4 +248,19 @@ fn a_mount_point_before_its_database_gets_a_suggestion() {
         "src is a directory, and Cargo.toml is a file\nhint: the database comes first: boltfs -r \
          Cargo.toml src"
     );
+}
+
+#[test]
+fn no_command_with_an_option_for_commits_counts_as_reading() {
+    let boltfs = definition();
+    let commits = |command: &Command| {
+        let mut ids = command.get_arguments().map(|arg| arg.get_id().as_str());
+        ids.any(|id| ["dry_run", "strict", "in_place"].contains(&id))
+    };
+    for command in boltfs.get_subcommands() {
+        assert!(!commits(command) || may_change_database(command, &[]), "{command}");
+        for inner in command.get_subcommands().filter(|inner| commits(inner)) {
+            assert!(may_change_database(command, &[inner.get_name().into()]), "{inner}");
+        }
+    }
 }

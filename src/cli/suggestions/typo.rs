@@ -1,6 +1,26 @@
-//! Finds the command that a mistyped word stands for.
+//! Finds the command that a mistyped word stands for, and tells whether it is safe to guess.
+
+use std::ffi::OsString;
 
 use clap::Command;
+
+/// The commands that change no existing database, whatever their arguments are.
+#[rustfmt::skip]
+const READING_COMMANDS: &[&str] = &[
+    "ls", "tree", "cat", "grep", "diff", "stats", "du", "info", "status", "journal", "check",
+    "buckets", "keys", "get", "name", "key", "value", "generate",
+    "create", "export", "dump", "snapshot", "redact", "salvage",
+    "etcd status", "etcd get", "etcd shell", "etcd log", "etcd du", "etcd decode", "etcd encode",
+];
+
+/// Returns true if `command` can change a database. `args` start with its subcommand, if it has any.
+pub(super) fn may_change_database(command: &Command, args: &[OsString]) -> bool {
+    let name = match args.first().and_then(|word| command.find_subcommand(word)) {
+        Some(inner) => format!("{} {}", command.get_name(), inner.get_name()),
+        None => command.get_name().to_owned(),
+    };
+    !READING_COMMANDS.contains(&name.as_str())
+}
 
 /// The kinds of typos, the likeliest first: "stauts" and "staus" mean status, not stats.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
