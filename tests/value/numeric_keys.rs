@@ -196,5 +196,5 @@ fn the_error_for_a_missing_path_suggests_its_encoded_name() {
     }
     let restore = case.boltfs(&["restore", "db", "new"]);
     assert_failed(&restore, 2, "boltfs etcd restore --help");
-    assert_failed(&case.boltfs(&["import", "files"]), 2, "boltfs load --help");
+    assert_failed(&case.boltfs(&["import", "files"]), 1, "boltfs load --help");
 }
