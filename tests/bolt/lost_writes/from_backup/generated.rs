@@ -46,6 +46,10 @@ fn random_transactions(count: usize, rng: &mut Rng) -> Vec<Vec<Edit>> {
 impl History {
     fn new(rng: &mut Rng) -> History {
         let db = if rng.one_in(2) { Database::new() } else { Database::without_freelist() };
+        History::of(db, rng)
+    }
+
+    fn of(db: Database, rng: &mut Rng) -> History {
         let commit = |script: &[Vec<Edit>]| {
             Oracle::shared().edit(&db.directory.join("db"), script, db.options).unwrap();
         };
@@ -123,6 +127,62 @@ fn lost_leaves_get_exactly_the_keys_of_the_backup() {
         differing += usize::from(distance(&expected, &history.truth) > 0);
     });
     assert_floor("backups that differ in a lost range", differing, Floor { quick: 2, full: 20 });
+}
+
+// Proves R1200.
+#[test]
+fn moved_keys_do_not_let_the_backup_spoil_an_exact_salvage() {
+    let mut exact = 0;
+    seeded(0x006d_6f76_6564, 24, |_, rng| {
+        let History { db, truth, .. } = History::of(Database::new(), rng);
+        let source = rng.below(BUCKETS.len());
+        let target = BUCKETS[(source + 1 + rng.below(BUCKETS.len() - 1)) % BUCKETS.len()];
+        let source = split_path(BUCKETS[source]);
+        let nodes = truth.bucket(&source).unwrap().nodes.iter();
+        let (mut puts, mut deletions) = (Vec::new(), Vec::new());
+        for (key, node) in nodes.skip(rng.below(40)).take(rng.range(20, 80)) {
+            let Node::Value(value) = node else { continue };
+            puts.push(Edit::Put {
+                path: split_path(target),
+                key: key.clone(),
+                value: value.clone(),
+            });
+            deletions.push(Edit::Delete { path: source.clone(), key: key.clone() });
+        }
+        db.commit(puts);
+        db.commit(deletions);
+        let truth = db.content("db");
+        db.lose(db.root_of(target));
+
+        db.boltfs("salvage db alone");
+        if distance(&db.content("alone"), &truth) == 0 {
+            truth.assert_same(&db.salvage_with_backup().1, "the salvage");
+            exact += 1;
+        }
+    });
+    assert_floor("exact salvages without the backup", exact, Floor { quick: 1, full: 12 });
+}
+
+// Proves R1201.
+#[test]
+fn a_bucket_with_an_own_leaf_as_its_top_page_is_no_worse_than_in_the_backup() {
+    let mut exact = 0;
+    seeded(0x0073_7461_6c65, 24, |_, rng| {
+        let history = History::of(Database::new(), rng);
+        let path = *rng.pick(&BUCKETS);
+        let old = history.backup.bucket(&split_path(path)).unwrap();
+        let new = history.truth.bucket(&split_path(path)).unwrap();
+        // A leaf has a home only if the backup has one of its pairs.
+        let mut leaves = history.leaves(path);
+        leaves.retain(|(first_key, _)| old.nodes.get(first_key) == new.nodes.get(first_key));
+        history.db.make_stale(history.db.root_of(path), rng.pick(&leaves).1);
+
+        let (output, saved) = history.db.salvage_with_backup();
+        let wrong = distance(&saved, &history.truth);
+        assert!(wrong <= distance(old, new), "{wrong} wrong keys: {output}");
+        exact += usize::from(wrong == 0);
+    });
+    assert_floor("exact salvages", exact, Floor { quick: 1, full: 12 });
 }
 
 // Proves R722.
