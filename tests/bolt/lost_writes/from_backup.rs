@@ -1,5 +1,6 @@
 //! `boltfs salvage --from`: an older backup fills the lost ranges of keys, and nothing else.
 
+mod blank_values;
 mod evidence;
 mod generated;
 mod refusals;

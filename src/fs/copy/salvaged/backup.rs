@@ -36,6 +36,8 @@ pub struct BackupOutcome {
     pub path: PathBuf,
     /// The number of keys that come from the backup.
     pub keys: u64,
+    /// The number of values that differ from the backup's only in whole sectors of zeros.
+    pub blank_values: u64,
     /// The transaction of the backup, if it is higher than the salvaged one. That proves nothing, because
     /// a compaction resets the transaction ID.
     pub higher_txid: Option<u64>,
@@ -98,12 +100,19 @@ impl BackupFile {
     }
 
     /// Returns the part of the backup in the salvage of `start`, to which it has given `keys`.
-    pub(super) fn outcome(&self, start: &Start, keys: u64, used: BackupUse) -> BackupOutcome {
+    pub(super) fn outcome(
+        &self,
+        start: &Start,
+        keys: u64,
+        blank_values: u64,
+        used: BackupUse,
+    ) -> BackupOutcome {
         let txid = self.state.meta().txid;
         let is_higher = start.doubt != Some(Doubt::NoMeta) && txid > start.txid;
         BackupOutcome {
             path: self.path.clone(),
             keys,
+            blank_values,
             higher_txid: is_higher.then_some(txid),
             used,
         }
