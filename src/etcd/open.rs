@@ -44,4 +44,4 @@ pub use options::{Access, Depth, Options, WalMode};
 pub use rebuilt_file::directory_with_wal;
 pub use source::{SnapshotRead, advice_for_damage_in_use, is_in_use};
 pub use store::{Coverage, transaction};
-pub use with_backup::{refuse_backup_for_directory, salvage_with_backup};
+pub use with_backup::{has_state_of_etcd, refuse_backup_for_directory, salvage_with_backup};

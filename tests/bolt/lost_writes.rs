@@ -5,6 +5,7 @@ mod commits;
 // Quick tier: needs bbolt.
 mod detection;
 mod fill;
+mod first_hint;
 mod from_backup;
 mod library;
 mod mixtures;

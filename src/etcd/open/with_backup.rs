@@ -93,7 +93,7 @@ pub fn salvage_with_backup(
 }
 
 /// Returns true if a meta page of `map` leads to etcd's buckets.
-fn has_state_of_etcd(map: &Map) -> bool {
+pub fn has_state_of_etcd(map: &Map) -> bool {
     [0, 1].into_iter().any(|slot| {
         let options = OpenOptions { meta: Some(slot), allow_truncated: true };
         Snapshot::open(map.clone(), options).is_ok_and(|state| is_etcd(&state))
