@@ -1,4 +1,4 @@
-//! The first hint of `check`: a salvage that keeps the last commit, or another copy in place of a torn one.
+//! The first hint of `check`: a salvage that keeps all keys, or another copy in place of a torn one.
 
 use std::fs;
 
@@ -117,6 +117,18 @@ fn a_rollback_is_advised_if_a_salvage_may_flatten_nested_buckets() {
         db.mark(db.root_of("days"));
         db.assert_advises_rollback_to(&before);
     }
+}
+
+#[test]
+fn a_file_of_another_application_with_a_wrong_hash_is_salvaged() {
+    let db = with_users();
+    let content = db.content("db");
+    fs::write(db.directory.join("db"), [db.bytes(), vec![1; 32]].concat()).unwrap();
+    let checked = db.boltfs("check db");
+    assert_eq!(hinted_commands(&checked), ["boltfs salvage db OUT"], "{checked}");
+    boltfs(&db.directory, &advised_command(&checked).unwrap());
+    content.assert_same(&db.content("OUT"), "the salvage");
+    assert_output(&db.boltfs("check OUT"), 0, ": sound (");
 }
 
 // Proves D1204.
