@@ -47,6 +47,7 @@ pub mod requirements;
 pub mod resources;
 pub mod scalar;
 pub mod schema;
+pub mod search;
 pub mod server_defaults;
 pub mod service;
 pub mod verify;

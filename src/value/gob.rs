@@ -13,6 +13,7 @@
 //! and no count is trusted for an allocation, so time and memory are linear in the value's length.
 
 pub mod json;
+pub mod search;
 
 use std::collections::BTreeMap;
 

@@ -3,6 +3,7 @@
 mod escapes;
 mod planted;
 mod records;
+mod skipping;
 
 use crate::common::case::{Case, assert_failed};
 use crate::common::environment::new_command;

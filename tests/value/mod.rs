@@ -7,3 +7,4 @@ mod int;
 mod numeric_keys;
 mod risky_edits;
 mod spoiled;
+mod stored_word;

@@ -1,5 +1,8 @@
 //! Writes a gob value as JSON, with every field of each struct. boltfs(1) has the table of
 //! forms. The text is written directly, because a mount renders every value that it lists.
+//!
+//! [`search`](super::search) skips values by their stored bytes, so it must know each word and each
+//! escape that this file can write.
 
 use std::borrow::Cow;
 use std::fmt::Write;
