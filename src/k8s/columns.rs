@@ -303,7 +303,7 @@ fn format_elapsed(then: Timestamp, now: Timestamp) -> String {
 fn cell(object: &Node, path: &[&str]) -> String {
     match object.at(path).map(|node| &node.value) {
         Some(Value::Text(text) | Value::Plain(text) | Value::Number(text)) if !text.is_empty() => {
-            text.clone()
+            text.to_string()
         }
         Some(Value::Bool(value)) => value.to_string(),
         _ => "-".to_owned(),

@@ -4,6 +4,8 @@
 //! kube-apiserver raises the number with each change of the template. The controllers of the other
 //! workloads compare the templates themselves, or their hashes.
 
+use compact_str::ToCompactString;
+
 use super::custom_resources::is_same;
 use crate::value::object::{Node, Value};
 
@@ -35,7 +37,7 @@ pub fn advance_generations(written: &mut Node, old: &Node) {
     if number_at(written, &generation) < next
         && let Some(metadata) = written.get_mut("metadata")
     {
-        metadata.set("generation", Node::new(Value::Number(next.to_string())));
+        metadata.set("generation", Node::new(Value::Number(next.to_compact_string())));
     }
 }
 

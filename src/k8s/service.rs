@@ -163,7 +163,7 @@ fn keep_node_ports(ports: &mut [Node], old_ports: &[Node]) {
             && let Some(number) = old.and_then(|old| port_number(old, "nodePort"))
             && !requested_numbers.iter().any(|other| other == number)
         {
-            port.set("nodePort", Node::new(Value::Number(number.to_owned())));
+            port.set("nodePort", Node::new(Value::Number(number.into())));
         }
     }
 }

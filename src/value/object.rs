@@ -5,6 +5,8 @@ pub mod text_encoding;
 
 use std::fmt;
 
+use compact_str::CompactString;
+
 /// A value and its source line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Node {
@@ -14,7 +16,7 @@ pub struct Node {
     pub value: Value,
 }
 
-/// A value.
+/// A value. An object has hundreds of strings, and most are short enough to be stored inline.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Value {
     /// Null.
@@ -22,11 +24,11 @@ pub enum Value {
     /// True or false.
     Bool(bool),
     /// A number in JSON syntax. It is kept as text, because JSON allows any number of digits.
-    Number(String),
+    Number(CompactString),
     /// A string.
-    Text(String),
+    Text(CompactString),
     /// An unquoted YAML scalar. The type of its field decides what it means.
-    Plain(String),
+    Plain(CompactString),
     /// A list.
     List(Vec<Node>),
     /// Named values, in the order written.
@@ -37,7 +39,7 @@ pub enum Value {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MapMember {
     /// The name.
-    pub name: String,
+    pub name: CompactString,
     /// The source line of the name.
     pub line: usize,
     /// The value.
@@ -51,7 +53,7 @@ impl Node {
     }
 
     /// Creates a string node without a source line.
-    pub fn text(text: impl Into<String>) -> Node {
+    pub fn text(text: impl Into<CompactString>) -> Node {
         Node::new(Value::Text(text.into()))
     }
 
@@ -161,7 +163,7 @@ impl Node {
 
 impl MapMember {
     /// Creates a member without a source line.
-    pub fn new(name: impl Into<String>, node: Node) -> MapMember {
+    pub fn new(name: impl Into<CompactString>, node: Node) -> MapMember {
         let name = name.into();
         MapMember { name, line: 0, node }
     }

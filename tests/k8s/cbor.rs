@@ -43,7 +43,7 @@ fn canonical_json(mut node: Node) -> String {
     fn plain(node: &mut Node) {
         match &mut node.value {
             Value::Number(number) if number.parse::<i64>().is_err() => {
-                *number = number.parse::<f64>().unwrap().to_string();
+                *number = number.parse::<f64>().unwrap().to_string().into();
             }
             Value::List(items) => items.iter_mut().for_each(plain),
             Value::Map(members) => members.iter_mut().for_each(|member| plain(&mut member.node)),
@@ -193,7 +193,7 @@ fn invalid_cbor_is_found() {
         assert_eq!(cbor::read(&stored), Err(CborError::Foreign));
         assert_eq!(ShownValue::of(&stored, ObjectForm::Yaml), ShownValue::AsStored);
     }
-    let number = Node::new(Value::Number("1e999".to_owned()));
+    let number = Node::new(Value::Number("1e999".into()));
     let refusal = cbor::write(&number).unwrap_err();
     assert_eq!(refusal.to_string(), "expected a 64-bit number, found 1e999");
 }
@@ -206,12 +206,12 @@ fn random_node(rng: &mut Rng, depth: usize) -> Node {
     Node::new(match rng.below(if depth > 4 { 5 } else { 7 }) {
         0 => Value::Null,
         1 => Value::Bool(rng.one_in(2)),
-        2 => Value::Number(((rng.next() as i64) >> rng.below(64)).to_string()),
+        2 => Value::Number(((rng.next() as i64) >> rng.below(64)).to_string().into()),
         3 => match f64::from_bits(rng.next()) {
-            number if number.is_finite() => Value::Number(format!("{number:e}")),
-            _ => Value::Number("1e5".to_owned()),
+            number if number.is_finite() => Value::Number(format!("{number:e}").into()),
+            _ => Value::Number("1e5".into()),
         },
-        4 => Value::Text(name(rng)),
+        4 => Value::Text(name(rng).into()),
         5 => Value::List((0..rng.below(30)).map(|_| random_node(rng, depth + 1)).collect()),
         _ => {
             let members: BTreeMap<String, Node> =

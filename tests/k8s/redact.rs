@@ -27,14 +27,14 @@ impl Content {
         match &node.value {
             Value::Map(members) => {
                 for member in members {
-                    self.names.push(member.name.clone());
+                    self.names.push(member.name.to_string());
                     if !["apiVersion", "kind", "metadata"].contains(&&*member.name) {
                         self.collect(&member.node);
                     }
                 }
             }
             Value::List(items) => items.iter().for_each(|item| self.collect(item)),
-            Value::Text(text) => self.texts.push(text.clone()),
+            Value::Text(text) => self.texts.push(text.to_string()),
             _ => {}
         }
     }

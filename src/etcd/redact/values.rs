@@ -250,8 +250,8 @@ fn members_mut(node: Option<&mut Node>) -> &mut [MapMember] {
 /// Returns a filler value of the same type and length.
 fn filler_node(node: &Node) -> Node {
     Node::new(match &node.value {
-        Value::Number(number) => Value::Number(filler_digits(number)),
-        Value::Text(text) | Value::Plain(text) => Value::Text(filler_text(text)),
+        Value::Number(number) => Value::Number(filler_digits(number).into()),
+        Value::Text(text) | Value::Plain(text) => Value::Text(filler_text(text).into()),
         Value::List(items) => Value::List(items.iter().map(filler_node).collect()),
         Value::Map(members) => {
             let known = members

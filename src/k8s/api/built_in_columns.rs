@@ -252,7 +252,7 @@ impl<'a> Row<'a> {
     /// Formats a scalar. Returns `fallback` if it is missing or empty.
     pub fn text_or(&self, path: &str, fallback: &str) -> String {
         match self.at(path).map(|node| &node.value) {
-            Some(Value::Text(text) | Value::Number(text)) if !text.is_empty() => text.clone(),
+            Some(Value::Text(text) | Value::Number(text)) if !text.is_empty() => text.to_string(),
             Some(Value::Bool(value)) => value.to_string(),
             _ => fallback.to_owned(),
         }
@@ -308,7 +308,7 @@ impl<'a> Row<'a> {
         let members = self.at(path).and_then(Node::members).unwrap_or_default();
         let terms = members.iter().map(|member| {
             let term = format!("{}={}", member.name, member.node.text_at(&[]));
-            (member.name.clone(), term)
+            (member.name.to_string(), term)
         });
         terms.collect()
     }

@@ -5,6 +5,7 @@
 //! length first.
 
 use ciborium_ll::{Decoder, Encoder, Header, simple};
+use compact_str::{CompactString, ToCompactString};
 
 use crate::k8s::scalar;
 use crate::value::object::json::{self, MAX_DEPTH};
@@ -57,10 +58,10 @@ impl<'a> CborReader<'a> {
         Some(bytes)
     }
 
-    fn read_text(&mut self, len: usize) -> Option<String> {
+    fn read_text(&mut self, len: usize) -> Option<CompactString> {
         let text = std::str::from_utf8(self.read_bytes(len)?);
         self.is_representable &= text.is_ok();
-        Some(text.unwrap_or_default().to_owned())
+        Some(text.unwrap_or_default().into())
     }
 
     fn read_value(&mut self, depth: usize) -> Option<Value> {
@@ -69,13 +70,17 @@ impl<'a> CborReader<'a> {
             return self.skip_item().map(|()| Value::Null);
         }
         let value = match self.read_header()? {
-            Header::Positive(number) => Value::Number(i64::try_from(number).ok()?.to_string()),
+            Header::Positive(number) => {
+                Value::Number(i64::try_from(number).ok()?.to_compact_string())
+            }
             // CBOR stores a negative number as its bitwise complement.
             Header::Negative(complement) => {
                 let complement = i64::try_from(complement).ok()?;
-                Value::Number((!complement).to_string())
+                Value::Number((!complement).to_compact_string())
             }
-            Header::Float(number) if number.is_finite() => Value::Number(format_float(number)),
+            Header::Float(number) if number.is_finite() => {
+                Value::Number(format_float(number).into())
+            }
             Header::Simple(simple::NULL) => Value::Null,
             Header::Simple(simple::TRUE) => Value::Bool(true),
             Header::Simple(simple::FALSE) => Value::Bool(false),

@@ -2,9 +2,13 @@
 //!
 //! Only objects that survive a round trip are decoded. Anything else is an error, and the value is
 //! then shown as stored. Unknown fields are the exception: they are preserved.
+//!
+//! [`search`](crate::k8s::search) skips objects by their stored bytes, so it must know each kind of
+//! text that this file makes without a stored string: numbers, times, durations, base64 and names.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use compact_str::{CompactString, ToCompactString};
 
 use super::field_numbers::{CONTENT, MAP_KEY, MAP_VALUE, MAX_WELL_KNOWN, int_or_string};
 use crate::k8s::schema::{
@@ -148,7 +152,7 @@ impl Decoder<'_> {
     ) -> Result<Node> {
         let mut members: Vec<MapMember> = Vec::with_capacity(values.len());
         for value in values {
-            let mut name = String::new();
+            let mut name = CompactString::default();
             let mut node = None;
             for part in Fields::new(expect_bytes(value.payload)?) {
                 let part = part?;
@@ -178,13 +182,13 @@ impl Decoder<'_> {
     /// Returns the zero value of a field that is not stored.
     fn zero_value(&self, kind: FieldType, depth: usize) -> Result<Node> {
         let value = match kind {
-            FieldType::Text => Value::Text(String::new()),
+            FieldType::Text => Value::Text(CompactString::default()),
             FieldType::Bool => Value::Bool(false),
             FieldType::Int(_)
             | FieldType::Double
-            | FieldType::Special(WellKnownType::IntOrString) => Value::Number("0".to_owned()),
-            FieldType::Special(WellKnownType::Quantity) => Value::Text("0".to_owned()),
-            FieldType::Special(WellKnownType::Duration) => Value::Text("0s".to_owned()),
+            | FieldType::Special(WellKnownType::IntOrString) => Value::Number("0".into()),
+            FieldType::Special(WellKnownType::Quantity) => Value::Text("0".into()),
+            FieldType::Special(WellKnownType::Duration) => Value::Text("0s".into()),
             FieldType::Bytes | FieldType::Special(_) => Value::Null,
             FieldType::Message(id) => return self.decode_message(id, &[], depth + 1),
         };
@@ -195,7 +199,7 @@ impl Decoder<'_> {
     fn decode_value(&self, kind: FieldType, payload: Payload<'_>, depth: usize) -> Result<Node> {
         let value = match kind {
             FieldType::Text => Value::Text(decode_text(payload)?),
-            FieldType::Bytes => Value::Text(BASE64.encode(expect_bytes(payload)?)),
+            FieldType::Bytes => Value::Text(BASE64.encode(expect_bytes(payload)?).into()),
             FieldType::Bool => match expect_varint(payload)? {
                 0 => Value::Bool(false),
                 1 => Value::Bool(true),
@@ -206,7 +210,7 @@ impl Decoder<'_> {
             FieldType::Int(int_type) => {
                 Value::Number(format_int(expect_varint(payload)?, int_type)?)
             }
-            FieldType::Double => Value::Number(format_double(payload)?),
+            FieldType::Double => Value::Number(format_double(payload)?.into()),
             FieldType::Special(special) => decode_well_known(special, expect_bytes(payload)?)?,
             FieldType::Message(id) => {
                 return self.decode_message(id, expect_bytes(payload)?, depth + 1);
@@ -295,19 +299,21 @@ fn expect_varint(payload: Payload<'_>) -> Result<u64> {
     }
 }
 
-fn decode_text(payload: Payload<'_>) -> Result<String> {
+fn decode_text(payload: Payload<'_>) -> Result<CompactString> {
     let text = std::str::from_utf8(expect_bytes(payload)?)
         .map_err(|_| DecodeError::Uncertain("a string is not UTF-8"))?;
-    Ok(text.to_owned())
+    Ok(text.into())
 }
 
-fn format_int(number: u64, int_type: IntType) -> Result<String> {
+fn format_int(number: u64, int_type: IntType) -> Result<CompactString> {
     let too_large = DecodeError::Uncertain("a number is too large for its field");
     Ok(match int_type {
-        IntType::I32 => i32::try_from(number.cast_signed()).map_err(|_| too_large)?.to_string(),
-        IntType::U32 => u32::try_from(number).map_err(|_| too_large)?.to_string(),
-        IntType::I64 => number.cast_signed().to_string(),
-        IntType::U64 => number.to_string(),
+        IntType::I32 => {
+            i32::try_from(number.cast_signed()).map_err(|_| too_large)?.to_compact_string()
+        }
+        IntType::U32 => u32::try_from(number).map_err(|_| too_large)?.to_compact_string(),
+        IntType::I64 => number.cast_signed().to_compact_string(),
+        IntType::U64 => number.to_compact_string(),
     })
 }
 
@@ -383,9 +389,11 @@ fn decode_well_known(special: WellKnownType, bytes: &[u8]) -> Result<Value> {
             let nanos = fields.second_number.cast_signed();
             let time = write_time(seconds, nanos, Precision::of(special))
                 .ok_or(DecodeError::Uncertain("RFC 3339 cannot represent a time"))?;
-            Value::Text(time)
+            Value::Text(time.into())
         }
-        WellKnownType::Duration => Value::Text(write_duration(fields.first_number.cast_signed())),
+        WellKnownType::Duration => {
+            Value::Text(write_duration(fields.first_number.cast_signed()).into())
+        }
         WellKnownType::Quantity => {
             Value::Text(decode_text(Payload::Bytes(fields.content.unwrap_or(b"0")))?)
         }

@@ -172,7 +172,7 @@ impl<'t> Encoder<'t> {
                 self.put_value(out, field.number, field.kind, &Node::text("0s"), path)?;
             }
             FieldType::Special(WellKnownType::IntOrString) => {
-                let zero = Node::new(Value::Number("0".to_owned()));
+                let zero = Node::new(Value::Number("0".into()));
                 self.put_value(out, field.number, field.kind, &zero, path)?;
             }
             FieldType::Special(_) => put_bytes(out, field.number, b""),

@@ -132,9 +132,9 @@ impl<'a> YamlReader<'a> {
                     let reason = Reason::CurlyQuotes(value.into_owned());
                     return Err(path.refuse(line, reason));
                 }
-                (None, ScalarStyle::Plain { .. }) => Value::Plain(value.into_owned()),
-                (None, _) => Value::Text(value.into_owned()),
-                (Some(tag), _) if is_text_tag(&tag) => Value::Text(value.into_owned()),
+                (None, ScalarStyle::Plain { .. }) => Value::Plain(value.into()),
+                (None, _) => Value::Text(value.into()),
+                (Some(tag), _) if is_text_tag(&tag) => Value::Text(value.into()),
                 (Some(_), _) => return unsupported("the tag cannot be stored; leave it out"),
             },
             Event::SequenceStart { tag: None, .. } => self.read_list(path)?,
@@ -171,7 +171,7 @@ impl<'a> YamlReader<'a> {
                 Event::MappingEnd { .. } => {
                     // The map's own keys win, and then the first map that is merged.
                     for member in merged {
-                        if lines_by_name.insert(member.name.clone(), member.line).is_none() {
+                        if lines_by_name.insert(member.name.to_string(), member.line).is_none() {
                             members.push(member);
                         }
                     }
@@ -202,7 +202,7 @@ impl<'a> YamlReader<'a> {
             }
             let event = self.next_event(&child_path)?;
             let node = self.read_node(event, &child_path)?;
-            members.push(MapMember { name, line, node });
+            members.push(MapMember { name: name.into(), line, node });
         }
     }
 
@@ -233,7 +233,7 @@ impl<'a> YamlReader<'a> {
             merged.extend(members);
         }
         for member in &merged {
-            if let Some(&first) = lines_by_name.get(&member.name) {
+            if let Some(&first) = lines_by_name.get(&*member.name) {
                 let repeated = FieldPath::Field(path, &member.name);
                 return Err(repeated.refuse(member.line, Reason::DuplicateKey { first }));
             }

@@ -3,6 +3,9 @@
 //! Keys are sorted, lists are not indented below their key, and multi-line strings are block
 //! scalars. A string is unquoted only if both YAML 1.1 and YAML 1.2 read it as that string. Lines
 //! are never folded, so that `grep` and `sed` work.
+//!
+//! [`search`](crate::k8s::search) skips objects by their stored bytes, so it must know each word and
+//! each escape that this file can write.
 
 use std::fmt::Write;
 
@@ -35,9 +38,17 @@ fn write_indent(out: &mut String, depth: usize) {
 /// Writes each member on its own lines. The first starts at the current position: after `- `, or at
 /// the start of a line.
 fn write_map(out: &mut String, members: &[MapMember], depth: usize) {
+    // The maps of protobuf and of embedded JSON are sorted already.
+    if members.is_sorted_by(|a, b| a.name <= b.name) {
+        return write_members(out, members.iter(), depth);
+    }
     let mut sorted: Vec<&MapMember> = members.iter().collect();
     sorted.sort_by(|a, b| a.name.cmp(&b.name));
-    for (index, member) in sorted.into_iter().enumerate() {
+    write_members(out, sorted.into_iter(), depth);
+}
+
+fn write_members<'a>(out: &mut String, members: impl Iterator<Item = &'a MapMember>, depth: usize) {
+    for (index, member) in members.enumerate() {
         if index > 0 {
             write_indent(out, depth);
         }

@@ -185,7 +185,7 @@ impl<'a> Edited<'a> {
             Ok(number) if (low..=high).contains(&number) => Ok(number),
             Ok(_) => {
                 let found = digits.clone();
-                Err(self.refuse(Reason::Range { low, high, found }))
+                Err(self.refuse(Reason::Range { low, high, found: found.into() }))
             }
             Err(_) => Err(self.expected("an integer")),
         }
@@ -315,7 +315,7 @@ fn encode_string_content(template: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>>
     let is_structure = !matches!(template.view, View::Scalar(_));
     match &at.node.value {
         // Text that was JSON, or a message by chance, can become other text.
-        Value::Text(text) if is_structure && is_text(template.raw) => Ok(text.clone().into_bytes()),
+        Value::Text(text) if is_structure && is_text(template.raw) => Ok(text.as_bytes().to_vec()),
         // An empty string says nothing about the type of its field.
         Value::Text(text) if template.raw.is_empty() && !text.is_empty() => {
             Ok(at.new_text()?.into())
@@ -549,7 +549,7 @@ fn put_msgpack_map(
             match aligned.key {
                 Some(key) => out.extend(key),
                 None if has_integer_keys => {
-                    let node = &Node::text(name);
+                    let node = &Node::text(name.as_str());
                     put_integer(out, Edited { node, ..at }.integer()?, first_key);
                 }
                 None => put_string(out, name.as_bytes(), dialect),
@@ -595,7 +595,7 @@ fn put_json_item(
                 separate(out);
                 match aligned.key {
                     Some(key) => out.extend(key),
-                    None => put_json_scalar(out, &Node::text(&aligned.member.name)),
+                    None => put_json_scalar(out, &Node::text(aligned.member.name.as_str())),
                 }
                 out.push(b':');
                 out.extend(space);

@@ -504,7 +504,7 @@ impl<'g> Encoder<'g> {
         };
         match (members_of_object, &at.node.value) {
             (Some(members), _) => members.iter().enumerate().try_for_each(|(index, member)| {
-                let key = Node { line: member.line, ..Node::text(&member.name) };
+                let key = Node { line: member.line, ..Node::text(member.name.as_str()) };
                 at.with_member(member, |value| put_entry(index, value.at(&key, value.path), value))
             }),
             (None, Value::List(_)) => for_each_item(at, None, |index, at| {

@@ -2,6 +2,8 @@
 
 use std::collections::HashMap;
 
+use compact_str::ToCompactString;
+
 use super::time;
 use crate::value::codec::hex;
 use crate::value::decoded::msgpack::{self, Item};
@@ -139,8 +141,8 @@ impl<'a> Part<'a> {
                 old.len() == new.len() && old.iter().zip(new).all(|(old, new)| old.is_same(new))
             }
             (View::Map(old), Value::Map(new)) if old.len() == new.len() => {
-                let new: HashMap<_, _> = new.iter().map(|new| (&new.name, &new.node)).collect();
-                old.iter().all(|old| new.get(&old.name).is_some_and(|new| old.part.is_same(new)))
+                let new: HashMap<_, _> = new.iter().map(|new| (&*new.name, &new.node)).collect();
+                old.iter().all(|old| new.get(&*old.name).is_some_and(|new| old.part.is_same(new)))
             }
             _ => false,
         }
@@ -176,9 +178,9 @@ fn is_same_number(a: &str, b: &str) -> bool {
 /// JavaScript would round the number.
 pub fn integer(number: i128) -> Value {
     if number.unsigned_abs() > MAX_SAFE_INTEGER {
-        Value::Text(number.to_string())
+        Value::Text(number.to_compact_string())
     } else {
-        Value::Number(number.to_string())
+        Value::Number(number.to_compact_string())
     }
 }
 
@@ -192,7 +194,7 @@ pub fn is_long_integer(text: &str) -> bool {
 
 /// Returns bytes as JSON: `0x` and hex digits.
 pub fn binary(bytes: &[u8]) -> Value {
-    Value::Text(format!("0x{}", hex::encode(bytes)))
+    Value::Text(format!("0x{}", hex::encode(bytes)).into())
 }
 
 /// Parses the form of [`binary`], in either case.

@@ -103,7 +103,7 @@ impl PartReader {
         structure.unwrap_or_else(|| {
             if is_text(bytes) {
                 let text = String::from_utf8_lossy(bytes).into_owned();
-                Part::scalar(bytes, Encoding::Text, Value::Text(text))
+                Part::scalar(bytes, Encoding::Text, Value::Text(text.into()))
             } else {
                 Part::scalar(bytes, Encoding::Binary, binary(bytes))
             }
@@ -125,7 +125,7 @@ impl PartReader {
             // gob has a tree of its own.
             Format::Gob => None,
             Format::GoTime => {
-                let time = Value::Text(time::format_go(raw)?);
+                let time = Value::Text(time::format_go(raw)?.into());
                 Some(Part::scalar(raw, Encoding::GoTime, time))
             }
             Format::Json => {
@@ -203,7 +203,7 @@ impl PartReader {
             Item::Float64(number) => scalar(Encoding::Float64, float_value(format!("{number:?}"))),
             Item::Extension { kind, data } => match numbers::parse_msgpack_time(data) {
                 Some(time) if kind == msgpack::TIMESTAMP => {
-                    scalar(Encoding::Timestamp, Value::Text(time.to_string()))
+                    scalar(Encoding::Timestamp, Value::Text(time.to_string().into()))
                 }
                 _ => scalar(Encoding::Extension, binary(data)),
             },
@@ -275,8 +275,10 @@ impl PartReader {
                 b"null" => Value::Null,
                 b"true" => Value::Bool(true),
                 b"false" => Value::Bool(false),
-                quoted @ [b'"', ..] => Value::Text(serde_json::from_slice(quoted).ok()?),
-                number => Value::Number(str::from_utf8(number).ok()?.to_owned()),
+                quoted @ [b'"', ..] => {
+                    Value::Text(serde_json::from_slice::<String>(quoted).ok()?.into())
+                }
+                number => Value::Number(str::from_utf8(number).ok()?.into()),
             }),
         };
         Some(Part { raw: consumed(start, rest), encoding: Encoding::JsonItem, view })
@@ -313,9 +315,9 @@ fn map_view(entries: Vec<MapEntry<'_>>) -> Option<View<'_>> {
 /// Returns a formatted float as JSON, which has no numbers for NaN and infinity.
 fn float_value(text: String) -> Value {
     if text.ends_with(|last: char| last.is_ascii_digit()) {
-        Value::Number(text)
+        Value::Number(text.into())
     } else {
-        Value::Text(text)
+        Value::Text(text.into())
     }
 }
 

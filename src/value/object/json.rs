@@ -1,7 +1,12 @@
 //! A JSON reader that keeps line numbers and number literals, and a writer that matches Go's
 //! `encoding/json`.
+//!
+//! [`stored_word`](crate::value::stored_word) lets a search skip values by their stored bytes, so it
+//! must know each escape that the writer can write.
 
 use std::collections::HashMap;
+
+use compact_str::CompactString;
 
 use super::{FieldPath, MapMember, Node, Reason, ValidationError, Value};
 use crate::value::codec::go_json;
@@ -134,14 +139,14 @@ impl<'a> JsonReader<'a> {
         Ok(Value::List(items))
     }
 
-    fn read_string(&mut self, path: &FieldPath<'_>) -> Result<String, ValidationError> {
+    fn read_string(&mut self, path: &FieldPath<'_>) -> Result<CompactString, ValidationError> {
         let rest = self.text.get(self.at..).unwrap_or_default();
         let Some(quoted) = string_len(rest.as_bytes()).and_then(|len| rest.get(..len)) else {
             return Err(self.syntax_error(path, "a string has no closing quote"));
         };
         let text = match quoted.get(1..quoted.len() - 1) {
-            Some(inner) if needs_no_escape(inner.as_bytes()) => inner.to_owned(),
-            _ => serde_json::from_str(quoted).map_err(|_| {
+            Some(inner) if needs_no_escape(inner.as_bytes()) => inner.into(),
+            _ => serde_json::from_str::<String>(quoted).map(Into::into).map_err(|_| {
                 self.syntax_error(path, "a string has an invalid escape or character")
             })?,
         };
@@ -159,7 +164,7 @@ impl<'a> JsonReader<'a> {
             "null" => Value::Null,
             "true" => Value::Bool(true),
             "false" => Value::Bool(false),
-            number if is_number(number) => Value::Number(number.to_owned()),
+            number if is_number(number) => Value::Number(number.into()),
             _ => return Err(self.syntax_error(path, "expected a value")),
         };
         self.at += word.len();
@@ -172,7 +177,7 @@ impl<'a> JsonReader<'a> {
 fn earlier_line(
     name: &str,
     members: &[MapMember],
-    lines_by_name: &mut HashMap<String, usize>,
+    lines_by_name: &mut HashMap<CompactString, usize>,
 ) -> Option<usize> {
     const MAX_UNINDEXED: usize = 16;
     if members.len() <= MAX_UNINDEXED {
