@@ -62,9 +62,28 @@ fn load_shows_each_phase() {
         "staging edits to db: 20 %",
         "reviewing edits to db: 1024 entries",
         "writing db: ",
+        "saving the undo record of db: ",
     ];
     assert_shows(&screen, &phases);
     assert_eq!(case.value("log", "entry-of-the-log-05000").as_deref(), Some("new"));
+}
+
+// Proves U900.
+#[test]
+fn undo_shows_each_phase_and_names_the_saving_of_its_record() {
+    let case = log();
+    let record = case.sh_ok("boltfs rm -r db log; echo .local/state/boltfs/2-*.undo").text();
+    let line = format!("{} boltfs undo db 2", delaying("openat", record.trim_end()));
+    let screen = at_terminal(&case, &line);
+    let phases = [
+        "preparing the undo in db: 1024 entries",
+        "comparing db: 20 %",
+        "writing db: ",
+        "saving the undo record of db: ",
+    ];
+    assert_shows(&screen, &phases);
+    assert!(!screen.contains("copying"), "{screen:?}");
+    assert_eq!(case.value("log", "entry-of-the-log-05000").as_deref(), Some("old"));
 }
 
 // Proves U900.

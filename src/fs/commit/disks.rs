@@ -230,7 +230,10 @@ impl Store {
     ) -> ProgressDisk<'a, impl FnMut(u64, u64) -> io::Result<()> + Send> {
         /// The bytes that a commit may write beyond its values before their share says nothing.
         const MAX_OVERHEAD: u64 = 4 << 20;
-        let total_bytes = self.vfs.bytes_to_write();
+        let total_bytes = match &self.undo {
+            Some(plan) => plan.bytes_to_write(),
+            None => self.vfs.bytes_to_write(),
+        };
         let mut show_progress = self.progress.of(Phase::Writing);
         ProgressDisk::new(disk, total_bytes, move |written_bytes, total_bytes| {
             show_progress(written_bytes, total_bytes);

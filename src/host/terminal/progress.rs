@@ -31,13 +31,18 @@ pub enum Phase {
     Exporting,
     /// Computing the hash of an etcd snapshot.
     Hashing,
+    /// Reading an undo record, and comparing it with the database.
+    PreparingUndo,
     /// Reading the input, measuring disk usage, or searching for deleted data.
     Reading,
     /// Looking for unsafe edits.
     Reviewing,
     /// Writing the readable parts of a damaged database.
     Salvaging,
-    /// Searching for those parts, or for the keys to edit.
+    /// Writing the undo record of a commit. A mount sends it as `Copying`, as earlier releases did.
+    #[serde(rename(serialize = "copying"), skip_deserializing)]
+    SavingUndoRecord,
+    /// Searching for the readable parts of a damaged database, or for the keys to edit.
     Searching,
     /// Staging the edits of a command.
     Staging,
@@ -58,9 +63,11 @@ impl Phase {
             Phase::Dumping => "dumping",
             Phase::Exporting => "exporting",
             Phase::Hashing => "hashing",
+            Phase::PreparingUndo => "preparing the undo in",
             Phase::Reading => "reading",
             Phase::Reviewing => "reviewing edits to",
             Phase::Salvaging => "salvaging",
+            Phase::SavingUndoRecord => "saving the undo record of",
             Phase::Searching => "searching",
             Phase::Staging => "staging edits to",
             Phase::Wiping => "wiping",
@@ -299,6 +306,13 @@ mod tests {
         let wanted = [0, 50, 100].map(|percent| (Phase::Checking, Completed::Percent(percent)));
         assert_eq!(*reported.lock(), wanted);
         assert_eq!(Arc::strong_count(&reported), 1);
+    }
+
+    #[test]
+    fn a_client_of_an_earlier_release_gets_a_phase_that_it_knows() {
+        let sent = serde_json::to_string(&Phase::SavingUndoRecord).unwrap();
+        assert_eq!(sent, r#""copying""#);
+        assert_eq!(serde_json::from_str::<Phase>(&sent).unwrap(), Phase::Copying);
     }
 
     #[test]
