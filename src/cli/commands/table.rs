@@ -47,6 +47,23 @@ macro_rules! commands {
             pub const GROUPS: &[(&str, usize)] = &[
                 $(($group, [$(stringify!($word)),*].len()),)*
             ];
+
+            /// Returns the function that adds only the command `name` to a definition.
+            pub fn definition_of(name: &str) -> Option<fn(clap::Command) -> clap::Command> {
+                use clap::Subcommand;
+                $($({
+                    // Only the definition of this enum is used, and never a value.
+                    #[allow(dead_code)]
+                    #[derive(Subcommand)]
+                    enum Single {
+                        $(#[$attr])* $word($arguments),
+                    }
+                    if Single::has_subcommand(name) {
+                        return Some(Single::augment_subcommands);
+                    }
+                })*)*
+                None
+            }
         }
     };
 }
