@@ -80,8 +80,12 @@ impl Place {
 
     /// Runs an operation of the oracle on `files`. Returns its output.
     pub fn oracle_with(&self, operation: &str, files: &[&Path]) -> Vec<u8> {
-        let mut command = Command::new(self.dir.join("oracle"));
-        run(command.arg(operation).args(files))
+        run(Command::new(self.oracle_program()).arg(operation).args(files))
+    }
+
+    /// Returns the path of the oracle, which `scripts/bench` builds.
+    pub fn oracle_program(&self) -> PathBuf {
+        self.dir.join("oracle")
     }
 
     /// Returns a database of one bucket with `keys` keys, kept for the next run.

@@ -57,6 +57,7 @@ const GROUPS: &[fn(&data::Place, &mut runner::Runner<'_>)] = &[
     commands::searching,
     commands::walking,
     records::searching,
+    records::beside_go,
     records::searching_a_mount,
     migrations::migrating,
     commands::whole_buckets,

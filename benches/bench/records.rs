@@ -1,5 +1,6 @@
-//! Searches and listings of records as applications store them. The baseline is `rg -a` over the
-//! database file, which is the cost of reading its bytes.
+//! Searches and listings of records as applications store them. `rg -a` over the database file
+//! decodes nothing, so it is a limit: the cost of reading the bytes. The peers are Go programs that do
+//! the same job; see tests/oracle/search.go.
 
 use super::data::Place;
 use super::measure::{sh, time};
@@ -21,7 +22,7 @@ enum Shape {
 }
 
 /// The data, the name and the arguments of each row. `user471` is in one order of 900.
-const ROWS: [(Shape, &str, &str); 11] = [
+const ROWS: [(Shape, &str, &str); 12] = [
     (Shape::Json, "grep", "grep DB user471"),
     (Shape::Json, "grep -E", r#"grep -E DB '"count": [0-9]{2}|user47[0-9]+@'"#),
     (Shape::Json, "grep --decoded", "grep --decoded DB user471"),
@@ -32,6 +33,7 @@ const ROWS: [(Shape, &str, &str); 11] = [
     (Shape::Gob, "grep --values all", "grep --values all DB user471"),
     (Shape::Gob, "cat --values all", "cat --values all DB '*/*'"),
     (Shape::Kubernetes, "grep", "grep -l DB image: .etcd"),
+    (Shape::Kubernetes, "grep for a UID", "grep -l DB c8e691e5-008e-44c6 .etcd"),
     (Shape::Kubernetes, "etcd get", "etcd get DB /registry --prefix"),
 ];
 
@@ -60,6 +62,49 @@ pub fn searching(place: &Place, runner: &mut Runner<'_>) {
             &name,
             &mut || time(None, || sh(&ours)),
             Some(("rg -a of the file", &mut || time(None, || sh(&rg)))),
+        );
+    }
+}
+
+/// The commands that a Go program can replace, beside that program.
+pub fn beside_go(place: &Place, runner: &mut Runner<'_>) {
+    let count = 2 * place.keys;
+    let (orders, oracle) = (thousand(count), text(&place.oracle_program()));
+    let gob = || place.orders("gob-orders", count);
+    let buckets = || place.orders("bucket-orders", count);
+    let small = || place.database("text", 100, 200);
+    let rows: [(String, &dyn Fn() -> PathBuf, &str, &str); 3] = [
+        (
+            format!("peers: boltfs cat --values all of {orders} gob orders"),
+            &gob,
+            "cat --values all DB '*/*'",
+            "search-print DB",
+        ),
+        (
+            format!("peers: boltfs grep of {orders} small buckets"),
+            &buckets,
+            "grep DB user471",
+            "search-fields DB user471",
+        ),
+        (
+            "peers: boltfs cat of one of 100 keys".to_owned(),
+            &small,
+            "cat DB bucket-000000/key-00000050",
+            "search-get DB key-00000050",
+        ),
+    ];
+    for (name, database, ours, theirs) in rows {
+        if !runner.wants(&[&name]) {
+            continue;
+        }
+        let database = text(&database());
+        let [ours, theirs] = [(BOLTFS, ours), (&oracle, theirs)].map(|(program, arguments)| {
+            format!("{program} {} || exit 2", arguments.replace("DB", &database))
+        });
+        runner.row(
+            &name,
+            &mut || time(None, || sh(&ours)),
+            Some(("Go with bbolt", &mut || time(None, || sh(&theirs)))),
         );
     }
 }

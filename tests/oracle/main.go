@@ -16,6 +16,7 @@
 //	oracle create FILE SPEC          SPEC: JSON, a seeded bulk database (see bulk.go)
 //	oracle bench-update FILE SPEC    SPEC: JSON, one large transaction (see bench.go)
 //	oracle migrate-KIND FILE         one transaction on generated orders (see migrate.go)
+//	oracle search-KIND FILE          one pass over generated orders (see search.go)
 //	oracle bench-check FILE          Tx.Check alone
 //	oracle bench-read FILE           the SHA-256 of all keys and values in the buckets of the root
 //	oracle compact FILE COPY         a compacted copy, as `bbolt compact` makes it, and how long it took
@@ -115,6 +116,13 @@ func main() {
 	}
 	if len(os.Args) >= 3 && strings.HasPrefix(os.Args[1], "migrate-") {
 		if err := migrate(os.Args[1], os.Args[2], os.Args[3:]); err != nil {
+			fmt.Fprintln(os.Stderr, "oracle:", err)
+			os.Exit(1)
+		}
+		return
+	}
+	if len(os.Args) >= 3 && strings.HasPrefix(os.Args[1], "search-") {
+		if err := search(os.Args[1], os.Args[2], os.Args[3:]); err != nil {
 			fmt.Fprintln(os.Stderr, "oracle:", err)
 			os.Exit(1)
 		}
