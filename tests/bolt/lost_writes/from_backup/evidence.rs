@@ -91,3 +91,17 @@ fn an_orphaned_leaf_does_not_supersede_itself() {
     }
     truth.assert_same(&db.salvage_with_backup().1, "the salvage");
 }
+
+// Proves R1201.
+#[test]
+fn an_old_version_of_the_only_leaf_does_not_supersede_that_leaf() {
+    let db = Database::new().with_users();
+    db.create("admins", 1..=9, "admin");
+    db.back_up();
+    let old_leaf = db.bytes()[db.root_of("admins") as usize * PAGE..][..PAGE].to_vec();
+    db.commit(vec![put("admins", "0005", "newer")]);
+    let truth = db.settle();
+    // bbolt has reused the old leaf's page for `users`, and that write is lost.
+    db.change_page(db.leaf_with("users", 100), |page| page[8..].copy_from_slice(&old_leaf[8..]));
+    truth.assert_same(&db.salvage_with_backup().1, "the salvage");
+}
