@@ -60,6 +60,7 @@ const GENERAL_ROWS: &[(&str, &str)] = &[
     ("", "not boltfs ls db b; boltfs ls db c"),
     ("", "not boltfs cat db b/text; boltfs cat db b/moved"),
     ("", "boltfs cat other c/deep/k; not boltfs ls other b"),
+    ("", "boltfs cat db b/text | cmp - <(boltfs cat db b/moved)"),
     ("", "grep -x 'some text' file"),
     ("", "grep -x 'some text' files/b/text"),
     ("", "boltfs diff db other"),
@@ -76,7 +77,7 @@ const GENERAL_ROWS: &[(&str, &str)] = &[
 ];
 
 /// A script for `sed` that fills in the placeholders of a general form.
-const PLACEHOLDERS: &str = "s,OTHER_DB,other,; s,NEW_FILE,other,; s,DB,db,; s,BUCKET,b,; \
+const PLACEHOLDERS: &str = "s,OTHER_DB,other,; s,NEW_FILE,other,; s,DB,db,g; s,BUCKET,b,; \
     s,KEY,text,; s,VALUE,new,; s,FROM,b/text,; s,TO,b/moved,; s,PATH,c,; s,FILE,file,; \
     s,DIR,files,; s,MOUNTPOINT,mnt,";
 
