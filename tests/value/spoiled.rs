@@ -45,6 +45,7 @@ fn any_compressor_may_replace_a_compressed_value() {
         : | gzip | accept
         head -c 5000000 /dev/zero | gzip | accept
         seq 300 | xz | accept
+        printf 'BZh9\x17rE8P\x90\0\0\0\0' | accept
         # Snappy that saves no space, zlib with a dictionary, and zstd with a window of 2 GiB.
         printf '\3\10abc' | accept
         printf '\x78\xbb\x02\x4d\x01\x27\x4b\x4c\x4a\x06\0\x02\x4d\x01\x27' | accept
