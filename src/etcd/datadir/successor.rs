@@ -66,6 +66,10 @@ impl Successor {
                 "before etcd starts, move its old data directory away or unmount it for good, and \
                  put a link to {target} at that path"
             )),
+            Note::detail(
+                "remove an empty mount point and its line in fstab first, and use `ln -sT`: a link \
+                 inside the old directory starts an empty etcd",
+            ),
             Note::detail("in a container, the link must be the volume itself"),
             Note::detail(
                 "if etcd runs with --wal-dir, remove that flag: on the old WAL, etcd applies every \

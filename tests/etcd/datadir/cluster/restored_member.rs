@@ -290,6 +290,21 @@ fn a_restore_warns_only_if_it_has_assumed_the_member() {
     assert_eq!(only_member(&case, "d"), identity(1));
 }
 
+#[test]
+fn a_clone_is_warned_against_stopping_the_cluster_of_its_source() {
+    let case = grown_cluster("3-whole");
+    for (arguments, may_be_clone) in [
+        ("fresh.db new --name staging --peer-url http://staging:1", true),
+        ("fresh.db new", false),
+        (&format!("fresh.db new --name m1 --peer-url {}", peer_url(1)), false),
+        ("fresh.db m1 --name renamed --peer-url http://renamed:1", false),
+    ] {
+        let report = case.sh_ok(&format!("rm -rf new; boltfs etcd restore {arguments}")).stderr;
+        let (before_stop, _) = report.split_once(STOP_STEP).expect(&report);
+        assert_eq!(before_stop.contains("cloning"), may_be_clone, "{arguments}: {report}");
+    }
+}
+
 // Proves K1001.
 #[test]
 #[ignore = "slow: scripts/test --all"]
