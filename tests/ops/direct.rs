@@ -336,17 +336,19 @@ fn etcd_keys_can_be_given_without_the_etcd_directory() {
     );
 }
 
-/// `ulimit -d` limits anonymous memory, not mapped files.
+/// `ulimit -d` limits anonymous memory, not mapped files. The values start like raw snappy with
+/// 250 MB of content, as one random value in thirty does.
 // Proves U1.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_large_value_is_held_in_memory_only_once() {
     let case = Case::rich();
-    let output = case.sh("head -c 100000000 /dev/urandom > long
+    let output = case.sh(r"value() { printf '\x80\x80\x80\x78'; head -c $1 /dev/urandom; }
+         value 100000000 > long
          (ulimit -d 160000; boltfs put db b/long long)
          boltfs cat db b/long | cmp - long
          boltfs export db out
-         tail -c 90000000 long > out/b/long
+         value 90000000 > out/b/long
          (ulimit -d 160000; boltfs status out | tail -1; boltfs apply out)
          boltfs cat db b/long | cmp - out/b/long");
     output.expect_success();
