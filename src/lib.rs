@@ -30,6 +30,10 @@ pub mod value;
 pub mod fs;
 
 #[cfg(feature = "cli")]
+#[doc(hidden)]
+pub mod store;
+
+#[cfg(feature = "cli")]
 mod ops;
 
 #[cfg(mounts)]

@@ -12,13 +12,13 @@ use super::mount_flags::MountFlags;
 use super::mount_settings::{Process, commit_policy, earlier_edits, source};
 use super::mounted;
 use crate::fs::program::TREE;
-use crate::fs::recovery::Adopts;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::say_note;
 use crate::ops::direct::editor::{self, EditOutcome, EditRequest, TextOption};
+use crate::store::recovery::Adopts;
 use crate::value::editable::Values;
 
 /// Runs the editor. Returns its exit status.

@@ -2,12 +2,12 @@
 
 use clap::error::{ContextKind, ErrorKind};
 
-use crate::fs::commit::report::CommitReport;
-use crate::fs::database::doubt::DatabaseDoubt;
-use crate::fs::database::read_errors::drop_outdated_hints;
 use crate::host::failure::Failure;
 use crate::host::terminal::message::Message;
 use crate::host::terminal::printer::say;
+use crate::store::commit::report::CommitReport;
+use crate::store::database::doubt::DatabaseDoubt;
+use crate::store::database::read_errors::drop_outdated_hints;
 
 /// The command succeeded, and any edits are committed.
 pub const SUCCESS: u8 = 0;
@@ -60,7 +60,7 @@ pub fn usage(mut e: clap::Error) -> u8 {
 }
 
 /// Returns the exit status of a command that has made a copy, and says why it is not 0. `doubt` is
-/// from [`DatabaseDoubts::of_copy`](crate::fs::database::doubt::DatabaseDoubts::of_copy).
+/// from [`DatabaseDoubts::of_copy`](crate::store::database::doubt::DatabaseDoubts::of_copy).
 pub fn finish_copy(doubt: Option<DatabaseDoubt>) -> u8 {
     let Some(doubt) = doubt else {
         return SUCCESS;

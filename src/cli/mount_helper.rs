@@ -18,8 +18,8 @@ use std::path::{Path, PathBuf};
 use super::{exit, mount_options};
 use crate::cli::generate::HELPERS;
 use crate::cli::help::definition;
-use crate::fs::commit::request::CommitPolicy;
 use crate::mount::control::client::Unmount;
+use crate::store::commit::request::CommitPolicy;
 
 /// Success.
 pub const SUCCESS: u8 = 0;

@@ -7,8 +7,6 @@ use std::path::{Path, PathBuf};
 use super::exit::Failed;
 use crate::etcd::directory::DataDir;
 use crate::etcd::open;
-use crate::fs::copy::rescue::steps_while_in_use;
-use crate::fs::database::read_errors::{self, without_hints};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind};
 use crate::host::file::resolve::is_same_file;
@@ -16,6 +14,8 @@ use crate::host::invocation::{self, NamedDatabase, Word};
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::text::quote::Quotable;
+use crate::store::copy::rescue::steps_while_in_use;
+use crate::store::database::read_errors::{self, without_hints};
 
 /// The files that could not be read. There is at least one.
 pub struct ReadErrors(Vec<PathBuf>);

@@ -4,9 +4,9 @@ use std::path::Path;
 
 use crate::bolt::check::Finding;
 use crate::bolt::lost_writes::Rollback;
-use crate::fs::database::lost_writes;
 use crate::host::command_line::CommandLine;
 use crate::host::terminal::message::Note;
+use crate::store::database::lost_writes;
 
 /// Returns the note of a refusal that came before any write.
 pub fn nothing_written() -> Note {

@@ -9,13 +9,6 @@ use crate::bolt::check::{Finding, Kind, Severity};
 use crate::bolt::lost_writes::{Cure, Evidence, Examination, Rollback, lacks_only_freelist};
 use crate::bolt::repair::Plan;
 use crate::bolt::{OpenOptions, Snapshot};
-use crate::fs::commit::destination::Destination;
-use crate::fs::commit::report::unlisted_pages;
-use crate::fs::copy::snapshot_hash;
-use crate::fs::database::doubt::DatabaseDoubt;
-use crate::fs::database::lost_writes;
-use crate::fs::database::verdict::{Effort, LostWriteVerdict, Subject};
-use crate::fs::recovery::partial_recovery;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::side_file::backup_name;
@@ -25,6 +18,13 @@ use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
+use crate::store::commit::destination::Destination;
+use crate::store::commit::report::unlisted_pages;
+use crate::store::copy::snapshot_hash;
+use crate::store::database::doubt::DatabaseDoubt;
+use crate::store::database::lost_writes;
+use crate::store::database::verdict::{Effort, LostWriteVerdict, Subject};
+use crate::store::recovery::partial_recovery;
 
 /// The outcome of the repair of a database file.
 pub struct RepairedFile {

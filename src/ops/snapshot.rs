@@ -3,16 +3,16 @@
 use std::path::{Path, PathBuf};
 
 use crate::bolt::Disk;
-use crate::fs::commit::destination::{NewFileOption, resolve_new};
-use crate::fs::commit::output_lock::{self, OutputLock};
-use crate::fs::commit::write::{Target, write};
-use crate::fs::copy::in_use::VerifiedCopy;
-use crate::fs::copy::snapshot_hash::SnapshotHash;
-use crate::fs::copy::{self, Model};
-use crate::fs::recovery::warn_of_edits;
 use crate::host::failure::Result;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::ProgressReporter;
+use crate::store::commit::destination::{NewFileOption, resolve_new};
+use crate::store::commit::output_lock::{self, OutputLock};
+use crate::store::commit::write::{Target, write};
+use crate::store::copy::in_use::VerifiedCopy;
+use crate::store::copy::snapshot_hash::SnapshotHash;
+use crate::store::copy::{self, Model};
+use crate::store::recovery::warn_of_edits;
 
 /// The claimed path of a copy.
 pub struct Output {

@@ -11,13 +11,13 @@ use super::notes::nothing_written;
 use super::repair::{FileRefusal, FileRepair, RepairCommit, Trust};
 use crate::bolt::meta::other_slot;
 use crate::bolt::{OpenOptions, Snapshot};
-use crate::fs::commit::destination::Destination;
-use crate::fs::copy::snapshot_hash::is_snapshot;
-use crate::fs::undo::history::History;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
+use crate::store::commit::destination::Destination;
+use crate::store::copy::snapshot_hash::is_snapshot;
+use crate::store::undo::history::History;
 
 /// The outcome of an undo.
 pub struct Undone {

@@ -12,7 +12,6 @@ use clap::Args;
 use super::args::{ExactArgs, RESERVE_HELP, SnapshotFlag, SourceArgs};
 use crate::bolt::live::Below;
 use crate::cli::exit::{FAILURE, SUCCESS};
-use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -32,6 +31,7 @@ use crate::ops::direct::value::{
     undecryptable,
 };
 use crate::ops::direct::{DatabaseSource, vfs_failure};
+use crate::store::Store;
 use crate::value::decoded::key_line;
 use crate::value::glob::WILDCARDS;
 use crate::value::name::{Decoded, Parent};

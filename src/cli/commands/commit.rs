@@ -7,8 +7,8 @@ use clap::Args;
 use super::args::PolicyArgs;
 use super::mounted;
 use crate::cli::exit::reported;
-use crate::fs::commit::request::ControlRequest;
 use crate::host::failure::Result;
+use crate::store::commit::request::ControlRequest;
 
 /// Commit pending edits and stay mounted
 ///

@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use clap::Args;
 
 use crate::cli::exit::SUCCESS;
-use crate::fs::database;
-use crate::fs::recovery::refuse_if_journal_exists;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::signals;
 use crate::host::terminal::printer::say;
 use crate::host::text::quote::Quotable;
+use crate::store::database;
+use crate::store::recovery::refuse_if_journal_exists;
 
 /// Create an empty database
 ///

@@ -7,7 +7,6 @@ use clap::Args;
 
 use super::args::{SnapshotArgs, SourceArgs};
 use crate::cli::exit::finish_copy;
-use crate::fs::database::doubt::DatabaseDoubt;
 use crate::host::failure::Result;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
@@ -16,6 +15,7 @@ use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 use crate::ops::export::advice::apply_command;
 use crate::ops::export::write::export_to;
+use crate::store::database::doubt::DatabaseDoubt;
 
 /// Write all buckets and keys as plain files
 ///

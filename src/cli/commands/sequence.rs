@@ -9,7 +9,6 @@ use super::mounted;
 use crate::bolt::live::Below;
 use crate::cli::aliases::{is_certainly_database, see_help};
 use crate::cli::exit::{SUCCESS, USAGE};
-use crate::fs::commit::destination::Destination;
 use crate::host::failure::Result;
 use crate::host::terminal::message::Message;
 use crate::host::terminal::printer::say;
@@ -17,6 +16,7 @@ use crate::host::terminal::stdout::print;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::finder::Finder;
 use crate::ops::direct::{sequence, target};
+use crate::store::commit::destination::Destination;
 
 /// The refusal that only this command has, for the help of `--force`.
 const REUSE: &str = "- the application would assign IDs twice\n";

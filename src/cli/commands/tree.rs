@@ -9,7 +9,6 @@ use super::ls::{ListArgs, LsArgs};
 use crate::bolt::live::Below;
 use crate::cli::exit::failure_if;
 use crate::fs::overlay::NodeKind;
-use crate::fs::store::Store;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::backlog::{Backlog, QueuedStdout, queued_stdout};
@@ -22,6 +21,7 @@ use crate::host::text::visible::line;
 use crate::ops::direct::finder::Finder;
 use crate::ops::direct::path::{PathEntry, root, tree_name};
 use crate::ops::direct::vfs_failure;
+use crate::store::Store;
 
 /// The longest list of buckets that is drawn in full directly below an operand, and further down.
 const MAX_TOP_SIBLINGS: usize = 40;

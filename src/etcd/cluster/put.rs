@@ -9,7 +9,6 @@ use super::layout::KeyLayout;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::open::verify_etcd;
 use crate::fs::program::names::{self, KeyKind};
-use crate::fs::store::Store;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
@@ -22,6 +21,7 @@ use crate::k8s::schema::Schema;
 use crate::k8s::{documents, object};
 use crate::ops::direct::edit::{MissingBucket, put};
 use crate::ops::direct::path::tree_name;
+use crate::store::Store;
 use crate::value::object::Node;
 
 /// An object from a manifest file.

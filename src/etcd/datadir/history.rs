@@ -21,8 +21,6 @@ use crate::etcd::mvcc::index::IndexError;
 use crate::etcd::wal::history::{
     CompactedDatabase, RebuiltRevisions, RequestedWrite, Requests, Uncertainty, requested_writes,
 };
-use crate::fs::copy;
-use crate::fs::database::OpenDatabase;
 use crate::fs::program::wal::WalOptions;
 use crate::fs::program::{self, OpenTreeError};
 use crate::host::failure::{Failure, Result};
@@ -30,6 +28,8 @@ use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
 use crate::host::text::visible;
+use crate::store::copy;
+use crate::store::database::OpenDatabase;
 
 /// The number of keys or ranges that a warning lists.
 const MAX_LISTED: usize = 10;

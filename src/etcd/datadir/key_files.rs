@@ -7,10 +7,10 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::fs::database::archive::{ArchiveFormat, openshift};
 use crate::host::failure::{Failure, Result};
 use crate::host::text::quote::Quotable;
 use crate::k8s::encryption::EncryptionKeys;
+use crate::store::database::archive::{ArchiveFormat, openshift};
 
 /// The environment variable with the colon-separated files, used if no option names any.
 pub const VARIABLE: &str = "BOLTFS_ENCRYPTION_CONFIG";

@@ -6,11 +6,11 @@ use crate::bolt::{
     Changes, CommitError, CommitOptions, DbFile, Disk, Edits, Error, Meta, OpenOptions, Snapshot,
     commit,
 };
-use crate::fs::copy;
-use crate::fs::database::OpenDatabase;
 use crate::host::failure::Failure;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
+use crate::store::copy;
+use crate::store::database::OpenDatabase;
 
 /// Commits the `edits` of `added` to a new copy-on-write layer over `base`, and returns the result.
 /// `file` is not written to.

@@ -41,9 +41,6 @@ use super::wal_files::{GUARD, WalFiles};
 use crate::bolt::{CommitError, DbFile, Error, Meta};
 use crate::etcd::directory::{DEBIAN_NAME, DataDir};
 use crate::etcd::membership::new_cluster::{FIRST_SEGMENT, NewCluster, SEGMENT};
-use crate::fs::copy::early::EarlyCopy;
-use crate::fs::copy::{self, NewDatabase};
-use crate::fs::database::directory::verify_writable;
 use crate::fs::journal;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file::{self, OwnerLost, PutError, Replace};
@@ -53,6 +50,9 @@ use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::quote::Quotable;
+use crate::store::copy::early::EarlyCopy;
+use crate::store::copy::{self, NewDatabase};
+use crate::store::database::directory::verify_writable;
 
 /// A `member` under construction.
 pub struct NewMember {

@@ -4,14 +4,15 @@ use std::path::{Path, PathBuf};
 
 use super::deleted;
 use crate::etcd::directory::{PathKind, classify, database_in};
-use crate::fs::database::archive::openshift;
-use crate::fs::database::directory::no_permission;
-use crate::fs::database::{self, file_type};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::resolve;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
+use crate::store::database;
+use crate::store::database::archive::openshift;
+use crate::store::database::directory::no_permission;
+use crate::store::database::file_type;
 
 /// Returns the canonical path of the database at `user_path`, or of the archive or backup folder
 /// that holds it.

@@ -6,13 +6,13 @@ use std::path::Path;
 use super::deleted;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Metas};
 use crate::etcd::directory::DataDir;
-use crate::fs::commit::write::{Target, write};
-use crate::fs::copy::{self, Model, Placement};
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::file::{new_file, openers};
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::quote::Quotable;
+use crate::store::commit::write::{Target, write};
+use crate::store::copy::{self, Model, Placement};
 
 impl DataDir {
     /// Refuses the directory if a running etcd holds its deleted database or WAL. No lock shows

@@ -13,11 +13,11 @@ use crate::bolt::{Map, Snapshot, failed_files};
 use crate::etcd::wal::disarm::OfflineDisarms;
 use crate::etcd::wal::entry::Metadata;
 use crate::etcd::wal::read::{Segment, Wal};
-use crate::fs::database::read_errors;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::blocks::next_data;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
+use crate::store::database::read_errors;
 
 /// A symbolic link to a directory under the name of the last possible segment. etcd cannot read
 /// it, and so refuses to start. It guards a WAL while its database is replaced.

@@ -13,14 +13,14 @@ use super::rebuilt_file;
 use crate::bolt::salvage::Options as SalvageOptions;
 use crate::bolt::{DbFile, Meta};
 use crate::etcd::datadir::layer::{commit_to, state_of};
-use crate::fs::copy;
-use crate::fs::copy::in_use::{self, VerifiedCopy, Writers};
-use crate::fs::copy::salvaged::{self, SalvageLosses, Salvaged};
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::Result;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::say_note;
 use crate::host::terminal::progress::ProgressReporter;
+use crate::store::copy;
+use crate::store::copy::in_use::{self, VerifiedCopy, Writers};
+use crate::store::copy::salvaged::{self, SalvageLosses, Salvaged};
 
 /// Opens a temporary database with all that can be salvaged of the one at `path`.
 ///

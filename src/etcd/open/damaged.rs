@@ -43,8 +43,6 @@ use crate::etcd::directory::DataDir;
 use crate::etcd::repair::plan::{Plan, StateSource};
 use crate::etcd::repair::planner::{PlannerOptions, recover};
 use crate::etcd::repair::state::Recovered;
-use crate::fs::copy::{self, in_use, limits};
-use crate::fs::database::{self, OpenDatabase, OpenMode};
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging;
@@ -53,6 +51,9 @@ use crate::host::terminal::printer::say_note;
 use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
+use crate::store::copy;
+use crate::store::copy::{in_use, limits};
+use crate::store::database::{self, OpenDatabase, OpenMode};
 
 /// The number of keys of each kind that a warning lists.
 const SHOWN_KEYS: usize = 5;

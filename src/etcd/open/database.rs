@@ -8,12 +8,12 @@ use super::opened::Opened;
 use super::options::{Access, Options, WalMode};
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
 use crate::etcd::repair::plan::StateSource;
-use crate::fs::commit::lost_commit;
-use crate::fs::copy::early::EarlyCopy;
-use crate::fs::database;
-use crate::fs::database::doubt::{self, DatabaseDoubts};
 use crate::host::failure::Result;
 use crate::host::terminal::progress::ProgressReporter;
+use crate::store::commit::lost_commit;
+use crate::store::copy::early::EarlyCopy;
+use crate::store::database;
+use crate::store::database::doubt::{self, DatabaseDoubts};
 
 /// Opens and locks the database at `path`, as [`find`](super::find) returns it, and diagnoses its
 /// data directory. Reports the [doubts](doubt) that are quick to find.

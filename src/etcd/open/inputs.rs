@@ -12,10 +12,10 @@ use crate::etcd::directory::DataDir;
 use crate::etcd::repair::input::{Input, OtherMember};
 use crate::etcd::repair::plan::StateSource;
 use crate::etcd::repair::planner::{PlannerOptions, recover};
-use crate::fs::copy;
-use crate::fs::database::OpenMode;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::ProgressReporter;
+use crate::store::copy;
+use crate::store::database::OpenMode;
 
 /// Opens each of `paths`: an etcd snapshot, or a data directory, which may be damaged.
 ///

@@ -10,12 +10,12 @@ use crate::bolt::{Disk, OpenOptions, Snapshot};
 use crate::etcd::buckets::KEY_BUCKET;
 use crate::etcd::datadir::path::find_file;
 use crate::etcd::directory::DataDir;
-use crate::fs::copy::in_use::{self, TemporaryCopy};
-use crate::fs::copy::limits::{CopyLimits, is_locked};
-use crate::fs::database::advice::salvage_command;
 use crate::host::failure::Result;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
+use crate::store::copy::in_use::{self, TemporaryCopy};
+use crate::store::copy::limits::{CopyLimits, is_locked};
+use crate::store::database::advice::salvage_command;
 
 /// `--snapshot`: the command reads a temporary copy, and takes no lock.
 #[derive(Debug, Clone)]

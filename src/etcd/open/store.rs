@@ -13,14 +13,9 @@ use crate::etcd::datadir::path::{directory_refusal, find_file};
 use crate::etcd::directory::DataDir;
 use crate::etcd::meta::Cluster;
 use crate::etcd::{is_etcd, open};
-use crate::fs::commit::destination::Destination;
-use crate::fs::commit::lost_commit;
-use crate::fs::database::advice::warn_of_dry_run_refusal;
-use crate::fs::database::{OpenDatabase, archive};
 use crate::fs::overlay::ViewOptions;
 use crate::fs::program::Program;
 use crate::fs::program::wal::WalOptions;
-use crate::fs::store::{CommitTarget, Store, StoreRole};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
@@ -28,6 +23,11 @@ use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::{DatabaseSource, Purpose, StateToOpen};
 use crate::ops::job::{LockedDatabase, TransactionRequest};
+use crate::store::commit::destination::Destination;
+use crate::store::commit::lost_commit;
+use crate::store::database::advice::warn_of_dry_run_refusal;
+use crate::store::database::{OpenDatabase, archive};
+use crate::store::{CommitTarget, Store, StoreRole};
 
 const PUT_MEMBER_BACK: &str =
     "to undo a commit or a restore, put member.old-DATE back with the `mv` that it printed";

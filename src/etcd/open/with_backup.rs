@@ -14,15 +14,15 @@ use crate::etcd::datadir::path::find_file;
 use crate::etcd::directory::DataDir;
 use crate::etcd::is_etcd;
 use crate::etcd::program::Etcd;
-use crate::fs::copy::salvaged::backup::BackupFile;
-use crate::fs::copy::salvaged::{self, Salvaged};
-use crate::fs::database::advice::{salvage_command, unusable};
-use crate::fs::database::{self, OpenMode};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::quote::Quotable;
+use crate::store::copy::salvaged::backup::BackupFile;
+use crate::store::copy::salvaged::{self, Salvaged};
+use crate::store::database::advice::{salvage_command, unusable};
+use crate::store::database::{self, OpenMode};
 
 /// Refuses to salvage `database` with `backup` if it is a data directory of etcd, or the file in one.
 ///

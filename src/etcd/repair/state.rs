@@ -6,11 +6,11 @@ use super::audit::LiveKeys;
 use super::plan::Plan;
 use crate::bolt::{CommitError, DbFile, Error, Snapshot};
 use crate::etcd::datadir::layer::state_of;
-use crate::fs::commit::proof::prove;
-use crate::fs::commit::write::{Target, write};
-use crate::fs::copy::{self, Model};
 use crate::host::failure::Failure;
 use crate::host::terminal::progress::ProgressReporter;
+use crate::store::commit::proof::prove;
+use crate::store::commit::write::{Target, write};
+use crate::store::copy::{self, Model};
 
 /// A recovered state.
 pub struct Recovered {

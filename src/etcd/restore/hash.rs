@@ -10,12 +10,12 @@ use std::thread;
 
 use super::request::Restore;
 use crate::bolt::Snapshot;
-use crate::fs::copy::snapshot_hash::{self, SnapshotHash};
-use crate::fs::database::doubt::DatabaseDoubts;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::quote::Quotable;
+use crate::store::copy::snapshot_hash::{self, SnapshotHash};
+use crate::store::database::doubt::DatabaseDoubts;
 
 /// The running verification of one snapshot.
 pub(super) struct HashCheck<'a> {

@@ -12,11 +12,11 @@ use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::meta::Member;
 use crate::etcd::repair::audit::LiveKeys;
 use crate::etcd::repair::state::{Recovered, read_back};
-use crate::fs::commit::errors::{kind_of, write_advice};
 use crate::host::failure::Failure;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::visible::line;
+use crate::store::commit::errors::{kind_of, write_advice};
 
 /// The state of a new `member`.
 pub struct NewState<'a> {

@@ -9,13 +9,13 @@ use crate::etcd::open::{self, Diagnosed, Opened};
 use crate::etcd::repair::plan::{Exactness, Plan};
 use crate::etcd::repair::rebuild::report::RevisionRange;
 use crate::etcd::repair::state::{Recovered, save};
-use crate::fs::commit::output_lock;
-use crate::fs::database::OpenMode;
 use crate::host::failure::Result;
 use crate::host::terminal::logging;
 use crate::host::terminal::progress::ProgressReporter;
 use crate::ops::salvage::report::{self, key_json};
 use crate::ops::salvage::{NewFiles, SalvageRequest};
+use crate::store::commit::output_lock;
+use crate::store::database::OpenMode;
 
 /// The outcome for a damaged etcd data directory.
 pub struct SalvagedDirectory {

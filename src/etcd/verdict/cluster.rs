@@ -19,11 +19,11 @@ use crate::etcd::meta::AlarmKind;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::open;
 use crate::etcd::repair::continuation::{RepairCommand, RepairPlanner};
-use crate::fs::database::OpenMode;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::quote::Quotable;
 use crate::k8s::encryption::EncryptionKeys;
+use crate::store::database::OpenMode;
 
 /// The facts about one directory. A field is `None` if the file that has it is unreadable.
 pub struct MemberDirectory<'a> {

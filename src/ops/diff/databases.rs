@@ -7,7 +7,6 @@ use std::sync::Arc;
 use crate::fs::overlay::diff::pending::{ChangeValue, SequenceChange, ShownChange, ShownKind};
 use crate::fs::overlay::{Values, ViewOptions};
 use crate::fs::program::TREE;
-use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -19,6 +18,7 @@ use crate::ops::diff::Printer;
 use crate::ops::direct::compare::{for_each_difference_with_progress, is_same_entry, sequence};
 use crate::ops::direct::path::{PathEntry, for_each_child, lookup, root};
 use crate::ops::direct::value::{EncryptedValues, PIECE_LEN, read_value};
+use crate::store::Store;
 
 /// Prints the differences between two stores that were opened with [`stored_view`]; with `stat`
 /// only a summary. If both have a key tree, its keys and objects are compared in place of its

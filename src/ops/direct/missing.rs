@@ -7,12 +7,12 @@ use super::operand::shown_paths;
 use super::path::{PathEntry, lookup_child, resolve_etcd_key, root};
 use super::spelling::{self, Reading, Spellings, from_first_name};
 use super::vfs_failure;
-use crate::fs::store::Store;
 use crate::fs::vfs::{Error, Vfs};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
+use crate::store::Store;
 use crate::value::name::{NameStyle, Parent};
 
 /// Returns the last bucket on the way to `typed` that exists, and the rest of `typed` after it.

@@ -4,8 +4,8 @@ use std::ops::{Bound, ControlFlow, RangeBounds};
 
 use super::path::{PathEntry, for_each_child};
 use crate::bolt::live::KeyRange;
-use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
+use crate::store::Store;
 
 /// The number of entries that one seek returns.
 const BATCH_LEN: usize = 8192;

@@ -4,10 +4,10 @@ use std::ops::ControlFlow;
 
 use super::path::{PathEntry, for_each_child};
 use super::vfs_failure;
-use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging;
 use crate::host::text::quote::Quotable;
+use crate::store::Store;
 use crate::value::ids;
 
 /// Returns the sequence of `bucket`.

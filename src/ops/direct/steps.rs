@@ -18,13 +18,13 @@ use super::value::read_value;
 use super::vfs_failure;
 use crate::bolt::limits::MAX_VALUE;
 use crate::fs::overlay::{Content, Ino};
-use crate::fs::store::Store;
 use crate::fs::vfs::{self, Error, RenameMode, SetAttr, SetXattr, Vfs};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Phase;
 use crate::host::text::quote::Quotable;
 use crate::ops::export::sequence_xattr::SEQUENCE;
+use crate::store::Store;
 
 /// Creates the bucket at `path`.
 ///

@@ -13,12 +13,12 @@ use super::exported::ExportedDir;
 use super::scan::ScanResult;
 use crate::fs::overlay::{Change, ChangeFilter, ChangeKind, Content, naming};
 use crate::fs::program::step;
-use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
 use crate::host::failure::Result;
 use crate::ops::direct::compare::sequence;
 use crate::ops::direct::path::{PathEntry, lookup};
 use crate::ops::direct::{etcd_key, steps, vfs_failure};
+use crate::store::Store;
 use crate::value::warning::Warning;
 
 /// One change in the directory.

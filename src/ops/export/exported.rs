@@ -8,9 +8,6 @@ use super::origin::{BASE, ExportOrigin, MetadataDir};
 use super::scan::{ScanResult, stage};
 use super::stat_cache::StatCache;
 use crate::bolt::Snapshot;
-use crate::fs::commit::destination::Destination;
-use crate::fs::database::OpenMode;
-use crate::fs::store::{Store, StoreRole};
 use crate::fs::vfs::Vfs;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -20,6 +17,9 @@ use crate::host::terminal::printer::say_note;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::steps::read_failure;
 use crate::ops::direct::{DatabaseSource, Opener, StateToOpen};
+use crate::store::commit::destination::Destination;
+use crate::store::database::OpenMode;
+use crate::store::{Store, StoreRole};
 
 /// An open exported directory.
 pub struct ExportedDir {

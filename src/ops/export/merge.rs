@@ -9,10 +9,8 @@ use sha2::{Digest, Sha256};
 use super::advice::{export_command, with_view};
 use super::changes::ExportChange;
 use super::exported::ExportedDir;
-use crate::fs::commit::request::CommitPolicy;
 use crate::fs::overlay::ChangeKind;
 use crate::fs::overlay::three_way::{self, MergeFact, MergeOutcome, UserEdit};
-use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -24,6 +22,8 @@ use crate::ops::direct::compare::{for_each_difference, is_same, is_same_entry};
 use crate::ops::direct::path::{PathEntry, for_each_child, lookup, tree_name};
 use crate::ops::direct::value::read_value;
 use crate::ops::direct::vfs_failure;
+use crate::store::Store;
+use crate::store::commit::request::CommitPolicy;
 
 /// A key or bucket that differs between the base copy and the database.
 pub struct TheirChange {

@@ -12,10 +12,10 @@ use sha2::{Digest, Sha256};
 
 use crate::bolt::Snapshot;
 use crate::fs::overlay::Ino;
-use crate::fs::store::Store;
 use crate::host::failure::Result;
 use crate::ops::direct::path::find_exact;
 use crate::ops::direct::steps::store_at;
+use crate::store::Store;
 
 /// The two ends of the possible moves.
 #[derive(Default)]

@@ -13,7 +13,6 @@ use super::origin::DIRECTORY;
 use super::sequence_xattr::read_sequence;
 use super::stat_cache::{Buckets, DirectoryId, StatCache};
 use crate::fs::overlay::NodeKind;
-use crate::fs::store::Store;
 use crate::fs::vfs::Vfs;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
@@ -24,6 +23,7 @@ use crate::ops::direct::path::{PathEntry, find_exact, root};
 use crate::ops::direct::steps::{self, open_without_symlinks, read_failure};
 use crate::ops::direct::value::for_each_piece;
 use crate::ops::direct::vfs_failure;
+use crate::store::Store;
 
 /// The result of a scan.
 #[derive(Default)]

@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use super::spool::{EtcdKey, Spool, SpoolKind, SpoolRecord, bad_line, spool_failure};
 use crate::fs::program::TREE;
-use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging;
@@ -18,6 +17,7 @@ use crate::host::text::quote::Quotable;
 use crate::host::text::visible;
 use crate::ops::direct::value::read_value;
 use crate::ops::direct::{etcd_key, vfs_failure};
+use crate::store::Store;
 
 /// The fate of the lease in a line.
 #[derive(Clone, Copy, PartialEq, Eq)]

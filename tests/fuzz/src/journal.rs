@@ -10,10 +10,10 @@ use boltfs::bolt::{self, CommitOptions, Map, OpenOptions, Snapshot};
 use boltfs::etcd::program::Etcd;
 use boltfs::fs::journal::{DirKey, Journal, JournalReader, Op, Origin};
 use boltfs::fs::overlay::ChangeFilter;
-use boltfs::fs::undo::delta::Delta;
-use boltfs::fs::undo::merge::DeletedMoves;
-use boltfs::fs::undo::plan::UndoPlan;
 use boltfs::fs::vfs::{Vfs, VfsOptions};
+use boltfs::store::undo::delta::Delta;
+use boltfs::store::undo::merge::DeletedMoves;
+use boltfs::store::undo::plan::UndoPlan;
 
 use super::common::disk::MemDisk;
 use super::common::journal::{MemJournal, Shared};

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use boltfs::fs::undo::format::UndoRecord;
+use boltfs::store::undo::format::UndoRecord;
 
 use super::{application_commits, make_mistake};
 use crate::common::case::Case;

@@ -20,14 +20,14 @@ const RAW_OPENERS: [&str; 9] = [
 /// The files outside of `etcd::open` that may call them: those that define them, and those that only
 /// compare meta pages with a journal.
 const MAY_OPEN: [&str; 8] = [
-    "fs/database.rs",
-    "fs/copy/in_use.rs",
-    "fs/copy/limits.rs",
-    "fs/copy/original.rs",
-    "fs/copy/salvaged.rs",
-    "fs/store.rs",
-    "fs/recovery/uncommitted.rs",
-    "fs/recovery/journal_state.rs",
+    "store/database.rs",
+    "store/copy/in_use.rs",
+    "store/copy/limits.rs",
+    "store/copy/original.rs",
+    "store/copy/salvaged.rs",
+    "store.rs",
+    "store/recovery/uncommitted.rs",
+    "store/recovery/journal_state.rs",
 ];
 
 /// A command that opened its database by itself would lose the writes in etcd's WAL.
@@ -59,10 +59,10 @@ const WRITING_FILES: [&str; 8] = [
     "bolt/wipe.rs",
     "bolt/writer.rs",
     "host/file/new_file.rs",
-    "fs/commit/output_lock.rs",
-    "fs/copy.rs",
-    "fs/commit/proof.rs",
-    "fs/commit/write.rs",
+    "store/commit/output_lock.rs",
+    "store/copy.rs",
+    "store/commit/proof.rs",
+    "store/commit/write.rs",
 ];
 
 /// The functions that write, in files that also serve readers.

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use crate::bolt::meta::{META_LEN, MIN_PAGE_SIZE, Meta};
 use crate::bolt::page::{BRANCH, FREELIST, HEADER, Header, LEAF};
 use crate::etcd::directory::database_in;
-use crate::fs::database::archive::{ArchiveFormat, has_archive_name};
-use crate::fs::database::read_errors;
+use crate::store::database::archive::{ArchiveFormat, has_archive_name};
+use crate::store::database::read_errors;
 
 /// The page sizes at which a file without a first meta page is recognized.
 const PAGE_SIZES: [u64; 3] = [4096, 16384, 65536];

@@ -22,7 +22,6 @@ use crate::etcd::verdict::DirectoryVerdict;
 use crate::etcd::verdict::advice::warning_of_alarms;
 use crate::etcd::verdict::cluster::{ClusterOutcome, ClusterVerdict, MemberDirectory};
 use crate::etcd::verdict::records::EtcdFindingKind;
-use crate::fs::database::read_errors;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::terminal::message::{Message, Note, NoteKind};
@@ -30,6 +29,7 @@ use crate::host::terminal::stdout::{print, print_report};
 use crate::host::text::plural::count;
 use crate::host::text::visible;
 use crate::k8s::encryption::EncryptionKeys;
+use crate::store::database::read_errors;
 
 /// Checks and compares the data directories `paths`, and prints the member to continue with.
 /// Returns the exit status.

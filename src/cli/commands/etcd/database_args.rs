@@ -10,11 +10,11 @@ use crate::cli::commands::args::{LockArgs, SnapshotArgs, WalArgs};
 use crate::etcd::datadir::history::HistoryRange;
 use crate::etcd::meta::CompactionState;
 use crate::etcd::open::{Access, Opened, Options, WalMode, verify_etcd};
-use crate::fs::recovery::warn_of_edits;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
+use crate::store::recovery::warn_of_edits;
 
 // A doc comment here would become the help of the commands.
 #[derive(Debug, Clone, Args)]

@@ -12,7 +12,6 @@ use serde_json::Value;
 use crate::cli::commands::args::KeyFileArgs;
 use crate::cli::exit::{FAILURE, SUCCESS};
 use crate::etcd::datadir::key_files::read_keys;
-use crate::fs::database::advice::for_path_error;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
@@ -28,6 +27,7 @@ use crate::k8s::object::MAGIC;
 use crate::k8s::object_key::ObjectKey;
 use crate::k8s::schema::Schema;
 use crate::k8s::verify::verify;
+use crate::store::database::advice::for_path_error;
 use crate::value::text;
 
 /// Maximum input size, in bytes.

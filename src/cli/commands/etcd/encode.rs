@@ -9,7 +9,6 @@ use clap::Args;
 use crate::cli::commands::args::KeyFileArgs;
 use crate::cli::exit::SUCCESS;
 use crate::etcd::datadir::key_files::read_keys;
-use crate::fs::database::advice::for_path_error;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
@@ -23,6 +22,7 @@ use crate::k8s::placement::{self, Identity, KeyParts, Location};
 use crate::k8s::resources::{ROOTS, directory_of};
 use crate::k8s::server_defaults::{Finished, finish};
 use crate::k8s::{object, requirements, scalar};
+use crate::store::database::advice::for_path_error;
 use crate::value::object::{FieldPath, Node, ValidationError, json};
 
 /// Encode YAML in etcd's storage format, for `etcdctl put`
