@@ -1,7 +1,6 @@
 //! Cluster membership: member IDs, the files that a new cluster starts from, the v2 store that
 //! holds the members in etcd 3.4 and 3.5, and the comparison of members.
 
-pub mod compare;
 pub mod confirmed;
 pub mod electorate;
 pub mod force_new_cluster;
@@ -9,5 +8,4 @@ pub mod lineage;
 pub mod members;
 pub mod new_cluster;
 pub mod peers;
-pub mod quorum;
 pub mod v2keys;

@@ -37,6 +37,7 @@ mod keys;
 pub mod read;
 pub mod replay;
 pub mod request;
+pub(crate) mod requested_writes;
 pub mod snap;
 pub(crate) mod timeline;
 pub(crate) mod verdicts;

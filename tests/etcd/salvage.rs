@@ -73,7 +73,7 @@ enum Confidence {
 fn salvage_bytes(bytes: Vec<u8>, confidence: Confidence) -> Snapshot {
     let likely = confidence == Confidence::Likely;
     let map = Map::from(bytes);
-    let salvaged = etcd::repair::rebuild::salvage::salvage(&map, likely, &|| ())
+    let salvaged = etcd::datadir::rebuild::salvage::salvage(&map, likely, &|| ())
         .expect("the database is damaged");
     let shape = Shape { page_size: 4096, txid: 2, fill: 90 };
     let disk = MemDisk::new(Vec::new());
@@ -99,7 +99,7 @@ fn lose_each_page(file: &Path) {
             assert_eq!(whole.get(key), Some(value), "page {pgid}: {key:?} came back");
         }
         // An outdated value is only allowed together with a reported loss.
-        let missing = etcd::salvage::missing_revisions(&new);
+        let missing = etcd::datadir::salvage::missing_revisions(&new);
         let index = Index::latest(&new).unwrap();
         if missing.is_empty() && index.revision() == latest {
             for (key, key_state) in indexed_keys(&new, &index) {
@@ -450,5 +450,5 @@ fn the_highest_sub_revision_does_not_overflow() {
         Tree { seq: 0, nodes: [(put_key, record.clone()), (tombstone_key, record)].into() };
     let bytes = database(&tree([("key", Node::Bucket(records))]), 4096);
     let snapshot = Snapshot::open(Map::from(bytes), Default::default()).unwrap();
-    assert_eq!(etcd::salvage::missing_revisions(&snapshot), [2..=2]);
+    assert_eq!(etcd::datadir::salvage::missing_revisions(&snapshot), [2..=2]);
 }

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use super::member::{Kept, backups_of};
 use super::wal_files::WalFiles;
 use crate::bolt::{Map, OpenOptions, Snapshot};
+use crate::etcd::datadir::audit::last_revision_on_pages;
+use crate::etcd::datadir::plan::ServedRevision;
 use crate::etcd::directory::DataDir;
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::append::last_revision;
-use crate::etcd::repair::audit::last_revision_on_pages;
-use crate::etcd::repair::plan::ServedRevision;
 use crate::etcd::wal::alarms::ends_under_nospace;
 
 /// Iterates over the directories that the one at `place` has replaced, the newest first.

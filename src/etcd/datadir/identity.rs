@@ -2,10 +2,10 @@
 
 use super::diagnosis::DirectoryFiles;
 use crate::bolt::Snapshot;
+use crate::etcd::datadir::input::Input;
 use crate::etcd::membership::confirmed;
 use crate::etcd::membership::members::{Traces, identifies};
 use crate::etcd::meta::{Cluster, Member};
-use crate::etcd::repair::input::Input;
 use crate::etcd::wal::read::Wal;
 
 impl DirectoryFiles {

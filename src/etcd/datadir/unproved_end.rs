@@ -6,10 +6,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::etcd::repair::audit::requests::Write;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::replay::{Replayed, carries_request};
 use crate::etcd::wal::request::KeyRange;
+use crate::etcd::wal::requested_writes::Write;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::text::{plural, visible};
 

@@ -7,7 +7,7 @@ use super::etcd::{refuse_untested, warn_if_untested};
 use super::opened::Opened;
 use super::options::{Access, Options, WalMode};
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
-use crate::etcd::repair::plan::StateSource;
+use crate::etcd::datadir::plan::StateSource;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::ProgressReporter;
 use crate::store::commit::lost_commit;

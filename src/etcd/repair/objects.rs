@@ -7,9 +7,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::audit::LiveKeys;
 use crate::bolt::Snapshot;
-use crate::etcd::startup::{Fault, Symptom};
+use crate::etcd::datadir::audit::LiveKeys;
+use crate::etcd::datadir::startup::{Fault, Symptom};
 use crate::etcd::verdict::records::EtcdReport;
 use crate::host::text::plural::count;
 

@@ -6,10 +6,10 @@
 
 use std::path::PathBuf;
 
-use super::plan::{Invocation, Plan};
-use super::planner::{PlannerOptions, recover};
 use crate::etcd::datadir::diagnosis::{Diagnosis, DirectoryFiles};
 use crate::etcd::datadir::generations::predecessors_of;
+use crate::etcd::datadir::plan::{Invocation, Plan};
+use crate::etcd::datadir::planner::{PlannerOptions, recover};
 use crate::etcd::open;
 use crate::etcd::open::inputs::add_inputs;
 use crate::host::command_line::CommandLine;

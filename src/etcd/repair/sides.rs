@@ -3,9 +3,9 @@
 
 use std::collections::HashSet;
 
-use super::audit::LiveKeys;
 use crate::bolt::Snapshot;
 use crate::etcd::buckets::{AUTH_BUCKETS, bucket};
+use crate::etcd::datadir::audit::LiveKeys;
 
 /// The result of the repair of one side.
 pub struct SideState<'a> {

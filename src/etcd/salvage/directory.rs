@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
+use crate::etcd::datadir::plan::{Exactness, Plan};
+use crate::etcd::datadir::rebuild::report::RevisionRange;
+use crate::etcd::datadir::recovered::{Recovered, save};
 use crate::etcd::mvcc::record::Revision;
 use crate::etcd::open::{self, Diagnosed, Opened};
-use crate::etcd::repair::plan::{Exactness, Plan};
-use crate::etcd::repair::rebuild::report::RevisionRange;
-use crate::etcd::repair::state::{Recovered, save};
 use crate::host::failure::Result;
 use crate::host::terminal::logging;
 use crate::host::terminal::progress::ProgressReporter;

@@ -3,9 +3,9 @@
 use std::fs;
 
 use boltfs::bolt::Map;
-use boltfs::etcd::repair::rebuild::inspect::inspect;
-use boltfs::etcd::repair::rebuild::report::KeyDoubt;
-use boltfs::etcd::repair::rebuild::{JoinOptions, Rebuilder};
+use boltfs::etcd::datadir::rebuild::inspect::inspect;
+use boltfs::etcd::datadir::rebuild::report::KeyDoubt;
+use boltfs::etcd::datadir::rebuild::{JoinOptions, Rebuilder};
 use boltfs::etcd::wal::read::{Segment, Wal};
 
 use super::damage::{MemberFiles, PAGE, PAGE_ID_LEN};

@@ -6,11 +6,11 @@ mod member;
 use std::collections::{BTreeMap, BTreeSet};
 
 use boltfs::bolt::{Map, Snapshot};
+use boltfs::etcd::datadir::rebuild::inspect::{Defect, inspect};
+use boltfs::etcd::datadir::rebuild::report::Unproved;
+use boltfs::etcd::datadir::rebuild::{JoinOptions, Rebuilder, Rebuilt};
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::mvcc::record::Record;
-use boltfs::etcd::repair::rebuild::inspect::{Defect, inspect};
-use boltfs::etcd::repair::rebuild::report::Unproved;
-use boltfs::etcd::repair::rebuild::{JoinOptions, Rebuilder, Rebuilt};
 use boltfs::etcd::wal::replay::ReplayLimit;
 
 use self::member::{Member, PAGE, State, read_wal, write_content};

@@ -2,10 +2,10 @@
 //! result is a database without errors.
 
 use boltfs::bolt::{Map, OpenOptions, Snapshot, empty_database};
+use boltfs::etcd::datadir::rebuild::inspect::inspect;
+use boltfs::etcd::datadir::rebuild::{JoinOptions, Rebuilder, Rebuilt};
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::mvcc::record::Record;
-use boltfs::etcd::repair::rebuild::inspect::inspect;
-use boltfs::etcd::repair::rebuild::{JoinOptions, Rebuilder, Rebuilt};
 use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
 use boltfs::value::codec::protobuf::{put_bytes, put_number};

@@ -5,7 +5,6 @@
 
 use std::collections::HashSet;
 
-use super::requests::{Write, request_of};
 use crate::bolt::Snapshot;
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::mvcc::append::last_revision;
@@ -13,6 +12,7 @@ use crate::etcd::mvcc::record::{Record, Revision};
 use crate::etcd::wal::apply::auth::{Auth, Caller};
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::request::{Put, Request};
+use crate::etcd::wal::requested_writes::{Write, request_of};
 
 /// The number of revisions at the end of a database that are compared with the WAL.
 const NEWEST_REVISIONS: i64 = 64;
@@ -49,11 +49,7 @@ pub fn prove_foreign(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> Option
 
 /// Returns true if `database` has never had a user, and `wal` has a request of a user who cannot
 /// have been added after the entry `applied`.
-pub(in crate::etcd::repair) fn lacks_users(
-    database: &Snapshot,
-    applied: u64,
-    wal: &Wal<'_>,
-) -> bool {
+pub(in crate::etcd) fn lacks_users(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> bool {
     if !Auth::read(database).is_unused() {
         return false;
     }

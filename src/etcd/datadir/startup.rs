@@ -3,11 +3,11 @@
 //! One of etcd's messages can have several causes, so the diagnosis comes from the files. The
 //! message is quoted because users search for it. The texts are those of etcd 3.4 to 3.8.
 
-use super::membership::electorate::Electorate;
-use super::repair::rebuild::inspect::Defect;
-use super::wal::frame::FrameError;
-use super::wal::read::{IndexRange, Wal, WalDamage};
+use super::rebuild::inspect::Defect;
 use crate::bolt::{Error, OpenError};
+use crate::etcd::membership::electorate::Electorate;
+use crate::etcd::wal::frame::FrameError;
+use crate::etcd::wal::read::{IndexRange, Wal, WalDamage};
 use crate::host::text::{plural, visible};
 
 const NO_SNAPSHOT_DB: &[&str] = &["failed to find database snapshot file"];

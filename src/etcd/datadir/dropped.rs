@@ -12,11 +12,11 @@
 use std::collections::{HashMap, HashSet};
 
 use super::audit::LiveKeys;
-use super::audit::requests::Write;
 use crate::bolt::Snapshot;
 use crate::etcd::datadir::unproved_end::describe_range;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::request::{KeyRange, Put};
+use crate::etcd::wal::requested_writes::Write;
 use crate::host::text::visible;
 
 /// Describes each write that a forced start has cut from `wal`, and that `state` lacks: "put /key".

@@ -1,10 +1,10 @@
 //! Raft histories that real clusters produce only by rare timing.
 
 use super::{Choice, Health, MemberComparison, MemberState, quorum_of};
-use crate::etcd::membership::quorum::{Quorum, RaftLog, Reach};
+use crate::etcd::datadir::quorum::{Quorum, RaftLog, Reach};
+use crate::etcd::datadir::rebuild::report::Unproved;
 use crate::etcd::meta::Member;
 use crate::etcd::proto::raft_request;
-use crate::etcd::repair::rebuild::report::Unproved;
 use crate::etcd::wal::frame::{RecordType, WalWriter};
 use crate::etcd::wal::read::{Segment, Wal};
 use crate::value::codec::protobuf::{put_bytes, put_number};

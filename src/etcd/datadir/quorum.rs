@@ -4,9 +4,9 @@
 //! it. So WALs can prove that an entry is committed. They never prove that it is not: a WAL that
 //! lacks the entry may be an older copy.
 
-use super::peers::quorum_size;
+use crate::etcd::datadir::rebuild::report::Unproved;
+use crate::etcd::membership::peers::quorum_size;
 use crate::etcd::meta::Member;
-use crate::etcd::repair::rebuild::report::Unproved;
 use crate::etcd::wal::entry::{Metadata, RaftEntry};
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::replay::carries_request;

@@ -5,7 +5,6 @@
 
 use std::collections::HashMap;
 
-use super::audit::requests::{NO_LEASE, request_of};
 use crate::bolt::{Map, OpenOptions, Snapshot};
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::append::last_revision;
@@ -13,6 +12,7 @@ use crate::etcd::mvcc::history::records;
 use crate::etcd::mvcc::record::Record;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::request::{Put, PutCondition, Request};
+use crate::etcd::wal::requested_writes::{NO_LEASE, request_of};
 
 /// Returns true if `state` is older than the first entry of `wal`.
 ///

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use super::plan::Plan;
 use crate::bolt::{DbFile, Snapshot};
-use crate::etcd::membership::quorum::RaftLog;
+use crate::etcd::datadir::quorum::RaftLog;
 
 /// A snapshot, or the recovered state of another member.
 #[derive(Clone)]

@@ -4,12 +4,12 @@ use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 
 use crate::bolt::Map;
+use crate::etcd::datadir::audit::OtherState;
 use crate::etcd::datadir::diagnosis::applied_of;
+use crate::etcd::datadir::input::Input;
+use crate::etcd::datadir::ownership::{BackupPosition, Ownership, Relation, relation};
+use crate::etcd::datadir::plan::{NotReplayed, Refusal};
 use crate::etcd::mvcc::append::last_revision;
-use crate::etcd::repair::audit::OtherState;
-use crate::etcd::repair::input::Input;
-use crate::etcd::repair::ownership::{BackupPosition, Ownership, Relation, relation};
-use crate::etcd::repair::plan::{NotReplayed, Refusal};
 use crate::etcd::wal::continuity::Continuity;
 use crate::etcd::wal::read::Wal;
 

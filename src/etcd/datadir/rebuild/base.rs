@@ -17,9 +17,9 @@ use super::steps::Steps;
 use super::tree::FIRST_REVISION;
 use crate::bolt::Snapshot;
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
+use crate::etcd::datadir::age::precedes_wal;
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::record::Record;
-use crate::etcd::repair::age::precedes_wal;
 use crate::etcd::wal::read::Wal;
 
 /// An undamaged, earlier state of the cluster.

@@ -16,23 +16,23 @@
 use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeSet;
 
-use super::confirmed;
-use super::electorate::{Electorate, committed_members};
-use super::members;
 use super::quorum::{Position, Quorum, RaftLog, Reach, superseded};
 use crate::bolt::Snapshot;
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
+use crate::etcd::datadir::rebuild::report::Unproved;
+use crate::etcd::membership::confirmed;
+use crate::etcd::membership::electorate::{Electorate, committed_members};
+use crate::etcd::membership::members;
 use crate::etcd::meta::{Cluster, Member};
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::{Record, Revision};
-use crate::etcd::repair::audit::requests::{Write, request_of};
-use crate::etcd::repair::rebuild::report::Unproved;
 use crate::etcd::wal::apply::rules::minor_version_of;
 use crate::etcd::wal::entry::RaftEntry;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::replay::carries_request;
 use crate::etcd::wal::request::Request;
+use crate::etcd::wal::requested_writes::{Write, request_of};
 
 /// The first raft index at which two WALs have different entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

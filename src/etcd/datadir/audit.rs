@@ -13,7 +13,6 @@
 
 pub mod history;
 pub(crate) mod pages;
-pub(crate) mod requests;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -26,9 +25,9 @@ use crate::etcd::mvcc::record::{KeyValue, Record};
 use crate::etcd::wal::alarms::may_have_refused;
 use crate::etcd::wal::apply::auth::Auth;
 use crate::etcd::wal::read::{IndexRange, Wal};
+use crate::etcd::wal::requested_writes::{NO_LEASE, WalWrites, certain_puts};
 use history::lacks_users;
 use pages::{AuditedPages, Newest};
-use requests::{NO_LEASE, WalWrites, certain_puts};
 
 /// The live keys of a state.
 #[derive(Debug, Clone, Default)]

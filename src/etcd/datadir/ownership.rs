@@ -18,7 +18,6 @@ use std::collections::{BTreeSet, HashMap};
 
 use super::age::{PutShare, share_of_puts};
 use super::audit::pages::visit_records;
-use super::audit::requests::{NO_LEASE, Write, request_of};
 use crate::bolt::{Map, Snapshot};
 use crate::etcd::meta::{Cluster, CompactionState};
 use crate::etcd::mvcc::history::{is_guess, records};
@@ -28,6 +27,7 @@ use crate::etcd::wal::continuity::{self, Continuity, Mismatch};
 use crate::etcd::wal::entry::RaftEntry;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::request::{CompareOperator, CompareTarget, Put, PutCondition, Request};
+use crate::etcd::wal::requested_writes::{NO_LEASE, Write, request_of};
 use crate::k8s::object;
 pub use placement::{BackupPosition, Ownership};
 use placement::{Evidence, Order, WalPuts};

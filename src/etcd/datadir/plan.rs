@@ -15,9 +15,9 @@ use super::audit::{Audit, Lack};
 use super::ownership::Ownership;
 use super::rebuild::report::{Cut, KeyDoubt, RebuildReport, Unproved};
 use crate::etcd::datadir::broken_segment::Discarded;
+use crate::etcd::datadir::startup::Fault;
 use crate::etcd::datadir::unproved_end::UnprovedEnd;
 use crate::etcd::meta::Member;
-use crate::etcd::startup::Fault;
 use crate::etcd::wal::continuity::Mismatch;
 use crate::host::text::visible::key;
 pub use next_step::{

@@ -7,10 +7,10 @@
 
 use super::sources::survey;
 use crate::etcd::datadir::diagnosis::{DirectoryFiles, applied_of};
+use crate::etcd::datadir::input::Input;
+use crate::etcd::datadir::plan::{Plan, StateSource};
+use crate::etcd::datadir::recovered::Recovered;
 use crate::etcd::meta::Cluster;
-use crate::etcd::repair::input::Input;
-use crate::etcd::repair::plan::{Plan, StateSource};
-use crate::etcd::repair::state::Recovered;
 use crate::etcd::wal::disarm::OfflineDisarms;
 use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::Wal;
