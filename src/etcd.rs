@@ -18,11 +18,9 @@
 //! | [`repair`], `rescue`, `restore`, [`salvage`] | the recovery of a damaged directory or database |
 //! | `compact`, [`redact`], [`undelete`], `api` | the commands of those names, and `etcd shell` |
 
-pub(crate) mod api;
 pub mod buckets;
 pub mod check;
 pub mod cluster;
-pub(crate) mod compact;
 pub mod datadir;
 pub mod directory;
 pub mod membership;
@@ -30,18 +28,11 @@ pub mod meta;
 pub mod mvcc;
 pub(crate) mod open;
 pub mod program;
-mod proto;
+pub(crate) mod proto;
 mod raw_edits;
-pub mod redact;
 pub mod release;
-pub mod repair;
-pub(crate) mod rescue;
-pub(crate) mod restore;
-pub(crate) mod salvage;
 pub mod tree;
-pub mod undelete;
 pub mod upgrade;
-pub(crate) mod verdict;
 pub mod wal;
 
 use buckets::{KEY_BUCKET, META_BUCKET, REMOVED_BUCKET, bucket};

@@ -50,6 +50,10 @@ pub mod etcd;
 
 #[cfg(feature = "cli")]
 #[doc(hidden)]
+pub mod etcd_ops;
+
+#[cfg(feature = "cli")]
+#[doc(hidden)]
 pub mod cli;
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Redacted objects stay decodable, and keep none of their content.
 
-use boltfs::etcd::redact::values::{Redacted, RedactionContext};
+use boltfs::etcd_ops::redact::values::{Redacted, RedactionContext};
 use boltfs::k8s::object;
 use boltfs::k8s::schema::Schema;
 use boltfs::k8s::verify::verify;

@@ -7,8 +7,8 @@ use clap::builder::Resettable;
 
 use super::args::{KeyFileArgs, LockArgs, SnapshotArgs, WalArgs};
 use crate::cli::exit::finish_copy;
-use crate::etcd::redact::RedactRequest;
-use crate::etcd::redact::values::{Remaining, Sensitive};
+use crate::etcd_ops::redact::RedactRequest;
+use crate::etcd_ops::redact::values::{Remaining, Sensitive};
 use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::message::{Message, Note};

@@ -101,7 +101,7 @@ impl NewCluster {
     /// Records that no member of the old cluster is left out, for later commands of the same
     /// recovery: the WAL then has no vote in term 1, like that of a cluster which etcd has
     /// bootstrapped. `etcdutl snapshot restore` always writes a vote, and raft ignores both.
-    pub(in crate::etcd) fn mark_whole(&mut self) {
+    pub(crate) fn mark_whole(&mut self) {
         self.is_whole = self.members.len() == 1;
     }
 

@@ -27,7 +27,7 @@ pub struct Authorship {
 }
 
 /// The state of a key before a put.
-pub(in crate::etcd) enum Before<'a> {
+pub(crate) enum Before<'a> {
     /// The key had this value.
     Value(&'a [u8]),
     /// The key did not exist. It may have had this value before it was deleted.
@@ -46,7 +46,7 @@ struct Stamp {
 
 impl Authorship {
     /// Returns the authorship of a put of `value`. `floor` is the time of an earlier write.
-    pub(in crate::etcd) fn of_put(
+    pub(crate) fn of_put(
         value: &[u8],
         before: &Before<'_>,
         floor: Option<Timestamp>,

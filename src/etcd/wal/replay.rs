@@ -242,7 +242,7 @@ fn changes_cluster_state(entry: &RaftEntry<'_>) -> bool {
 }
 
 /// Counts the entries that a replay up to the raft `index` skips, without those that change nothing.
-pub(in crate::etcd) fn count_requests_after(wal: &Wal<'_>, index: u64) -> u64 {
+pub(crate) fn count_requests_after(wal: &Wal<'_>, index: u64) -> u64 {
     wal.after(index).filter(carries_request).count() as u64
 }
 

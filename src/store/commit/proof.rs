@@ -3,7 +3,7 @@
 //! Every commit of the program to an existing database goes through [`VerifyingDisk`], as do most
 //! writes to a new file. The disk sees only offsets and bytes, so it does not depend on the
 //! writer's own account of which pages are free. Some new files, such as that of
-//! `etcd/restore/write.rs`, are written directly, and pass [`prove`] before they are put in place.
+//! `etcd_ops/restore/write.rs`, are written directly, and pass [`prove`] before they are put in place.
 //!
 //! # Invariant
 //!

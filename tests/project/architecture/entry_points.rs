@@ -68,7 +68,7 @@ const WRITING_FILES: [&str; 8] = [
 /// The functions that write, in files that also serve readers.
 const WRITING_FUNCTIONS: [&str; 1] = ["etcd::datadir::recovered::save"];
 
-/// A command parses, opens, calls and prints. The steps that write belong in `ops` or `etcd`.
+/// A command parses, opens, calls and prints. The steps that write belong in `ops` or `etcd_ops`.
 #[test]
 fn commands_name_no_writing_primitive() {
     let sources = &*SOURCES;
@@ -87,7 +87,7 @@ fn commands_name_no_writing_primitive() {
             };
             if source.file.starts_with("cli/commands") {
                 in_commands.insert(format!("{} names {name}", source.file));
-            } else if ["ops", "etcd"].contains(&top_module(&source.file)) {
+            } else if ["ops", "etcd_ops"].contains(&top_module(&source.file)) {
                 in_ops.insert(primitive);
             }
         }

@@ -8,7 +8,7 @@ use super::file::{FileCheck, severity_of};
 use crate::bolt::Snapshot;
 use crate::bolt::check::{Place, Report, Severity};
 use crate::bolt::lost_writes::{Cure, Rollback};
-use crate::etcd::verdict::records::{EtcdFinding, EtcdReport};
+use crate::etcd_ops::verdict::records::{EtcdFinding, EtcdReport};
 use crate::host::terminal::message::{Message, Note, NoteKind};
 use crate::value::name;
 

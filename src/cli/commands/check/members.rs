@@ -17,11 +17,11 @@ use crate::etcd::datadir::compare::{
     Choice, RecordDivergence, Separation, SeparationCause, WalDivergence,
 };
 use crate::etcd::open;
-use crate::etcd::repair::continuation::RepairCommand;
-use crate::etcd::verdict::DirectoryVerdict;
-use crate::etcd::verdict::advice::warning_of_alarms;
-use crate::etcd::verdict::cluster::{ClusterOutcome, ClusterVerdict, MemberDirectory};
-use crate::etcd::verdict::records::EtcdFindingKind;
+use crate::etcd_ops::repair::continuation::RepairCommand;
+use crate::etcd_ops::verdict::DirectoryVerdict;
+use crate::etcd_ops::verdict::advice::warning_of_alarms;
+use crate::etcd_ops::verdict::cluster::{ClusterOutcome, ClusterVerdict, MemberDirectory};
+use crate::etcd_ops::verdict::records::EtcdFindingKind;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::terminal::message::{Message, Note, NoteKind};

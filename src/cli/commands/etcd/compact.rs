@@ -8,7 +8,7 @@ use clap::Args;
 use super::database_args::TargetArgs;
 use crate::cli::commands::args::{ForceArgs, destination};
 use crate::cli::exit::finish_copy;
-use crate::etcd::compact::{CompactionEffect, EtcdCompacted, EtcdCompaction};
+use crate::etcd_ops::compact::{CompactionEffect, EtcdCompacted, EtcdCompaction};
 use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::message::{Message, Note};

@@ -2,9 +2,9 @@
 
 use super::report::{steps_into_place, table_notes};
 use crate::etcd::datadir::compare::SeparationCause;
-use crate::etcd::repair::continuation::RepairCommand;
-use crate::etcd::repair::sides::SideData;
-use crate::etcd::verdict::cluster::ClusterVerdict;
+use crate::etcd_ops::repair::continuation::RepairCommand;
+use crate::etcd_ops::repair::sides::SideData;
+use crate::etcd_ops::verdict::cluster::ClusterVerdict;
 use crate::host::command_line::CommandLine;
 use crate::host::terminal::message::{Message, Note, NoteKind};
 use crate::host::text::plural::count;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crate::bolt::Snapshot;
 use crate::etcd::datadir::audit::LiveKeys;
 use crate::etcd::datadir::startup::{Fault, Symptom};
-use crate::etcd::verdict::records::EtcdReport;
+use crate::etcd_ops::verdict::records::EtcdReport;
 use crate::host::text::plural::count;
 
 /// Compares the states that a repair gives `without` and `with` its inputs. Returns the fault of the

@@ -5,7 +5,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::sync::Arc;
 
-use super::layout::KeyLayout;
+use crate::etcd::cluster::layout::KeyLayout;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::open::verify_etcd;
 use crate::fs::program::names::{self, KeyKind};

@@ -6,11 +6,11 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use super::datadir::deleted;
-use super::datadir::path::directory_refusal;
-use super::datadir::successor::Successor;
-use super::datadir::wal_files::GUARD;
-use super::directory::DataDir;
+use crate::etcd::datadir::deleted;
+use crate::etcd::datadir::path::directory_refusal;
+use crate::etcd::datadir::successor::Successor;
+use crate::etcd::datadir::wal_files::GUARD;
+use crate::etcd::directory::DataDir;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::resolve;

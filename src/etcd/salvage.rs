@@ -1,4 +1,0 @@
-//! The salvage of etcd's files.
-
-pub(crate) mod directory;
-pub(crate) mod forecast;
