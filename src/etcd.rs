@@ -26,7 +26,6 @@ pub mod directory;
 pub mod membership;
 pub mod meta;
 pub mod mvcc;
-pub(crate) mod open;
 pub mod program;
 pub(crate) mod proto;
 mod raw_edits;

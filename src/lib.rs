@@ -49,6 +49,9 @@ pub mod k8s;
 pub mod etcd;
 
 #[cfg(feature = "cli")]
+mod open;
+
+#[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod etcd_ops;
 

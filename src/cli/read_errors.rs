@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 
 use super::exit::Failed;
 use crate::etcd::directory::DataDir;
-use crate::etcd::open;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, FailureKind};
 use crate::host::file::resolve::is_same_file;
@@ -14,6 +13,7 @@ use crate::host::invocation::{self, NamedDatabase, Word};
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::text::quote::Quotable;
+use crate::open;
 use crate::store::copy::rescue::steps_while_in_use;
 use crate::store::database::read_errors::{self, without_hints};
 

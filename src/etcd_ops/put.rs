@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use crate::etcd::cluster::layout::KeyLayout;
 use crate::etcd::mvcc::index::Index;
-use crate::etcd::open::verify_etcd;
 use crate::fs::program::names::{self, KeyKind};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -19,6 +18,7 @@ use crate::k8s::placement::{self, Identity};
 use crate::k8s::resources::ROOTS;
 use crate::k8s::schema::Schema;
 use crate::k8s::{documents, object};
+use crate::open::verify_etcd;
 use crate::ops::direct::edit::{MissingBucket, put};
 use crate::ops::direct::path::tree_name;
 use crate::store::Store;

@@ -52,7 +52,7 @@ impl DataDir {
     }
 
     /// Returns etcd's `--wal-dir`, if the WAL of this directory was moved aside from there.
-    pub(in crate::etcd) fn former_wal(&self) -> Option<PathBuf> {
+    pub(crate) fn former_wal(&self) -> Option<PathBuf> {
         let kept = resolve::canonical_or_same(self.wal());
         let (name, _) = kept.file_name()?.to_str()?.rsplit_once(".old-")?;
         Some(kept.with_file_name(name))

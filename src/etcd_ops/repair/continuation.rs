@@ -12,13 +12,13 @@ use crate::etcd::datadir::ownership::{Ownership, ownership};
 use crate::etcd::datadir::plan::{Overrides, Plan, Refusal, StateSource};
 use crate::etcd::datadir::planner::{PlannerOptions, recover};
 use crate::etcd::datadir::recovered::Recovered;
-use crate::etcd::open::{self, Options};
 use crate::etcd::wal::read::Wal;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::quote::Quotable;
+use crate::open::{self, Options};
 use crate::store::copy;
 
 /// The command that creates a new cluster with the state of the chosen member.

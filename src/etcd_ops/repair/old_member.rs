@@ -10,14 +10,14 @@ use crate::etcd::datadir::diagnosis::{Diagnosis, DirectoryFiles};
 use crate::etcd::datadir::generations::predecessors_of;
 use crate::etcd::datadir::plan::{Invocation, Plan};
 use crate::etcd::datadir::planner::{PlannerOptions, recover};
-use crate::etcd::open;
-use crate::etcd::open::inputs::add_inputs;
 use crate::host::command_line::CommandLine;
 use crate::host::file::resolve;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
+use crate::open;
+use crate::open::inputs::add_inputs;
 
 /// A replaced `member` with which a repair saves more.
 pub struct OldMemberOffer {

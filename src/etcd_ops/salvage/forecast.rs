@@ -9,9 +9,10 @@ use crate::bolt::lost_writes::Examination;
 use crate::bolt::salvage::search::Search;
 use crate::bolt::salvage::{Options, Salvage, Start};
 use crate::etcd::datadir::rebuild;
-use crate::etcd::{is_etcd, open};
+use crate::etcd::is_etcd;
 use crate::host::command_line::CommandLine;
 use crate::host::terminal::progress::{Phase, ProgressReporter};
+use crate::open;
 
 /// The salvage that saves the most of a damaged database file.
 pub struct Forecast<'a> {

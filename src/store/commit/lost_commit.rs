@@ -19,7 +19,7 @@ const TXID_OFFSET: usize = 48;
 const CHECKSUM_OFFSET: usize = 56;
 
 /// Refuses to write to the database at `path` if that could destroy a commit newer than `base`.
-/// `etcd::open` calls this for every command that rewrites a file, and `Store` before its first
+/// `crate::open` calls this for every command that rewrites a file, and `Store` before its first
 /// commit.
 ///
 /// # Errors

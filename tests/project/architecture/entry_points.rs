@@ -1,4 +1,4 @@
-//! Databases are opened only through `etcd::open`, and commands write none by themselves.
+//! Databases are opened only through `open`, and commands write none by themselves.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ const RAW_OPENERS: [&str; 9] = [
     "salvaged::salvage",
 ];
 
-/// The files outside of `etcd::open` that may call them: those that define them, and those that only
+/// The files outside of `open` that may call them: those that define them, and those that only
 /// compare meta pages with a journal.
 const MAY_OPEN: [&str; 8] = [
     "store/database.rs",
@@ -41,14 +41,14 @@ fn databases_are_opened_in_one_place() {
             let Some(opener) = RAW_OPENERS.into_iter().find(is_opener) else {
                 continue;
             };
-            if source.file.starts_with("etcd/open") {
+            if top_module(&source.file) == "open" {
                 used.insert(opener);
             } else if top_module(&source.file) != "bolt" && !MAY_OPEN.contains(&&*source.file) {
                 callers.push(format!("{} calls {opener}", source.file));
             }
         }
     }
-    assert!(callers.is_empty(), "use etcd::open::open:\n{}", callers.join("\n"));
+    assert!(callers.is_empty(), "use open::open:\n{}", callers.join("\n"));
     // The list names functions that exist, and the search finds them.
     assert!(used.into_iter().eq(RAW_OPENERS.into_iter().skip(2)));
 }

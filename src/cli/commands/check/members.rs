@@ -16,7 +16,6 @@ use crate::cli::exit::{FAILURE, SUCCESS, TROUBLE};
 use crate::etcd::datadir::compare::{
     Choice, RecordDivergence, Separation, SeparationCause, WalDivergence,
 };
-use crate::etcd::open;
 use crate::etcd_ops::repair::continuation::RepairCommand;
 use crate::etcd_ops::verdict::DirectoryVerdict;
 use crate::etcd_ops::verdict::advice::warning_of_alarms;
@@ -29,6 +28,7 @@ use crate::host::terminal::stdout::{print, print_report};
 use crate::host::text::plural::count;
 use crate::host::text::visible;
 use crate::k8s::encryption::EncryptionKeys;
+use crate::open;
 use crate::store::database::read_errors;
 
 /// Checks and compares the data directories `paths`, and prints the member to continue with.

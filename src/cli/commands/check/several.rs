@@ -10,7 +10,6 @@ use super::discover::Discovered;
 use super::file::FileCheck;
 use super::json;
 use crate::cli::exit::{FAILURE, SUCCESS, TROUBLE};
-use crate::etcd::open::Options;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{FailureKind, Result};
 use crate::host::terminal::message::{Message, Note};
@@ -18,6 +17,7 @@ use crate::host::terminal::stdout::{print, print_report};
 use crate::host::text::plural::{count, subject};
 use crate::host::text::quote::Quotable;
 use crate::k8s::encryption::EncryptionKeys;
+use crate::open::Options;
 
 /// The state of one path, from good to bad.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

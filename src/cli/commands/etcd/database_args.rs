@@ -9,11 +9,11 @@ use crate::bolt::Snapshot;
 use crate::cli::commands::args::{LockArgs, SnapshotArgs, WalArgs};
 use crate::etcd::datadir::history::HistoryRange;
 use crate::etcd::meta::CompactionState;
-use crate::etcd::open::{Access, Opened, Options, WalMode, verify_etcd};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
+use crate::open::{Access, Opened, Options, WalMode, verify_etcd};
 use crate::store::recovery::warn_of_edits;
 
 // A doc comment here would become the help of the commands.
@@ -85,8 +85,8 @@ pub(super) fn open_as_recorded(file: &DatabaseArgs) -> Result<Opened> {
 }
 
 fn open_for(file: &DatabaseArgs, access: Access) -> Result<Opened> {
-    let path = crate::etcd::open::find(&file.target.database, &file.options().wal)?;
-    let opened = crate::etcd::open::open(&path, access, WalMode::Replay, file.options())?;
+    let path = crate::open::find(&file.target.database, &file.options().wal)?;
+    let opened = crate::open::open(&path, access, WalMode::Replay, file.options())?;
     verify_etcd(&path, &opened.snapshot)?;
     warn_of_edits(&path);
     Ok(opened)

@@ -22,7 +22,6 @@ use crate::etcd::mvcc::authorship::{Authorship, is_long_before};
 use crate::etcd::mvcc::history::{ChangeList, GUESSED_SUB, UNORDERED_SUB, is_guess};
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
-use crate::etcd::open::etcd::build_index;
 use crate::etcd::wal::history::RequestedWrite;
 use crate::etcd::wal::request::KeyRange;
 use crate::host::command_line::CommandLine;
@@ -37,6 +36,7 @@ use crate::k8s::apply_form;
 use crate::k8s::display::{ObjectForm, write};
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::k8s::object_key::Roots;
+use crate::open::etcd::build_index;
 use crate::ops::diff::compare_lines;
 use crate::value::text;
 

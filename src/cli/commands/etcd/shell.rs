@@ -11,7 +11,6 @@ use super::database_args::{DatabaseArgs, open_with_wal, state_at_revision};
 use crate::cli::commands::args::KeyFileArgs;
 use crate::cli::exit::FAILURE_WITH_COMMAND;
 use crate::etcd::datadir::key_files::read_keys_for;
-use crate::etcd::open::etcd::build_index;
 use crate::etcd_ops::api::handler::Api;
 use crate::etcd_ops::api::http::HttpServer;
 use crate::etcd_ops::api::kubeconfig::{self, Password, PrivateDirectory};
@@ -24,6 +23,7 @@ use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::terminal::printer::say;
 use crate::host::text::quote::Quotable;
+use crate::open::etcd::build_index;
 
 /// Run kubectl, Helm or k9s on the database
 ///
