@@ -1,27 +1,22 @@
-//! etcd's keys, WAL, members and data directories, their repair and restore, and the objects of a
-//! Kubernetes cluster. [`crate::k8s`] has the formats of single objects.
+//! etcd's formats, its keys as a tree, and the objects of a Kubernetes cluster. [`crate::k8s`] has
+//! the formats of single objects.
 //!
 //! | module | content |
 //! | --- | --- |
 //! | `proto`, [`buckets`], [`meta`] | etcd's protobuf messages; the root buckets and their content |
 //! | [`mvcc`] | bucket `key`: records, key index, history, appends, compaction |
 //! | [`wal`] | the WAL: parsing, replay, and rebuilding compacted revisions |
-//! | [`membership`] | member IDs, the quorum rule, and the files of a new cluster |
+//! | [`membership`] | member IDs, the size of a quorum, and the files of a new cluster |
 //! | [`cluster`] | a Kubernetes cluster's objects: discovery, validation, manifests |
 //! | [`tree`], [`program`] | the keys as `.etcd/`; the traits of [`crate::fs::program`] |
-//! | [`check`], [`startup`] | inconsistent data; the faults that keep etcd from starting |
+//! | [`check`] | inconsistent data |
 //! | `raw_edits` | the edits of buckets that change what clients see of their keys |
 //! | [`release`], [`upgrade`] | the release that the files belong to; what a later one rejects |
-//! | [`directory`], `datadir` | the layout of a data directory; its files, and a new `member` |
-//! | `open` | opens the database of any command, with the WAL if there is one |
-//! | `verdict` | whether etcd will work from a data directory, or from those of several members |
-//! | [`repair`], `rescue`, `restore`, [`salvage`] | the recovery of a damaged directory or database |
-//! | `compact`, [`redact`], [`undelete`], `api` | the commands of those names, and `etcd shell` |
+//! | [`directory`] | the layout of a data directory |
 
 pub mod buckets;
 pub mod check;
 pub mod cluster;
-pub mod datadir;
 pub mod directory;
 pub mod membership;
 pub mod meta;

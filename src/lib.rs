@@ -49,6 +49,10 @@ pub mod k8s;
 pub mod etcd;
 
 #[cfg(feature = "cli")]
+#[doc(hidden)]
+pub mod datadir;
+
+#[cfg(feature = "cli")]
 mod open;
 
 #[cfg(feature = "cli")]

@@ -1,5 +1,5 @@
-//! Cluster membership: member IDs, the files that a new cluster starts from, the v2 store that
-//! holds the members in etcd 3.4 and 3.5, and the comparison of members.
+//! Cluster membership: member IDs, the files that a new cluster starts from, and the v2 store that
+//! holds the members in etcd 3.4 and 3.5.
 
 pub mod confirmed;
 pub mod electorate;

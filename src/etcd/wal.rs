@@ -10,6 +10,7 @@
 //! | [`entry`], [`request`] | `raftpb.Entry`, `raftpb.HardState`; `InternalRaftRequest` |
 //! | [`snap`] | the raft snapshot in a `.snap` file |
 //! | [`read`] | all segments as runs of consecutive entries, without the damaged parts |
+//! | `requested_writes` | the puts and deletions that the entries request, whatever their outcome |
 //! | `answer`, `timeline` | answers and revisions that are only partly known |
 //! | `evaluate` | the operations of a request that etcd executes, for all modules below |
 //! | `buckets`, `keys`, `alarms` | the state of the database during a replay |

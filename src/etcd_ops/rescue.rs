@@ -6,10 +6,10 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::etcd::datadir::deleted;
-use crate::etcd::datadir::path::directory_refusal;
-use crate::etcd::datadir::successor::Successor;
-use crate::etcd::datadir::wal_files::GUARD;
+use crate::datadir::deleted;
+use crate::datadir::path::directory_refusal;
+use crate::datadir::successor::Successor;
+use crate::datadir::wal_files::GUARD;
 use crate::etcd::directory::DataDir;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};

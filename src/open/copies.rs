@@ -12,7 +12,7 @@ use super::options::{Access, Options, WalMode};
 use super::rebuilt_file;
 use crate::bolt::salvage::Options as SalvageOptions;
 use crate::bolt::{DbFile, Meta};
-use crate::etcd::datadir::layer::{commit_to, state_of};
+use crate::datadir::layer::{commit_to, state_of};
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::Result;
 use crate::host::terminal::message::Note;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::source::SnapshotRead;
 use crate::bolt::{DbFile, OpenOptions};
-use crate::etcd::datadir::deleted;
-use crate::etcd::datadir::path::find_file;
+use crate::datadir::deleted;
+use crate::datadir::path::find_file;
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::Result;
 use crate::store::copy::in_use::TemporaryCopy;

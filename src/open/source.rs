@@ -7,8 +7,8 @@ use parking_lot::Mutex;
 
 use crate::bolt::live::{Below, Selection, Step};
 use crate::bolt::{Disk, OpenOptions, Snapshot};
+use crate::datadir::path::find_file;
 use crate::etcd::buckets::KEY_BUCKET;
-use crate::etcd::datadir::path::find_file;
 use crate::etcd::directory::DataDir;
 use crate::host::failure::Result;
 use crate::host::terminal::logging;

@@ -7,6 +7,8 @@ use std::path::Path;
 
 use boltfs::bolt::writer::{Shape, write_whole};
 use boltfs::bolt::{Map, Snapshot};
+use boltfs::datadir::rebuild;
+use boltfs::datadir::salvage::missing_revisions;
 use boltfs::etcd;
 use boltfs::etcd::meta::CompactionState;
 use boltfs::etcd::mvcc::index::Index;
@@ -73,8 +75,8 @@ enum Confidence {
 fn salvage_bytes(bytes: Vec<u8>, confidence: Confidence) -> Snapshot {
     let likely = confidence == Confidence::Likely;
     let map = Map::from(bytes);
-    let salvaged = etcd::datadir::rebuild::salvage::salvage(&map, likely, &|| ())
-        .expect("the database is damaged");
+    let salvaged =
+        rebuild::salvage::salvage(&map, likely, &|| ()).expect("the database is damaged");
     let shape = Shape { page_size: 4096, txid: 2, fill: 90 };
     let disk = MemDisk::new(Vec::new());
     write_whole(&disk, shape, salvaged.content.edits(), &mut || ()).unwrap();
@@ -99,7 +101,7 @@ fn lose_each_page(file: &Path) {
             assert_eq!(whole.get(key), Some(value), "page {pgid}: {key:?} came back");
         }
         // An outdated value is only allowed together with a reported loss.
-        let missing = etcd::datadir::salvage::missing_revisions(&new);
+        let missing = missing_revisions(&new);
         let index = Index::latest(&new).unwrap();
         if missing.is_empty() && index.revision() == latest {
             for (key, key_state) in indexed_keys(&new, &index) {
@@ -450,5 +452,5 @@ fn the_highest_sub_revision_does_not_overflow() {
         Tree { seq: 0, nodes: [(put_key, record.clone()), (tombstone_key, record)].into() };
     let bytes = database(&tree([("key", Node::Bucket(records))]), 4096);
     let snapshot = Snapshot::open(Map::from(bytes), Default::default()).unwrap();
-    assert_eq!(etcd::datadir::salvage::missing_revisions(&snapshot), [2..=2]);
+    assert_eq!(missing_revisions(&snapshot), [2..=2]);
 }

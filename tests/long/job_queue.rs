@@ -1,7 +1,7 @@
 //! The rebuild of a job queue, which deletes one prefix again and again, takes linear time.
 
 use boltfs::bolt::Map;
-use boltfs::etcd::datadir::rebuild::{JoinOptions, Rebuilder};
+use boltfs::datadir::rebuild::{JoinOptions, Rebuilder};
 use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
 use boltfs::value::codec::protobuf::{put_bytes, put_number};

@@ -6,7 +6,7 @@ use clap::Args;
 
 use super::args::{EditArgs, LockArgs, WalArgs};
 use crate::cli::programs::open_store;
-use crate::etcd::datadir::path::find_file;
+use crate::datadir::path::find_file;
 use crate::host::failure::Result;
 use crate::ops::export::apply::{ApplyRequest, run_apply};
 

@@ -247,7 +247,7 @@ pub(crate) fn count_requests_after(wal: &Wal<'_>, index: u64) -> u64 {
 }
 
 /// Returns false for an entry that changes nothing, such as the empty one of a new leader.
-pub(in crate::etcd) fn carries_request(entry: &RaftEntry<'_>) -> bool {
+pub(crate) fn carries_request(entry: &RaftEntry<'_>) -> bool {
     match entry.content {
         EntryData::Request(data) => Request::read(data) != Ok(Request::Nothing),
         EntryData::ConfChange(_) => true,

@@ -17,12 +17,12 @@ mod values;
 use super::keys::TouchedKeys;
 use super::read::Wal;
 use crate::etcd::mvcc::record::Record;
-pub(in crate::etcd) use applied_state::AppliedState;
+pub(crate) use applied_state::AppliedState;
 use records::Records;
 use values::{ChangedValue, find_changed};
 
 /// Collects the records of the keys that a WAL names, and compares them with its entries.
-pub(in crate::etcd) struct Verifier<'a> {
+pub(crate) struct Verifier<'a> {
     touched: TouchedKeys<'a>,
     records: Records<'a>,
     /// The revision of the last put of a key that the WAL does not name.

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use super::request::Status;
 use crate::bolt::Snapshot;
+use crate::datadir::history::HistoryRange;
 use crate::etcd::cluster::layout::{all_roots, default_roots};
-use crate::etcd::datadir::history::HistoryRange;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
 use crate::host::command_line::CommandLine;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::bolt::Snapshot;
-use crate::etcd::datadir::notices::Inherited;
+use crate::datadir::notices::Inherited;
 use crate::etcd::directory::DataDir;
 use crate::etcd::meta::Cluster;
 

@@ -5,10 +5,10 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use crate::etcd::datadir::diagnosis::DirectoryFiles;
-use crate::etcd::datadir::input::Input;
-use crate::etcd::datadir::plan::not_repaired;
-use crate::etcd::datadir::wal_files::WalFiles;
+use crate::datadir::diagnosis::DirectoryFiles;
+use crate::datadir::input::Input;
+use crate::datadir::plan::not_repaired;
+use crate::datadir::wal_files::WalFiles;
 use crate::etcd::membership::new_cluster::SEGMENT;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Failure;

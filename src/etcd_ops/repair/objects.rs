@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::bolt::Snapshot;
-use crate::etcd::datadir::audit::LiveKeys;
-use crate::etcd::datadir::startup::{Fault, Symptom};
+use crate::datadir::audit::LiveKeys;
+use crate::datadir::startup::{Fault, Symptom};
 use crate::etcd_ops::verdict::records::EtcdReport;
 use crate::host::text::plural::count;
 

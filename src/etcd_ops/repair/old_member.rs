@@ -6,10 +6,10 @@
 
 use std::path::PathBuf;
 
-use crate::etcd::datadir::diagnosis::{Diagnosis, DirectoryFiles};
-use crate::etcd::datadir::generations::predecessors_of;
-use crate::etcd::datadir::plan::{Invocation, Plan};
-use crate::etcd::datadir::planner::{PlannerOptions, recover};
+use crate::datadir::diagnosis::{Diagnosis, DirectoryFiles};
+use crate::datadir::generations::predecessors_of;
+use crate::datadir::plan::{Invocation, Plan};
+use crate::datadir::planner::{PlannerOptions, recover};
 use crate::host::command_line::CommandLine;
 use crate::host::file::resolve;
 use crate::host::terminal::message::Note;

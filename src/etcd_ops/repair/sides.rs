@@ -4,8 +4,8 @@
 use std::collections::HashSet;
 
 use crate::bolt::Snapshot;
+use crate::datadir::audit::LiveKeys;
 use crate::etcd::buckets::{AUTH_BUCKETS, bucket};
-use crate::etcd::datadir::audit::LiveKeys;
 
 /// The result of the repair of one side.
 pub struct SideState<'a> {

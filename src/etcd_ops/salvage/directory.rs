@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use crate::etcd::datadir::plan::{Exactness, Plan};
-use crate::etcd::datadir::rebuild::report::RevisionRange;
-use crate::etcd::datadir::recovered::{Recovered, save};
+use crate::datadir::plan::{Exactness, Plan};
+use crate::datadir::rebuild::report::RevisionRange;
+use crate::datadir::recovered::{Recovered, save};
 use crate::etcd::mvcc::record::Revision;
 use crate::host::failure::Result;
 use crate::host::terminal::logging;

@@ -8,7 +8,7 @@ use crate::bolt::check::Kind;
 use crate::bolt::lost_writes::Examination;
 use crate::bolt::salvage::search::Search;
 use crate::bolt::salvage::{Options, Salvage, Start};
-use crate::etcd::datadir::rebuild;
+use crate::datadir::rebuild;
 use crate::etcd::is_etcd;
 use crate::host::command_line::CommandLine;
 use crate::host::terminal::progress::{Phase, ProgressReporter};

@@ -2,8 +2,8 @@
 
 use super::records::{EtcdFindingKind, EtcdReport};
 use crate::bolt::check::Severity;
-use crate::etcd::datadir::access::Inaccessible;
-use crate::etcd::datadir::full_disk::FullDisk;
+use crate::datadir::access::Inaccessible;
+use crate::datadir::full_disk::FullDisk;
 use crate::etcd::meta::{Alarm, AlarmKind};
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;

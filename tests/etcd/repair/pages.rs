@@ -3,9 +3,9 @@
 use std::fs;
 
 use boltfs::bolt::Map;
-use boltfs::etcd::datadir::rebuild::inspect::inspect;
-use boltfs::etcd::datadir::rebuild::report::KeyDoubt;
-use boltfs::etcd::datadir::rebuild::{JoinOptions, Rebuilder};
+use boltfs::datadir::rebuild::inspect::inspect;
+use boltfs::datadir::rebuild::report::KeyDoubt;
+use boltfs::datadir::rebuild::{JoinOptions, Rebuilder};
 use boltfs::etcd::wal::read::{Segment, Wal};
 
 use super::damage::{MemberFiles, PAGE, PAGE_ID_LEN};

@@ -6,9 +6,9 @@ mod member;
 use std::collections::{BTreeMap, BTreeSet};
 
 use boltfs::bolt::{Map, Snapshot};
-use boltfs::etcd::datadir::rebuild::inspect::{Defect, inspect};
-use boltfs::etcd::datadir::rebuild::report::Unproved;
-use boltfs::etcd::datadir::rebuild::{JoinOptions, Rebuilder, Rebuilt};
+use boltfs::datadir::rebuild::inspect::{Defect, inspect};
+use boltfs::datadir::rebuild::report::Unproved;
+use boltfs::datadir::rebuild::{JoinOptions, Rebuilder, Rebuilt};
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::mvcc::record::Record;
 use boltfs::etcd::wal::replay::ReplayLimit;

@@ -2,8 +2,8 @@
 //! result is a database without errors.
 
 use boltfs::bolt::{Map, OpenOptions, Snapshot, empty_database};
-use boltfs::etcd::datadir::rebuild::inspect::inspect;
-use boltfs::etcd::datadir::rebuild::{JoinOptions, Rebuilder, Rebuilt};
+use boltfs::datadir::rebuild::inspect::inspect;
+use boltfs::datadir::rebuild::{JoinOptions, Rebuilder, Rebuilt};
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::mvcc::record::Record;
 use boltfs::etcd::wal::frame::{RecordType, WalWriter};

@@ -66,7 +66,7 @@ const WRITING_FILES: [&str; 8] = [
 ];
 
 /// The functions that write, in files that also serve readers.
-const WRITING_FUNCTIONS: [&str; 1] = ["etcd::datadir::recovered::save"];
+const WRITING_FUNCTIONS: [&str; 1] = ["datadir::recovered::save"];
 
 /// A command parses, opens, calls and prints. The steps that write belong in `ops` or `etcd_ops`.
 #[test]

@@ -13,7 +13,7 @@ use self::report::{advice_on_repair, advice_on_start, advice_while_running, tabl
 use super::file::{Line, summarize};
 use super::json::advice_json;
 use crate::cli::exit::{FAILURE, SUCCESS, TROUBLE};
-use crate::etcd::datadir::compare::{
+use crate::datadir::compare::{
     Choice, RecordDivergence, Separation, SeparationCause, WalDivergence,
 };
 use crate::etcd_ops::repair::continuation::RepairCommand;

@@ -7,7 +7,7 @@ use clap::Args;
 
 use crate::bolt::Snapshot;
 use crate::cli::commands::args::{LockArgs, SnapshotArgs, WalArgs};
-use crate::etcd::datadir::history::HistoryRange;
+use crate::datadir::history::HistoryRange;
 use crate::etcd::meta::CompactionState;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::cli::commands::args::KeyFileArgs;
 use crate::cli::exit::{FAILURE, SUCCESS};
-use crate::etcd::datadir::key_files::read_keys;
+use crate::datadir::key_files::read_keys;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;

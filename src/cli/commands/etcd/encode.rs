@@ -8,7 +8,7 @@ use clap::Args;
 
 use crate::cli::commands::args::KeyFileArgs;
 use crate::cli::exit::SUCCESS;
-use crate::etcd::datadir::key_files::read_keys;
+use crate::datadir::key_files::read_keys;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;

@@ -16,11 +16,11 @@ use super::not_found::{
 };
 use crate::bolt::Snapshot;
 use crate::cli::exit::failure_if;
+use crate::datadir::history::HistoryRange;
+use crate::datadir::key_files::read_keys_for;
 use crate::etcd::cluster::layout::{all_roots, default_roots};
 use crate::etcd::cluster::manifests::{ManifestScope, Manifests};
 use crate::etcd::cluster::selector::{ResourceSelector, join_kind_and_names};
-use crate::etcd::datadir::history::HistoryRange;
-use crate::etcd::datadir::key_files::read_keys_for;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
 use crate::host::failure::{Failure, Result};

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use super::database_args::{DatabaseArgs, open_with_wal, state_at_revision};
 use crate::cli::commands::args::KeyFileArgs;
 use crate::cli::exit::FAILURE_WITH_COMMAND;
-use crate::etcd::datadir::key_files::read_keys_for;
+use crate::datadir::key_files::read_keys_for;
 use crate::etcd_ops::api::handler::Api;
 use crate::etcd_ops::api::http::HttpServer;
 use crate::etcd_ops::api::kubeconfig::{self, Password, PrivateDirectory};

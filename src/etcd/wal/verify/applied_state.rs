@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use crate::etcd::wal::apply::auth::Auth;
 
 /// The state of a database.
-pub(in crate::etcd) struct AppliedState {
+pub(crate) struct AppliedState {
     /// The `consistent_index`.
     pub index: u64,
     /// The current revision.

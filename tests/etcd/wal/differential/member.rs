@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, HashSet};
 
 use boltfs::bolt::writer::{Shape, write_whole};
 use boltfs::bolt::{BucketEdit, Changes, CommitOptions, Edit, Edits, Snapshot, Source, commit};
+use boltfs::datadir::rebuild::RebuiltContent;
 use boltfs::etcd::buckets::{KEY_BUCKET, LEASE_BUCKET, META_BUCKET, bucket};
-use boltfs::etcd::datadir::rebuild::RebuiltContent;
 use boltfs::etcd::meta::FINISHED;
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::mvcc::record::{Record, Revision};

@@ -1,7 +1,7 @@
 //! The report on members that are no longer one cluster: one row for each side.
 
 use super::report::{steps_into_place, table_notes};
-use crate::etcd::datadir::compare::SeparationCause;
+use crate::datadir::compare::SeparationCause;
 use crate::etcd_ops::repair::continuation::RepairCommand;
 use crate::etcd_ops::repair::sides::SideData;
 use crate::etcd_ops::verdict::cluster::ClusterVerdict;
