@@ -23,8 +23,8 @@ use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::requested_writes::request_of;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::{Phase, ProgressReporter};
-use crate::store::copy::snapshot_hash;
 use crate::store::database::OpenDatabase;
+use crate::store::database::snapshot_hash;
 
 /// The size of database and WAL up to which a diagnosis takes no noticeable time, in bytes.
 const SMALL_SIZE: u64 = 16 << 20;

@@ -8,9 +8,9 @@ use crate::bolt::{CommitError, DbFile, Error, Snapshot};
 use crate::datadir::layer::state_of;
 use crate::host::failure::Failure;
 use crate::host::terminal::progress::ProgressReporter;
-use crate::store::commit::proof::prove;
-use crate::store::commit::write::{Target, write};
 use crate::store::copy::{self, Model};
+use crate::store::proof::prove;
+use crate::store::write::{Target, write};
 
 /// A recovered state.
 pub struct Recovered {

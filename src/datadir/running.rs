@@ -11,8 +11,8 @@ use crate::host::file::{new_file, openers};
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::quote::Quotable;
-use crate::store::commit::write::{Target, write};
 use crate::store::copy::{self, Model, Placement};
+use crate::store::write::{Target, write};
 
 impl DataDir {
     /// Refuses the directory if a running etcd holds its deleted database or WAL. No lock shows

@@ -33,8 +33,8 @@ use crate::ops::direct::operand::Operand;
 use crate::ops::direct::path::find_exact;
 use crate::ops::job::{InitialContent, Job};
 use crate::store::commit::destination::Destination;
-use crate::store::commit::proof::accept_all;
 use crate::store::database::doubt::DatabaseDoubt;
+use crate::store::proof::accept_all;
 use crate::value::name::{self, Parent};
 use values::{Redacted, RedactionContext, Remaining};
 

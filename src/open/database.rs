@@ -10,10 +10,10 @@ use crate::datadir::diagnosis::DirectoryFiles;
 use crate::datadir::plan::StateSource;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::ProgressReporter;
-use crate::store::commit::lost_commit;
 use crate::store::copy::early::EarlyCopy;
 use crate::store::database;
 use crate::store::database::doubt::{self, DatabaseDoubts};
+use crate::store::database::lost_commit;
 
 /// Opens and locks the database at `path`, as [`find`](super::find) returns it, and diagnoses its
 /// data directory. Reports the [doubts](doubt) that are quick to find.

@@ -19,12 +19,12 @@ use crate::host::file::resolve;
 use crate::host::file::space::Room;
 use crate::host::terminal::progress::{Phase, ProgressReporter};
 use crate::host::text::{plural, visible};
-use crate::store::commit::disks::LimitedDisk;
-use crate::store::commit::proof::{VerifyingDisk, accept_all};
 use crate::store::copy;
 use crate::store::copy::salvaged::{self, SalvageLosses, Salvaged};
 use crate::store::database::OpenMode;
 use crate::store::database::doubt::DatabaseDoubts;
+use crate::store::disks::LimitedDisk;
+use crate::store::proof::{VerifyingDisk, accept_all};
 
 /// The page size of the new file if that of the damaged one is unknown, in bytes.
 const DEFAULT_PAGE_SIZE: u32 = 4096;

@@ -20,9 +20,9 @@ use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
 use crate::store::commit::destination::Destination;
 use crate::store::commit::report::unlisted_pages;
-use crate::store::copy::snapshot_hash;
 use crate::store::database::doubt::DatabaseDoubt;
 use crate::store::database::lost_writes;
+use crate::store::database::snapshot_hash;
 use crate::store::database::verdict::{Effort, LostWriteVerdict, Subject};
 use crate::store::recovery::partial_recovery;
 

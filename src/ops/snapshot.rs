@@ -6,13 +6,13 @@ use crate::bolt::Disk;
 use crate::host::failure::Result;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::ProgressReporter;
-use crate::store::commit::destination::{NewFileOption, resolve_new};
+use crate::store::commit::destination::resolve_new;
 use crate::store::commit::output_lock::{self, OutputLock};
-use crate::store::commit::write::{Target, write};
 use crate::store::copy::in_use::VerifiedCopy;
-use crate::store::copy::snapshot_hash::SnapshotHash;
-use crate::store::copy::{self, Model};
+use crate::store::copy::{self, Model, NewFileOption};
+use crate::store::database::snapshot_hash::SnapshotHash;
 use crate::store::recovery::warn_of_edits;
+use crate::store::write::{Target, write};
 
 /// The claimed path of a copy.
 pub struct Output {

@@ -16,7 +16,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::store::commit::destination::Destination;
-use crate::store::copy::snapshot_hash::is_snapshot;
+use crate::store::database::snapshot_hash::is_snapshot;
 use crate::store::undo::history::History;
 
 /// The outcome of an undo.

@@ -15,19 +15,18 @@ mod remote;
 pub(super) mod replaced;
 pub mod rescue;
 pub mod salvaged;
-pub mod snapshot_hash;
 
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use super::commit::destination::NewFileOption;
-use super::commit::errors::{kind_of, may_be_written, write_advice};
 use super::database::OpenDatabase;
 use super::database::advice::other_temp_dir;
 use super::database::doubt::DatabaseDoubts;
 use super::database::read_errors;
+use super::database::snapshot_hash::{self, SnapshotHash};
+use super::write_errors::{kind_of, may_be_written, write_advice};
 use crate::bolt::failed_files::is_disk_error;
 use crate::bolt::limits::MIN_FILE;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Layered, Meta, Snapshot};
@@ -42,7 +41,29 @@ use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 use early::EarlyCopy;
 use replaced::invalidate_replaced;
-use snapshot_hash::SnapshotHash;
+
+/// An option that names a file to create.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NewFileOption {
+    /// `--backup`
+    Backup,
+    /// `--output`
+    Output,
+    /// `--report`
+    Report,
+    /// The output of `snapshot --rescue`, which has the format of its source.
+    Rescue,
+}
+
+impl std::fmt::Display for NewFileOption {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            NewFileOption::Backup => "backup",
+            NewFileOption::Output | NewFileOption::Rescue => "output",
+            NewFileOption::Report => "report",
+        })
+    }
+}
 
 /// Returns a function that turns an I/O error into "could not DOING, and nothing was committed".
 fn cannot(doing: &str) -> impl Fn(io::Error) -> CommitError + use<> {
@@ -86,7 +107,7 @@ pub enum Placement {
 pub struct Model<'a> {
     /// The file whose owner and permissions the new one gets.
     pub file: &'a File,
-    /// The result of [`snapshot_hash::of`] for that file.
+    /// The result of [`super::database::snapshot_hash::of`] for that file.
     pub trailer: SnapshotHash,
     /// The way in which the new file gets its name.
     pub placement: Placement,
@@ -109,7 +130,7 @@ pub fn hash_left_out() -> [Note; 2] {
     ]
 }
 
-/// Creates a locked, empty file that [`write`](super::commit::write::write) will name `path`.
+/// Creates a locked, empty file that [`write`](super::write::write) will name `path`.
 ///
 /// # Errors
 /// The file cannot be created or locked.
@@ -134,7 +155,7 @@ fn locked(unnamed: NewFile, path: &Path) -> Result<NewDatabase, CommitError> {
     }
 }
 
-/// Creates a locked copy of `source`, at least `min_len` bytes long, that [`write`](super::commit::write::write)
+/// Creates a locked copy of `source`, at least `min_len` bytes long, that [`write`](super::write::write)
 /// will name `path`.
 ///
 /// # Errors

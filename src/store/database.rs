@@ -6,9 +6,11 @@ pub mod directory;
 pub mod doubt;
 pub mod file_type;
 pub mod last_write;
+pub mod lost_commit;
 pub mod lost_writes;
 pub mod marked_archive;
 pub mod read_errors;
+pub mod snapshot_hash;
 pub mod verdict;
 
 use std::fs::{self, File};
@@ -18,10 +20,10 @@ use std::time::{Duration, Instant};
 
 use rustix::io::Errno;
 
-use super::commit::lost_commit::damaged_newer_meta;
 use crate::bolt::{DbFile, Disk, Map, Metas, OpenOptions, Snapshot, empty_database};
 use crate::host::failure::{Failure, Result};
 use crate::host::file::{openers, resolve};
+use lost_commit::damaged_newer_meta;
 
 use crate::host::command_line::CommandLine;
 use crate::host::file::lock::{self, LockError, Lockable};

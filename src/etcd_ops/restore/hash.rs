@@ -14,8 +14,8 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::quote::Quotable;
-use crate::store::copy::snapshot_hash::{self, SnapshotHash};
 use crate::store::database::doubt::DatabaseDoubts;
+use crate::store::database::snapshot_hash::{self, SnapshotHash};
 
 /// The running verification of one snapshot.
 pub(super) struct HashCheck<'a> {

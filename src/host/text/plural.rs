@@ -21,3 +21,19 @@ pub fn names(names: &[String]) -> String {
         more => format!("{first}, and {more} more"),
     }
 }
+
+/// Lists the counts that are not zero: "2 keys added, 1 deleted". Only the first has the `noun`.
+pub fn list_counts(noun: Option<&str>, counts: [(u64, &str); 3]) -> Option<String> {
+    let mut parts = Vec::new();
+    for (number, verb) in counts {
+        if number == 0 {
+            continue;
+        }
+        let amount = match noun {
+            Some(noun) if parts.is_empty() => count(number, noun),
+            _ => number.to_string(),
+        };
+        parts.push(format!("{amount} {verb}"));
+    }
+    (!parts.is_empty()).then(|| parts.join(", "))
+}

@@ -10,6 +10,7 @@ use crate::host::file::resolve;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
+use crate::store::copy::NewFileOption;
 use crate::store::database::archive::has_archive_name;
 use crate::store::database::directory::verify_writable;
 use crate::store::recovery::command::{RECOVER, recover_command};
@@ -84,29 +85,6 @@ impl Destination {
             }
             Destination::DryRun => None,
         }
-    }
-}
-
-/// An option that names a file to create.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum NewFileOption {
-    /// `--backup`
-    Backup,
-    /// `--output`
-    Output,
-    /// `--report`
-    Report,
-    /// The output of `snapshot --rescue`, which has the format of its source.
-    Rescue,
-}
-
-impl std::fmt::Display for NewFileOption {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            NewFileOption::Backup => "backup",
-            NewFileOption::Output | NewFileOption::Rescue => "output",
-            NewFileOption::Report => "report",
-        })
     }
 }
 

@@ -28,13 +28,9 @@
 use std::path::Path;
 use std::{io, thread};
 
-use super::destination::NewFileOption;
-use super::disks::DryRunDisk;
-use super::errors::{OUTCOME_UNKNOWN, check_advice, replaced_failure, with_outcome};
-use super::proof::VerifyingDisk;
+use super::errors::{replaced_failure, with_outcome};
 use super::report::{CommitOutcome, Precautions};
 use super::request::CommitPolicy;
-use super::write::{Target, catch_panic, in_place, write};
 use crate::bolt::writer;
 use crate::bolt::{
     Changes, CommitError, CommitOptions, Committed, DbFile, Disk, Error, Meta, Snapshot,
@@ -45,9 +41,13 @@ use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::process::deferral;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
-use crate::store::copy::{self, Model, Placement};
+use crate::store::copy::{self, Model, NewFileOption, Placement};
+use crate::store::disks::DryRunDisk;
+use crate::store::proof::VerifyingDisk;
 use crate::store::undo::plan::UndoPlan;
 use crate::store::undo::save::{Drafter, UndoRecorder};
+use crate::store::write::{Target, catch_panic, in_place, write};
+use crate::store::write_errors::{OUTCOME_UNKNOWN, check_advice};
 use crate::store::{CommitState, CommitTarget, FileStamp, Route, Store, StoreRole};
 
 /// The purpose of writing the edits to a copy.

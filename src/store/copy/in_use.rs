@@ -8,7 +8,6 @@ use super::NewDatabase;
 use super::freeze::Holders;
 use super::limits::CopyLimits;
 use super::original::{Method, Original};
-use super::snapshot_hash::{self, SnapshotHash};
 use crate::bolt::limits::MIN_FILE;
 use crate::bolt::live::{self, Selection};
 use crate::bolt::{CommitError, DbFile, Disk, Error, Map, Meta, Metas, OpenOptions, Snapshot};
@@ -18,12 +17,13 @@ use crate::host::file::space;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::ProgressReporter;
 use crate::host::text::quote::Quotable;
-use crate::store::commit::proof::{cause_of, require_sound};
 use crate::store::copy;
 use crate::store::database;
 use crate::store::database::advice::unusable;
 use crate::store::database::doubt::{self, DatabaseDoubts};
+use crate::store::database::snapshot_hash::{self, SnapshotHash};
 use crate::store::database::verdict::{Effort, LostWriteVerdict, Subject};
+use crate::store::proof::{cause_of, require_sound};
 
 /// Default time limit of a walk that misses commits.
 pub const WAIT_LIMIT: Duration = Duration::from_secs(10);

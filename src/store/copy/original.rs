@@ -22,9 +22,9 @@ use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::{Phase, ProgressReporter};
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
-use crate::store::commit::disks::LimitedDisk;
 use crate::store::copy;
 use crate::store::database::{self, OpenMode};
+use crate::store::disks::LimitedDisk;
 
 /// The number of times that a copy is begun if the application keeps replacing its file.
 const MAX_ATTEMPTS: u64 = 10;

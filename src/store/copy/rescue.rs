@@ -20,9 +20,9 @@ use crate::host::file::space::{NoRoom, Reserve, Room};
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::{Phase, ProgressReporter};
 use crate::host::text::quote::Quotable;
-use crate::store::commit::errors::write_advice;
 use crate::store::database::advice::for_path_error;
 use crate::store::database::marked_archive::MARKED_BLOCK;
+use crate::store::write_errors::write_advice;
 
 /// The unit in which a failed read is retried, and the alignment that `O_DIRECT` needs.
 const BLOCK: usize = 4096;

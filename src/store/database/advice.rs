@@ -15,7 +15,7 @@ use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
 use crate::host::text::plural::count;
 use crate::host::text::quote::Quotable;
-use crate::store::copy::snapshot_hash::{self, is_text};
+use crate::store::database::snapshot_hash::{self, is_text};
 
 /// The hint for a file that cannot be used.
 pub const ANOTHER: &str = "take another copy or a backup of the database";

@@ -10,10 +10,9 @@ use crate::bolt::Snapshot;
 use crate::fs::journal::Origin;
 use crate::fs::overlay::{ViewOptions, naming};
 use crate::fs::program::Program;
-use crate::host::text::plural::count;
+use crate::host::text::plural::{count, list_counts};
 use crate::host::text::size::size;
 use crate::host::text::visible::line;
-use crate::store::commit::report::list_counts;
 
 /// The number of paths in a summary.
 const MAX_PATHS: usize = 2;

@@ -61,8 +61,8 @@ const WRITING_FILES: [&str; 8] = [
     "host/file/new_file.rs",
     "store/commit/output_lock.rs",
     "store/copy.rs",
-    "store/commit/proof.rs",
-    "store/commit/write.rs",
+    "store/proof.rs",
+    "store/write.rs",
 ];
 
 /// The functions that write, in files that also serve readers.

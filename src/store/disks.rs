@@ -224,7 +224,7 @@ impl Disk for LimitedDisk<'_> {
 
 impl Store {
     /// Wraps `disk` so that a commit to it reports its progress.
-    pub(in crate::store) fn with_progress<'a>(
+    pub(super) fn with_progress<'a>(
         &'a self,
         disk: &'a DbFile,
     ) -> ProgressDisk<'a, impl FnMut(u64, u64) -> io::Result<()> + Send> {

@@ -12,7 +12,7 @@
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use super::errors::Panicked;
+use super::write_errors::Panicked;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Metas};
 use crate::host::process::panic_message;
 use crate::host::terminal::progress::ProgressReporter;
