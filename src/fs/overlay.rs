@@ -15,13 +15,13 @@
 //! element ([`ino`]), so reading a node needs no state. A file whose content was discarded gets a
 //! new number for the kernel ([`staged`]).
 //!
-//! [`merged`] combines the layers, [`diff`] lists pending changes, and [`commit`] builds the change
+//! [`merged`] combines the layers, [`diff`] lists pending changes, and [`change_set`] builds the change
 //! set for the writer.
 //!
 //! Renames move entries, never bytes: a bucket is moved, or removed, by touching one entry.
 
 pub mod base;
-pub mod commit;
+pub mod change_set;
 pub mod diff;
 pub mod form;
 pub mod ino;
@@ -33,9 +33,9 @@ pub mod staged;
 pub mod three_way;
 
 pub use base::Base;
-pub use commit::changes::changes;
-pub use commit::last_commit::LastCommit;
-pub use commit::stored_value::{FileSet, StoreRules, stored_file, value_to_store};
+pub use change_set::changes::changes;
+pub use change_set::last_commit::LastCommit;
+pub use change_set::stored_value::{FileSet, StoreRules, stored_file, value_to_store};
 pub use diff::compare::compare;
 pub use diff::count::count;
 pub use diff::pending::{Change, ChangeFilter, ChangeKind, Pending};

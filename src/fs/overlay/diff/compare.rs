@@ -10,7 +10,9 @@ use std::sync::Arc;
 use super::pending::{Change, ChangeFilter, ChangeKind, ChangeVisitor, Pending, SequenceChange};
 use super::sequence::{INITIAL_SEQUENCE, sequence};
 use crate::bolt::Result;
-use crate::fs::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
+use crate::fs::overlay::change_set::stored_value::{
+    BaseElement, StagedDir, StoreRules, StoredEntry,
+};
 use crate::fs::overlay::ino::Ino;
 use crate::fs::overlay::key_tree::key_changes::compare_keys;
 use crate::fs::overlay::merged::Merged;

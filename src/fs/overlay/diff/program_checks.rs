@@ -1,7 +1,7 @@
 //! The warnings of an application, such as etcd, on changes to its own buckets.
 
 use super::pending::{Change, ChangeKind, Pending};
-use crate::fs::overlay::commit::changes::{self, refusal_of_deletion};
+use crate::fs::overlay::change_set::changes::{self, refusal_of_deletion};
 use crate::fs::overlay::ino::Ino;
 use crate::fs::overlay::merged::Merged;
 use crate::fs::overlay::staged::Entry;
