@@ -3,10 +3,11 @@
 //!
 //! | module | content |
 //! | --- | --- |
+//! | [`revision`], [`peers`] | an MVCC revision; the other members of a cluster, and the size of its quorum |
 //! | `proto`, [`buckets`], [`meta`] | etcd's protobuf messages; the root buckets and their content |
 //! | [`mvcc`] | bucket `key`: records, key index, history, appends, compaction |
 //! | [`wal`] | the WAL: parsing, replay, and rebuilding compacted revisions |
-//! | [`membership`] | member IDs, the size of a quorum, and the files of a new cluster |
+//! | [`membership`] | member IDs, the voters, and the files of a new cluster |
 //! | [`cluster`] | a Kubernetes cluster's objects: discovery, validation, manifests |
 //! | [`tree`], [`program`] | the keys as `.etcd/`; the traits of [`crate::fs::program`] |
 //! | [`check`] | inconsistent data |
@@ -21,10 +22,12 @@ pub mod directory;
 pub mod membership;
 pub mod meta;
 pub mod mvcc;
+pub mod peers;
 pub mod program;
 pub(crate) mod proto;
 mod raw_edits;
 pub mod release;
+pub mod revision;
 pub mod tree;
 pub mod upgrade;
 pub mod wal;

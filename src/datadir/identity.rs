@@ -4,8 +4,8 @@ use super::diagnosis::DirectoryFiles;
 use crate::bolt::Snapshot;
 use crate::datadir::input::Input;
 use crate::etcd::membership::confirmed;
-use crate::etcd::membership::members::{Traces, identifies};
 use crate::etcd::meta::{Cluster, Member};
+use crate::etcd::wal::members::{Traces, identifies};
 use crate::etcd::wal::read::Wal;
 
 impl DirectoryFiles {

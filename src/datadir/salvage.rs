@@ -7,7 +7,8 @@ use super::rebuild::LOST_AND_FOUND;
 use crate::bolt::{Bucket, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::meta::CompactionState;
-use crate::etcd::mvcc::record::{Record, Revision};
+use crate::etcd::mvcc::record::Record;
+use crate::etcd::revision::Revision;
 
 /// The numbers of etcd's keys in a salvaged database.
 pub struct SalvagedKeys {

@@ -4,8 +4,6 @@
 pub mod confirmed;
 pub mod electorate;
 pub mod force_new_cluster;
-pub mod lineage;
-pub mod members;
+pub mod ids;
 pub mod new_cluster;
-pub mod peers;
 pub mod v2keys;

@@ -1,9 +1,10 @@
 //! Finds the content of an undamaged data directory that a later release of etcd rejects.
 
-use super::membership::{members, v2keys};
+use super::membership::v2keys;
 use super::meta::{Cluster, Member};
 use super::release::Version;
 use super::wal::entry::EntryData;
+use super::wal::members;
 use super::wal::read::Wal;
 use super::wal::request::Request;
 use super::wal::snap::RaftSnapshot;

@@ -14,6 +14,7 @@
 //! | `answer`, `timeline` | answers and revisions that are only partly known |
 //! | `evaluate` | the operations of a request that etcd executes, for all modules below |
 //! | `buckets`, `keys`, `alarms` | the state of the database during a replay |
+//! | [`members`], [`lineage`] | the members after each entry; whether a database belongs to another raft log |
 //! | [`disarm`] | the end of an alarm that was cleared in the database alone |
 //! | `apply` | etcd's state machine, with permissions and the differences between releases |
 //! | `verdicts` | the requests that etcd has refused, if the WAL cannot be replayed |
@@ -35,6 +36,8 @@ pub(crate) mod evaluate;
 pub mod frame;
 pub mod history;
 mod keys;
+pub mod lineage;
+pub mod members;
 pub mod read;
 pub mod replay;
 pub mod request;

@@ -5,7 +5,8 @@ use std::borrow::Cow;
 
 use boltfs::bolt::{BucketEdit, Edit, Edits, Source};
 use boltfs::etcd::check::{Consequence, DataFinding, check};
-use boltfs::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
+use boltfs::etcd::mvcc::record::{KeyValue, RecordKey};
+use boltfs::etcd::revision::Revision;
 
 use crate::common::{Etcd, Rng, TempDir};
 use crate::etcd::support::gateway::{Gateway, text};

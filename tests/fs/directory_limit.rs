@@ -2,7 +2,8 @@
 
 use std::ops::ControlFlow;
 
-use boltfs::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
+use boltfs::etcd::mvcc::record::{KeyValue, RecordKey};
+use boltfs::etcd::revision::Revision;
 use boltfs::fs::overlay::Ino;
 use boltfs::fs::overlay::ino::MAX_SLOTS;
 use boltfs::fs::vfs::{Error, RenameMode};

@@ -18,7 +18,8 @@ use boltfs::bolt::{
     BucketEdit, Changes, CommitOptions, DbFile, Disk, Edit, Snapshot, Source, commit,
     empty_database,
 };
-use boltfs::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
+use boltfs::etcd::mvcc::record::{KeyValue, RecordKey};
+use boltfs::etcd::revision::Revision;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::common::mount::Mount;

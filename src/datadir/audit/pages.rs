@@ -8,7 +8,8 @@ use crate::bolt::raw::RawFile;
 use crate::bolt::{Element, Map, OpenOptions, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET, bucket};
 use crate::etcd::meta::{CompactionState, SCHEDULED};
-use crate::etcd::mvcc::record::{KEY_LEN, Record, Revision};
+use crate::etcd::mvcc::record::Record;
+use crate::etcd::revision::{KEY_LEN, Revision};
 
 /// The newest record of a key.
 pub struct Newest<'a> {

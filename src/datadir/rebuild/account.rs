@@ -11,7 +11,8 @@ use super::ranges::{Ranges, RevisionRange};
 use super::records::{PageRecord, RecordOrigin, Removal};
 use super::report::{KeyDoubt, RebuildReport, Unproved};
 use super::steps::{Anchors, StartState, WalStep};
-use crate::etcd::mvcc::record::{KeyValue, Record, RecordKey, Revision};
+use crate::etcd::mvcc::record::{KeyValue, Record, RecordKey};
+use crate::etcd::revision::Revision;
 use crate::etcd::wal::timeline::EMPTY_REVISION;
 use crate::etcd::wal::verdicts::RequestVerdict;
 

@@ -10,7 +10,7 @@
 use super::join::Unseen;
 use super::ranges::{Ranges, RevisionRange};
 use super::records::{PageRecord, PageRecords};
-use crate::etcd::mvcc::record::Revision;
+use crate::etcd::revision::Revision;
 
 /// Revisions without records or requests.
 #[derive(Debug, Clone, Copy)]

@@ -6,7 +6,8 @@
 
 use crate::bolt::Element;
 use crate::bolt::page::{ELEMENT_SIZE, HEADER, Page};
-use crate::etcd::mvcc::record::{KeyValue, Record, RecordKey, Revision};
+use crate::etcd::mvcc::record::{KeyValue, Record, RecordKey};
+use crate::etcd::revision::Revision;
 
 /// The smallest number of bytes that a disk loses at once.
 const SECTOR_SIZE: usize = 512;

@@ -1,7 +1,8 @@
 //! The MVCC records that the pages of a file have, and the evidence of their removal.
 
 use super::ranges::Ranges;
-use crate::etcd::mvcc::record::{Record, RecordKey, Revision};
+use crate::etcd::mvcc::record::{Record, RecordKey};
+use crate::etcd::revision::Revision;
 
 /// The files that have a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -27,9 +27,10 @@ use crate::datadir::age::outdated_revision;
 use crate::etcd::buckets::{
     ALL_BUCKETS, AUTH_BUCKET, AUTH_BUCKETS, KEY_BUCKET, LEASE_BUCKET, META_BUCKET,
 };
-use crate::etcd::membership::lineage::is_of_other_log;
 use crate::etcd::meta::{CONSISTENT_INDEX, FINISHED, SCHEDULED};
-use crate::etcd::mvcc::record::{Record, RecordKey, Revision};
+use crate::etcd::mvcc::record::{Record, RecordKey};
+use crate::etcd::revision::Revision;
+use crate::etcd::wal::lineage::is_of_other_log;
 use crate::etcd::wal::read::Wal;
 
 /// The number of roots, newest first, that are tried.

@@ -13,9 +13,9 @@
 //!
 //! The result is a guess that errs on the side of more voters, so it must never be stored.
 
-use super::members::{self, Membership, members_from_wal, raft_membership};
 use crate::etcd::meta::{Cluster, Member};
 use crate::etcd::wal::apply::rules::minor_version_of;
+use crate::etcd::wal::members::{self, Membership, members_from_wal, raft_membership};
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::snap::RaftSnapshot;
 

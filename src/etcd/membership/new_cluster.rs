@@ -7,7 +7,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::members::{cluster_id, go_json, member_id, member_json, member_key};
+use super::ids::{cluster_id, member_id};
 use crate::bolt::{Edits, Snapshot};
 use crate::etcd::buckets::{MEMBERS_BUCKET, META_BUCKET, REMOVED_BUCKET};
 use crate::etcd::meta::{CONF_STATE, CONSISTENT_INDEX, Member, TERM};
@@ -17,6 +17,7 @@ use crate::etcd::proto::{
 };
 use crate::etcd::wal::buckets::Buckets;
 use crate::etcd::wal::frame::{RecordType, WalWriter};
+use crate::etcd::wal::members::{go_json, member_json, member_key};
 
 /// The size in bytes to which etcd preallocates a WAL segment.
 pub const SEGMENT: u64 = 64_000_000;

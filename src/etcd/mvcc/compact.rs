@@ -10,12 +10,13 @@ use std::collections::BTreeMap;
 
 use super::append::{AppendError, last_revision};
 use super::index::{Index, IndexError};
-use super::record::{Record, Revision};
+use super::record::Record;
 use crate::bolt::compact::{content, content_of, edit};
 use crate::bolt::nesting::Descent;
 use crate::bolt::{Bucket, BucketEdit, Edit, Edits, Element, Snapshot, Source};
 use crate::etcd::buckets::{ALARM_BUCKET, KEY_BUCKET, META_BUCKET, bucket};
 use crate::etcd::meta::{AlarmKind, CompactionState, FINISHED, SCHEDULED, alarm};
+use crate::etcd::revision::Revision;
 use crate::host::text::plural;
 
 /// The effect of a compaction.

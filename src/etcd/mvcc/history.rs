@@ -6,10 +6,11 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use jiff::Timestamp;
 
 use super::authorship::{Authorship, Before, latest_time};
-use super::record::{KeyValue, Record, Revision};
+use super::record::{KeyValue, Record};
 use crate::bolt::{Error, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::meta::CompactionState;
+use crate::etcd::revision::Revision;
 use crate::k8s::deletion_mark::is_marked;
 use crate::k8s::encryption::EncryptionKeys;
 

@@ -25,10 +25,11 @@ use super::read::Wal;
 use super::request::{KeyRange, Operation, Put, Request, RequestError, Txn};
 use crate::bolt::Snapshot;
 use crate::etcd::buckets::{CLUSTER_BUCKET, LEASE_BUCKET, META_BUCKET};
-use crate::etcd::membership::members::{ConfChangeResult, Membership};
 use crate::etcd::meta::{CLUSTER_VERSION, Cluster, SCHEDULED};
 use crate::etcd::mvcc::index::{Index, IndexError};
-use crate::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
+use crate::etcd::mvcc::record::{KeyValue, RecordKey};
+use crate::etcd::revision::Revision;
+use crate::etcd::wal::members::{ConfChangeResult, Membership};
 use auth::{Auth, Caller, Reads, RequiredAccess, Scope, required_access};
 use rules::{Ambiguity, Assumptions, Cause, Patch, ReleaseRules, minor_version, minor_version_of};
 

@@ -26,11 +26,11 @@ use super::read::{IndexRange, Wal};
 use super::request::{CompareOperator, CompareTarget, KeyRange, Operation, Put, Request, Txn};
 use super::timeline::EMPTY_REVISION;
 use crate::bolt::Snapshot;
-use crate::etcd::membership::lineage::is_of_other_log;
-use crate::etcd::membership::members::{self, added_member};
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
+use crate::etcd::wal::lineage::is_of_other_log;
+use crate::etcd::wal::members::{self, added_member};
 
 /// The number of most recently modified keys that are looked for in the WAL.
 const RECENT_KEYS: usize = 10_000;

@@ -12,10 +12,10 @@ use super::read::Wal;
 use super::request::Request;
 use crate::bolt::{Edit, Edits, Snapshot};
 use crate::etcd::buckets::META_BUCKET;
-use crate::etcd::membership::members::{self, Membership};
 use crate::etcd::meta::{CONSISTENT_INDEX, Cluster, TERM, applied_index};
 use crate::etcd::mvcc::index::{Index, IndexError};
 use crate::etcd::mvcc::record::{KeyValue, RecordKey};
+use crate::etcd::wal::members::{self, Membership};
 use crate::host::terminal::logging;
 
 /// The result of a replay: the changes that the WAL adds to a database.

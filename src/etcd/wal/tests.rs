@@ -1,8 +1,9 @@
 use super::entry::{EntryData, RaftEntry};
 use super::frame::{FrameError, RecordType, WalWriter};
 use super::read::{IndexRange, Segment, Wal};
-use crate::etcd::membership::members::{cluster_id, go_json, member_id};
+use crate::etcd::membership::ids::{cluster_id, member_id};
 use crate::etcd::membership::new_cluster::NewCluster;
+use crate::etcd::wal::members::go_json;
 use crate::value::codec::protobuf::{put_bytes, put_number};
 
 // Field numbers of `raftpb.Entry`.

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::datadir::plan::{Exactness, Plan};
 use crate::datadir::rebuild::report::RevisionRange;
 use crate::datadir::recovered::{Recovered, save};
-use crate::etcd::mvcc::record::Revision;
+use crate::etcd::revision::Revision;
 use crate::host::failure::Result;
 use crate::host::terminal::logging;
 use crate::host::terminal::progress::ProgressReporter;

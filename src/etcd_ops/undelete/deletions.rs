@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use super::helm::{self, HelmRelease};
 use super::history::{DeletionStart, History, PastChange, StateAtDeletion};
 use super::target::DEFINITIONS;
-use crate::etcd::mvcc::record::Revision;
+use crate::etcd::revision::Revision;
 use crate::k8s::deletion_mark::has_lost_content;
 use crate::k8s::object_key::ObjectKey;
 use crate::k8s::resources::ROOTS;

@@ -20,7 +20,7 @@ use super::deletions::{Deletion, Deletions, link_causes};
 use super::helm;
 use super::history::{History, StateAtDeletion};
 use crate::etcd::mvcc::authorship::{Authorship, Before};
-use crate::etcd::mvcc::record::Revision;
+use crate::etcd::revision::Revision;
 use crate::host::text::visible::{self, line};
 
 /// The longest pause within a burst or a sweep.

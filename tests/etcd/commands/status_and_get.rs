@@ -3,7 +3,8 @@
 
 use std::path::Path;
 
-use boltfs::etcd::mvcc::record::{KeyValue, Revision};
+use boltfs::etcd::mvcc::record::KeyValue;
+use boltfs::etcd::revision::Revision;
 use serde_json::{Value, json};
 
 use crate::common::case::Case;

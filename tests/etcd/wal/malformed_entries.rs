@@ -1,12 +1,12 @@
 //! Well-formed protobuf with arbitrary content, in the place of requests, membership changes and
 //! `.snap` files, never makes a replay panic.
 
-use boltfs::etcd::membership::members::raft_membership;
 use boltfs::etcd::meta::Cluster;
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::wal::continuity;
 use boltfs::etcd::wal::entry::{EntryData, RaftEntry};
 use boltfs::etcd::wal::frame::{RecordType, WalWriter};
+use boltfs::etcd::wal::members::raft_membership;
 use boltfs::etcd::wal::read::{Segment, Wal};
 use boltfs::etcd::wal::replay::{ReplayLimit, replay};
 use boltfs::value::codec::protobuf::{put_bytes, put_number};

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use boltfs::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
+use boltfs::etcd::mvcc::record::{KeyValue, RecordKey};
+use boltfs::etcd::revision::Revision;
 use boltfs::fs::overlay::NodeKind;
 use boltfs::fs::vfs::{Error, RenameMode, SetXattr};
 

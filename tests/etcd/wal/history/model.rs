@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use boltfs::etcd::mvcc::record::{KeyValue, Record, RecordKey, Revision};
+use boltfs::etcd::mvcc::record::{KeyValue, Record, RecordKey};
+use boltfs::etcd::revision::Revision;
 use boltfs::etcd::wal::history::CompactedDatabase;
 use boltfs::etcd::wal::request::{
     Compare, CompareOperator, CompareTarget, KeyRange, Operation, Request, Txn,

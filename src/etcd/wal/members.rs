@@ -1,14 +1,12 @@
-//! The members of a cluster: their IDs, their form in the database, and the WAL entries that change
-//! them.
+//! The members of a cluster: their form in the database, and the WAL entries that change them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
-use sha1::{Digest, Sha1};
 
-use super::peers::is_only_voter;
 use crate::etcd::buckets::{MEMBERS_BUCKET, REMOVED_BUCKET};
 use crate::etcd::meta::{Cluster, Member};
+use crate::etcd::peers::is_only_voter;
 use crate::etcd::proto::{Attributes, AttributesRequest, ConfChange};
 use crate::etcd::wal::apply::rules::minor_version_of;
 use crate::etcd::wal::buckets::Buckets;
@@ -24,27 +22,6 @@ const ADD: u64 = 0;
 const REMOVE: u64 = 1;
 const UPDATE: u64 = 2;
 const ADD_LEARNER: u64 = 3;
-
-/// Computes a member ID as etcd does: a SHA-1 of the sorted peer URLs and the cluster token.
-pub fn member_id(peer_urls: &[String], token: &str) -> u64 {
-    let mut sorted: Vec<&str> = peer_urls.iter().map(String::as_str).collect();
-    sorted.sort_unstable();
-    sha1_prefix(&(sorted.concat() + token).into_bytes())
-}
-
-/// Computes the cluster ID as etcd does: a SHA-1 of the sorted IDs of the initial members.
-pub fn cluster_id(members: &[Member]) -> u64 {
-    let mut ids: Vec<u64> = members.iter().map(|member| member.id).collect();
-    ids.sort_unstable();
-    let bytes: Vec<u8> = ids.into_iter().flat_map(u64::to_be_bytes).collect();
-    sha1_prefix(&bytes)
-}
-
-/// Returns the first eight bytes of the SHA-1 of `hashed`, as a big-endian number.
-fn sha1_prefix(hashed: &[u8]) -> u64 {
-    let hash: [u8; 20] = Sha1::digest(hashed).into();
-    hash.first_chunk().copied().map_or(0, u64::from_be_bytes)
-}
 
 /// Encodes a value in the form in which Go's `encoding/json` writes it.
 pub(in crate::etcd) fn go_json(value: &Value) -> String {
@@ -387,7 +364,7 @@ fn removal<'a>(entry: &RaftEntry<'a>) -> Option<ConfChange<'a>> {
 
 /// Returns the members that the entries after `index` remove, up to and including `last_index`.
 /// Returns none if the WAL and its `.snap` file do not show the members at `index`.
-pub(super) fn removed_between(wal: &Wal<'_>, index: u64, last_index: u64) -> Vec<Member> {
+pub(in crate::etcd) fn removed_between(wal: &Wal<'_>, index: u64, last_index: u64) -> Vec<Member> {
     let entries = wal.after(index).take_while(|entry| entry.index <= last_index);
     let ids: Vec<u64> = entries.filter_map(|entry| Some(removal(&entry)?.member)).collect();
     if ids.is_empty() {
@@ -512,7 +489,7 @@ fn add_published_names(members: &mut Membership, wal: &Wal<'_>) {
 
 /// Gives each of the `members` without a name the one that it has published in `wal`, or in the
 /// newest `.snap` file.
-pub(super) fn fill_in_names(members: &mut [Member], wal: &Wal<'_>) {
+pub(in crate::etcd) fn fill_in_names(members: &mut [Member], wal: &Wal<'_>) {
     if members.iter().all(|member| !member.name.is_empty()) {
         return;
     }
@@ -534,7 +511,7 @@ pub fn differs_from_database(database: &Cluster, wal: &Wal<'_>) -> bool {
 }
 
 /// Applies the ConfChange entries after `applied_index`, up to and including `last_index`.
-pub(super) fn apply_changes(
+pub(in crate::etcd) fn apply_changes(
     members: &mut Membership,
     wal: &Wal<'_>,
     applied_index: u64,
