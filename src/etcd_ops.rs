@@ -2,6 +2,8 @@
 //!
 //! | module | content |
 //! | --- | --- |
+//! | `old_member` | whether a replaced `member` would save more |
+//! | `continuation` | the repair that `check` advises for several members |
 //! | `verdict` | whether etcd will work from a data directory, or from those of several members |
 //! | `repair`, `rescue`, `restore`, `salvage` | the recovery of a damaged directory or database |
 //! | `compact`, `put`, [`redact`], `undelete` | the commands of those names |
@@ -9,6 +11,8 @@
 
 pub(crate) mod api;
 pub(crate) mod compact;
+pub(crate) mod continuation;
+pub(crate) mod old_member;
 pub(crate) mod put;
 pub mod redact;
 pub(crate) mod repair;

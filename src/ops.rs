@@ -12,6 +12,7 @@ pub mod notes;
 pub mod repair;
 pub mod revert;
 pub mod salvage;
+pub mod sequence_xattr;
 pub mod snapshot;
 pub mod undo;
 pub mod wipe;

@@ -15,7 +15,6 @@ mod moved_files;
 mod origin;
 pub mod run_command;
 mod scan;
-pub mod sequence_xattr;
 mod stat_cache;
 pub mod status;
 pub mod write;

@@ -23,7 +23,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::Phase;
 use crate::host::text::quote::Quotable;
-use crate::ops::export::sequence_xattr::SEQUENCE;
+use crate::ops::sequence_xattr::SEQUENCE;
 use crate::store::Store;
 
 /// Creates the bucket at `path`.

@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 
 use super::moved_files::MovedFiles;
 use super::origin::DIRECTORY;
-use super::sequence_xattr::read_sequence;
 use super::stat_cache::{Buckets, DirectoryId, StatCache};
 use crate::fs::overlay::NodeKind;
 use crate::fs::vfs::Vfs;
@@ -23,6 +22,7 @@ use crate::ops::direct::path::{PathEntry, find_exact, root};
 use crate::ops::direct::steps::{self, open_without_symlinks, read_failure};
 use crate::ops::direct::value::for_each_piece;
 use crate::ops::direct::vfs_failure;
+use crate::ops::sequence_xattr::read_sequence;
 use crate::store::Store;
 
 /// The result of a scan.

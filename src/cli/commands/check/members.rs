@@ -16,7 +16,7 @@ use crate::cli::exit::{FAILURE, SUCCESS, TROUBLE};
 use crate::datadir::compare::{
     Choice, RecordDivergence, Separation, SeparationCause, WalDivergence,
 };
-use crate::etcd_ops::repair::continuation::RepairCommand;
+use crate::etcd_ops::continuation::RepairCommand;
 use crate::etcd_ops::verdict::DirectoryVerdict;
 use crate::etcd_ops::verdict::advice::warning_of_alarms;
 use crate::etcd_ops::verdict::cluster::{ClusterOutcome, ClusterVerdict, MemberDirectory};

@@ -14,7 +14,7 @@ use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::print;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::sequence::refuse_below;
-use crate::ops::export::sequence_xattr::{SEQUENCE, read_sequence};
+use crate::ops::sequence_xattr::{SEQUENCE, read_sequence};
 use crate::value::dump::path::decode_name;
 use crate::value::ids;
 use crate::value::name::Parent;

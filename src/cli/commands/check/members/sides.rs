@@ -2,8 +2,8 @@
 
 use super::report::{steps_into_place, table_notes};
 use crate::datadir::compare::SeparationCause;
-use crate::etcd_ops::repair::continuation::RepairCommand;
-use crate::etcd_ops::repair::sides::SideData;
+use crate::etcd_ops::continuation::RepairCommand;
+use crate::etcd_ops::continuation::sides::SideData;
 use crate::etcd_ops::verdict::cluster::ClusterVerdict;
 use crate::host::command_line::CommandLine;
 use crate::host::terminal::message::{Message, Note, NoteKind};
