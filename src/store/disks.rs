@@ -1,5 +1,5 @@
 //! [`Disk`] wrappers: one keeps the writes of a dry run in memory, one reports progress and can be
-//! cancelled, and one refuses writes for which there is no room.
+//! cancelled, one refuses writes for which there is no room, and one skips syncs.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -219,6 +219,35 @@ impl Disk for LimitedDisk<'_> {
 
     fn map(&self) -> io::Result<Map> {
         self.file.map()
+    }
+}
+
+/// A disk that skips every sync.
+pub struct Unsynced<D>(pub D);
+
+impl<D: Disk> Disk for Unsynced<D> {
+    fn size(&self) -> io::Result<u64> {
+        self.0.size()
+    }
+
+    fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()> {
+        self.0.read_exact_at(buf, offset)
+    }
+
+    fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
+        self.0.write_all_at(buf, offset)
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.0.set_len(len)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn map(&self) -> io::Result<Map> {
+        self.0.map()
     }
 }
 

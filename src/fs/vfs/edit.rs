@@ -13,7 +13,7 @@ use super::journaling::append::{Names, RecordEnd};
 use super::state::{EditGuard, TreeRef, TreeWriteGuard};
 use super::{Error, Result, Vfs};
 use crate::bolt::{self, Damage};
-use crate::fs::journal::{Need, Op};
+use crate::fs::journal::{Op, SpaceEffect};
 use crate::fs::overlay::{Content, Ino, Key, NodeKind, Staged};
 
 /// An edit that holds the edit lock and has changed nothing yet.
@@ -22,7 +22,7 @@ pub(super) struct EditPlan<'a> {
     guard: EditGuard<'a>,
     /// The memory map's loss counter when the edit began.
     losses: usize,
-    need: Need,
+    effect: SpaceEffect,
 }
 
 /// An edit that is journaled. Gives mutable access to the tree.
@@ -52,14 +52,19 @@ impl Vfs {
         if self.staged.is_kept() {
             drop(self.staged.make_mut());
         }
-        Ok(EditPlan { vfs: self, losses: self.snapshot().map().losses(), guard, need: Need::Takes })
+        Ok(EditPlan {
+            vfs: self,
+            losses: self.snapshot().map().losses(),
+            guard,
+            effect: SpaceEffect::MayGrow,
+        })
     }
 }
 
 impl<'a> EditPlan<'a> {
     /// Marks the edit as a removal, which is accepted even on a full disk.
     pub fn for_removal(self) -> EditPlan<'a> {
-        EditPlan { need: Need::Frees, ..self }
+        EditPlan { effect: SpaceEffect::Frees, ..self }
     }
 
     /// Returns the current tree. Release it before the edit is recorded.
@@ -74,9 +79,9 @@ impl<'a> EditPlan<'a> {
     /// [`Error::Journal`], and [`Error::Busy`] on a thread that
     /// [must not block](super::without_blocking).
     pub fn begin_journal(self) -> Result<EditPlan<'a>> {
-        let EditPlan { vfs, need, .. } = self;
+        let EditPlan { vfs, effect, .. } = self;
         if vfs.lacks_journal() {
-            let (plan, ()) = self.run_slow_step(|| vfs.begin_journal(need))?;
+            let (plan, ()) = self.run_slow_step(|| vfs.begin_journal(effect))?;
             Ok(plan)
         } else {
             Ok(self)
@@ -137,7 +142,7 @@ impl<'a> EditPlan<'a> {
         ops: impl FnOnce(&mut Names<'_>) -> Ops,
     ) -> Result<Option<RecordEnd>> {
         let verify = || self.verify_steady();
-        self.vfs.append_to_journal(self.need, ops, verify)
+        self.vfs.append_to_journal(self.effect, ops, verify)
     }
 
     fn verify_steady(&self) -> Result<()> {

@@ -128,12 +128,12 @@ impl Vfs {
     /// # Errors
     /// The database has no key tree, or the tree cannot be opened.
     pub fn open_keys(&self) -> std::result::Result<(), OpenTreeError> {
-        self.program().ok_or(OpenTreeError::None)?;
+        self.program().ok_or(OpenTreeError::NoSuchTree)?;
         let tree = TREE.as_bytes();
         self.base.open_tree(Ino::ROOT, tree)?;
         self.base.open_tree(Ino::BASE_ROOT, tree)?;
         self.warn_if_undecryptable();
-        self.base.latest_tree().map(drop).ok_or(OpenTreeError::None)
+        self.base.latest_tree().map(drop).ok_or(OpenTreeError::NoSuchTree)
     }
 
     /// Verifies that the data at `key` of the root is not already edited through its other view.
@@ -214,13 +214,13 @@ impl Vfs {
                 self.warn_if_undecryptable();
                 Ok(())
             }
-            Err(OpenTreeError::None) => Ok(()),
+            Err(OpenTreeError::NoSuchTree) => Ok(()),
             Err(e) => {
                 logging::warn(format!("{}: {e}", String::from_utf8_lossy(name)));
                 Err(match e {
                     OpenTreeError::Refused { damage: Some(e), .. } => Error::Damaged(e),
                     OpenTreeError::Refused { damage: None, .. } => Error::NoRevision,
-                    OpenTreeError::None => Error::NotFound,
+                    OpenTreeError::NoSuchTree => Error::NotFound,
                     OpenTreeError::TooMany => Error::NoMemory,
                 })
             }

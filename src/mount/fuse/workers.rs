@@ -7,7 +7,7 @@
 //!   a commit or a discard, or for the start of a journal.
 //! - *syncs*: fsync, which waits for the disk. One sync serves all requests that came before it
 //!   began.
-//! - *fixed*: requests on `.boltfs` and the files in it, and lookups that open a key tree. They
+//! - *slow reads*: requests on `.boltfs` and the files in it, and lookups that open a key tree. They
 //!   wait while the pending changes are computed, which can read the journal, or while the keys are
 //!   indexed.
 //! - *kernel*: probes of whether the kernel still has an inode, which wait for the edit lock;
@@ -38,7 +38,7 @@ type Job = Box<dyn FnOnce(&Vfs) + Send>;
 pub(super) struct Workers {
     edits: Sender<Job>,
     syncs: Sender<(INodeNo, ReplyEmpty)>,
-    fixed: Sender<Job>,
+    slow_reads: Sender<Job>,
     kernel: Sender<Notice>,
     device: Arc<OwnedFd>,
     /// The file of each [`Notice::Forget`] that is not delivered yet. May have duplicates.
@@ -77,7 +77,7 @@ impl Workers {
         Ok(Workers {
             edits: spawn_lane("edits", vfs, run_job)?,
             syncs: spawn_lane("syncs", vfs, run_syncs)?,
-            fixed: spawn_lane("fixed", vfs, run_job)?,
+            slow_reads: spawn_lane("slow reads", vfs, run_job)?,
             kernel: spawn_lane("kernel", vfs, run_notice)?,
             device,
             stale_files,
@@ -92,10 +92,10 @@ impl Workers {
         let _ = self.edits.send(Box::new(job));
     }
 
-    /// Answers a request on a fixed node, or a lookup that opens a key tree, on a thread that may
+    /// Answers a request on `.boltfs`, or a lookup that opens a key tree, on a thread that may
     /// block.
     pub fn queue_slow_read(&self, job: impl FnOnce(&Vfs) + Send + 'static) {
-        let _ = self.fixed.send(Box::new(job));
+        let _ = self.slow_reads.send(Box::new(job));
     }
 
     /// Answers `reply` when all earlier edits are durable.

@@ -56,7 +56,7 @@ impl Base {
             self.view(),
         );
         match opened {
-            Err(OpenTreeError::None) => Ok(()),
+            Err(OpenTreeError::NoSuchTree) => Ok(()),
             opened => opened,
         }
     }

@@ -24,10 +24,11 @@ use crate::bolt::{
 use crate::fs::journal::Origin;
 use crate::host::text::size::size;
 use crate::store::copy;
+use crate::store::disks::Unsynced;
 
 /// The reason why the undos cannot be combined.
 #[derive(Debug, thiserror::Error)]
-pub enum RehearsalError {
+pub enum CombineError {
     /// The combined record would not fit into a [`Delta`].
     #[error("together they change {} or more", size(MAX_LARGE + 1))]
     TooLarge,
@@ -39,53 +40,54 @@ pub enum RehearsalError {
     Io(String),
 }
 
-impl From<io::Error> for RehearsalError {
-    fn from(e: io::Error) -> RehearsalError {
-        RehearsalError::Io(format!("cannot write a temporary file: {e}"))
+impl From<io::Error> for CombineError {
+    fn from(e: io::Error) -> CombineError {
+        CombineError::Io(format!("cannot write a temporary file: {e}"))
     }
 }
 
-impl From<CommitError> for RehearsalError {
-    fn from(e: CommitError) -> RehearsalError {
+impl From<CommitError> for CombineError {
+    fn from(e: CommitError) -> CombineError {
         match e {
             CommitError::NotCommitted(why) | CommitError::Unknown { why, .. } => why.into(),
-            CommitError::Changed { what } => RehearsalError::Io(what),
+            CommitError::Changed { what } => CombineError::Io(what),
         }
     }
 }
 
-impl From<bolt::Error> for RehearsalError {
-    fn from(e: bolt::Error) -> RehearsalError {
+impl From<bolt::Error> for CombineError {
+    fn from(e: bolt::Error) -> CombineError {
         match e {
-            bolt::Error::Io { .. } => RehearsalError::Io(e.to_string()),
-            _ => RehearsalError::Damaged,
+            bolt::Error::Io { .. } => CombineError::Io(e.to_string()),
+            _ => CombineError::Damaged,
         }
     }
 }
 
-type Result<T> = std::result::Result<T, RehearsalError>;
+type Result<T> = std::result::Result<T, CombineError>;
 
 /// A database, and the undos that have been applied to a layer over it.
-pub struct Rehearsal<'a> {
+pub struct CombinedUndo<'a> {
     file: &'a DbFile,
     base: &'a Snapshot,
-    layer: Unsynced,
+    /// Never synced: a range can have thousands of commits, and none must be durable.
+    layer: Unsynced<Layered>,
     state: Snapshot,
 }
 
-impl<'a> Rehearsal<'a> {
+impl<'a> CombinedUndo<'a> {
     /// Starts from the state `base` of `file`, which is never written.
     ///
     /// # Errors
     /// The layer cannot be created.
-    pub fn start(file: &'a DbFile, base: &'a Snapshot) -> Result<Rehearsal<'a>> {
+    pub fn start(file: &'a DbFile, base: &'a Snapshot) -> Result<CombinedUndo<'a>> {
         let layer = Unsynced(copy::layer(file, base)?);
-        let state = layer.last_state()?;
+        let state = last_state(&layer)?;
         // A damaged file can have a newer state than the one that was opened.
         if state.meta() != base.meta() || base.newer().is_some() {
-            return Err(RehearsalError::Damaged);
+            return Err(CombineError::Damaged);
         }
-        Ok(Rehearsal { file, base, layer, state })
+        Ok(CombinedUndo { file, base, layer, state })
     }
 
     /// Returns the state after the undos so far.
@@ -101,7 +103,7 @@ impl<'a> Rehearsal<'a> {
         let options = CommitOptions { abandon_freelist: true, ..CommitOptions::default() };
         writer::commit(&self.layer, &self.state, None, plan.changes(), &options)?;
         plan.verify_record()?;
-        self.state = self.layer.last_state()?;
+        self.state = last_state(&self.layer)?;
         Ok(())
     }
 
@@ -118,54 +120,23 @@ impl<'a> Rehearsal<'a> {
             .and_then(|buckets| Ok(writer.finish(Path::new(""), &buckets)?));
         match written {
             Ok(()) => {}
-            Err(RecordError::Damaged) => return Err(RehearsalError::Damaged),
+            Err(RecordError::Damaged) => return Err(CombineError::Damaged),
             Err(RecordError::Io(e)) if is_too_large(&e) => {
-                return Err(RehearsalError::TooLarge);
+                return Err(CombineError::TooLarge);
             }
             Err(RecordError::Io(e)) => return Err(e.into()),
         }
-        let unreadable = || RehearsalError::Io("cannot read a temporary file back".to_owned());
+        let unreadable = || CombineError::Io("cannot read a temporary file back".to_owned());
         let delta = Delta::parse(Map::of(&file)?).ok_or_else(unreadable)?;
         let plan = UndoPlan::new(delta, self.base, DeletedMoves::Restore);
         // The record was made from this very state, so only damage can be a conflict.
         if !plan.is_exact() {
-            return Err(RehearsalError::Damaged);
+            return Err(CombineError::Damaged);
         }
         Ok(plan.standing_for(transactions))
     }
 }
 
-/// A layer that is never synced: a range can have thousands of commits, and none must be durable.
-struct Unsynced(Layered);
-
-impl Unsynced {
-    fn last_state(&self) -> Result<Snapshot> {
-        Snapshot::open(self.map()?, OpenOptions::default()).map_err(|_| RehearsalError::Damaged)
-    }
-}
-
-impl Disk for Unsynced {
-    fn size(&self) -> io::Result<u64> {
-        self.0.size()
-    }
-
-    fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()> {
-        self.0.read_exact_at(buf, offset)
-    }
-
-    fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
-        self.0.write_all_at(buf, offset)
-    }
-
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.0.set_len(len)
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn map(&self) -> io::Result<Map> {
-        self.0.map()
-    }
+fn last_state(layer: &impl Disk) -> Result<Snapshot> {
+    Snapshot::open(layer.map()?, OpenOptions::default()).map_err(|_| CombineError::Damaged)
 }
