@@ -17,7 +17,7 @@ use crate::host::text::quote::Quotable;
 
 /// The kinds of output that `boltfs generate` can print.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum OutputKind {
+enum OutputKind {
     /// The man page boltfs(1).
     Man,
     /// The man page boltfs-semantics(7).

@@ -236,7 +236,7 @@ fn split_before<'a>(text: &'a str, mark: &str) -> (&'a str, &'a str) {
 // Converts Markdown to roff: headings, paragraphs, lists, indented code and tables.
 
 /// Writes `text` as roff.
-pub fn write_markdown(text: &str, out: &mut dyn Write) -> io::Result<()> {
+fn write_markdown(text: &str, out: &mut dyn Write) -> io::Result<()> {
     let mut roff = Roff::new();
     let mut blocks =
         Blocks { roff: &mut roff, open_block: BlockKind::Nothing, words: String::new() };

@@ -26,7 +26,7 @@ pub const SUCCESS: u8 = 0;
 /// Wrong usage.
 pub const USAGE: u8 = 1;
 /// Not mounted, not unmounted, or not committed.
-pub const FAILURE: u8 = 32;
+const FAILURE: u8 = 32;
 
 /// The helper that the program was invoked as.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

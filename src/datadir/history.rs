@@ -192,7 +192,7 @@ impl Unapplied {
 }
 
 /// A database with the rebuilt revisions added, and their range.
-pub type RebuiltHistory = (Snapshot, Arc<HistoryRange>);
+type RebuiltHistory = (Snapshot, Arc<HistoryRange>);
 
 /// The WAL of a data directory, as it was when the database was opened.
 pub struct WalHistory {

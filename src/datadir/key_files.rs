@@ -13,7 +13,7 @@ use crate::k8s::encryption::EncryptionKeys;
 use crate::store::database::archive::{ArchiveFormat, openshift};
 
 /// The environment variable with the colon-separated files, used if no option names any.
-pub const VARIABLE: &str = "BOLTFS_ENCRYPTION_CONFIG";
+const VARIABLE: &str = "BOLTFS_ENCRYPTION_CONFIG";
 /// The most bytes that are read of a file; far more than any real one has.
 const MAX_LEN: u64 = 16 << 20;
 

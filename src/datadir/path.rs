@@ -87,7 +87,7 @@ pub fn directory_refusal(directory: &Path, default_advice: &str) -> Failure {
 }
 
 /// Returns the failure for a data directory that has lost its database.
-pub fn without_database(directory: &Path) -> Failure {
+fn without_database(directory: &Path) -> Failure {
     Failure::new(
         format!("{} is an etcd data directory whose database is missing", directory.maybe_quote()),
         Note::hint("see what can be saved")

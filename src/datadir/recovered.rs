@@ -74,7 +74,7 @@ pub fn save(
 ///
 /// # Errors
 /// Bucket `key` cannot be read.
-pub fn checksum_of(state: &Snapshot) -> Result<u64, CommitError> {
+fn checksum_of(state: &Snapshot) -> Result<u64, CommitError> {
     let live =
         LiveKeys::read(state).map_err(|e| Error::io("read the keys", std::io::Error::other(e)))?;
     Ok(live.checksum())

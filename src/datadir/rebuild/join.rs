@@ -92,7 +92,7 @@ fn first_timeline(inputs: &Inputs<'_, '_>) -> Timeline {
 // The facts from which a state is joined.
 
 /// An upper bound for every revision. It is far below `i64::MAX`, so that sums do not overflow.
-pub const UNBOUNDED: i64 = i64::MAX / 4;
+const UNBOUNDED: i64 = i64::MAX / 4;
 
 /// The records of the pages, the steps of the WAL, and the state around them.
 pub struct Inputs<'p, 'a> {

@@ -52,7 +52,7 @@ pub struct WalPoint {
 impl WalPoint {
     /// Returns true if the pages prove as much at `later` as at this point, for a key that has no
     /// record in between.
-    pub fn has_same_evidence(&self, later: &WalPoint) -> bool {
+    fn has_same_evidence(&self, later: &WalPoint) -> bool {
         let has_tree = |point: &WalPoint| point.compacted <= point.revision.min;
         self.unseen_periods == later.unseen_periods && has_tree(self) == has_tree(later)
     }
@@ -60,7 +60,7 @@ impl WalPoint {
 
 /// The uncertain deletions of ranges that were not applied to the parked keys.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct MissedDeletions {
+struct MissedDeletions {
     /// The highest revision that one can have created, or 0.
     last: i64,
     /// Like `last`, for the deletions whose records the B+tree may have lost.
@@ -144,7 +144,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     }
 
     /// Raises the bounds of an unknown key's changes as if all `missed` deletions had included it.
-    pub fn add_missed_deletions(&mut self, missed: MissedDeletions) {
+    fn add_missed_deletions(&mut self, missed: MissedDeletions) {
         if missed.last_in_gap > self.last_change && self.has_record() {
             self.change_in_gap = missed.last_in_gap;
         }

@@ -178,7 +178,7 @@ fn resource_of_crd(definition: &[u8]) -> Option<Resource> {
 impl Resource {
     /// Returns true if `word` is the plural, singular, kind or short name of the resource, in any
     /// case, with or without the group.
-    pub fn is_called(&self, word: &str) -> bool {
+    fn is_called(&self, word: &str) -> bool {
         let (name, group) = match word.split_once('.') {
             Some((name, group)) => (name, Some(group)),
             None => (word, None),

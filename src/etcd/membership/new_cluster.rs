@@ -253,7 +253,7 @@ const COUNTS: [&str; 16] = [
 ];
 
 /// Returns the store after these members were added in order. Fields are in etcd's order.
-pub(in crate::etcd) fn v2_store_json(members: &[Member]) -> String {
+fn v2_store_json(members: &[Member]) -> String {
     let count = members.len();
     let mut nodes: Vec<(String, Value)> = Vec::new();
     let mut events = Vec::new();

@@ -333,7 +333,7 @@ pub fn stored_before<'k>(
 
 /// Returns the changes of the keys that `is_selected` accepts. Scans all of bucket `key`, and skips
 /// damaged records.
-pub fn versions(snapshot: &Snapshot, is_selected: impl Fn(&[u8]) -> bool) -> Versions<'_> {
+fn versions(snapshot: &Snapshot, is_selected: impl Fn(&[u8]) -> bool) -> Versions<'_> {
     let mut versions = Versions::new();
     // A restore with a revision bump leaves a record without a key.
     let records = records(snapshot).flatten();

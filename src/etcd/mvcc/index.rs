@@ -396,7 +396,7 @@ struct SortEntry<'a> {
 ///
 /// The keys are scattered in memory, so each direct comparison would be a cache miss. Instead the
 /// next eight bytes of each key are copied, and the copies are sorted.
-pub(in crate::etcd) fn sort_keys(keys: &mut [(&[u8], u64)]) {
+fn sort_keys(keys: &mut [(&[u8], u64)]) {
     let mut entries: Vec<_> =
         keys.iter().map(|&(key, number)| SortEntry { piece: 0, key, number }).collect();
     sort_from(&mut entries, 0);

@@ -21,7 +21,7 @@ const SAME_OBJECT: usize = usize::MAX - 1;
 const NO_MATCH: usize = 0;
 
 /// The content of new keys: the rendered text, or for a Kubernetes object its storage encoding.
-pub type NewKeys<'a> = BTreeMap<&'a [u8], &'a [u8]>;
+type NewKeys<'a> = BTreeMap<&'a [u8], &'a [u8]>;
 
 /// Reads the record that `original` refers to; `None` if it is no longer readable.
 pub fn read<'a>(

@@ -94,7 +94,7 @@ impl<'a> Applier<'a> {
     }
 
     /// Returns true if [`perform`](Self::perform) would change anything.
-    pub fn would_apply(&self, request: &Request<'a>) -> bool {
+    fn would_apply(&self, request: &Request<'a>) -> bool {
         let txn = request.clone().into_txn();
         !self.alarms.refuses(request)
             && txn.is_none_or(|txn| self.evaluate(&txn).writes(self) == Answer::Yes)
@@ -226,7 +226,7 @@ impl<'a> Applier<'a> {
     }
 
     /// Iterates over the keys that are attached to a lease, in their order.
-    pub fn lease_keys(&self, lease: i64) -> impl Iterator<Item = KeyRange<'a>> + '_ {
+    fn lease_keys(&self, lease: i64) -> impl Iterator<Item = KeyRange<'a>> + '_ {
         self.attached
             .get(&lease)
             .into_iter()

@@ -140,7 +140,7 @@ impl Membership {
     }
 
     /// Takes the names and client URLs of the members that have a name in `other`.
-    pub(in crate::etcd) fn copy_attributes(&mut self, other: &Membership) {
+    fn copy_attributes(&mut self, other: &Membership) {
         for member in other.iter().filter(|member| !member.name.is_empty()) {
             self.set_attributes(member.id, member.name.clone(), member.client_urls.clone());
         }

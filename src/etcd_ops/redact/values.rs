@@ -20,7 +20,7 @@ use crate::value::codec::protobuf::{Fields, Payload, put_bytes};
 use crate::value::object::{MapMember, Node, Value};
 
 /// The byte that replaces each redacted byte.
-pub const FILL: u8 = b'x';
+const FILL: u8 = b'x';
 
 /// The replacement for a value.
 #[derive(Debug, Clone, PartialEq, Eq)]

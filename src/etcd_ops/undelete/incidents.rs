@@ -282,7 +282,7 @@ fn has_pause(history: &History<'_>, puts: &[(Revision, &[u8])]) -> bool {
 }
 
 /// Returns the time of `deletion` if its first write has set one, or else that of an earlier write.
-pub fn time_of(history: &History<'_>, deletion: &Deletion<'_>) -> Authorship {
+fn time_of(history: &History<'_>, deletion: &Deletion<'_>) -> Authorship {
     let exact_time = time_of_put(history, deletion.key(), deletion.first.revision);
     let estimate_time = || {
         history

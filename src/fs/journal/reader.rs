@@ -224,7 +224,7 @@ impl<'a> Iterator for JournalSearch<'a> {
 }
 
 /// Returns the checksum and the payload of the record at `at`, if it is complete and not empty.
-pub(super) fn read_frame(bytes: &[u8], at: usize) -> Option<(u32, &[u8])> {
+fn read_frame(bytes: &[u8], at: usize) -> Option<(u32, &[u8])> {
     let (len, rest) = bytes.get(at..)?.split_first_chunk()?;
     let (crc, rest) = rest.split_first_chunk()?;
     let payload = rest.get(..u32::from_le_bytes(*len) as usize)?;
@@ -233,7 +233,7 @@ pub(super) fn read_frame(bytes: &[u8], at: usize) -> Option<(u32, &[u8])> {
 
 /// Returns true if the invalid record at `at` is damage and not a torn write. A crash leaves a
 /// truncated record, or zeros mixed with parts of the written data, and no valid record after them.
-pub(super) fn is_damage(bytes: &[u8], at: usize) -> bool {
+fn is_damage(bytes: &[u8], at: usize) -> bool {
     if let Some((crc, payload)) = read_frame(bytes, at) {
         // Damage: a correct checksum over an unknown operation, or a complete last record with a
         // wrong checksum. A torn write would lack its end.

@@ -232,7 +232,7 @@ type Key = (Form, u64);
 
 /// The most recently listed texts.
 #[derive(Default)]
-pub struct ListingCache(Mutex<RenderedTexts>);
+struct ListingCache(Mutex<RenderedTexts>);
 
 #[derive(Default)]
 struct RenderedTexts {

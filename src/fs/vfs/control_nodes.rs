@@ -8,7 +8,7 @@ use crate::fs::overlay::Ino;
 use crate::host::sync::Mutex;
 
 /// The name of the control directory.
-pub const NAME: &[u8] = b".boltfs";
+const NAME: &[u8] = b".boltfs";
 
 pub(super) const DIR: Ino = Ino::FIRST_FIXED;
 pub(super) const PENDING: Ino = Ino(DIR.0 + 1);

@@ -250,7 +250,7 @@ impl<'a> Row<'a> {
     }
 
     /// Formats a scalar. Returns `fallback` if it is missing or empty.
-    pub fn text_or(&self, path: &str, fallback: &str) -> String {
+    fn text_or(&self, path: &str, fallback: &str) -> String {
         match self.at(path).map(|node| &node.value) {
             Some(Value::Text(text) | Value::Number(text)) if !text.is_empty() => text.to_string(),
             Some(Value::Bool(value)) => value.to_string(),
@@ -276,7 +276,7 @@ impl<'a> Row<'a> {
     }
 
     /// Formats the time since the first of these timestamps that is set.
-    pub fn first_age(&self, paths: &[&str]) -> String {
+    fn first_age(&self, paths: &[&str]) -> String {
         let time = paths.iter().find_map(|path| self.at(path)?.as_text());
         time.map_or("<unknown>".to_owned(), |time| columns::age(time, self.now))
     }
@@ -334,26 +334,26 @@ fn abbreviate(texts: &[String], count: usize) -> String {
 }
 
 /// Replaces an empty text with `<none>`.
-pub fn or_none(text: String) -> String {
+fn or_none(text: String) -> String {
     if text.is_empty() { "<none>".to_owned() } else { text }
 }
 
 /// Lists one field of each container in the pod template of a workload.
-pub fn containers(row: &Row<'_>, field: &str) -> String {
+fn containers(row: &Row<'_>, field: &str) -> String {
     let in_job_template = row.items("spec.jobTemplate.spec.template.spec.containers");
     let containers = row.items("spec.template.spec.containers").chain(in_job_template);
     join(containers.map(|container| container.text(field)), ",")
 }
 
-pub fn name(row: &Row<'_>) -> String {
+fn name(row: &Row<'_>) -> String {
     row.text("metadata.name")
 }
 
-pub fn pod(row: &Row<'_>) -> PodCells {
+fn pod(row: &Row<'_>) -> PodCells {
     columns::pod_cells(row.object, row.now)
 }
 
-pub fn readiness_gates(row: &Row<'_>) -> String {
+fn readiness_gates(row: &Row<'_>) -> String {
     let gates = row.items("spec.readinessGates");
     let passed = gates.filter(|gate| row.has_condition(&gate.text("conditionType")));
     match row.count("spec.readinessGates") {
@@ -362,7 +362,7 @@ pub fn readiness_gates(row: &Row<'_>) -> String {
     }
 }
 
-pub fn job_status(row: &Row<'_>) -> String {
+fn job_status(row: &Row<'_>) -> String {
     let first_true = |conditions: &[&'static str]| {
         conditions.iter().copied().find(|condition| row.has_condition(condition))
     };
@@ -377,7 +377,7 @@ pub fn job_status(row: &Row<'_>) -> String {
         .to_owned()
 }
 
-pub fn job_completions(row: &Row<'_>) -> String {
+fn job_completions(row: &Row<'_>) -> String {
     let succeeded = row.text_or("status.succeeded", "0");
     match (&*row.text("spec.completions"), &*row.text("spec.parallelism")) {
         ("", "" | "0" | "1") => format!("{succeeded}/1"),
@@ -386,14 +386,14 @@ pub fn job_completions(row: &Row<'_>) -> String {
     }
 }
 
-pub fn job_duration(row: &Row<'_>) -> String {
+fn job_duration(row: &Row<'_>) -> String {
     let end = row.text("status.completionTime").parse().unwrap_or(row.now);
     let start = row.at("status.startTime").and_then(Node::as_text);
     start.map(|start| columns::age(start, end)).unwrap_or_default()
 }
 
 /// Returns the addresses of the load balancers of a Service or an Ingress, sorted.
-pub fn load_balancers(row: &Row<'_>) -> Vec<String> {
+fn load_balancers(row: &Row<'_>) -> Vec<String> {
     let mut addresses: Vec<_> = row
         .items("status.loadBalancer.ingress")
         .map(|ingress| ingress.text_or("ip", &ingress.text("hostname")))
@@ -403,7 +403,7 @@ pub fn load_balancers(row: &Row<'_>) -> Vec<String> {
     addresses
 }
 
-pub fn external_ips(row: &Row<'_>) -> String {
+fn external_ips(row: &Row<'_>) -> String {
     let external = row.texts("spec.externalIPs");
     match &*row.text("spec.type") {
         "ExternalName" => row.text("spec.externalName"),
@@ -415,7 +415,7 @@ pub fn external_ips(row: &Row<'_>) -> String {
     }
 }
 
-pub fn service_ports(row: &Row<'_>) -> String {
+fn service_ports(row: &Row<'_>) -> String {
     let ports = row.items("spec.ports").map(|port| {
         let number = port.text("port");
         let protocol = port.text("protocol");
@@ -427,7 +427,7 @@ pub fn service_ports(row: &Row<'_>) -> String {
     or_none(join(ports, ","))
 }
 
-pub fn endpoints(row: &Row<'_>) -> String {
+fn endpoints(row: &Row<'_>) -> String {
     if row.count("subsets") == 0 {
         return "<none>".to_owned();
     }
@@ -459,7 +459,7 @@ fn join_host_port(ip: &str, port: &str) -> String {
     }
 }
 
-pub fn ingress_hosts(row: &Row<'_>) -> String {
+fn ingress_hosts(row: &Row<'_>) -> String {
     let hosts: Vec<_> = row
         .items("spec.rules")
         .map(|rule| rule.text("host"))
@@ -471,7 +471,7 @@ pub fn ingress_hosts(row: &Row<'_>) -> String {
     }
 }
 
-pub fn node_roles(row: &Row<'_>) -> String {
+fn node_roles(row: &Row<'_>) -> String {
     let labels = row.at("metadata.labels").and_then(Node::members);
     let roles = labels.unwrap_or_default().iter().filter_map(|label| match &*label.name {
         "kubernetes.io/role" => label.node.as_text(),
@@ -483,23 +483,23 @@ pub fn node_roles(row: &Row<'_>) -> String {
     or_none(roles.join(","))
 }
 
-pub fn node_address(row: &Row<'_>, address_type: &str) -> String {
+fn node_address(row: &Row<'_>, address_type: &str) -> String {
     let address = row.find_by_type("status.addresses", address_type);
     or_none(address.map(|address| address.text("address")).unwrap_or_default())
 }
 
-pub fn volume_status(row: &Row<'_>) -> String {
+fn volume_status(row: &Row<'_>) -> String {
     if row.is_terminating() { "Terminating".to_owned() } else { row.text("status.phase") }
 }
 
-pub fn claim_capacity(row: &Row<'_>) -> String {
+fn claim_capacity(row: &Row<'_>) -> String {
     match row.at("spec.volumeName") {
         Some(_) => row.text_or("status.capacity.storage", "0"),
         None => String::new(),
     }
 }
 
-pub fn access_modes(row: &Row<'_>, path: &str) -> String {
+fn access_modes(row: &Row<'_>, path: &str) -> String {
     const SHORT: [(&str, &str); 4] = [
         ("ReadWriteOnce", "RWO"),
         ("ReadOnlyMany", "ROX"),
@@ -511,12 +511,12 @@ pub fn access_modes(row: &Row<'_>, path: &str) -> String {
     join(short.map(|(_, short)| (*short).to_owned()), ",")
 }
 
-pub fn storage_class(row: &Row<'_>) -> String {
+fn storage_class(row: &Row<'_>) -> String {
     let annotated = row.annotation("volume.beta.kubernetes.io/storage-class");
     annotated.map_or_else(|| row.text("spec.storageClassName"), str::to_owned)
 }
 
-pub fn storage_class_name(row: &Row<'_>) -> String {
+fn storage_class_name(row: &Row<'_>) -> String {
     let name = row.text("metadata.name");
     match row.annotation("storageclass.kubernetes.io/is-default-class") {
         Some("true") => format!("{name} (default)"),
@@ -524,7 +524,7 @@ pub fn storage_class_name(row: &Row<'_>) -> String {
     }
 }
 
-pub fn event_object(row: &Row<'_>) -> String {
+fn event_object(row: &Row<'_>) -> String {
     let kind = row.text("involvedObject.kind").to_lowercase();
     match &*row.text("involvedObject.name") {
         "" => kind,
@@ -532,7 +532,7 @@ pub fn event_object(row: &Row<'_>) -> String {
     }
 }
 
-pub fn event_source(row: &Row<'_>) -> String {
+fn event_source(row: &Row<'_>) -> String {
     let component = row.text_or("source.component", &row.text("reportingComponent"));
     match &*row.text_or("source.host", &row.text("reportingInstance")) {
         "" => component,
@@ -541,7 +541,7 @@ pub fn event_source(row: &Row<'_>) -> String {
 }
 
 /// Lists the subjects of a role binding that have this kind.
-pub fn subjects(row: &Row<'_>, kind: &str) -> String {
+fn subjects(row: &Row<'_>, kind: &str) -> String {
     let names =
         row.items("subjects").filter(|subject| subject.text("kind") == kind).map(|subject| {
             match kind {
@@ -554,14 +554,14 @@ pub fn subjects(row: &Row<'_>, kind: &str) -> String {
     join(names, ", ")
 }
 
-pub fn api_service(row: &Row<'_>) -> String {
+fn api_service(row: &Row<'_>) -> String {
     match row.at("spec.service") {
         Some(_) => row.pair("spec.service", "namespace", "name"),
         None => "Local".to_owned(),
     }
 }
 
-pub fn api_service_availability(row: &Row<'_>) -> String {
+fn api_service_availability(row: &Row<'_>) -> String {
     let Some(condition) = row.find_by_type("status.conditions", "Available") else {
         return "Unknown".to_owned();
     };

@@ -359,7 +359,7 @@ pub struct ResourceConfig {
 // Maps etcd keys to the resource names that an `EncryptionConfiguration` uses.
 
 /// Returns the entry of a key file that applies to the object `plaintext` at `etcd_key`.
-pub(super) fn find_entry<'a>(
+fn find_entry<'a>(
     entries: &'a [ResourceConfig],
     etcd_key: &[u8],
     plaintext: &[u8],
@@ -400,7 +400,7 @@ fn text_member(node: &Node, name: &str) -> Option<String> {
 
 /// Returns the etcd key for which `data`, now stored at `etcd_key`, was encrypted. The metadata in
 /// the plaintext suggests that key, and the authentication tag proves it.
-pub(super) fn original_key(etcd_key: &[u8], key: &EncryptionKey, data: &[u8]) -> Option<String> {
+fn original_key(etcd_key: &[u8], key: &EncryptionKey, data: &[u8]) -> Option<String> {
     let plaintext = cipher::decrypt_unverified(key.provider, &key.secret, data)?;
     let object = apply_form::read(&plaintext)?;
     let metadata = object.get("metadata")?;
@@ -424,7 +424,7 @@ pub(super) fn original_key(etcd_key: &[u8], key: &EncryptionKey, data: &[u8]) ->
 // plaintext.
 
 /// The prefix of encrypted content in a journal.
-pub const MARK: &[u8] = b"boltfs:enc:v1:";
+const MARK: &[u8] = b"boltfs:enc:v1:";
 /// The label from which the journal key is derived.
 const PURPOSE: &[u8] = b"boltfs journal";
 

@@ -68,7 +68,7 @@ pub(super) fn listing_result(
 // Converts between our types and the kernel's.
 
 /// How long the kernel may cache a name or an attribute: for ever.
-pub(super) const FOREVER: Duration = Duration::from_secs(u32::MAX as u64);
+const FOREVER: Duration = Duration::from_secs(u32::MAX as u64);
 /// Inode numbers are never reused, so the generation is always 0.
 pub(super) const GENERATION: Generation = Generation(0);
 

@@ -477,9 +477,9 @@ impl Prefetch {
 // them, and memory grows with the listed pages, not with their files.
 
 /// The difference between the inode numbers of neighbours on a page.
-pub const STRIDE: u64 = ELEMENT_SIZE as u64;
+const STRIDE: u64 = ELEMENT_SIZE as u64;
 /// The maximum number of files in a run.
-pub const MAX_RUN_LEN: u64 = 64;
+const MAX_RUN_LEN: u64 = 64;
 /// The files of a shorter reply are not prefetched. A job has to wake the prefetch thread, and then
 /// the READ that waits for it. In a bucket of 3 keys, that takes longer than the 2 other READs.
 const MIN_FILES_IN_REPLY: u64 = 8;
@@ -550,7 +550,7 @@ pub struct Listed {
 
 impl Listed {
     /// Adds the files of one reply to a listing of `dir`, except those that were added before.
-    pub fn add_reply(&mut self, dir: Ino, files: impl Iterator<Item = Ino>) {
+    fn add_reply(&mut self, dir: Ino, files: impl Iterator<Item = Ino>) {
         if self.runs.len() >= MAX_RUNS || self.last_index > u32::MAX / 2 {
             *self = Listed::default();
         }
@@ -676,7 +676,7 @@ const PROTOCOLS: RangeInclusive<Version> = Version::new(7, 31)..=Version::new(7,
 
 /// Returns the reason why this kernel, with FUSE version `protocol`, is not verified; `None` if it
 /// is.
-pub(super) fn unverified_reason(protocol: Version) -> Option<String> {
+fn unverified_reason(protocol: Version) -> Option<String> {
     // Unlike uname(2), this file is not affected by `setarch`.
     let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     unverified_reason_for(release.trim_end(), protocol)

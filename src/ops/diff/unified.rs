@@ -286,7 +286,7 @@ type Decoder = fn(&[u8]) -> Option<Vec<FieldLine>>;
 
 /// Returns the fields that differ between the old and the new value, either of which may be
 /// missing. Returns `None` if a value cannot be decoded, or if no field shows the difference.
-pub fn diff_fields(values: [Option<&[u8]>; 2]) -> Option<Vec<Changed>> {
+fn diff_fields(values: [Option<&[u8]>; 2]) -> Option<Vec<Changed>> {
     let decoders: [Decoder; 2] = [fields, decoded_lines];
     for decode in decoders {
         // A missing value has no fields.
@@ -324,7 +324,7 @@ fn diff_field_lines(old: &[FieldLine], new: &[FieldLine]) -> Vec<Changed> {
 // Compares texts by their lines.
 
 /// How long the exact comparison of two values may take. After that it becomes coarser.
-pub const COMPARE_TIMEOUT: Duration = Duration::from_secs(3);
+const COMPARE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Compares two texts by their lines.
 pub fn compare_lines<'t>(old: &[&'t str], new: &[&'t str]) -> TextDiff<'t, 't, str> {

@@ -8,7 +8,7 @@ use super::value::{PIECE_LEN, for_each_piece};
 use crate::fs::vfs::{self, Attr, Vfs};
 
 /// A callback that takes the old and the new entry at one path.
-pub type OnDifference<'f> =
+type OnDifference<'f> =
     dyn FnMut(Option<&PathEntry>, Option<&PathEntry>) -> vfs::Result<ControlFlow<()>> + 'f;
 
 /// Returns the sequence of a bucket; `None` for an entry that has none.

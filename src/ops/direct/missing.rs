@@ -102,7 +102,7 @@ pub fn with_encoded_slashes(reading: &Reading) -> Vec<OsString> {
 
 /// Returns `typed` with each invalid name replaced by the encoded name of the key with that text.
 /// Returns `None` if all names are valid.
-pub fn escape_invalid_names(typed: &str, style: NameStyle) -> Option<String> {
+fn escape_invalid_names(typed: &str, style: NameStyle) -> Option<String> {
     let escape = |name: &str| {
         let key = name.as_bytes();
         if !key.is_empty() && key != b"." && style.decode(key, Parent::Other).is_err() {

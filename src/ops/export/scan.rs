@@ -466,7 +466,7 @@ const FILES: [&str; 11] = [
 ];
 
 /// Returns true if `name` in `directory` belongs to a version control system.
-pub fn is_vcs_dir(directory: &Path, name: &[u8]) -> bool {
+fn is_vcs_dir(directory: &Path, name: &[u8]) -> bool {
     let vcs = VCS_DIRS.iter().find(|(dir, _)| dir.as_bytes() == name);
     vcs.is_some_and(|(dir, marker)| {
         let marker_path = directory.join(dir).join(marker);
@@ -475,13 +475,13 @@ pub fn is_vcs_dir(directory: &Path, name: &[u8]) -> bool {
 }
 
 /// Returns true for a well-known top-level file, which is ignored without a note.
-pub fn is_known(name: &[u8]) -> bool {
+fn is_known(name: &[u8]) -> bool {
     FILES.iter().any(|known| known.as_bytes() == name)
 }
 
 /// Returns true if a top-level file is hidden or well-known. Any other file may be meant as a key,
 /// and is not ignored.
-pub fn is_ignored(name: &[u8]) -> bool {
+fn is_ignored(name: &[u8]) -> bool {
     name.starts_with(b".") || is_known(name)
 }
 

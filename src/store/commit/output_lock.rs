@@ -31,7 +31,7 @@ const ATTEMPTS: u32 = 10;
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 
 /// A function that returns the mount point of the mount that has claimed an output path.
-pub type HolderLookup = fn(output: &Path) -> Option<PathBuf>;
+type HolderLookup = fn(output: &Path) -> Option<PathBuf>;
 
 static HOLDER_LOOKUP: OnceLock<HolderLookup> = OnceLock::new();
 

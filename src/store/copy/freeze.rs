@@ -47,7 +47,7 @@ pub(super) enum Paused {
 }
 
 /// Reads the meta pages of the database.
-pub(super) type ReadMetas<'a> = dyn Fn() -> Result<RawMetas, Error> + 'a;
+type ReadMetas<'a> = dyn Fn() -> Result<RawMetas, Error> + 'a;
 
 impl Holders {
     /// Finds the holders of the lock of `file`. boltfs mounts are left out: they write only when

@@ -245,7 +245,7 @@ impl<R: BufRead> Zstd<R> {
 
     /// Reads the header of the next frame. Returns the size of its content, which is 0 if the
     /// header omits it, or `None` at the end of the file.
-    pub fn start_frame(&mut self) -> io::Result<Option<u64>> {
+    fn start_frame(&mut self) -> io::Result<Option<u64>> {
         while !self.source.fill_buf()?.is_empty() {
             match self.frame.reset(&mut self.source) {
                 Ok(()) => {
@@ -323,7 +323,7 @@ impl<R: BufRead> Read for Zstd<R> {
 // Walks the files of an archive, and reads each to its end, so that its checksum is verified.
 
 /// The most bytes that an archive may unpack to.
-pub const LIMIT: u64 = LIMIT_GIB << 30;
+const LIMIT: u64 = LIMIT_GIB << 30;
 /// The size of a tar header, in bytes.
 const TAR_HEADER: u64 = 512;
 /// The position of the magic number in a tar header.
@@ -335,7 +335,7 @@ const BUFFER_LEN: usize = 128 << 10;
 const MAX_TAR_HEADERS: u64 = 16 << 20;
 
 /// A regular file in an archive.
-pub struct ArchiveFile<'a> {
+struct ArchiveFile<'a> {
     /// The path in the archive; empty for the only file of a gzip or Zstandard stream.
     pub name: String,
     /// A lower bound of the size in bytes, at most [`LIMIT`].
@@ -476,7 +476,7 @@ impl<'f> Archive<'f> {
 }
 
 /// Returns true for a name such as `member/wal/0000000000000000-0000000000000000.wal`.
-pub fn is_wal_segment(name: &str) -> bool {
+fn is_wal_segment(name: &str) -> bool {
     let file = name.rsplit('/').next().unwrap_or_default();
     file.strip_suffix(".wal")
         .and_then(|stem| stem.split_once('-'))
@@ -485,7 +485,7 @@ pub fn is_wal_segment(name: &str) -> bool {
 
 /// Returns the bytes in use of the database that starts with `head`, which is 0 if its meta pages
 /// are damaged. Returns `None` for another kind of file.
-pub fn database_size(head: &[u8]) -> Option<u64> {
+fn database_size(head: &[u8]) -> Option<u64> {
     match Metas::find(head) {
         Ok(metas) => {
             let current = metas.current().and_then(|slot| metas.get(slot));

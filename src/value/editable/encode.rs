@@ -623,7 +623,7 @@ fn put_json_scalar(out: &mut Vec<u8>, node: &Node) {
 
 /// The version of MessagePack that the reader of a value knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Dialect {
+enum Dialect {
     /// Without `str8` and `bin`, as HashiCorp's codec writes it.
     Old,
     New,
@@ -649,15 +649,15 @@ fn is_str8(item: &[u8]) -> bool {
     item.first() == Some(&Marker::Str8.to_u8())
 }
 
-pub fn put_array_header(out: &mut Vec<u8>, len: usize) {
+fn put_array_header(out: &mut Vec<u8>, len: usize) {
     let _ = encode::write_array_len(out, len as u32);
 }
 
-pub fn put_map_header(out: &mut Vec<u8>, len: usize) {
+fn put_map_header(out: &mut Vec<u8>, len: usize) {
     let _ = encode::write_map_len(out, len as u32);
 }
 
-pub fn put_string(out: &mut Vec<u8>, bytes: &[u8], dialect: Dialect) {
+fn put_string(out: &mut Vec<u8>, bytes: &[u8], dialect: Dialect) {
     if dialect == Dialect::Old
         && let Ok(len @ 32..) = u8::try_from(bytes.len())
     {
@@ -668,18 +668,18 @@ pub fn put_string(out: &mut Vec<u8>, bytes: &[u8], dialect: Dialect) {
     out.extend(bytes);
 }
 
-pub fn put_bin(out: &mut Vec<u8>, bytes: &[u8]) {
+fn put_bin(out: &mut Vec<u8>, bytes: &[u8]) {
     let _ = encode::write_bin(out, bytes);
 }
 
-pub fn put_extension(out: &mut Vec<u8>, kind: i8, data: &[u8]) {
+fn put_extension(out: &mut Vec<u8>, kind: i8, data: &[u8]) {
     let _ = encode::write_ext_meta(out, data.len() as u32, kind);
     out.extend(data);
 }
 
 /// Appends an integer between `i64::MIN` and `u64::MAX`. If the replaced item `stored` has a
 /// signed type, a signed type is used again, provided that the number fits.
-pub fn put_integer(out: &mut Vec<u8>, number: i128, stored: &[u8]) {
+fn put_integer(out: &mut Vec<u8>, number: i128, stored: &[u8]) {
     use Marker::{FixNeg, I8, I16, I32, I64, U8, U16, U32, U64};
     let bytes = number.to_be_bytes();
     let low_bytes = |width: usize| &bytes[bytes.len() - width..];

@@ -298,7 +298,7 @@ impl<W: Write> Listing<'_, W> {
 // Selects the keys whose changes `boltfs etcd log` lists.
 
 /// Key prefixes and kubectl-style names, limited to a namespace.
-pub struct LogSelection<'a> {
+struct LogSelection<'a> {
     prefixes: &'a [OsString],
     objects: Vec<ResourceSelector<'a>>,
     namespace: Option<&'a str>,
@@ -361,7 +361,7 @@ impl<'a> LogSelection<'a> {
 // Formats one change for `boltfs etcd log`: as a line, as a diff, or as JSON.
 
 /// One listed change.
-pub struct ListedChange<'a> {
+struct ListedChange<'a> {
     /// The revision and the tombstone mark.
     pub record: RecordKey,
     /// The key and the value.
@@ -434,7 +434,7 @@ impl ListedChange<'_> {
 
     /// Prints the diff from `before`, which is `None` if the previous value is unknown. Ciphertext
     /// that `keys` cannot decrypt is described in one line.
-    pub fn print_patch(
+    fn print_patch(
         &self,
         out: &mut dyn Write,
         before: Option<&[u8]>,

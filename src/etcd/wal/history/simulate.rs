@@ -385,7 +385,7 @@ fn deletion_result<'a>(key: &'a [u8], before: KeyState<'a>) -> (KeyState<'a>, Po
 
 /// The states of all keys.
 #[derive(Default)]
-pub struct KeyStates<'a> {
+struct KeyStates<'a> {
     /// Keys that no request has named yet may exist.
     pub has_older_keys: bool,
     /// The keys that a request may have put, and that may still exist.
@@ -422,7 +422,7 @@ impl<'a> KeyStates<'a> {
     }
 
     /// Returns the keys in `range` that may exist, except older keys that no request has named.
-    pub fn in_range(&self, range: KeyRange<'a>) -> impl Iterator<Item = &'a [u8]> + '_ {
+    fn in_range(&self, range: KeyRange<'a>) -> impl Iterator<Item = &'a [u8]> + '_ {
         self.live.range(range.key..).map(|(&key, _)| key).take_while(move |key| range.contains(key))
     }
 

@@ -79,7 +79,7 @@ impl Pending<'_> {
     }
 
     /// Returns the old path of a moved bucket, formatted like [`shown_path`](Self::shown_path).
-    pub fn shown_from(&self) -> Option<String> {
+    fn shown_from(&self) -> Option<String> {
         let from = self.from.as_ref()?;
         Some(format!("{}/", naming::shown_path(from, self.view)))
     }
@@ -97,7 +97,7 @@ impl Pending<'_> {
     }
 
     /// Returns the short form of each warning.
-    pub fn short_warnings(&self) -> Vec<String> {
+    fn short_warnings(&self) -> Vec<String> {
         self.warnings.iter().map(|warning| warning.short().into()).collect()
     }
 
