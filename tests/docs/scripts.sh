@@ -1,3 +1,0 @@
-# The hidden steps of docs/scripts.md.
-
-. "$repository/tests/docs/guide.sh"
