@@ -1,14 +1,7 @@
-//! Tests of boltfs on etcd's databases and data directories, verified by a real etcd.
+//! Tests of etcd's formats, and of its keys as a tree, verified by a real etcd.
 
-mod api;
-mod apiserver;
-mod check;
-mod commands;
-mod datadir;
+pub mod check;
 mod mvcc;
-mod repair;
-mod salvage;
 pub mod support;
 mod tree;
-mod undelete;
-mod wal;
+pub mod wal;

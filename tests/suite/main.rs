@@ -7,9 +7,13 @@ mod cli;
 #[path = "../common/mod.rs"]
 mod common;
 #[cfg(feature = "mount")]
+mod datadir;
+#[cfg(feature = "mount")]
 mod docs;
 #[cfg(feature = "mount")]
 mod etcd;
+#[cfg(feature = "mount")]
+mod etcd_ops;
 #[cfg(feature = "mount")]
 mod fs;
 #[cfg(feature = "mount")]

@@ -1,6 +1,6 @@
 //! Runs the runbooks of docs/etcd-recovery.md. A real etcd starts from each result.
 //!
-//! tests/suite/etcd/datadir runs the same commands on live clusters, and adds the other members.
+//! tests/suite/datadir runs the same commands on live clusters, and adds the other members.
 
 use super::transcript::transcripts;
 

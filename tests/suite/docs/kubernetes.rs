@@ -6,7 +6,7 @@ use crate::common::case::Case;
 
 transcripts! {
     page: "docs/kubernetes.md",
-    // tests/suite/etcd/apiserver/recipes.rs runs these with kubectl and kube-apiserver.
+    // tests/suite/etcd_ops/apiserver/recipes.rs runs these with kubectl and kube-apiserver.
     not_run: ["boltfs etcd get s.db --revision N", "boltfs etcd shell db -- kubectl", "boltfs etcd get db --namespace shop | kubectl"],
     #[test]
     #[ignore = "slow: scripts/test --all"]

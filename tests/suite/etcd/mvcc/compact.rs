@@ -11,11 +11,11 @@ use crate::common::etcd::restore;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{free_url, run};
 use crate::common::{Etcd, Rng, TempDir};
-use crate::etcd::commands::status_and_get::run_etcd_command;
 use crate::etcd::support::keys::{
     indexed_keys, open, save_snapshot, send_random_changes, served_keys_at, served_revision,
     served_state, start_restored, unpack,
 };
+use crate::etcd_ops::commands::status_and_get::run_etcd_command;
 
 // Proves K5.
 #[test]
