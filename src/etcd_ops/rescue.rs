@@ -17,7 +17,7 @@ use crate::host::file::resolve;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::ops::snapshot::Output;
-use crate::store::copy::NewFileOption;
+use crate::store::copy::option::NewFileOption;
 use crate::store::copy::rescue::directory::{Entry, EntryKind, is_missing_or_denied};
 use crate::store::copy::rescue::{self, FileKind, Loss};
 use crate::store::database::advice::for_path_error;

@@ -10,6 +10,7 @@ mod freeze;
 pub mod in_use;
 pub mod limits;
 mod mirror;
+pub mod option;
 mod original;
 mod remote;
 pub(super) mod replaced;
@@ -40,30 +41,8 @@ use crate::host::terminal::progress::{Phase, ProgressReporter};
 use crate::host::text::plural;
 use crate::host::text::quote::Quotable;
 use early::EarlyCopy;
+use option::NewFileOption;
 use replaced::invalidate_replaced;
-
-/// An option that names a file to create.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum NewFileOption {
-    /// `--backup`
-    Backup,
-    /// `--output`
-    Output,
-    /// `--report`
-    Report,
-    /// The output of `snapshot --rescue`, which has the format of its source.
-    Rescue,
-}
-
-impl std::fmt::Display for NewFileOption {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            NewFileOption::Backup => "backup",
-            NewFileOption::Output | NewFileOption::Rescue => "output",
-            NewFileOption::Report => "report",
-        })
-    }
-}
 
 /// Returns a function that turns an I/O error into "could not DOING, and nothing was committed".
 fn cannot(doing: &str) -> impl Fn(io::Error) -> CommitError + use<> {

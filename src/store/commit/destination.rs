@@ -10,7 +10,7 @@ use crate::host::file::resolve;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
-use crate::store::copy::NewFileOption;
+use crate::store::copy::option::NewFileOption;
 use crate::store::database::archive::has_archive_name;
 use crate::store::database::directory::verify_writable;
 use crate::store::recovery::command::{RECOVER, recover_command};
