@@ -1,5 +1,5 @@
-//! The layout is the architecture: imports run downward from module to module, and no files of
-//! `src` import each other in a cycle.
+//! The layout is the architecture: imports run downward from module to module. Neither the files
+//! of `src` nor the children of a module import each other in a cycle.
 //!
 //! The sources are parsed, and each path in them is followed to the file that defines what it
 //! names: a re-export leads on to the file behind it. Test modules do not count.
@@ -23,6 +23,9 @@ const LAYERS: [&str; 13] = [
 
 /// Segments of a path, from the root of the crate.
 type Module = Vec<String>;
+
+/// The files or children that each file or child imports from.
+type Imports<'a> = BTreeMap<&'a str, BTreeSet<&'a str>>;
 
 /// One file of `src`.
 struct Source {
@@ -107,7 +110,7 @@ impl Crate {
     }
 
     /// Returns the files that each file imports from.
-    fn imports(&self) -> BTreeMap<&str, BTreeSet<&str>> {
+    fn imports(&self) -> Imports<'_> {
         let imports = self.0.values().map(|source| {
             let named = source.paths.iter().filter_map(|path| self.definition(path));
             let others = named.map(|of| &*of.file).filter(|&file| file != source.file);
@@ -319,36 +322,67 @@ fn imports_run_downward() {
 
 #[test]
 fn no_files_import_each_other_in_a_cycle() {
-    let sources = &*SOURCES;
-    let imports = sources.imports();
-    let reach = |from: &str| {
-        let mut seen = BTreeSet::new();
-        let mut next = vec![from];
-        while let Some(file) = next.pop() {
-            for &import in imports.get(file).into_iter().flatten() {
-                if seen.insert(import) {
-                    next.push(import);
-                }
+    assert_no_cycles(&SOURCES.imports());
+}
+
+/// The imports from one child of a module to another that close a cycle, each with its reason.
+const MUTUAL_IMPORTS: [(&str, &str, &str); 7] = [
+    ("host/mount", "host/file", "a mount point is a path, and a file's lock can belong to a mount"),
+    ("host/process", "host/mount", "a daemon is known by its mount, and a mount by its daemon"),
+    ("host/terminal", "host/failure", "a failure holds a message, and printing can fail"),
+    ("k8s/scalar", "k8s/format", "the encoders take scalars, which follow YAML's rules"),
+    ("value/decoded", "value/format", "the ranking of formats runs the parsers of the decoders"),
+    ("value/gob", "value/decoded", "gob's one parser keeps the size limit of decoded text"),
+    ("value/gob", "value/editable", "gob's one parser keeps the limits and times of editable JSON"),
+];
+
+/// Returns the child of a module that has `file`, such as `store/undo` for `store/undo/plan.rs`.
+/// The module's own file is in no child: it declares them all, and has the types that they share.
+fn child_of(file: &str) -> Option<&str> {
+    let (module, below) = file.split_once('/')?;
+    Some(&file[..module.len() + 1 + top_module(below).len()])
+}
+
+#[test]
+fn no_children_of_a_module_import_each_other_in_a_cycle() {
+    let mut imports = Imports::new();
+    for (file, imported) in SOURCES.imports() {
+        let Some(child) = child_of(file) else { continue };
+        let others = imported.into_iter().filter_map(child_of).filter(|&other| other != child);
+        imports.entry(child).or_default().extend(others);
+    }
+    for (from, to, reason) in MUTUAL_IMPORTS {
+        let closes_cycle = imports[from].contains(to) && reachable(&imports, to).contains(from);
+        assert!(closes_cycle, "remove this pair from the list: {from} -> {to} ({reason})");
+    }
+    for (from, to, _) in MUTUAL_IMPORTS {
+        imports.entry(from).or_default().remove(to);
+    }
+    assert_no_cycles(&imports);
+}
+
+/// Returns everything that `from` imports, directly or not.
+fn reachable<'a>(imports: &Imports<'a>, from: &str) -> BTreeSet<&'a str> {
+    let mut seen = BTreeSet::new();
+    let mut next = vec![from];
+    while let Some(name) = next.pop() {
+        for &import in imports.get(name).into_iter().flatten() {
+            if seen.insert(import) {
+                next.push(import);
             }
         }
-        seen
-    };
-    let reached: BTreeMap<&str, _> = imports.keys().map(|&file| (file, reach(file))).collect();
-    let cycles: BTreeSet<Vec<&str>> = reached
-        .iter()
-        .map(|(&file, from)| {
-            let back = from.iter().filter(|other| reached[**other].contains(file));
-            back.copied().collect::<Vec<_>>()
-        })
-        .filter(|cycle| cycle.len() > 1)
-        .collect();
-    let report = cycles.iter().map(|cycle| {
-        let edges = cycle.iter().flat_map(|file| {
-            let inside = imports[file].iter().filter(|other| cycle.contains(other));
-            inside.map(move |other| format!("    {file} -> {other}"))
-        });
-        format!("{} files:\n{}", cycle.len(), edges.collect::<Vec<_>>().join("\n"))
-    });
-    let report: Vec<_> = report.collect();
-    assert!(report.is_empty(), "files that import each other:\n{}", report.join("\n"));
+    }
+    seen
+}
+
+#[track_caller]
+fn assert_no_cycles(imports: &Imports<'_>) {
+    let reached: Imports<'_> =
+        imports.keys().map(|&name| (name, reachable(imports, name))).collect();
+    let mut in_cycles = Vec::new();
+    for (from, imported) in imports {
+        let leads_back = |to: &&&str| reached.get(**to).is_some_and(|names| names.contains(from));
+        in_cycles.extend(imported.iter().filter(leads_back).map(|to| format!("{from} -> {to}")));
+    }
+    assert!(in_cycles.is_empty(), "these imports form cycles:\n{}", in_cycles.join("\n"));
 }

@@ -4,6 +4,7 @@ mod architecture;
 mod contents;
 mod environment;
 mod messages;
+mod named_paths;
 mod paths;
 mod semantics;
 mod sources;
