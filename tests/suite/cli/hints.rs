@@ -1,5 +1,5 @@
 //! Hints whose commands write are run as printed, and bbolt judges the result. These are the hints
-//! that no test of their own subject runs; `etcd::repair::accidents::hints` has those for etcd.
+//! that no test of their own subject runs; `etcd_ops::repair::accidents::hints` has those for etcd.
 
 use crate::common::case::Case;
 use crate::common::oracle::Oracle;

@@ -43,7 +43,7 @@ const DIFFERENCES: &[Difference] = &[
     ("put and mv create the directories of an etcd key, which are only a prefix", |t| {
         t.agrees_after_mkdir
     }),
-    // etcdctl judges the result, in `etcd::commands::literal_keys`.
+    // etcdctl judges the result, in `etcd_ops::commands::literal_keys`.
     ("put creates an etcd key at a prefix or below a key, where no file can be", |t| {
         t.line.command == "put"
             && t.ours.status == 0

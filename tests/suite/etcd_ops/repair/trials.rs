@@ -1,7 +1,7 @@
 //! Each kind of damage, and random power failures, on directories with Kubernetes' write pattern.
 //!
 //! For a longer run with other loads and other damage:
-//! `LIVE=1 BOLTFS_SEED=random BOLTFS_CASES=10 scripts/test --all --test suite etcd::repair::trials`.
+//! `LIVE=1 BOLTFS_SEED=random BOLTFS_CASES=10 scripts/test --all --test suite etcd_ops::repair::trials`.
 
 use std::fs;
 use std::path::PathBuf;
