@@ -11,7 +11,7 @@ use crate::value::object::{MapMember, Node, Value};
 
 /// The largest integer up to which a double holds every integer.
 pub const MAX_SAFE_INTEGER: u128 = 1 << 53;
-/// The largest number of fields and items in a value. Each takes some 200 bytes of memory.
+/// A value is shown only if it has fewer fields and items. Each takes some 200 bytes of memory.
 pub const MAX_PARTS: usize = 250_000;
 /// The longest JSON that is shown or encoded, in bytes.
 pub const MAX_TEXT: usize = 32 << 20;
