@@ -22,7 +22,8 @@ use crate::host::terminal::progress::ProgressReporter;
 ///
 /// Example: etcd restarts under the alarm, gets 30 puts, and raises the alarm again. An operator
 /// then compacts at revision 80. If the replay has reached revision 80 without those puts, etcd has
-/// refused them. That conclusion is wrong if the operator has kept more than 30 revisions.
+/// refused them. That conclusion is wrong if the operator has kept more than 30 revisions. Unless a
+/// page has those puts, the repair then loses them without a report, also with `--keep-later`.
 pub fn unproved_disarms(
     recovered: &Recovered,
     files: &DirectoryFiles,
