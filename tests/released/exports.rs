@@ -109,7 +109,7 @@ fn an_export_of_0_5_0_encodes_its_json_again() {
 
 #[test]
 fn an_export_of_0_6_0_or_later_is_applied() {
-    for version in ["0.6.0", "0.7.0", "0.8.0", "0.9.0", "1.0.0", "1.1.0"] {
+    for version in ["0.6.0", "0.7.0", "0.8.0", "0.9.0", "1.0.0", "1.1.0", "1.2.0"] {
         assert_commits_the_edits_of(version, &export_of(version), "boltfs apply out");
     }
 }

@@ -38,6 +38,7 @@ fn the_options_of_every_release_are_accepted() {
         include_str!("0.9.0/flags.txt"),
         include_str!("1.0.0/flags.txt"),
         include_str!("1.1.0/flags.txt"),
+        include_str!("1.2.0/flags.txt"),
     ];
     assert_eq!(rejected_flags(&releases.concat()), [""; 0]);
 }

@@ -65,3 +65,8 @@ fn the_json_keys_of_1_0_0_are_printed() {
 fn the_json_keys_of_1_1_0_are_printed() {
     assert_keys_are_printed("1.1.0", include_str!("1.1.0/json-keys.txt"));
 }
+
+#[test]
+fn the_json_keys_of_1_2_0_are_printed() {
+    assert_keys_are_printed("1.2.0", include_str!("1.2.0/json-keys.txt"));
+}

@@ -1,4 +1,4 @@
-//! A program that uses the library as it was released up to 1.1.0: every public item, every field,
+//! A program that uses the library as it was released up to 1.2.0: every public item, every field,
 //! every variant. It must compile with each later version, and get the same results.
 
 mod errors;

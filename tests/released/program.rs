@@ -16,6 +16,7 @@
 //! | 70aef49 | 0.9.0 | `0.9.0`: the same |
 //! | c079a46 | 1.0.0 | `1.0.0`: the same |
 //! | a8daf05 | 1.1.0 | `1.1.0`: the same |
+//! | f790b5a | 1.2.0 | `1.2.0`: the same, and a rescue copy |
 
 // Quick tier: needs bbolt.
 mod dumps;
@@ -30,6 +31,8 @@ mod journals;
 mod json_keys;
 #[cfg(feature = "mount")]
 mod renderings;
+// Quick tier: needs bbolt.
+mod rescue_copies;
 
 use crate::common::case::Case;
 use crate::common::fs::value;
