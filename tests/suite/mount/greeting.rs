@@ -81,3 +81,24 @@ fn only_values_that_would_become_json_get_the_hint_on_values() {
         case.sh_ok("boltfs umount mnt");
     }
 }
+
+/// The note must come exactly if a search for the stored bytes would find nothing.
+#[test]
+fn only_json_that_is_shown_indented_gets_the_note_on_it() {
+    for (stored, options, has_note) in [
+        (r#"{"admin":true}"#, "", true),
+        (r#"{"admin":true}"#, "-r", true),
+        (r#"{"admin": true, "id": 1}"#, "", true),
+        (r#"{"admin":true}"#, "--raw", false),
+        ("{\n    \"admin\": true\n}", "", false),
+        ("admin", "", false),
+    ] {
+        let case = with_key("users/alice");
+        case.sh_ok(&format!("printf %s '{stored}' | boltfs put --raw db users/alice"));
+        let lines = greeting(&case, options);
+        let notes = lines.iter().filter(|line| line.contains("indented")).count();
+        assert_eq!(notes, usize::from(has_note), "{stored} {options}: {lines:?}");
+        let shown = case.sh_ok("cat mnt/users/alice; boltfs umount mnt").text();
+        assert_eq!(shown != stored, has_note, "{shown}");
+    }
+}
