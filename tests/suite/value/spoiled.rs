@@ -58,6 +58,21 @@ fn any_compressor_may_replace_a_compressed_value() {
 
 // Proves V1102.
 #[test]
+fn a_record_over_a_compressed_one_is_only_risky_in_a_bucket_with_uncompressed_records() {
+    let lines = r#"for record in '\x0a\x05alice\x10\x07' '\x81\xa4name\xa5alice'; do
+            printf "$record" >plain
+            gzip <plain >packed
+            store carts/large <packed; store carts/small <packed
+            refused boltfs put db carts/large plain
+            store carts/small <plain
+            boltfs put --dry-run db carts/large plain 2>msgs; grep 'warning: .*compressed' msgs
+            head -c 20 packed | refused boltfs put db carts/large
+        done"#;
+    run(Case::new(), lines);
+}
+
+// Proves V1102.
+#[test]
 fn plain_text_over_a_compressed_value_is_only_risky_in_a_bucket_with_text() {
     let lines = r#"seq 300 | gzip | store carts/large
         : | store carts/empty
