@@ -62,6 +62,8 @@ impl Accident {
         for step in report.lines().filter_map(|line| line.strip_prefix("hint: ")) {
             if step.contains("still exists, stop etcd there") {
                 // The machine is gone.
+            } else if step.contains("if etcd uses another data directory") {
+                // etcd is started on `directory`.
             } else if let Some((_, arguments)) = step.split_once(": etcdctl ") {
                 let etcd: &Etcd = running.as_ref().expect("etcd runs");
                 etcd.ask(&arguments.split(' ').collect::<Vec<_>>());

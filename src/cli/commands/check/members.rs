@@ -31,6 +31,10 @@ use crate::k8s::encryption::EncryptionKeys;
 use crate::open;
 use crate::store::database::read_errors;
 
+/// The advice for members whose WALs lie elsewhere. `--wal-dir` names only one WAL.
+const PUT_WALS_IN_PLACE: &str =
+    "copy each member's WAL to member/wal in its directory, or link it there";
+
 /// Checks and compares the data directories `paths`, and prints the member to continue with.
 /// Returns the exit status.
 ///
@@ -45,7 +49,7 @@ pub fn run(
     if options.wal.dir.is_some() {
         return Err(Failure::new(
             "--wal-dir names the WAL of one member, but several directories were given",
-            "copy each member's WAL to member/wal in its directory, or link it there",
+            PUT_WALS_IN_PLACE,
         ));
     }
     let report = ClusterVerdict::examine(paths, options, keys)?;
@@ -144,7 +148,7 @@ fn report_message(report: &ClusterVerdict<'_>) -> Message {
 
 /// Returns the verdict on the members, with the next steps.
 fn advice(report: &ClusterVerdict<'_>) -> Message {
-    let advice = match report.outcome() {
+    let mut advice = match report.outcome() {
         ClusterOutcome::MayBeRunning => advice_while_running(report),
         ClusterOutcome::NoRaftIndex => Message::outcome("no directory has a readable raft index")
             .with(Note::hint("run `boltfs check` on each alone")),
@@ -154,6 +158,13 @@ fn advice(report: &ClusterVerdict<'_>) -> Message {
         }
         ClusterOutcome::Repair { choice, repair } => advice_on_repair(report, choice, repair),
     };
+    let mut damaged = report.directories.iter().filter_map(MemberDirectory::damaged);
+    if damaged.any(|directory| directory.plan.lacks_wal_directory()) {
+        // Without their WALs, healthy members look as if they needed a forced repair.
+        let details = advice.notes.iter().take_while(|note| note.kind == NoteKind::Detail);
+        let text = format!("if etcd runs with --wal-dir, {PUT_WALS_IN_PLACE}, and check again");
+        advice.notes.insert(details.count(), Note::hint(text));
+    }
     let advice =
         advice.with_all(report.sides().flat_map(|(choice, _)| describe_findings(report, choice)));
     // Several sides can have the same members.

@@ -309,21 +309,37 @@ fn a_clone_is_warned_against_stopping_the_cluster_of_its_source() {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_printed_way_back_ends_the_outage_after_a_wrong_member_add() {
-    let case = grown_cluster("2-voter");
-    let url = free_url();
-    let report = case.sh_ok(&format!("boltfs etcd restore m0 m0 --peer-url {url}")).stderr;
-    let start = || Etcd::start_existing(&case.join("m0"), "m0", &url);
-    let etcd = start();
-    let keys = etcd.everything();
-    etcd.add_member("deleted", &free_url(), &[]);
-    etcd.stop();
+    for has_wal_dir in [false, true] {
+        let case = grown_cluster("2-voter");
+        let url = free_url();
+        let wal_dir = format!("--wal-dir={}", case.join("wal").display());
+        let mut restore = format!("boltfs etcd restore m0 m0 --peer-url {url}");
+        let mut flags = Vec::new();
+        if has_wal_dir {
+            case.sh_ok("mv m0/member/wal wal");
+            restore += " --wal-dir wal";
+            flags.push(&*wal_dir);
+        }
+        let report = case.sh_ok(&restore).stderr;
+        let start = || Etcd::start_existing_with(&case.join("m0"), "m0", &url, &flags);
+        let etcd = start();
+        let keys = etcd.everything();
+        etcd.add_member("deleted", &free_url(), &[]);
+        etcd.stop();
 
-    let detail = report.lines().find(|line| line.contains("if that member cannot start"));
-    let way_back = detail.and_then(|detail| detail.split('`').nth(1)).expect(&report);
-    case.sh_ok(&way_back.replace("DIR", "m0"));
-    let etcd = start();
-    assert!(etcd.everything() == keys);
-    etcd.ask(&["put", "/after", "1"]);
+        if has_wal_dir {
+            // The refusal is about the other member, but its later hints would give up the WAL.
+            let refusal = case.sh_ok("not boltfs repair m0").stderr;
+            let first_hint = refusal.lines().find(|line| line.starts_with("hint:"));
+            assert_contains(first_hint.expect(&refusal), "if etcd runs with --wal-dir");
+        }
+        let detail = report.lines().find(|line| line.contains("if that member cannot start"));
+        let way_back = detail.and_then(|detail| detail.split('`').nth(1)).expect(&report);
+        case.sh_ok(&way_back.replace(" DIR", " m0"));
+        let etcd = start();
+        assert!(etcd.everything() == keys);
+        etcd.ask(&["put", "/after", "1"]);
+    }
 }
 
 // Proves K722.

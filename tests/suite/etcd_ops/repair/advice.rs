@@ -12,5 +12,6 @@ mod outlook;
 mod quorum;
 mod report;
 mod survivors;
+mod wal_dir;
 
 use super::printed_command;

@@ -104,3 +104,19 @@ fn an_output_at_the_old_path_is_not_moved() {
     assert_contains(&report, "start etcd with its usual flags");
     assert!(!report.contains(LINK_STEP) && !report.contains("first move"), "{report}");
 }
+
+#[test]
+fn etcd_serves_a_restore_into_a_new_directory_after_the_printed_step() {
+    let dirs = DataDirs::stopped_after(&[], |etcd| fill(&Gateway::new(etcd), 0..5));
+    let truth = dirs.keys_served("d").len();
+    dirs.sh("cp -a --sparse=always d backup; rm -r d/member");
+
+    let report = dirs.sh("boltfs etcd restore backup new");
+    let new = between(&report, "away, and put ", " at its path").expect(&report);
+    assert!(report.find(" at its path") < report.find("start etcd"), "{report}");
+    dirs.sh(&format!("mv -T d d.away; mv -T {new} d"));
+    assert_eq!(dirs.keys_served("d").len(), truth);
+
+    // A directory with a `member` has been etcd's.
+    assert!(!dirs.sh("boltfs etcd restore backup d").contains(" at its path"));
+}
