@@ -385,7 +385,8 @@ fn parse_inlines(text: &str) -> Vec<Inline> {
                 continue;
             }
             "*" => parts.push(italic(inner)),
-            _ => parts.push(bold(inner)),
+            // Code inside strong words is bold already.
+            _ => parts.push(bold(inner.replace('`', ""))),
         }
         rest = after;
     }

@@ -143,7 +143,6 @@ fn the_man_page_has_its_sections_and_examples() {
 #[ignore = "slow: scripts/test --all"]
 fn the_semantics_page_has_every_statement() {
     let text = &PAGES["boltfs-semantics.7"];
-    assert!(text.contains("10. A mount is as private"), "the main guarantees are missing");
     let semantics = concat!(
         include_str!("../../../../docs/reference/semantics.md"),
         include_str!("../../../../docs/reference/keys.md"),
@@ -159,6 +158,8 @@ fn the_semantics_page_has_every_statement() {
     // man(1) pads, breaks and hyphenates lines.
     let letters = |text: &str| text.replace(|c: char| !c.is_ascii_alphanumeric(), "");
     let page = letters(text);
+    assert!(page.contains(&letters("10. A mount is as private")), "no main guarantees");
+    assert!(!text.contains('`'), "the page has Markdown: {text}");
     for title in titles {
         assert!(page.contains(&letters(title)), "no {title} in {text}");
     }
