@@ -21,6 +21,8 @@ transcripts! {
     #[test]
     numbers: "Numbers",
     #[test]
+    keys_that_are_times: "Keys that are times",
+    #[test]
     add_a_record: "Add a record",
     // Quick tier: needs bbolt, fuse, jq.
     #[test]

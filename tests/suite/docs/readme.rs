@@ -15,6 +15,8 @@ transcripts! {
     #[test]
     the_first_screen: "",
     #[test]
+    your_own_file: "Your own file",
+    #[test]
     #[ignore = "slow: scripts/test --all"]
     etcd_and_kubernetes: "etcd and Kubernetes",
 }

@@ -6,6 +6,8 @@ transcripts! {
     page: "docs/troubleshooting.md",
     not_run: [],
     #[test]
+    silent_surprises: "Silent surprises",
+    #[test]
     a_lost_freelist: "Errors of bbolt",
     #[test]
     #[ignore = "slow: scripts/test --all"]
