@@ -10,7 +10,7 @@ use crate::cli::mount_settings::Process;
 use crate::host::failure::Result;
 
 /// Returns `None`: this build has no mount subprocesses or helpers.
-fn run_special(_name: &OsStr, _args: &[OsString]) -> Option<u8> {
+pub fn run_special(_name: &OsStr, _args: &[OsString]) -> Option<u8> {
     None
 }
 
@@ -18,7 +18,7 @@ fn run_special(_name: &OsStr, _args: &[OsString]) -> Option<u8> {
 ///
 /// # Errors
 /// There is no command.
-fn mount(cli: Cli, _args: &[OsString], _process: Process) -> Result<u8> {
+pub fn mount(cli: Cli, _args: &[OsString], _process: Process) -> Result<u8> {
     match request(&cli) {
         Some(request) => Ok(run(&request)),
         None => Err(cannot_mount()),
