@@ -31,9 +31,9 @@ use crate::k8s::encryption::EncryptionKeys;
 use crate::open;
 use crate::store::database::read_errors;
 
-/// The advice for members whose WALs lie elsewhere. `--wal-dir` names only one WAL.
-const PUT_WALS_IN_PLACE: &str =
-    "copy each member's WAL to member/wal in its directory, or link it there";
+/// The advice for members whose WALs lie elsewhere. `--wal-dir` names only one WAL. A copy would
+/// not do: a repair would replace the copy, and etcd would replay the original over the result.
+const LINK_WALS: &str = "make member/wal in each directory a link to that member's WAL directory";
 
 /// Checks and compares the data directories `paths`, and prints the member to continue with.
 /// Returns the exit status.
@@ -49,7 +49,7 @@ pub fn run(
     if options.wal.dir.is_some() {
         return Err(Failure::new(
             "--wal-dir names the WAL of one member, but several directories were given",
-            PUT_WALS_IN_PLACE,
+            LINK_WALS,
         ));
     }
     let report = ClusterVerdict::examine(paths, options, keys)?;
@@ -162,7 +162,7 @@ fn advice(report: &ClusterVerdict<'_>) -> Message {
     if damaged.any(|directory| directory.plan.lacks_wal_directory()) {
         // Without their WALs, healthy members look as if they needed a forced repair.
         let details = advice.notes.iter().take_while(|note| note.kind == NoteKind::Detail);
-        let text = format!("if etcd runs with --wal-dir, {PUT_WALS_IN_PLACE}, and check again");
+        let text = format!("if etcd runs with --wal-dir, {LINK_WALS}, and check again");
         advice.notes.insert(details.count(), Note::hint(text));
     }
     let advice =

@@ -15,7 +15,10 @@ fn the_first_hint_for_members_without_their_wals_leads_to_no_repair() {
     case.sh_ok(&format!("for m in {members}; do mv $m/member/wal $m.wal; done"));
     let report = case.sh_ok(&format!("not boltfs check {members}")).text();
     let first_hint = report.lines().find(|line| line.starts_with("hint:")).expect(&report);
-    assert_contains(first_hint, "if etcd runs with --wal-dir, copy each member's WAL");
+    assert_contains(
+        first_hint,
+        "if etcd runs with --wal-dir, make member/wal in each directory a link",
+    );
 
     case.sh_ok(&format!(r#"for m in {members}; do ln -s "$PWD/$m.wal" $m/member/wal; done"#));
     let after = case.sh_ok(&format!("boltfs check {members}")).text();
