@@ -64,7 +64,12 @@ fn a_record_over_a_compressed_one_is_only_risky_in_a_bucket_with_uncompressed_re
             gzip <plain >packed
             store carts/large <packed; store carts/small <packed
             refused boltfs put db carts/large plain
+            # Only a neighbor of the same format shows that the application reads this one.
+            printf text | store carts/small
+            refused boltfs put db carts/large plain
             store carts/small <plain
+            printf text | refused boltfs put db carts/large
+            iconv -f latin1 -t utf8 packed | refused boltfs put db carts/large
             boltfs put --dry-run db carts/large plain 2>msgs; grep 'warning: .*compressed' msgs
             head -c 20 packed | refused boltfs put db carts/large
         done"#;
