@@ -61,7 +61,7 @@ impl WalFiles {
         WalFiles::map_segments(directory).map_err(|e| {
             let next = match e.kind() {
                 io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => {
-                    "give the directory with the *.wal files"
+                    "give the directory with the *.wal files; if they are lost, omit the option"
                 }
                 _ => "run boltfs as a user who may read it, or check the disk",
             };

@@ -26,6 +26,15 @@ fn the_first_hint_for_members_without_their_wals_leads_to_no_repair() {
 }
 
 #[test]
+fn the_error_for_a_lost_wal_dir_leads_to_a_repair() {
+    let case = grown_cluster("3-whole");
+    case.sh_ok("rm -r m0/member/wal");
+    let error = case.sh_ok("boltfs check m0 --wal-dir lost 2>&1 || test $? = 2").text();
+    assert_contains(&error, "if they are lost, omit the option");
+    assert_contains(&case.sh_ok("not boltfs check m0 2>&1").text(), "boltfs repair m0");
+}
+
+#[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_survivor_serves_after_the_loss_of_its_wal_dir() {
     let case = grown_cluster("3-whole");
