@@ -155,6 +155,32 @@ fn the_printed_command_goes_back_to_the_previous_state() {
     }
 }
 
+// Proves K34.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn going_back_from_a_new_directory_never_pairs_its_database_with_the_old_wal() {
+    for is_moved in [true, false] {
+        let dirs = killed_etcd(WAL_DIR);
+        let report = dirs.sh("boltfs etcd restore before.db new --wal-dir wal");
+        let way_back = advised_command(&report, "to go back, stop etcd and run: ");
+        let place = if is_moved { "mv -T new d" } else { r#"ln -sT "$PWD/new" d"# };
+        dirs.sh(&format!("mv -T d d.away; {place}"));
+        let restored = key_names(&dirs.start("d"));
+        assert_ne!(restored, ALL_KEYS);
+
+        if is_moved {
+            dirs.sh(&format!("if {way_back}; then exit 1; fi"));
+            assert_eq!(key_names(&dirs.start("d")), restored);
+            assert_contains(&report, "/new, move it back before that command");
+            dirs.sh("mv -T d new");
+        }
+        dirs.sh(way_back);
+        assert_contains(&report, "put etcd's previous data directory back");
+        dirs.sh("rm -f d; mv -T d.away d");
+        assert_eq!(key_names(&dirs.start("d")), ALL_KEYS);
+    }
+}
+
 #[test]
 fn status_locates_the_wal_of_a_member_that_was_put_back_without_it() {
     let dirs = killed_etcd(WAL_DIR);

@@ -111,12 +111,16 @@ fn etcd_serves_a_restore_into_a_new_directory_after_the_printed_step() {
     let truth = dirs.keys_served("d").len();
     dirs.sh("cp -a --sparse=always d backup; rm -r d/member");
 
+    assert_contains(&dirs.sh("boltfs etcd restore backup new"), " at its path");
+    // A user repeats the restore to add an option, and reads only the second report.
     let report = dirs.sh("boltfs etcd restore backup new");
     let new = between(&report, "away, and put ", " at its path").expect(&report);
     assert!(report.find(" at its path") < report.find("start etcd"), "{report}");
     dirs.sh(&format!("mv -T d d.away; mv -T {new} d"));
     assert_eq!(dirs.keys_served("d").len(), truth);
 
-    // A directory with a `member` has been etcd's.
-    assert!(!dirs.sh("boltfs etcd restore backup d").contains(" at its path"));
+    dirs.start("d").stop();
+    for _ in 0..2 {
+        assert!(!dirs.sh("boltfs etcd restore backup d").contains(" at its path"));
+    }
 }
