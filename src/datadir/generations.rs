@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::member::{Kept, backups_of};
+use super::member::{Kept, Layout, backups_of};
 use super::wal_files::WalFiles;
 use crate::bolt::{Map, OpenOptions, Snapshot};
 use crate::datadir::audit::last_revision_on_pages;
@@ -25,13 +25,17 @@ fn last_served_before(member: &Path) -> Option<PathBuf> {
 }
 
 impl Kept {
-    /// Returns the newest generation of `member` on which etcd has run, if etcd has never run on
-    /// the kept one.
+    /// Returns the newest generation of `layout` on which etcd has run, if etcd has never run on
+    /// the kept one. For a new data directory with a `--wal-dir`, that generation is only a WAL.
     ///
     /// The way back after a restore leads there, unless the replaced `member` has later writes.
-    pub fn last_served(&self, member: &Path) -> Option<Kept> {
+    pub fn last_served(&self, layout: &Layout) -> Option<Kept> {
         self.member.as_ref().filter(|kept| !DataDir::of_member(kept).has_run())?;
-        let served = last_served_before(member)?;
+        let Some(served) = last_served_before(&layout.member) else {
+            let has_run = |wal: &PathBuf| WalFiles::open(wal).is_ok_and(|wal| wal.has_run());
+            let wal = predecessors_of(layout.separate_wal.as_ref()?).find(has_run)?;
+            return Some(Kept { member: None, wal: Some(wal) });
+        };
         // A generation links to its WAL, if that lay outside of `member`.
         let wal = self.wal.as_ref().map(|_| fs::read_link(served.join("wal")));
         Some(Kept { member: Some(served), wal: wal.transpose().ok()? })

@@ -159,9 +159,11 @@ fn the_printed_command_goes_back_to_the_previous_state() {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn going_back_from_a_new_directory_never_pairs_its_database_with_the_old_wal() {
-    for is_moved in [true, false] {
+    let restore = "boltfs etcd restore before.db new --wal-dir wal";
+    for (is_moved, restores) in [(true, 1), (false, 1), (true, 3), (false, 2)] {
         let dirs = killed_etcd(WAL_DIR);
-        let report = dirs.sh("boltfs etcd restore before.db new --wal-dir wal");
+        let report = (0..restores).fold(String::new(), |_, _| dirs.sh(restore));
+        assert_contains(&report, " at its path\n");
         let way_back = advised_command(&report, "to go back, stop etcd and run: ");
         let place = if is_moved { "mv -T new d" } else { r#"ln -sT "$PWD/new" d"# };
         dirs.sh(&format!("mv -T d d.away; {place}"));
@@ -175,9 +177,11 @@ fn going_back_from_a_new_directory_never_pairs_its_database_with_the_old_wal() {
             dirs.sh("mv -T d new");
         }
         dirs.sh(way_back);
-        assert_contains(&report, "put etcd's previous data directory back");
+        assert_contains(&report, "put the previous directory back");
         dirs.sh("rm -f d; mv -T d.away d");
-        assert_eq!(key_names(&dirs.start("d")), ALL_KEYS);
+        let etcd = dirs.start("d");
+        assert_eq!(key_names(&etcd), ALL_KEYS);
+        etcd.ask(&["put", "/after", "1"]);
     }
 }
 

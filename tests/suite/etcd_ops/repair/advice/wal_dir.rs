@@ -35,6 +35,16 @@ fn the_error_for_a_lost_wal_dir_leads_to_a_repair() {
 }
 
 #[test]
+fn only_a_restore_that_replaces_a_lost_wal_says_to_drop_wal_dir() {
+    let case = grown_cluster("3-whole");
+    case.sh_ok("rm -r m0/member/wal");
+    for (member, is_lost) in [("m0", true), ("m1", false)] {
+        let report = case.sh_ok(&format!("boltfs etcd restore m2 {member} --force 2>&1")).text();
+        assert_eq!(report.contains("without any --wal-dir"), is_lost, "{report}");
+    }
+}
+
+#[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_survivor_serves_after_the_loss_of_its_wal_dir() {
     let case = grown_cluster("3-whole");
