@@ -27,8 +27,6 @@ fn last_served_before(member: &Path) -> Option<PathBuf> {
 impl Kept {
     /// Returns the newest generation of `layout` on which etcd has run, if etcd has never run on
     /// the kept one. For a new data directory with a `--wal-dir`, that generation is only a WAL.
-    ///
-    /// The way back after a restore leads there, unless the replaced `member` has later writes.
     pub fn last_served(&self, layout: &Layout) -> Option<Kept> {
         self.member.as_ref().filter(|kept| !DataDir::of_member(kept).has_run())?;
         let Some(served) = last_served_before(&layout.member) else {

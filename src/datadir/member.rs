@@ -308,25 +308,30 @@ impl StagedDirectory {
     }
 
     /// Puts the guarded WAL directory in place, and links the old one into `old_member`, so that
-    /// the backup is complete. Returns the new path of the old one, unless it was empty.
+    /// the backup is complete. Returns the new path of the old one, if it is kept.
+    ///
+    /// Beside an `old_member`, even an empty directory is kept. Going back then takes the new WAL
+    /// away, which etcd would otherwise apply to the old database.
     fn put_wal(self, old_member: Option<&Path>) -> io::Result<Option<PathBuf>> {
-        if !rename::try_exchange(&self.path, &self.place)? {
-            return self.fill_empty_wal().map(|()| None);
+        if rename::try_exchange(&self.path, &self.place)? {
+            sync_parent(&self.place)?;
+            fs::remove_file(self.path.join(GUARD))?;
+        } else {
+            self.fill_empty_wal()?;
         }
-        sync_parent(&self.place)?;
-        fs::remove_file(self.path.join(GUARD))?;
         if let Some(link) = old_member.map(|member| member.join("wal")) {
             // A directory of that name is a stale WAL from before `--wal-dir`; it stays.
             let _ = fs::remove_file(&link);
             let _ = symlink(&self.path, &link);
+        } else if fs::remove_dir(&self.path).is_ok() {
+            return Ok(None);
         }
-        let was_empty = fs::remove_dir(&self.path).is_ok();
-        Ok((!was_empty).then(|| self.path.clone()))
+        Ok(Some(self.path.clone()))
     }
 
-    /// Links the new segment into the old WAL directory, which must hold only the guard. The new
+    /// Moves the new segment into the old WAL directory, which must hold only the guard. The new
     /// directory stays complete for as long as the guard points to it.
-    fn fill_empty_wal(mut self) -> io::Result<()> {
+    fn fill_empty_wal(&self) -> io::Result<()> {
         if fs::read_dir(&self.place)?.count() > 1 {
             return Err(Errno::NOTEMPTY.into());
         }
@@ -336,8 +341,7 @@ impl StagedDirectory {
         inherit_owner_and_mode(&place, Some(&self.path), &owner)?;
         fs::remove_file(self.place.join(GUARD))?;
         place.sync_all()?;
-        self.keep_on_drop = false;
-        Ok(())
+        fs::remove_file(self.path.join(FIRST_SEGMENT))
     }
 }
 

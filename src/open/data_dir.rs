@@ -115,7 +115,8 @@ pub(super) fn wal_files(
     let advice = "give the --wal-dir that etcd was started with";
     if options.dir.is_some() && files.is_empty() {
         let what = format!("{} has no *.wal file", wal.maybe_quote());
-        return Err(Failure::new(what, advice));
+        let next = format!("{advice}; if its files are lost, omit the option");
+        return Err(Failure::new(what, next));
     }
 
     let is_separate = options.dir.is_some() || wal.is_symlink();

@@ -185,6 +185,63 @@ fn going_back_from_a_new_directory_never_pairs_its_database_with_the_old_wal() {
     }
 }
 
+// Proves K34, K19.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn after_restores_of_ever_older_states_a_command_leads_to_the_served_one() {
+    for (flags, target) in
+        [(&[][..], "d"), (WAL_DIR, "d --wal-dir wal"), (WAL_DIR, "new --wal-dir wal")]
+    {
+        let dirs = killed_etcd(flags);
+        dirs.sh(&format!("boltfs etcd restore d {target}"));
+        let report = dirs.sh(&format!("boltfs etcd restore before.db {target}"));
+        dirs.sh(advised_command(&report, "that it has served, run instead: "));
+        let etcd = dirs.start("d");
+        assert_eq!(key_names(&etcd), ALL_KEYS);
+        let status = etcd.ask(&["get", "/new/1", "-w", "json"]);
+        let status: serde_json::Value = serde_json::from_str(&status).unwrap();
+        assert!(status["header"]["revision"].as_i64().unwrap() < 1000, "{status}");
+        etcd.ask(&["put", "/after", "1"]);
+    }
+}
+
+// Proves K34.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_steps_to_go_back_from_a_second_new_directory_find_the_first_wal() {
+    let dirs = killed_etcd(WAL_DIR);
+    dirs.sh("boltfs etcd restore before.db first --wal-dir wal");
+    let report = dirs.sh("boltfs etcd restore before.db second --wal-dir wal");
+    dirs.sh(advised_command(&report, "to go back, stop etcd and run: "));
+    let check = advised_command(&report, "has its own WAL: ").replacen("DIR", "d", 1);
+    let error = dirs.sh(&format!("not 2 {check}"));
+    dirs.sh(advised_command(&error, "before etcd starts: "));
+    let etcd = dirs.start("d");
+    assert_eq!(key_names(&etcd), ALL_KEYS);
+    etcd.ask(&["put", "/after", "1"]);
+}
+
+// Proves K34.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn going_back_to_a_database_whose_wal_was_lost_takes_the_new_wal_away() {
+    for (loss, restores) in [("rm wal/*", 1), ("rm -r wal", 1), ("rm wal/*", 2)] {
+        let dirs = killed_etcd(WAL_DIR);
+        dirs.start("d").stop();
+        dirs.sh(loss);
+        let restore = "boltfs etcd restore before.db d --wal-dir wal";
+        let report = (0..restores).fold(String::new(), |_, _| dirs.sh(restore));
+        let etcd = dirs.start("d");
+        etcd.ask(&["del", "--prefix", "/"]);
+        etcd.stop();
+
+        dirs.sh(advised_command(&report, "to go back, stop etcd and run: "));
+        assert_eq!(dirs.sh("find wal -name '*.wal'"), "");
+        dirs.sh("boltfs repair d --force || test $? = 1");
+        assert_eq!(key_names(&dirs.start("d")), ALL_KEYS);
+    }
+}
+
 #[test]
 fn status_locates_the_wal_of_a_member_that_was_put_back_without_it() {
     let dirs = killed_etcd(WAL_DIR);

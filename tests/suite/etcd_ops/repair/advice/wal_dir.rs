@@ -28,9 +28,13 @@ fn the_first_hint_for_members_without_their_wals_leads_to_no_repair() {
 #[test]
 fn the_error_for_a_lost_wal_dir_leads_to_a_repair() {
     let case = grown_cluster("3-whole");
-    case.sh_ok("rm -r m0/member/wal");
-    let error = case.sh_ok("boltfs check m0 --wal-dir lost 2>&1 || test $? = 2").text();
-    assert_contains(&error, "if they are lost, omit the option");
+    case.sh_ok("rm -r m0/member/wal; mkdir empty");
+    for (command, status) in [("check", 2), ("repair", 1)] {
+        for wal in ["missing", "empty"] {
+            let line = format!("not {status} boltfs {command} m0 --wal-dir {wal} 2>&1");
+            assert_contains(&case.sh_ok(&line).text(), " are lost, omit the option");
+        }
+    }
     assert_contains(&case.sh_ok("not boltfs check m0 2>&1").text(), "boltfs repair m0");
 }
 
