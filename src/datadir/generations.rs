@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::member::{Kept, Layout, backups_of};
+use super::state::is_foreign_member;
 use super::wal_files::WalFiles;
 use crate::bolt::{Map, OpenOptions, Snapshot};
 use crate::datadir::audit::last_revision_on_pages;
@@ -29,6 +30,12 @@ impl Kept {
     /// the kept one. For a new data directory with a `--wal-dir`, that generation is only a WAL.
     pub fn last_served(&self, layout: &Layout) -> Option<Kept> {
         self.member.as_ref().filter(|kept| !DataDir::of_member(kept).has_run())?;
+        // A restore to another directory replaces only the WAL. That WAL does not show if etcd has
+        // run on the database, so such a generation must not be skipped.
+        let generations = predecessors_of(&layout.member).map(|path| DataDir::of_member(&path));
+        if generations.take_while(|it| !it.has_run()).any(|it| it.has_foreign_wal()) {
+            return None;
+        }
         let Some(served) = last_served_before(&layout.member) else {
             let has_run = |wal: &PathBuf| WalFiles::open(wal).is_ok_and(|wal| wal.has_run());
             let wal = predecessors_of(layout.separate_wal.as_ref()?).find(has_run)?;
@@ -109,11 +116,20 @@ impl DataDir {
 
     /// Returns true if the NOSPACE alarm is active, and `None` if no readable file shows that.
     fn is_full(&self) -> Option<bool> {
-        let map = fs::File::open(self.database()).and_then(|file| Map::of(&file)).ok();
-        let database = map.and_then(|map| Snapshot::open(map, OpenOptions::default()).ok());
         let files = WalFiles::open(self.wal()).ok();
         let wal = files.as_ref().and_then(|files| files.read().ok()).unwrap_or_default();
-        ends_under_nospace(database.as_ref().map(Cluster::read).as_ref(), &wal)
+        ends_under_nospace(self.read_database().as_ref().map(Cluster::read).as_ref(), &wal)
+    }
+
+    /// Returns true if the database is readable, and lacks the member that has written the WAL.
+    fn has_foreign_wal(&self) -> bool {
+        let both = self.read_database().zip(WalFiles::open(self.wal()).ok());
+        both.is_some_and(|(database, wal)| is_foreign_member(&database, wal.metadata().member))
+    }
+
+    fn read_database(&self) -> Option<Snapshot> {
+        let map = fs::File::open(self.database()).and_then(|file| Map::of(&file)).ok()?;
+        Snapshot::open(map, OpenOptions::default()).ok()
     }
 
     /// Returns false if the WAL shows that etcd has never run here.

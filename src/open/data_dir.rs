@@ -120,7 +120,7 @@ pub(super) fn wal_files(
     }
 
     let is_separate = options.dir.is_some() || wal.is_symlink();
-    if is_separate && !files.is_empty() && is_foreign_member(base, id) {
+    if is_separate && !files.is_empty() && state::is_foreign_member(base, id) {
         let wal = resolve::canonical_or_same(wal);
         let belongs_to_base = |backup: &PathBuf| {
             WalFiles::open(backup)
@@ -144,12 +144,6 @@ pub(super) fn wal_files(
 
 fn replay_options(options: &WalOptions) -> ReplayOptions {
     ReplayOptions { include_uncommitted: options.include_uncommitted, ..ReplayOptions::default() }
-}
-
-/// Returns true if the member ID `id` does not belong to the cluster of `base`.
-pub(super) fn is_foreign_member(base: &Snapshot, id: u64) -> bool {
-    // A member that has just joined has no members in its database yet.
-    !Cluster::read(base).members.is_empty() && !state::is_member(base, id)
 }
 
 /// The WAL of a data directory, compared with one state of its database.

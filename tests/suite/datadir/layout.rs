@@ -224,6 +224,30 @@ fn the_steps_to_go_back_from_a_second_new_directory_find_the_first_wal() {
 // Proves K34.
 #[test]
 #[ignore = "slow: scripts/test --all"]
+fn no_way_back_skips_a_database_whose_wal_another_restore_has_replaced() {
+    for has_older_generation in [false, true] {
+        let dirs = killed_etcd(WAL_DIR);
+        if has_older_generation {
+            dirs.sh("boltfs etcd restore d d --wal-dir wal");
+        }
+        let etcd = dirs.start("d");
+        etcd.ask(&["del", "/old/1"]);
+        let served = key_names(&etcd);
+        etcd.stop();
+
+        dirs.sh("boltfs etcd restore before.db new --wal-dir wal");
+        let report = dirs.sh("boltfs etcd restore before.db d --wal-dir wal");
+        assert!(!report.contains("never run"), "{report}");
+        dirs.sh(advised_command(&report, "to go back, stop etcd and run: "));
+        let error = dirs.sh("not 2 boltfs check d --wal-dir wal");
+        dirs.sh(advised_command(&error, "before etcd starts: "));
+        assert_eq!(key_names(&dirs.start("d")), served);
+    }
+}
+
+// Proves K34.
+#[test]
+#[ignore = "slow: scripts/test --all"]
 fn going_back_to_a_database_whose_wal_was_lost_takes_the_new_wal_away() {
     for (loss, restores) in [("rm wal/*", 1), ("rm -r wal", 1), ("rm wal/*", 2)] {
         let dirs = killed_etcd(WAL_DIR);
