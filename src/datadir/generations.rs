@@ -20,30 +20,26 @@ pub fn predecessors_of(place: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     backups_of(place).into_iter().rev().filter(|path| path.extension() != Some("undone".as_ref()))
 }
 
-/// Returns the newest directory that the one at `member` has replaced, and on which etcd has run.
-fn last_served_before(member: &Path) -> Option<PathBuf> {
-    predecessors_of(member).find(|path| DataDir::of_member(path).has_run())
-}
-
 impl Kept {
     /// Returns the newest generation of `layout` on which etcd has run, if etcd has never run on
     /// the kept one. For a new data directory with a `--wal-dir`, that generation is only a WAL.
     pub fn last_served(&self, layout: &Layout) -> Option<Kept> {
         self.member.as_ref().filter(|kept| !DataDir::of_member(kept).has_run())?;
-        // A restore to another directory replaces only the WAL. That WAL does not show if etcd has
-        // run on the database, so such a generation must not be skipped.
-        let generations = predecessors_of(&layout.member).map(|path| DataDir::of_member(&path));
-        if generations.take_while(|it| !it.has_run()).any(|it| it.has_foreign_wal()) {
-            return None;
+        let has_run = |wal: &PathBuf| WalFiles::open(wal).is_ok_and(|wal| wal.has_run());
+        let served_wal =
+            layout.separate_wal.iter().flat_map(|wal| predecessors_of(wal)).find(has_run);
+        for member in predecessors_of(&layout.member) {
+            let generation = DataDir::of_member(&member);
+            if generation.has_run() {
+                // A generation links to its WAL, if that lay outside of `member`.
+                let wal = self.wal.as_ref().map(|_| fs::read_link(member.join("wal")));
+                return Some(Kept { member: Some(member), wal: wal.transpose().ok()? });
+            }
+            if served_wal.as_deref().is_some_and(|wal| generation.was_parted_from(wal)) {
+                return Some(Kept { member: Some(member), wal: served_wal });
+            }
         }
-        let Some(served) = last_served_before(&layout.member) else {
-            let has_run = |wal: &PathBuf| WalFiles::open(wal).is_ok_and(|wal| wal.has_run());
-            let wal = predecessors_of(layout.separate_wal.as_ref()?).find(has_run)?;
-            return Some(Kept { member: None, wal: Some(wal) });
-        };
-        // A generation links to its WAL, if that lay outside of `member`.
-        let wal = self.wal.as_ref().map(|_| fs::read_link(served.join("wal")));
-        Some(Kept { member: Some(served), wal: wal.transpose().ok()? })
+        Some(Kept { member: None, wal: Some(served_wal?) })
     }
 }
 
@@ -105,7 +101,7 @@ impl DataDir {
         if self.has_run() || !self.member().exists() {
             return None;
         }
-        last_served_before(self.member())
+        predecessors_of(self.member()).find(|path| DataDir::of_member(path).has_run())
     }
 
     /// Returns true if this `member` has replaced one that had the NOSPACE alarm.
@@ -121,10 +117,17 @@ impl DataDir {
         ends_under_nospace(self.read_database().as_ref().map(Cluster::read).as_ref(), &wal)
     }
 
-    /// Returns true if the database is readable, and lacks the member that has written the WAL.
-    fn has_foreign_wal(&self) -> bool {
-        let both = self.read_database().zip(WalFiles::open(self.wal()).ok());
-        both.is_some_and(|(database, wal)| is_foreign_member(&database, wal.metadata().member))
+    /// Returns true if the database belongs to `wal`, and not to the unused WAL that it has now. A
+    /// restore to another directory does that, because it replaces only the `--wal-dir`.
+    fn was_parted_from(&self, wal: &Path) -> bool {
+        // The database of an unused result is readable.
+        self.read_database().is_none_or(|database| {
+            let is_foreign = |wal| {
+                WalFiles::open(wal)
+                    .is_ok_and(|it| is_foreign_member(&database, it.metadata().member))
+            };
+            is_foreign(self.wal()) && !is_foreign(wal)
+        })
     }
 
     fn read_database(&self) -> Option<Snapshot> {

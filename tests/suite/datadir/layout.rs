@@ -185,23 +185,49 @@ fn going_back_from_a_new_directory_never_pairs_its_database_with_the_old_wal() {
     }
 }
 
+/// The report of the last restore has a command that leads to the state that etcd has last served.
 // Proves K34, K19.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn after_restores_of_ever_older_states_a_command_leads_to_the_served_one() {
-    for (flags, target) in
-        [(&[][..], "d"), (WAL_DIR, "d --wal-dir wal"), (WAL_DIR, "new --wal-dir wal")]
-    {
-        let dirs = killed_etcd(flags);
-        dirs.sh(&format!("boltfs etcd restore d {target}"));
-        let report = dirs.sh(&format!("boltfs etcd restore before.db {target}"));
-        dirs.sh(advised_command(&report, "that it has served, run instead: "));
-        let etcd = dirs.start("d");
-        assert_eq!(key_names(&etcd), ALL_KEYS);
-        let status = etcd.ask(&["get", "/new/1", "-w", "json"]);
-        let status: serde_json::Value = serde_json::from_str(&status).unwrap();
-        assert!(status["header"]["revision"].as_i64().unwrap() < 1000, "{status}");
-        etcd.ask(&["put", "/after", "1"]);
+fn after_several_restores_a_command_leads_to_the_served_state() {
+    // The targets of the restores. The first restore has a newer source than the others.
+    let cases = [
+        (&[][..], "d d"),
+        (WAL_DIR, "d d"),
+        (WAL_DIR, "new new"),
+        (WAL_DIR, "new d"),
+        (WAL_DIR, "new d d"),
+        (WAL_DIR, "d new d"),
+    ];
+    for (flags, targets) in cases {
+        for has_older_generation in [false, true] {
+            let dirs = killed_etcd(flags);
+            let option = if flags.is_empty() { "" } else { "--wal-dir wal" };
+            if has_older_generation {
+                dirs.sh(&format!("boltfs etcd restore d d {option}"));
+            }
+            let etcd = dirs.start("d");
+            etcd.ask(&["del", "/old/1"]);
+            let read = ["get", "--prefix", "/", "-w", "json"];
+            let records = |json: String| {
+                let answer: serde_json::Value = serde_json::from_str(&json).unwrap();
+                (answer["header"]["revision"].clone(), answer["kvs"].clone())
+            };
+            let served = records(etcd.ask(&read));
+            etcd.stop();
+
+            let mut report = String::new();
+            for (number, target) in targets.split(' ').enumerate() {
+                let source = if number == 0 { "d" } else { "before.db" };
+                report = dirs.sh(&format!("boltfs etcd restore {source} {target} {option}"));
+            }
+            let labels = ["that it has served, run instead: ", "to go back, stop etcd and run: "];
+            let label = labels.iter().find(|label| report.contains(*label)).expect(&report);
+            dirs.sh(advised_command(&report, label));
+            let etcd = dirs.start("d");
+            assert_eq!(records(etcd.ask(&read)), served, "{targets}: {report}");
+            etcd.ask(&["put", "/after", "1"]);
+        }
     }
 }
 
@@ -219,30 +245,6 @@ fn the_steps_to_go_back_from_a_second_new_directory_find_the_first_wal() {
     let etcd = dirs.start("d");
     assert_eq!(key_names(&etcd), ALL_KEYS);
     etcd.ask(&["put", "/after", "1"]);
-}
-
-// Proves K34.
-#[test]
-#[ignore = "slow: scripts/test --all"]
-fn no_way_back_skips_a_database_whose_wal_another_restore_has_replaced() {
-    for has_older_generation in [false, true] {
-        let dirs = killed_etcd(WAL_DIR);
-        if has_older_generation {
-            dirs.sh("boltfs etcd restore d d --wal-dir wal");
-        }
-        let etcd = dirs.start("d");
-        etcd.ask(&["del", "/old/1"]);
-        let served = key_names(&etcd);
-        etcd.stop();
-
-        dirs.sh("boltfs etcd restore before.db new --wal-dir wal");
-        let report = dirs.sh("boltfs etcd restore before.db d --wal-dir wal");
-        assert!(!report.contains("never run"), "{report}");
-        dirs.sh(advised_command(&report, "to go back, stop etcd and run: "));
-        let error = dirs.sh("not 2 boltfs check d --wal-dir wal");
-        dirs.sh(advised_command(&error, "before etcd starts: "));
-        assert_eq!(key_names(&dirs.start("d")), served);
-    }
 }
 
 // Proves K34.
