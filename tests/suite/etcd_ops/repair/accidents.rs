@@ -320,7 +320,7 @@ fn judge_generated_recoveries(mut judge: Judge) {
 #[ignore = "slow: scripts/test --all"]
 fn generated_recoveries_that_have_found_a_fault_stay_correct() {
     let mut judge = Judge::new();
-    let random_seeds = [92_961_102_493_460, 228_931_315_407_325];
+    let random_seeds = [92_961_102_493_460, 228_931_315_407_325, 93_591_012_234_938];
     for seed in [11, 68, 92, 147, 154, 166, 218, 325, 392, 449].into_iter().chain(random_seeds) {
         let accident = Accident::random(&mut Rng::new(seed));
         judge.judge(&format!("seed {seed}"), &accident, &accident.with_less_input());

@@ -14,9 +14,13 @@ use crate::common::temp::TempDir;
 use crate::etcd_ops::repair::sides::{SideRow, side_rows};
 
 const FROM_BACKUP: &str = " --from backup.db";
-/// The operator checks all members that are left at once, so there are no others.
-const FALSE_CONDITIONS: [&str; 2] =
-    ["if the others have quorum", "if quorum is lost and several members are left"];
+/// The operator checks all members that are left at once, so there are no others. Each member has
+/// its WAL in its data directory.
+const FALSE_CONDITIONS: [&str; 3] = [
+    "if the others have quorum",
+    "if quorum is lost and several members are left",
+    "if etcd runs with --wal-dir",
+];
 const MEMBERS: [&str; 3] = ["m0", "m1", "m2"];
 
 /// The result of following the advice.
