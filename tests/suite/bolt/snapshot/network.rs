@@ -9,6 +9,9 @@ use crate::common::{Oracle, oracle};
 
 /// Stands for ssh. When sftp-server has sent as many bytes as the file `after` says, counted from
 /// the creation of that file, the real bbolt commits to the database.
+///
+/// Create `after` by a rename. sshfs closes files in the background, so the script may read it at any
+/// time, and an empty file would end the script and the mount.
 const SSH: &str = r#"#!/usr/bin/python3
 import os, subprocess, sys
 
@@ -50,8 +53,9 @@ fn a_commit_on_the_other_side_is_noticed_as_root() {
     let case = case_with_server();
     for command in ["snapshot net/db copy", "cat --snapshot net/db b/k", "dump --snapshot net/db"] {
         // The page cache has the whole file, and would hide the commit.
-        let output =
-            case.sh(&format!("cat net/db >/dev/null; echo 3000000 >after; boltfs {command}"));
+        let output = case.sh(&format!(
+            "cat net/db >/dev/null; echo 3000000 >limit; mv limit after; boltfs {command}"
+        ));
         assert_stderr(&output, 1, "copy it on the machine that has its disk");
         assert!(output.stdout.is_empty() && !case.join("copy").exists());
         assert!(!case.join("after").exists(), "bbolt has not committed");
