@@ -13,9 +13,9 @@ fn a_database_in_use_can_be_mounted_as_a_snapshot() {
     let case = Case::new();
     case.sh_ok("mkdir tmp other");
     // Start a bbolt process that commits continuously.
-    let writer = case.start(&format!("'{}' churn live 16", oracle::program().display()));
-    wait_until("bbolt writes", WAIT_LIMIT, || {
-        fs::metadata(case.join("live")).is_ok_and(|file| file.len() > 1 << 16)
+    let writer = case.start(&format!("'{}' churn live 16 >ready", oracle::program().display()));
+    wait_until("bbolt commits", WAIT_LIMIT, || {
+        fs::read(case.join("ready")).is_ok_and(|text| !text.is_empty())
     });
     case.sh_ok("TMPDIR=$PWD/tmp boltfs --wait 120 -r --snapshot live mnt");
     let marks = "cat mnt/b/*-mark | sha256sum";
