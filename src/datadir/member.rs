@@ -35,6 +35,7 @@ use rustix::io::Errno;
 
 use super::access::{EtcdUser, KEPT_MODE_BITS};
 use super::displaced::Displaced;
+use super::exchange::MemberOperation;
 use super::installation::Installation;
 use super::running;
 use super::wal_files::{GUARD, WalFiles};
@@ -474,9 +475,6 @@ fn cannot_make(place: &Path, e: io::Error) -> CommitError {
 
 // The locations of the parts of a new `member`. Each stays on the disk of the part it replaces.
 
-const WORK_ON_COPY_ADVICE: &str =
-    "to look only, add -r; to edit, work on a copy (cp -aL), or add --output FILE";
-
 /// The directories that a commit or a restore replaces.
 #[derive(Debug, Clone)]
 pub struct Layout {
@@ -494,11 +492,11 @@ pub struct Layout {
 
 impl Layout {
     /// Resolves the parts of `directory`, and verifies that they can be replaced. Neither `member`
-    /// nor the WAL need exist yet.
+    /// nor the WAL need exist yet. The advice of a refusal is for the command that does the `work`.
     ///
     /// # Errors
     /// A part is a mount point, an unsupported link, in use, or in a read-only directory.
-    pub fn of(directory: &DataDir) -> Result<Layout> {
+    pub fn of(directory: &DataDir, work: MemberOperation<'_>) -> Result<Layout> {
         directory.refuse_deleted_files()?;
         let member = directory.member().to_owned();
         let wal = resolve_wal_dir(directory.wal(), &member)?;
@@ -514,18 +512,16 @@ impl Layout {
             if link.is_symlink() {
                 let link = link.maybe_quote();
                 let what = format!("{link} is a symbolic link, which a new member would not keep");
-                return Err(Failure::new(what, WORK_ON_COPY_ADVICE));
+                return Err(Failure::of(what).with_all(work_elsewhere(directory, work)));
             }
         }
         for part in [&member, &directory.snap(), &directory.database(), &wal] {
             if is_mount_point(part) {
-                let part = part.maybe_quote();
-                let what = format!("{part} is a mount point, so it cannot be replaced in one step");
-                return Err(Failure::new(what, WORK_ON_COPY_ADVICE));
+                return Err(refusal_of_mount_point(part, directory, work));
             }
         }
         for replaced in separate_wal.iter().chain([&member]) {
-            verify_replaceable(replaced)?;
+            verify_replaceable(replaced, work)?;
         }
 
         let files = WalFiles::open(&wal).ok();
@@ -544,6 +540,54 @@ impl Layout {
         let (displaced, installation) = (directory.displaced(), Installation::of(directory));
         Ok(Layout { wal_link, member, separate_wal, displaced, installation })
     }
+
+    /// Returns the other data directory in which the WAL lies, if there is one.
+    pub fn other_directory_with_wal(&self) -> Option<&Path> {
+        let mut ancestors = self.separate_wal.as_ref()?.ancestors();
+        let root = ancestors.find(|root| DataDir::find(&root.join("member")).is_some())?;
+        (!resolve::is_same_file(&root.join("member"), &self.member)).then_some(root)
+    }
+}
+
+/// Returns the advice on doing the `work` without replacing a part of `directory`.
+fn work_elsewhere(directory: &DataDir, work: MemberOperation<'_>) -> Vec<Note> {
+    let bump = match work {
+        MemberOperation::Edit => {
+            let text =
+                "to look only, add -r; to edit, work on a copy (cp -aL), or add --output FILE";
+            return vec![Note::hint(text)];
+        }
+        MemberOperation::Repair => {
+            return vec![Note::hint("write a new data directory instead, with --output NEW")];
+        }
+        MemberOperation::Restore { bump, .. } => bump(),
+    };
+    let option = bump.map(|by| format!(", with --bump-revision {by}")).unwrap_or_default();
+    let mut notes = vec![Note::hint(format!("restore into a new data directory instead{option}"))];
+    if directory.wal() != directory.member().join("wal") {
+        notes.push(Note::detail("remove --wal-dir from this command, and from etcd's flags"));
+    }
+    // A restore into a new directory cannot warn of the later writes.
+    if WalFiles::open(directory.wal()).is_ok_and(|files| !files.is_empty()) {
+        notes.push(Note::detail(format!(
+            "to keep the writes after the source was saved, add --wal {} --include-uncommitted",
+            directory.wal().maybe_quote()
+        )));
+    }
+    notes
+}
+
+fn refusal_of_mount_point(part: &Path, directory: &DataDir, work: MemberOperation<'_>) -> Failure {
+    let shown = part.maybe_quote();
+    let what = format!("{shown} is a mount point, so it cannot be replaced in one step");
+    let refusal = Failure::of(what).with_all(work_elsewhere(directory, work));
+    if matches!(work, MemberOperation::Edit) || !part.starts_with(directory.member()) {
+        return refusal;
+    }
+    refusal.with(Note::detail(format!(
+        "afterwards, unmount {shown} and take it out of fstab: a reboot would mount the old files \
+         over the new ones"
+    )))
 }
 
 impl DataDir {
@@ -634,9 +678,17 @@ fn is_mount_point(path: &Path) -> bool {
     }
 }
 
-fn verify_replaceable(path: &Path) -> Result<()> {
+fn verify_replaceable(path: &Path, work: MemberOperation<'_>) -> Result<()> {
     let Some(parent) = path.parent().filter(|parent| parent.exists()) else {
         return Ok(());
+    };
+    let next = match work {
+        MemberOperation::Edit => {
+            "to look only, add -r; to edit, work as a user who may, or add --output FILE"
+        }
+        MemberOperation::Repair | MemberOperation::Restore { .. } => {
+            "work as a user who may, or write a new data directory elsewhere"
+        }
     };
     verify_writable(parent).map_err(|e| {
         Failure::new(
@@ -645,7 +697,7 @@ fn verify_replaceable(path: &Path) -> Result<()> {
                 path.maybe_quote(),
                 parent.maybe_quote(),
             ),
-            "to look only, add -r; to edit, work as a user who may, or add --output FILE",
+            next,
         )
     })
 }

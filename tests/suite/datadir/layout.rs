@@ -1,6 +1,7 @@
 //! A WAL or a `member` on another disk stays there, and owners and modes are kept.
 
-use super::{ALL_KEYS, advised_command, key_names, killed_etcd};
+use super::{ALL_KEYS, advised_command, key_names, killed_etcd, put_keys};
+use crate::common::Etcd;
 use crate::common::process::needs_root;
 use crate::etcd::support::assert_contains;
 
@@ -137,6 +138,102 @@ fn a_mount_point_is_refused_before_any_edit_as_root() {
         assert_eq!(report.matches("is a mount point").count(), 2, "{report}");
     }
     assert!(dirs.backups().is_empty());
+}
+
+/// The cluster was restored before, so a restore that ignores `d` would reuse its revisions.
+// Proves K224.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_advice_for_a_wal_on_a_mount_point_leads_to_all_keys_and_new_revisions_as_root() {
+    needs_root!();
+    let dirs = killed_etcd(&[]);
+    dirs.sh("boltfs etcd restore before.db d");
+    let etcd = dirs.start("d");
+    // The snapshot shares these writes with the WAL, which proves that they belong together.
+    put_keys(&etcd, "/old", 2);
+    etcd.ask(&["snapshot", "save", dirs.case.join("s.db").to_str().unwrap()]);
+    put_keys(&etcd, "/new", 3);
+    let served = revision(&etcd);
+    etcd.stop();
+    dirs.sh("mv d/member/wal wal; cp -a d damaged; rm damaged/member/snap/db");
+    let refused = |command: &str| {
+        let script = format!("mount --bind wal wal; not boltfs {command} --wal-dir wal 2>&1");
+        let report = dirs.case.sh_in_namespace(&script).expect_success().text();
+        assert_contains(&report, "is a mount point");
+        assert!(!report.contains("add -r"), "{report}");
+        report
+    };
+
+    assert_contains(&refused("repair damaged --from s.db"), "with --output NEW");
+    let report = refused("etcd restore s.db d");
+    assert_contains(&report, "remove --wal-dir from this command, and from etcd's flags");
+    let bump = advised_command(&report, "restore into a new data directory instead, with ");
+    let replay = advised_command(&report, "after the source was saved, add ");
+    for (target, source, options, keys) in
+        [("older", "before.db", "", &ALL_KEYS[3..]), ("whole", "s.db", replay, &ALL_KEYS[..])]
+    {
+        dirs.sh(&format!("boltfs etcd restore {source} {target} {bump} {options}"));
+        let etcd = dirs.start(target);
+        assert_eq!(key_names(&etcd), keys);
+        assert!(revision(&etcd) > served, "{target}");
+    }
+}
+
+fn header(etcd: &Etcd) -> serde_json::Value {
+    let answer = etcd.ask(&["get", "/", "-w", "json"]);
+    serde_json::from_str::<serde_json::Value>(&answer).unwrap()["header"].take()
+}
+
+fn revision(etcd: &Etcd) -> u64 {
+    header(etcd)["revision"].as_u64().unwrap()
+}
+
+// Proves K34.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_steps_keep_a_wal_dir_that_lies_inside_the_old_data_directory() {
+    for wal in ["d/wal", "d/member/wal"] {
+        let dirs = killed_etcd(&[&format!("--wal-dir={{}}/{wal}")]);
+        let restore =
+            |target| dirs.sh(&format!("boltfs etcd restore before.db {target} --wal-dir {wal}"));
+        let go_back = |report| dirs.sh(advised_command(report, "to go back, stop etcd and run: "));
+
+        let report = restore("new");
+        assert!(!report.contains(" at its path"), "{report}");
+        assert_contains(&report, "/d, go back, and restore into that directory");
+        go_back(&report);
+        let report = restore("d");
+        assert!(!report.contains("restore into that directory"), "{report}");
+        let etcd = dirs.start("d");
+        assert_eq!(key_names(&etcd), ALL_KEYS[3..]);
+        let cluster_id = header(&etcd)["cluster_id"].as_u64().unwrap();
+        assert_contains(&report, &format!("cluster ID {cluster_id:x}"));
+        etcd.stop();
+
+        go_back(&report);
+        assert_eq!(key_names(&dirs.start("d")), ALL_KEYS);
+    }
+}
+
+// Proves K34.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_restore_to_a_new_directory_counts_the_writes_since_an_earlier_restore() {
+    let dirs = killed_etcd(WAL_DIR);
+    dirs.sh("boltfs etcd restore before.db d --wal-dir wal");
+    let etcd = dirs.start("d");
+    put_keys(&etcd, "/new", 3);
+    etcd.stop();
+
+    let restore = "boltfs etcd restore before.db new --wal-dir wal";
+    let reports = [dirs.sh(&format!("{restore} --dry-run")), dirs.sh(restore)];
+    for report in &reports {
+        assert_contains(report, "has 3 later write");
+        assert_contains(report, "another data directory than new, check that one instead");
+    }
+    dirs.sh(advised_command(&reports[1], "to go back, stop etcd and run: "));
+    dirs.sh(&advised_command(&reports[1], "the directory instead: ").replacen("new", "d", 1));
+    assert_eq!(key_names(&dirs.start("d")), ALL_KEYS);
 }
 
 // Proves K34, K19.
