@@ -236,6 +236,26 @@ fn a_restore_to_a_new_directory_counts_the_writes_since_an_earlier_restore() {
     assert_eq!(key_names(&dirs.start("d")), ALL_KEYS);
 }
 
+// Proves K34.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn restores_into_new_directories_with_one_wal_dir_reuse_no_revision() {
+    let dirs = killed_etcd(WAL_DIR);
+    let mut served = 0;
+    // etcd never runs on `unused`, and `emptied` stands for a new data disk.
+    for targets in ["first", "second", "unused third", "emptied"] {
+        dirs.sh("mkdir -p emptied");
+        for target in targets.split(' ') {
+            dirs.sh(&format!("boltfs etcd restore before.db {target} --wal-dir wal"));
+        }
+        let etcd = dirs.start(targets.rsplit(' ').next().unwrap());
+        assert!(revision(&etcd) > served, "{targets}");
+        put_keys(&etcd, "/new", 2);
+        served = revision(&etcd);
+        etcd.stop();
+    }
+}
+
 // Proves K34, K19.
 #[test]
 #[ignore = "slow: scripts/test --all"]
