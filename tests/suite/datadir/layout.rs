@@ -243,16 +243,20 @@ fn restores_into_new_directories_with_one_wal_dir_reuse_no_revision() {
     let dirs = killed_etcd(WAL_DIR);
     let mut served = 0;
     // etcd never runs on `unused`, and `emptied` stands for a new data disk.
-    for targets in ["first", "second", "unused third", "emptied"] {
+    for targets in ["first", "undone", "second", "unused third", "emptied"] {
         dirs.sh("mkdir -p emptied");
+        let mut report = String::new();
         for target in targets.split(' ') {
-            dirs.sh(&format!("boltfs etcd restore before.db {target} --wal-dir wal"));
+            report = dirs.sh(&format!("boltfs etcd restore before.db {target} --wal-dir wal"));
         }
         let etcd = dirs.start(targets.rsplit(' ').next().unwrap());
         assert!(revision(&etcd) > served, "{targets}");
         put_keys(&etcd, "/new", 2);
         served = revision(&etcd);
         etcd.stop();
+        if targets == "undone" {
+            dirs.sh(advised_command(&report, "to go back, stop etcd and run: "));
+        }
     }
 }
 
