@@ -136,6 +136,16 @@ fn a_mount_point_is_refused_before_any_edit_as_root() {
         ));
         let report = output.expect_success().text();
         assert_eq!(report.matches("is a mount point").count(), 2, "{report}");
+
+        assert_contains(&report, &format!("d/{part} and take it out of fstab"));
+        let bump = advised_command(&report, "restore into a new data directory instead, with ");
+        let replay = advised_command(&report, "after the source was saved, add ");
+        let script = format!(
+            "rm -rf new; mount --bind d/{part} d/{part}
+             boltfs etcd restore before.db new {bump} {replay}"
+        );
+        dirs.case.sh_in_namespace(&script).expect_success();
+        assert_eq!(key_names(&dirs.start("new")), ALL_KEYS);
     }
     assert!(dirs.backups().is_empty());
 }
@@ -164,7 +174,13 @@ fn the_advice_for_a_wal_on_a_mount_point_leads_to_all_keys_and_new_revisions_as_
         report
     };
 
-    assert_contains(&refused("repair damaged --from s.db"), "with --output NEW");
+    let repair = "repair damaged --from s.db";
+    let report = refused(repair);
+    let output = advised_command(&report, "write a new data directory instead, with ");
+    let script = format!("mount --bind wal wal; boltfs {repair} --wal-dir wal {output}");
+    dirs.case.sh_in_namespace(&script).expect_success();
+    assert_eq!(key_names(&dirs.start("NEW")), ALL_KEYS);
+
     let report = refused("etcd restore s.db d");
     assert_contains(&report, "remove --wal-dir from this command, and from etcd's flags");
     let bump = advised_command(&report, "restore into a new data directory instead, with ");
