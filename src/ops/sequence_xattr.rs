@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
-use rustix::fs::{XattrFlags, fsetxattr, lgetxattr};
+use rustix::fs::{XattrFlags, fsetxattr, lgetxattr, lsetxattr};
 use rustix::io::Errno;
 
 use crate::host::failure::{Failure, Result};
@@ -24,6 +24,17 @@ pub fn write_sequence(directory: &File, number: u64) -> io::Result<()> {
     let digits = number.to_string();
     match fsetxattr(directory, SEQUENCE, digits.as_bytes(), XattrFlags::empty()) {
         Ok(()) | Err(Errno::OPNOTSUPP | Errno::PERM | Errno::ACCESS) => Ok(()),
+        Err(e) => Err(e.into()),
+    }
+}
+
+/// Replaces the attribute, if `directory` has it.
+///
+/// # Errors
+/// `lsetxattr` fails for another reason.
+pub fn update_sequence(directory: &Path, number: u64) -> io::Result<()> {
+    match lsetxattr(directory, SEQUENCE, number.to_string().as_bytes(), XattrFlags::REPLACE) {
+        Ok(()) | Err(Errno::NODATA | Errno::OPNOTSUPP) => Ok(()),
         Err(e) => Err(e.into()),
     }
 }

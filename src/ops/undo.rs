@@ -101,13 +101,14 @@ pub fn undo(
     };
     let shown = request.database.maybe_quote();
     let check = CommandLine::on("check", &request.database);
-    let both = format!("{check}; {}", check.clone().option("--meta", slot));
+    let check_previous = check.clone().option("--meta", slot);
     Err(Failure::of(format!(
         "{shown} shows signs of damage, so its previous state cannot be trusted"
     ))
     .with(nothing_written())
     .with_all(can_be_forced.then(|| Note::hint("--force undoes the transaction anyway")))
-    .with(Note::hint("see both states").run(both)))
+    .with(Note::hint("see the current state").run(check))
+    .with(Note::hint("see the previous state").run(check_previous)))
 }
 
 /// Returns the records of the database at `path`, after marking the stale ones. `state` is any

@@ -35,10 +35,10 @@ pub fn print_differences(
     let mut printer = Printer::new(view.form_in_buckets(), stat);
     let to_failure = |e: vfs::Error| {
         let [old, new] = [old_store, new_store].map(|store| CommandLine::on("check", store.path()));
-        Failure::new(
-            format!("the databases cannot be compared: {e}"),
-            Note::hint("see which one is damaged").run(format!("{old}; {new}")),
-        )
+        Failure::of(format!("the databases cannot be compared: {e}")).with_all([
+            Note::hint("see if the old one is damaged").run(old),
+            Note::hint("see if the new one is damaged").run(new),
+        ])
     };
     let old = old_store.vfs();
     let new = new_store.vfs();

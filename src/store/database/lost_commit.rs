@@ -37,7 +37,7 @@ pub fn refuse_overwriting(path: &Path, base: &Snapshot) -> Result<()> {
 /// The other meta page is damaged, and may have been the newer one.
 pub fn refuse_overwriting_mounted(path: &Path, base: &Snapshot, point: &str) -> Result<()> {
     let salvage = CommandLine::new("salvage").placeholder("COPY").placeholder("OUT");
-    let save = Note::step(SAVE_FIRST).run(format!("cp {} COPY; {salvage}", path.maybe_quote()));
+    let save = Note::step(SAVE_FIRST).run(format!("cp {} COPY && {salvage}", path.maybe_quote()));
     let unmount = CommandLine::new("umount").flag("--force").path(point);
     refuse_with_advice(path, base, [save, Note::step("give up that commit").run(unmount)])
 }
