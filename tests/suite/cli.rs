@@ -7,6 +7,8 @@ mod check_json;
 #[cfg(feature = "mount")]
 mod containers;
 #[cfg(feature = "mount")]
+mod defaults;
+#[cfg(feature = "mount")]
 mod doubts;
 mod exact;
 mod false_alarms;

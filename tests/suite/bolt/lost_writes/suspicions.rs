@@ -29,7 +29,7 @@ fn repair_advises_no_compaction_of_a_suspected_file() {
 
 // Proves R60.
 #[test]
-fn commands_that_erase_unused_pages_warn_and_ask_only_at_a_terminal() {
+fn commands_that_erase_unused_pages_ask_at_a_terminal_and_refuse_a_script() {
     let db = with_hidden_keys();
     let suspected = db.bytes();
     for command in ["boltfs compact --in-place db", "boltfs wipe db"] {
@@ -37,13 +37,19 @@ fn commands_that_erase_unused_pages_warn_and_ask_only_at_a_terminal() {
             (format!("echo n | script -qec '{command}' /dev/null"), false),
             (format!("echo y | script -qec '{command}' /dev/null"), true),
             (format!("echo n | script -qec '{command} --force' /dev/null"), true),
-            (command.to_owned(), true),
+            (command.to_owned(), false),
+            (format!("{command} --no-strict"), true),
+            (format!("BOLTFS_STRICT=0 {command}"), true),
+            (format!("BOLTFS_STRICT=1 {command} --force"), true),
         ] {
             fs::write(db.directory.join("db"), &suspected).unwrap();
             assert_output(&sh(db.directory.path(), &line), i32::from(!is_erased), WARNING);
             assert_eq!(db.bytes() != suspected, is_erased, "{line}");
         }
     }
+    fs::write(db.directory.join("db"), &suspected).unwrap();
+    db.boltfs("wipe --backup backup db").expect_success();
+    assert!(fs::read(db.directory.join("backup")).unwrap() == suspected);
 }
 
 // Proves D21.

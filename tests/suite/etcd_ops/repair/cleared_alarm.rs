@@ -292,7 +292,7 @@ fn a_compaction_without_the_separate_wal_asks_for_its_path() {
 #[ignore = "slow: scripts/test --all"]
 fn members_that_have_replayed_the_alarm_do_not_outvote_the_complete_one() {
     let dirs = with_alarm(0);
-    dirs.sh("boltfs rm d 'alarm/*' --output cleared; cp cleared d/member/snap/db");
+    dirs.sh("boltfs rm --glob d 'alarm/*' --output cleared; cp cleared d/member/snap/db");
     let flags = [&DEFAULT_ELECTION[..], &["--strict-reconfig-check=false"]].concat();
     let first = dirs.start_with("d", &flags);
     fill(&Gateway::new(&first), 30..40);

@@ -1,0 +1,153 @@
+//! A script is safe with no option. `mount::options::commit_forms` tests the options of each route.
+
+mod corpus;
+mod refused_commands;
+mod sequences;
+
+use crate::common::case::Case;
+
+/// Returns a case with three certificates, one of them with a wildcard in its name.
+fn with_certificates() -> Case {
+    let case = Case::with(|_| {});
+    case.sh_ok(
+        r#"printf '{"path":"certs/%s.example.com","text":"pem"}\n' '*' www api | boltfs load db"#,
+    );
+    case
+}
+
+fn certificates(case: &Case) -> Vec<String> {
+    let keys = case.content().bucket(&[b"certs".to_vec()]).unwrap().nodes.clone().into_keys();
+    keys.map(|key| String::from_utf8(key).unwrap()).collect()
+}
+
+// Proves U1580.
+#[test]
+fn a_repeated_removal_of_a_name_with_a_wildcard_deletes_no_other_key() {
+    let case = with_certificates();
+    case.sh_ok("boltfs rm db 'certs/*.example.com'; boltfs mkdir db old");
+    let path = "certs/*.example.com";
+    for args in [&["rm", "db", path][..], &["rm", "-f", "db", path], &["mv", "db", path, "old"]] {
+        let refusal = case.refuses(args);
+        assert!(refusal.stderr.contains("certs/www.example.com"), "{refusal}");
+    }
+    let refusal = case.refuses(&["rm", "-f", "db", path]);
+    case.sh_ok(refusal.advice("if it is one name"));
+    assert_eq!(certificates(&case), ["api.example.com", "www.example.com"]);
+    case.sh_ok(refusal.advice("if it is a pattern"));
+    assert!(certificates(&case).is_empty());
+}
+
+// Proves U1580.
+#[test]
+fn an_option_or_an_answer_lets_a_pattern_match() {
+    for command in [
+        "boltfs rm --glob db 'certs/w*'",
+        "boltfs rm --glob --strict db 'certs/w*'",
+        "boltfs rm --no-strict db 'certs/w*'",
+        "boltfs rm --force db 'certs/w*'",
+        "boltfs mkdir db old; boltfs mv --glob db 'certs/w*' old",
+        "boltfs ls db 'certs/w*' | boltfs rm db --files-from -",
+        "echo y | script -qec \"boltfs rm db 'certs/w*'\" /dev/null | grep -F www.example.com",
+    ] {
+        let case = with_certificates();
+        case.sh_ok(
+            "boltfs rm -n db 'certs/w*' | grep www; boltfs rm -f db 'certs/none*'
+             echo n | not script -qec \"boltfs rm db 'certs/w*'\" /dev/null",
+        );
+        assert_eq!(certificates(&case).len(), 3);
+        case.sh_ok(command);
+        assert_eq!(certificates(&case), ["*.example.com", "api.example.com"], "{command}");
+    }
+}
+
+#[test]
+fn rm_f_fails_for_a_key_that_only_a_spelling_finds() {
+    let case = Case::new();
+    let name = "0x123e4567e89b12d3a456426614174000";
+    let uuid = "b/123e4567-e89b-12d3-a456-426614174000";
+    case.sh_ok(&format!("printf alice | boltfs put db b/{name}; boltfs cat db {uuid}"));
+    let refusal = case.refuses(&["rm", "-f", "db", "b/k", uuid]);
+    assert!(refusal.stderr.contains(name), "{refusal}");
+    case.sh_ok(&format!(
+        "echo {uuid} | not boltfs rm -f db --files-from -
+         boltfs rm -f --exact db {uuid}; boltfs cat db {uuid}
+         boltfs rm -f db b/{name}; boltfs rm -f db {uuid}"
+    ));
+    assert_eq!(case.content().count().1, 1);
+}
+
+// Proves V1580.
+#[test]
+fn a_plain_unmount_keeps_an_unsafe_edit_in_the_journal() {
+    let case = Case::rich();
+    let before = case.content();
+    case.sh_ok("boltfs db mnt; sed -i.bak s/e/E/ mnt/b/text; fusermount3 -u mnt");
+    case.await_end();
+    before.assert_same(&case.content(), "after the unmount");
+    let next = case.boltfs(&["ls", "db"]);
+    assert!(next.stderr.contains("db.boltfs-journal"), "{next}");
+    case.sh_ok("boltfs --recover -o nostrict db mnt; fusermount3 -u mnt");
+    case.await_end();
+    assert!(case.value("b", "text.bak").is_some());
+}
+
+// Proves V1580.
+#[test]
+fn the_hint_of_a_refused_unmount_keeps_the_edits() {
+    let case = Case::new();
+    case.sh_ok("boltfs db mnt; : >mnt/b/k");
+    let refusal = case.refuses(&["umount", "mnt"]);
+    case.sh_ok(refusal.advice("to keep the edits in the journal"));
+    case.await_end();
+    assert_eq!(case.value("b", "k").as_deref(), Some("value"));
+    case.sh_ok("boltfs --recover db mnt; boltfs umount --no-strict mnt");
+    assert_eq!(case.value("b", "k").as_deref(), Some(""));
+}
+
+// Proves T34.
+#[test]
+fn no_strict_beats_the_variable_but_not_the_option_of_a_mount() {
+    let case = Case::new();
+    case.sh_ok(
+        "boltfs --strict db mnt; : >mnt/b/k
+         not boltfs umount --no-strict mnt; not boltfs commit --no-strict mnt
+         boltfs umount --discard mnt
+         boltfs --no-strict db mnt; : >mnt/b/k; not boltfs umount --strict mnt
+         boltfs umount --discard mnt
+         not 125 boltfs -o nostrict,strict db mnt -- truncate -s0 mnt/b/k",
+    );
+    assert_eq!(case.value("b", "k").as_deref(), Some("value"));
+    case.sh_ok("BOLTFS_STRICT=1 boltfs put --no-strict db b/k /dev/null");
+    assert_eq!(case.value("b", "k").as_deref(), Some(""));
+}
+
+#[test]
+fn a_quoted_number_and_a_resized_text_are_unsafe() {
+    let case = Case::new();
+    case.sh_ok(
+        r#"printf '{"phone":"","port":80,"admin":false}' | boltfs put db b/json
+           printf '\2\0\16gw.old.example\1\273\0\0\0\7' | boltfs put db b/peer
+           edit() { boltfs cat db b/json | jq "$@" | boltfs put db b/json; }
+           not edit --arg v true '.admin = $v'
+           not edit --arg v 8080 '.port = $v'
+           not edit --arg v 8080 '.phone = [] | .port = $v'
+           boltfs cat db b/peer | perl -0777 -pe s/gw.old/gateway.new/ | not boltfs put db b/peer
+           edit '.phone = [] | .port = "http"'
+           boltfs cat db b/peer | perl -0777 -pe 's/\x0egw.old/\x13gateway.new/' | boltfs put db b/peer"#,
+    );
+    let json = r#"{"phone":[],"port":"http","admin":false}"#;
+    assert_eq!(case.value("b", "json").as_deref(), Some(json));
+    assert!(case.value("b", "peer").unwrap().contains("gateway.new"));
+}
+
+#[test]
+fn a_failed_step_of_a_hint_stops_the_steps_that_would_lose_edits() {
+    let case = Case::new();
+    case.sh_ok("boltfs --output out db mnt; printf precious >mnt/b/k");
+    case.kill();
+    let recovered = case.sh_ok(r#"boltfs --recover "$PWD/db" "$PWD/mnt""#);
+    let hint = recovered.advice("if they were meant for a copy");
+    // No file can be created in a deleted directory.
+    case.sh(&format!("mkdir gone; cd gone; rmdir ../gone; set +e; {hint}")).expect_failure();
+    case.sh_ok("grep precious mnt/b/k");
+}

@@ -1,0 +1,100 @@
+//! A refused `DB -- COMMAND` or `edit` blocks nothing, and loses nothing.
+
+use std::fs;
+
+use crate::common::case::Case;
+use crate::common::process::Output;
+
+/// Moves the only copy of a file into the mount, and makes an unsafe edit.
+const MOVE_AND_SLIP: &str =
+    "sh -c 'mkdir -p mnt/files && mv file mnt/files/ && touch mnt/files/.x.swp'";
+
+fn refused_run(case: &Case, options: &str) -> Output {
+    case.sh_ok(&format!(
+        "printf only-copy >file; not 125 boltfs {options} db mnt -- {MOVE_AND_SLIP}"
+    ))
+}
+
+/// Returns the names of the journals beside the database, without their common start.
+fn journals(case: &Case) -> Vec<String> {
+    let names = fs::read_dir(case.dir()).unwrap().map(|entry| entry.unwrap().file_name());
+    let mut ends: Vec<_> = names
+        .filter_map(|name| Some(name.to_str()?.strip_prefix("db.boltfs-")?.to_owned()))
+        .collect();
+    ends.sort();
+    ends
+}
+
+// Proves T1581, T1582.
+#[test]
+fn both_hints_give_the_refused_edits_back() {
+    for (case, options) in
+        [(Case::new(), ""), (Case::new(), "--strict"), (Case::with(|_| {}), "--create")]
+    {
+        let refusal = refused_run(&case, options);
+        assert_eq!(journals(&case), ["journal.refused"]);
+        assert_eq!(case.db().exists(), options != "--create", "{refusal}");
+        case.sh_ok(refusal.advice("to save the edited files"));
+        assert_eq!(fs::read(case.join("DIR/files/file")).unwrap(), b"only-copy");
+        case.sh_ok(refusal.advice("to get the edits back, mount again"));
+        case.sh_ok("rm mnt/files/.x.swp; boltfs umount mnt");
+        assert_eq!(case.value("files", "file").as_deref(), Some("only-copy"), "{options}");
+        assert!(journals(&case).is_empty());
+    }
+}
+
+// Proves T1581.
+#[test]
+fn a_corrected_command_runs_and_leaves_the_refused_journals() {
+    let case = Case::new();
+    refused_run(&case, "");
+    case.sh_ok("not 125 env EDITOR='truncate -s0' TMPDIR=$PWD boltfs edit db b/k");
+    case.sh_ok("boltfs db mnt -- sed -i s/value/new/ mnt/b/k; printf newer | boltfs put db b/k");
+    assert_eq!(case.value("b", "k").as_deref(), Some("newer"));
+    assert_eq!(journals(&case), ["journal.refused", "journal.refused-2"]);
+    case.sh_ok("boltfs wipe db");
+    assert!(journals(&case).is_empty());
+}
+
+// Proves T1581.
+#[test]
+fn the_eleventh_journal_blocks_and_discard_removes_it_first() {
+    let case = Case::new();
+    for _ in 0..10 {
+        refused_run(&case, "");
+    }
+    let refusal = refused_run(&case, "");
+    assert!(refusal.stderr.contains("blocks later runs"), "{refusal}");
+    assert_eq!(journals(&case).len(), 11);
+    case.sh_ok("not 125 boltfs db mnt -- true");
+
+    case.sh_ok(refusal.advice("to drop the edits"));
+    assert_eq!(journals(&case).len(), 10);
+    assert!(!case.join("db.boltfs-journal").exists());
+    let second = case.sh_ok("boltfs discard db");
+    assert_eq!(second.stderr.matches("files/file").count(), 10, "{second}");
+    assert!(journals(&case).is_empty());
+}
+
+// Proves T1581.
+#[test]
+fn a_recovered_journal_stays_in_place() {
+    let case = Case::new();
+    case.sh_ok("boltfs db mnt; printf earlier >mnt/b/earlier");
+    case.kill();
+    refused_run(&case, "--recover");
+    assert_eq!(journals(&case), ["journal"]);
+}
+
+// Proves T1582.
+#[test]
+fn a_failed_create_removes_the_database_unless_it_has_committed() {
+    let case = Case::with(|_| {});
+    case.sh_ok("not 3 boltfs --create db mnt -- sh -c 'mkdir mnt/a; exit 3'; test ! -e db");
+    refused_run(&case, "--create");
+    case.sh_ok("boltfs discard db");
+    assert!(journals(&case).is_empty());
+    case.sh_ok("not 3 boltfs --create db mnt -- sh -c 'mkdir mnt/a; boltfs commit mnt; exit 3'");
+    assert_eq!(case.content().bucket_paths().last(), Some(&vec![b"a".to_vec()]));
+    case.sh_ok("boltfs --create empty mnt -- ls mnt; boltfs check empty");
+}
