@@ -1,5 +1,6 @@
 //! The environment of every child process of a test, which is the same whoever runs the tests.
 
+use std::cell::Cell;
 use std::ffi::{OsStr, OsString, c_int};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -29,6 +30,14 @@ thread_local! {
     /// Each test has a thread, and so a home directory of its own.
     static HOME: tempfile::TempDir =
         tempfile::TempDir::with_prefix("boltfs-home-").expect("failed to create a home directory");
+
+    static COMMITS_UNSAFE_EDITS: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Gives `BOLTFS_STRICT=0` to the children that this test starts from now on. This is for a test that
+/// needs unsafe edits in the database, or that reads the warnings of their commit.
+pub fn commit_unsafe_edits() {
+    COMMITS_UNSAFE_EDITS.set(true);
 }
 
 /// Returns a command with an empty home directory, a fixed locale, time zone and umask, and default
@@ -42,6 +51,9 @@ pub fn new_command(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(found.filter(|_| is_name).unwrap_or_else(|| program.into()));
     command.arg0(program).env_clear().envs(FIXED).env("PATH", path);
     command.env("HOME", HOME.with(|home| home.path().to_owned()));
+    if COMMITS_UNSAFE_EDITS.get() {
+        command.env("BOLTFS_STRICT", "0");
+    }
     command
 }
 

@@ -7,6 +7,7 @@ use super::{
     assert_commits_the_edits_of_0_5_0,
 };
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::steps::at_each_step;
 
 /// The releases, which wrote export formats 1, 2 and 3.
@@ -109,6 +110,7 @@ fn an_export_of_0_5_0_encodes_its_json_again() {
 
 #[test]
 fn an_export_of_0_6_0_or_later_is_applied() {
+    commit_unsafe_edits();
     for version in ["0.6.0", "0.7.0", "0.8.0", "0.9.0", "1.0.0", "1.1.0", "1.2.0"] {
         assert_commits_the_edits_of(version, &export_of(version), "boltfs apply out");
     }

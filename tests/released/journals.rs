@@ -9,6 +9,7 @@ use super::{
     assert_commits_the_edits_of_0_5_0,
 };
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 
 /// Returns a database and its journal, as a killed mount of `version` left them.
 fn killed_mount(version: &str) -> Case {
@@ -116,6 +117,7 @@ fn a_journal_of_0_6_0_or_later_is_recovered() {
 /// The mount had `--int`, which a recovery adopts from the journal.
 #[test]
 fn a_journal_of_0_8_0_or_later_encodes_its_numbers_again() {
+    commit_unsafe_edits();
     for version in ["0.8.0", "0.9.0", "1.0.0", "1.1.0", "1.2.0"] {
         for options in ["--recover", "--recover --int", "--recover-partial"] {
             let lines = format!("boltfs {options} --values all db mnt; boltfs umount mnt");

@@ -81,7 +81,7 @@ fn a_new_journal_has_no_ambiguous_write() {
 fn the_untouched_files_of_an_export_of_0_5_0_are_no_change() {
     times_of_0_5_0().sh_ok(
         "boltfs status --json out | jq -e '.changes == []'
-         boltfs rm db 'b/*'
+         boltfs rm --glob db 'b/*'
          printf new >out/b/new
          boltfs apply --merge out
          test $(boltfs ls db b) = b/new",

@@ -37,7 +37,7 @@ fn cat_reports_a_bucket_and_prints_the_later_keys() {
 fn the_advice_for_a_decimal_id_never_overwrites_a_record() {
     let case = case_with_users();
     case.sh_ok(
-        "printf new | boltfs put db users/14 2>stderr
+        "printf new | boltfs put --no-strict db users/14 2>stderr
          boltfs mv db users/14 $(grep -o 'rename it to [^ ,]*' stderr | cut -d ' ' -f 4)
          [ $(boltfs cat db users/0x000000000000000e) = new ]",
     );

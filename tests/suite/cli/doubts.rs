@@ -88,7 +88,7 @@ const LOST_COMMIT: &str = "the last commit may be missing: meta page";
 fn sound_database(case: &Case) -> Vec<u8> {
     case.sh_ok(
         "boltfs dump db | boltfs load sound
-         printf amount=100 | boltfs put -p sound notes/k
+         printf amount=100 | boltfs put --no-strict -p sound notes/k
          printf last | boltfs put sound notes/last",
     );
     let mut bytes = fs::read(case.join("sound")).unwrap();
@@ -246,7 +246,7 @@ fn a_large_file_is_read_in_full_only_to_be_copied_or_written() {
         ("redact db out b/k", true),
         ("snapshot db out", true),
         ("salvage db out", true),
-        ("put db b/k /dev/null --output out", true),
+        ("put --no-strict db b/k /dev/null --output out", true),
         ("db --output out -- true", true),
     ] {
         let stderr = case.sh(&format!("rm -rf out; boltfs {command}")).stderr;

@@ -130,10 +130,10 @@ fn the_old_value_and_the_sequence_still_stop_strict() {
     let case = case_with(&[("b/json", r#""json":{"a":1}"#), ("ids", r#""sequence":3"#)]);
     let broken = case.sh("printf '{' | boltfs put --exact --strict db b/json");
     assert_failed(&broken, 1, "1 unsafe edit");
-    let line = "printf 7 | boltfs put --exact --strict --int db ids/4";
+    let line = "printf 7 | boltfs put --exact --strict --int db ids/5";
     let ahead = case.sh(line).expect_failure();
     case.sh_ok(&format!("{}; {line}", ahead.advice("raise the sequence")));
-    assert_eq!(case.value("ids", "\0\0\0\0\0\0\0\x04").as_deref(), Some("\0\0\0\0\0\0\0\x07"));
+    assert_eq!(case.value("ids", "\0\0\0\0\0\0\0\x05").as_deref(), Some("\0\0\0\0\0\0\0\x07"));
 }
 
 // Proves U353.
@@ -141,7 +141,7 @@ fn the_old_value_and_the_sequence_still_stop_strict() {
 fn a_new_database_needs_only_the_sequences_that_its_input_gives() {
     Case::new().sh_ok(
         r#"id() { echo '{"path":"'$1'/0x0000000000000005","text":"v"}'; }
-           id a >lines; not boltfs load --strict one lines; boltfs load --exact --strict one lines
+           id a >lines; boltfs load --exact --strict one lines; [ $(boltfs sequence one a) = 5 ]
            { id b; echo '{"path":"b","sequence":2}'; } >>lines
            not boltfs load --exact --strict two lines; not boltfs load --exact --strict db lines"#,
     );

@@ -51,16 +51,16 @@ fn other_values_make_no_number_little_endian_that_is_absurd_in_reverse() {
 fn ids_need_no_sequence_if_they_are_moved_from_a_bucket_that_remains() {
     let case =
         run("{ bucket pending 2; id pending 1; id pending 2; bucket done 0; } | boltfs load db
-         printf job | not boltfs put --strict --int db done/1
-         boltfs mv --strict --int db pending/1 done/");
-    assert_eq!(case.value("done", "\0\0\0\0\0\0\0\x01").as_deref(), Some("job"));
+         printf job | not boltfs put --int db done/2
+         boltfs mv --int db pending/2 done/; [ $(boltfs sequence db done) = 0 ]");
+    assert_eq!(case.value("done", "\0\0\0\0\0\0\0\x02").as_deref(), Some("job"));
 }
 
 // Proves V336.
 #[cfg(feature = "mount")]
 #[test]
 fn ids_need_a_sequence_if_their_old_bucket_is_removed() {
-    run("{ bucket pending 2; id pending 1; id pending 2; } | boltfs load db
+    run("{ bucket pending 3; id pending 1; id pending 3; } | boltfs load db
          boltfs db mnt; mkdir mnt/new; mv mnt/pending/* mnt/new; rmdir mnt/pending
          not boltfs umount --strict mnt; boltfs discard mnt
          mkdir mnt/new; mv mnt/pending/* mnt/new; boltfs umount --strict mnt");

@@ -2,6 +2,7 @@
 //! that no test of their own subject runs; `etcd_ops::repair::accidents::hints` has those for etcd.
 
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::oracle::Oracle;
 
 const FUNCTIONS: &str = include_str!("hints.sh");
@@ -98,7 +99,7 @@ fn the_hints_for_a_journal_recover_its_edits() {
          follow 'to store one' 's,DB PATH,db b/k,; s,FILE,DIR/b/k,'",
         "leave_journal db; commit_behind b/k
          ask boltfs --recover-partial db mnt; boltfs umount mnt; follow 'as files'
-         boltfs put db b/k DIR/b/k",
+         boltfs put --no-strict db b/k DIR/b/k",
     ]);
 }
 
@@ -146,7 +147,7 @@ fn the_hints_for_a_mount_commit_or_drop_its_edits() {
         r#"export -f ask follow
          boltfs db mnt -- bash -c 'printf new >mnt/b/k; ask boltfs umount mnt; follow "to commit now"; exit 7' || test $? = 7"#,
         "put_new; add_ids; boltfs db mnt; echo x >mnt/ids/$(boltfs name --int 9)
-         ask boltfs commit mnt; follow 'while mounted'; boltfs umount mnt
+         ask boltfs commit --no-strict mnt; follow 'while mounted'; boltfs umount mnt
          test $(boltfs sequence db ids) = 9",
     ]);
 }
@@ -201,6 +202,7 @@ fn the_hints_after_a_refused_id_raise_the_sequence() {
 #[cfg(feature = "mount")]
 #[test]
 fn the_hint_for_an_encrypted_journal_recovers_its_edits() {
+    commit_unsafe_edits();
     let case = Case::cluster();
     let keys = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/encryption.yaml");
     std::fs::copy(keys, case.join("FILE")).unwrap();
@@ -248,7 +250,7 @@ fn the_hints_of_an_unmount_work_in_this_mount_or_ask_for_a_new_one() {
     ] {
         let mount = format!("boltfs {options} db mnt; (cd mnt; {edit})");
         let refusal = case.sh(&format!("{mount}; boltfs umount --strict mnt")).expect_failure();
-        let report = case.sh_ok("boltfs umount mnt");
+        let report = case.sh_ok("boltfs umount --no-strict mnt");
         for output in [refusal, report] {
             let names_option = |line: &&str| line.starts_with("hint: ") && line.contains(option);
             let hint = output.stderr.lines().find(names_option);

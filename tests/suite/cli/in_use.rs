@@ -9,6 +9,7 @@ use std::fs;
 
 use crate::common::case::{Case, while_in_use};
 use crate::common::commands::LIST_COMMANDS;
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::{Node, Options, Oracle, Rng, Tree};
 
@@ -111,6 +112,7 @@ fn each_command_that_commits_accepts_strict_and_force() {
 // Proves R7.
 #[test]
 fn the_hint_of_each_reader_gives_the_result_of_an_idle_database() {
+    commit_unsafe_edits();
     let case = Case::cluster();
     for (command, arguments) in READERS {
         // The last row needs a transaction to show.

@@ -1,6 +1,7 @@
 //! The names of keys: `boltfs name`, `boltfs key`, patterns and `-o names=`.
 
 use crate::common::case::{Case, assert_failed};
+use crate::common::environment::commit_unsafe_edits;
 
 #[test]
 fn name_and_key_convert_in_both_directions() {
@@ -39,6 +40,7 @@ fn name_and_key_refuse_invalid_input() {
 
 #[test]
 fn paths_from_ls_become_keys() {
+    commit_unsafe_edits();
     let output = Case::new().sh("for id in 7 14; do
              printf x | boltfs put -p db ids/$(boltfs name --int $id)
          done
@@ -75,7 +77,7 @@ fn patterns_match_the_bytes_of_keys() {
         assert_eq!(listed.text().lines().count(), count, "{pattern}");
     }
     let output = case.sh("boltfs cat db 'index/al%2Fice*'
-         boltfs rm db 'index/al%2Fice*'
+         boltfs rm --glob db 'index/al%2Fice*'
          boltfs ls db index");
     let expected = "vvvindex/0x0001\nindex/0x626f62000f00\n";
     assert_eq!(output.expect_success().text(), expected);
@@ -84,6 +86,7 @@ fn patterns_match_the_bytes_of_keys() {
 // Proves U63.
 #[test]
 fn patterns_match_keys_as_the_user_reads_them() {
+    commit_unsafe_edits();
     let alice = "0x616c696365000000000000000001";
     let bob = "0x626f62000000000000000001";
     let one = "0x00000001";

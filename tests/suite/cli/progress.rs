@@ -98,7 +98,9 @@ fn a_dry_run_from_a_pipe_shows_each_phase() {
 // Proves U900.
 #[test]
 fn rm_shows_each_phase() {
-    for (glob, search) in [("", "searching db: 20 %"), ("'log/*'", "searching db: 1024 entries")] {
+    for (glob, search) in
+        [("", "searching db: 20 %"), ("--glob 'log/*'", "searching db: 1024 entries")]
+    {
         let case = log();
         let line = format!("{} | boltfs rm db {glob} --files-from -", until_shown("paths"));
         let phases = ["reading standard input: ", search, "staging edits", "reviewing edits"];
@@ -160,7 +162,7 @@ fn a_slow_write_is_not_blamed_on_the_check() {
     let case = log();
     // A file of this size is checked by the commit, which has one leaf to read.
     let output = case.sh_ok(
-        "head -c 17M /dev/zero | boltfs put --force db log/a; boltfs rm db 'log/*'
+        "head -c 17M /dev/zero | boltfs put --force db log/a; boltfs rm --glob db 'log/*'
          strace -o trace -e inject=fdatasync:delay_enter=3s:when=1 boltfs load db lines",
     );
     assert!(!output.stderr.contains("all of a database is read"), "{output}");

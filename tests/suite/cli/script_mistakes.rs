@@ -146,9 +146,10 @@ fn the_binary_twin_of_a_text_key_gets_a_hint_once() {
 #[test]
 fn a_backup_with_the_sequence_0_is_loaded_into_an_emptied_bucket() {
     let case = with_keys("relations/0x0000000000000003");
+    case.sh_ok("boltfs sequence --force db relations 0");
     let before = case.content();
     case.sh_ok(
-        "boltfs dump db >backup; boltfs rm db 'relations/*'; cp db emptied
+        "boltfs dump db >backup; boltfs rm --glob db 'relations/*'; cp db emptied
          boltfs dump emptied | boltfs load db; cmp db emptied
          grep -v sequence backup | not boltfs load --strict db
          boltfs load --strict db backup",

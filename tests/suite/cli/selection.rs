@@ -2,6 +2,7 @@
 
 use crate::common::Oracle;
 use crate::common::case::{Case, assert_failed};
+use crate::common::environment::commit_unsafe_edits;
 
 // Proves U102.
 #[test]
@@ -45,6 +46,7 @@ fn json_values_have_fields_and_still_load() {
 // Proves U63.
 #[test]
 fn a_name_that_hides_matches_gets_one_warning() {
+    commit_unsafe_edits();
     let case = Case::new();
     case.sh_ok("for key in '*' '?z' '[x]'; do echo deny | boltfs put db \"b/$key\"; done");
     for command in ["ls db", "cat db", "grep db deny", "dump db", "rm -n db"] {
@@ -192,6 +194,7 @@ fn at_terminal(case: &Case, line: &str) -> String {
 // Proves U123.
 #[test]
 fn a_terminal_gets_a_short_tree_with_counts() {
+    commit_unsafe_edits();
     let case = Case::new();
     case.sh_ok(r#"printf '{"path":"many/%s","json":{"a":1}}\n' {100..199}/{x,y} | boltfs load db"#);
     let tree = at_terminal(&case, case.boltfs(&["db"]).advice("to see its buckets"));

@@ -15,8 +15,8 @@ fn assert_few_calls<'a>(lines: impl IntoIterator<Item = &'a str>) {
     case.sh_ok(&format!(
         r#"seq -f '{{"path":"many/key-%06g","text":"v"}}' {KEYS} >many.jsonl
         boltfs dump db | boltfs load sound
-        boltfs load sound many.jsonl
-        printf amount=100 | boltfs put -p sound notes/k"#
+        boltfs load --no-strict sound many.jsonl
+        printf amount=100 | boltfs put --no-strict -p sound notes/k"#
     ));
     let mut failures = Vec::new();
     for line in lines {

@@ -168,7 +168,7 @@ fn a_recreated_bucket_is_new() {
     fs.save("a/k", "1").unwrap();
     assert_eq!(
         fs.pending(),
-        ["deleted\ta/\t-\t-\t", "added\ta/\t-\t-\tsequence number was 5", "added\ta/k\t-\t1\t"]
+        ["deleted\ta/\t-\t-\t", "added\ta/\t-\t-\tgets the sequence 5", "added\ta/k\t-\t1\t"]
     );
     let committed = fs.commit();
     let a = committed.bucket(&[b"a".to_vec()]).unwrap();

@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::manifests::{assert_refused, get_object, manifest, put_manifest};
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 
 const PUT: &str = "boltfs etcd put db f";
 
@@ -75,6 +76,7 @@ fn two_live_objects_cannot_share_a_uid() {
 // Proves V41, K161.
 #[test]
 fn a_copied_service_cannot_take_an_address_and_a_restored_one_gets_a_warning() {
+    commit_unsafe_edits();
     let case = Case::cluster();
     let mut copy = get_object(&case, "/registry/services/specs/default/kubernetes");
     copy["metadata"]["name"] = json!("copy");

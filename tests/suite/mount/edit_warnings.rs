@@ -1,7 +1,8 @@
-//! The classification of edits by common tools: an unsafe edit, which `--strict` refuses, or a
+//! The classification of edits by common tools: an unsafe edit, which a script is refused, or a
 //! harmless note.
 
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::process::Output;
 use crate::common::tree::{Node, Tree};
 use crate::common::{Options, Oracle};
@@ -66,7 +67,7 @@ fn sequence(case: &Case, file: &str, path: &str) -> u64 {
 // Proves V17.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn a_lost_sequence_is_unsafe_and_the_advice_restores_it() {
+fn a_copy_keeps_its_sequence_or_is_unsafe_and_the_advice_restores_it() {
     let case = application();
     // These files stand for the bucket of another database.
     case.sh_ok(
@@ -76,19 +77,27 @@ fn a_lost_sequence_is_unsafe_and_the_advice_restores_it() {
         touch $(boltfs name --int 7) $(boltfs name --int 8)
     ",
     );
-    for (edit, bucket, needed) in [
+    for (edit, bucket, kept) in [
         ("cp -r users new", "new", 25),
         ("rsync -a jobs/ new", "new", 3),
         ("mkdir new; tar c outer | tar x -C new", "new/outer/inner", 9),
+        ("cp -r outer new; rm -r outer; mv new outer", "outer/inner", 9),
+    ] {
+        for workflow in WORKFLOWS {
+            let output = edit_copy(&case, workflow, "", edit).expect_success();
+            assert_eq!(sequence(&case, "copy", bucket), kept, "{edit}: {output}");
+        }
+    }
+    for (edit, bucket, needed) in [
         ("cp -r ../far/away .", "away", 8),
         ("cp ../far/away/* empty", "empty", 8),
         ("cp -a outer/inner/. users", "users", 25),
     ] {
         for workflow in WORKFLOWS {
-            let output = edit_copy(&case, workflow, "--strict", edit);
+            let output = edit_copy(&case, workflow, "", edit);
             assert_eq!(output.code(), Some(1), "{edit}: {output}");
             assert!(output.stderr.contains("sequence"), "{edit}: {output}");
-            let output = edit_copy(&case, workflow, "", edit).expect_success();
+            let output = edit_copy(&case, workflow, "--no-strict", edit).expect_success();
             case.sh_ok(output.advice("raise the sequence"));
             assert_eq!(sequence(&case, "copy", bucket), needed, "{edit}: {output}");
         }
@@ -112,8 +121,11 @@ fn a_copy_between_databases_keeps_its_sequence_or_is_refused() {
                      {workflow}"
                 ))
             };
-            let output = run(format!("cp -r {source}/users .; chmod -R u+w users"));
-            assert!(output.stderr.contains("has IDs up to 20"), "{output}");
+            let copy = format!("cp -r {source}/users .; chmod -R u+w users");
+            run(copy.clone()).expect_success();
+            assert_eq!(sequence(&case, "copy", "users"), 20);
+            let output = run(format!("{copy}; rm users/*3"));
+            assert!(output.stderr.contains("with gaps up to 20"), "{output}");
             assert_eq!(output.code(), Some(1), "{output}");
             run(format!("cp -a {source}/{{users,log}} .; chmod -R u+w *")).expect_success();
             assert_eq!(sequence(&case, "copy", "users"), 25);
@@ -133,7 +145,6 @@ fn strict_refuses_unsafe_edits_and_accepts_harmless_edits() {
         (format!("{round} other/number"), "was rounded"),
         (format!("cp -a users new; {round} new/*"), "was rounded"),
         (format!("cp -a users new; {round} new/*; {replace}"), "and 19 more changes"),
-        ("cp -r outer new; rm -r outer; mv new outer".into(), "inner/"),
         (": >jobs/job-1".into(), "is empty now"),
         ("echo { >other/spaced".into(), "was JSON"),
         (": >other/message".into(), "is empty now"),
@@ -162,6 +173,7 @@ fn strict_refuses_unsafe_edits_and_accepts_harmless_edits() {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_emptied_value_is_unsafe_in_every_format_and_every_way_to_edit() {
+    commit_unsafe_edits();
     let case = Case::cluster();
     case.sh_ok(
         r#"printf https://example.org/ | boltfs put -p db b/text
@@ -291,6 +303,7 @@ fn the_bucket_decides_how_new_json_is_stored() {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn empty_buckets_that_git_drops_are_unsafe_edits() {
+    commit_unsafe_edits();
     let case = application();
     case.sh_ok(
         "
@@ -343,20 +356,21 @@ fn empty_buckets_that_git_drops_are_unsafe_edits() {
 #[test]
 fn advice_does_not_refer_to_a_mount_that_has_ended() {
     let case = application();
-    let copy = "sh -c 'cd $BOLTFS_MOUNT; echo $PWD; cp -r users new'";
-    let committed = case.sh(&format!("cp db copy; boltfs copy -- {copy}"));
+    let copy = "sh -c 'cd $BOLTFS_MOUNT; echo $PWD; cp -r users new; rm new/*3'";
+    let committed = case.sh(&format!("cp db copy; boltfs --no-strict copy -- {copy}"));
     let refused = case.sh(&format!("boltfs --strict db -- {copy}"));
     for output in [&committed, &refused] {
         assert!(output.stderr.contains("raise the sequence"), "{output}");
         assert!(!output.stderr.contains(output.text().trim()), "{output}");
     }
     let command = refused.advice("raise the sequence").replace("MOUNTPOINT", "mnt");
+    let recover = refused.advice("mount again").replace("MOUNTPOINT", "mnt");
     case.sh_ok(&format!(
-        "boltfs --recover db mnt
+        "{recover}
          {command}
          boltfs umount --strict mnt"
     ));
-    assert_eq!(sequence(&case, "db", "new"), 25);
+    assert_eq!(sequence(&case, "db", "new"), 20);
 }
 
 // Proves C2.

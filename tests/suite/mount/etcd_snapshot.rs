@@ -8,6 +8,7 @@ use std::sync::OnceLock;
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
 
 use crate::common::case::{Case, assert_failed};
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::environment::new_command;
 use crate::common::etcd::{Etcd, etcdctl};
 use crate::common::mount::BOLTFS;
@@ -94,6 +95,7 @@ fn reading_leaves_a_snapshot_unchanged() {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_edited_snapshot_passes_the_hash_check_of_restore() {
+    commit_unsafe_edits();
     let case = Case::with(save_snapshot);
     assert_valid_hash(&case.db());
     case.sh_ok("chmod 604 db; [ $(id -u) != 0 ] || chown 1:2 db");
@@ -148,6 +150,7 @@ fn an_edited_snapshot_passes_the_hash_check_of_restore() {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn output_and_backup_of_a_snapshot_are_snapshots() {
+    commit_unsafe_edits();
     let case = Case::with(save_snapshot);
     let before = fs::read(case.db()).unwrap();
     case.sh_ok(

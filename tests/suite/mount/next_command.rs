@@ -199,7 +199,9 @@ fn the_next_command_gets_the_commit_of_a_snapshot_or_fails_as_root() {
 // Proves T171.
 #[test]
 fn the_daemon_never_waits_for_its_own_lease() {
-    for (options, is_committed) in [("", true), ("--backup backup", true), ("--strict", false)] {
+    for (options, is_committed) in
+        [("--no-strict", true), ("--no-strict --backup backup", true), ("", false)]
+    {
         let case = Case::new().with_undo_records();
         let mount = mount_and_edit();
         case.sh_ok(&format!(

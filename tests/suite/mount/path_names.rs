@@ -51,7 +51,7 @@ const SCRIPTS: &[(&str, &str)] = &[
             boltfs mv --output $new $db cluster/{old,note}
             edited $new"),
     ("rm", "printf 1 | boltfs put $db cluster/note; boltfs rm $db cluster/note"),
-    ("mkdir", "boltfs mkdir $db notes"),
+    ("mkdir", "boltfs mkdir --no-strict $db notes"),
     ("create", "boltfs create $new; boltfs check $new"),
     ("sequence", "boltfs sequence $db cluster 7"),
     ("export", "boltfs export --etcd --encryption-config $keys $db $new; boltfs apply $new"),

@@ -22,6 +22,7 @@ use boltfs::etcd::mvcc::record::{KeyValue, RecordKey};
 use boltfs::etcd::revision::Revision;
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::mount::Mount;
 use crate::common::process::WAIT_LIMIT;
 use crate::common::rng::Rng;
@@ -372,10 +373,12 @@ fn run_stress_test(first_seed: u64, place: Place) {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn no_stale_read_or_lost_write_in_a_bucket() {
+    commit_unsafe_edits();
     run_stress_test(0xca90_39ef_520b, Place::Bucket);
 }
 
 #[test]
 fn no_stale_read_or_lost_write_in_the_etcd_tree() {
+    commit_unsafe_edits();
     run_stress_test(0x6100_44ad_d3aa, Place::Tree);
 }

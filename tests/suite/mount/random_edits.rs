@@ -7,6 +7,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::rng::seeded;
 use crate::common::tree::to_hex;
 use crate::common::{Edit, Mount, Node, Options, Oracle, Rng, TempDir, Tree};
@@ -211,6 +212,7 @@ fn random_tree(rng: &mut Rng) -> Tree {
 // Proves T2.
 #[test]
 fn bbolt_finds_what_was_edited_in_a_mount() {
+    commit_unsafe_edits();
     let oracle = Oracle::new();
     seeded(0x4425_e855_ae09, 15, |seed, rng| {
         let dir = TempDir::new("edits");

@@ -83,7 +83,7 @@ fn the_report_of_a_plain_unmount_is_in_syslog_as_root() {
     let db = syslog.case.db();
     let db = db.display();
     let log = syslog.log_of(
-        "boltfs db mnt 2> /dev/null
+        "boltfs --no-strict db mnt 2> /dev/null
          echo new > mnt/b/k
          : > mnt/b/4913
          umount -i mnt

@@ -12,6 +12,7 @@ use rustix::fs::{
 use rustix::io::Errno;
 
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::environment::new_command;
 use crate::common::fs::{bucket, database, tree, value};
 use crate::common::process::{needs_root, run, sh};
@@ -204,6 +205,7 @@ fn dump_readable(file: &Path, bucket: &str) -> Tree {
 // Proves T7.
 #[test]
 fn edits_survive_a_full_disk_as_root() {
+    commit_unsafe_edits();
     needs_root!();
     let directory = TempDir::new("full");
     let disk = SmallDisk::new(directory.join("disk"));

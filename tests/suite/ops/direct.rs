@@ -5,6 +5,7 @@ use std::fs;
 
 use crate::common::Oracle;
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::steps::at_each_step;
 use crate::ops::assert_refused;
 
@@ -60,7 +61,7 @@ fn each_edit_command_commits_one_transaction() {
          boltfs put db -p x/y/z one
          boltfs mv db b/line c/deep
          boltfs mv db c/deep/k c/k
-         boltfs rm db 'b/e*' b/binary
+         boltfs rm --glob db 'b/e*' b/binary
          boltfs rm -r db d");
     let stderr = output.expect_success().stderr;
     assert_eq!(stderr.matches("committed transaction").count(), 6, "{stderr}");
@@ -98,10 +99,10 @@ fn a_command_that_fails_changes_nothing() {
         ("put db b one", "a bucket, not a key"),
         ("put db no/k one", "no bucket no"),
         ("put db b/k missing", "cannot read missing"),
-        ("mv db b/* c/deep/k", "not a bucket"),
+        ("mv --glob db b/* c/deep/k", "not a bucket"),
         ("mv db b/text b/line none", "no bucket none"),
         ("mv db b/text b/none/", "no bucket b/none"),
-        ("mv db b/text b/t* c", "moved twice"),
+        ("mv --glob db b/text b/t* c", "moved twice"),
         ("mv db c c/deep/k d", "moved twice"),
         ("mv db c/deep ", "destination is empty"),
         ("mv db c/. d", "ends in a dot"),
@@ -215,6 +216,7 @@ fn a_deleted_database_can_be_saved_from_an_open_descriptor() {
 
 #[test]
 fn a_value_from_a_closed_input_is_refused() {
+    commit_unsafe_edits();
     let case = Case::rich();
     case.sh_ok("not boltfs put db b/text <&-; boltfs put db b/text < /dev/null");
     assert_eq!(case.value("b", "text").as_deref(), Some(""));
@@ -253,14 +255,16 @@ fn a_bucket_is_moved_to_the_root() {
 #[test]
 fn several_sources_are_moved_unless_one_would_replace_another() {
     let case = Case::rich();
-    case.sh_ok("boltfs mv db b/text --strict 'b/[el]*' --wait 1 d; printf 2 | boltfs put db b/k");
+    case.sh_ok(
+        "boltfs mv --glob db b/text --strict 'b/[el]*' --wait 1 d; printf 2 | boltfs put db b/k",
+    );
     assert_eq!(case.content().bucket(&["d".into()]).unwrap().count(), (3, 0));
     assert_refused(&case, "mv db b/k c/deep/k d", "would overwrite");
 
     let case = Case::cluster();
     case.sh_ok("for key in /x/a/below /x/a% /y/a; do printf v | boltfs put db $key; done");
     assert_refused(&case, "mv db /x/a% /y/a /z/", "would overwrite");
-    let moved = case.sh_ok("boltfs mv db '/x/*' /z/; boltfs etcd get -o keys db /z/");
+    let moved = case.sh_ok("boltfs mv --glob db '/x/*' /z/; boltfs etcd get -o keys db /z/");
     assert_eq!(moved.text(), "/z/a\n/z/a/below\n");
 }
 

@@ -1,13 +1,16 @@
 //! `boltfs discard DB`.
 
 use crate::common::case::{Case, assert_failed};
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::process::Output;
 
-/// Runs `boltfs edit ARGUMENTS` with an edit that `--strict` refuses, and so leaves in a journal.
+/// Runs `boltfs edit ARGUMENTS` with an edit that is refused, and renames its journal back.
 #[track_caller]
 fn leave_journal(case: &Case, arguments: &str) -> Output {
     let output = case.sh(&format!("TMPDIR=$PWD EDITOR=': >' boltfs edit --strict {arguments}"));
     assert_failed(&output, 125, "--recover");
+    let (rename, _) = output.advice("mount again").split_once(" && ").unwrap();
+    case.sh_ok(rename);
     output
 }
 
@@ -43,6 +46,7 @@ fn each_refusal_over_a_journal_has_the_command_that_drops_it() {
 // Proves U76.
 #[test]
 fn the_journal_of_every_destination_is_dropped() {
+    commit_unsafe_edits();
     let case = Case::cluster();
     case.sh_ok(
         "printf v | boltfs put -p db b/k

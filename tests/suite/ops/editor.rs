@@ -4,6 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use crate::common::case::{Case, assert_failed};
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::process::Output;
 
 const JSON: &str = r#"{"id":9223940723929199765,"name":"x"}"#;
@@ -239,6 +240,7 @@ fn the_editor_is_a_shell_command() {
 // Proves U78.
 #[test]
 fn a_binary_value_does_not_get_the_newline_of_a_text_editor() {
+    commit_unsafe_edits();
     let case = Case::new();
     let edit = |editor: &str, options: &str| {
         let reset = r"printf '\1\2alice\0\7' | boltfs put db b/k";
@@ -338,6 +340,7 @@ fn salvaged_data_is_opened_read_only() {
 
 #[test]
 fn a_mistyped_name_is_no_new_key_without_force() {
+    commit_unsafe_edits();
     let case = Case::new();
     case.sh_ok("printf old | boltfs put -p db users/0x0000000000000003");
     case.sh_ok("EDITOR='printf new >' boltfs edit db users/3");

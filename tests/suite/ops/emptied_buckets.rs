@@ -23,12 +23,12 @@ fn notes_of(case: &Case, script: &str) -> Vec<String> {
 #[test]
 fn a_bucket_counts_if_it_remains_empty_and_has_lost_two_entries() {
     for (script, expected) in [
-        ("boltfs rm db 'n2/*'", "emptied n2/ (all 2 entries)"),
-        ("boltfs rm -n db 'n2/*'", "would empty n2/ (all 2 entries)"),
+        ("boltfs rm --glob db 'n2/*'", "emptied n2/ (all 2 entries)"),
+        ("boltfs rm --glob -n db 'n2/*'", "would empty n2/ (all 2 entries)"),
         ("boltfs ls db outer/a | boltfs rm db --files-from -", "emptied outer/a/ (all 2 entries)"),
-        ("boltfs rm -r db 'outer/*'", "emptied outer/ (all 2 entries)"),
+        ("boltfs rm --glob -r db 'outer/*'", "emptied outer/ (all 2 entries)"),
         (
-            "boltfs rm db 'n*/*'",
+            "boltfs rm --glob db 'n*/*'",
             "emptied n5/ (all 5 entries), n4/ (all 4 entries), n3/ (all 3 entries), and 1 more",
         ),
         ("boltfs rm db n1/1", ""),

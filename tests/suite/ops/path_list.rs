@@ -6,6 +6,7 @@ use boltfs::value::name::{Parent, encode};
 use boltfs::value::path_list::parse;
 
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::rng::seeded;
 use crate::ops::assert_refused;
 
@@ -20,7 +21,7 @@ fn a_list_is_read_as_editors_save_it() {
         (r"printf '\xef\xbb\xbfb/text\r\n\r\n \nb/line\r\nb/text\r\n'", ""),
         (r"printf 'b/text\r\nb/line\r\n' | iconv -t UTF-16", ""),
         (r"printf 'b/text\0b/line\0\n'", "-0"),
-        ("echo b/text", "'b/l*'"),
+        ("echo b/text", "--glob 'b/l*'"),
     ] {
         case.sh_ok(&format!("cp start db; {print} | boltfs rm db --files-from - {option}"));
         expected.assert_same(&case.content(), print);
@@ -49,6 +50,7 @@ fn a_wrong_list_deletes_nothing() {
 // Proves U66.
 #[test]
 fn a_listed_path_never_selects_another_key() {
+    commit_unsafe_edits();
     let case = Case::new();
     case.sh_ok(
         r#"for key in $'\xef\xbb\xbfb/k' 'b/*' 'b/k '; do printf old | boltfs put -p db "$key"; done

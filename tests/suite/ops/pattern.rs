@@ -143,15 +143,18 @@ fn edit_creates_a_key_that_matches_others_as_a_glob_only_with_force() {
 }
 
 #[test]
-fn rm_f_warns_once_of_keys_that_exist_under_their_encoded_names() {
+fn rm_f_names_all_keys_that_exist_under_their_encoded_names() {
     let case = case_of(&with_keys(["a/1".into(), "a/2".into()]));
     for line in [
         "boltfs rm -f db b/a/3 b/a/1 b/a/2",
         "printf 'b/a/1\\nb/a/2' | boltfs rm -f db --files-from -",
     ] {
-        let stderr = case.sh_ok(line).stderr;
-        assert!(stderr.matches("warning").count() == 1 && stderr.contains("b/a%2F1"), "{stderr}");
-        assert!(stderr.contains("b/a%2F2"), "{stderr}");
+        let refusal = case.sh(line).expect_failure().stderr;
+        let warning = case.sh_ok(&format!("{line} --force")).stderr;
+        assert_eq!(warning.matches("warning").count(), 1, "{warning}");
+        for stderr in [refusal, warning] {
+            assert!(stderr.contains("b/a%2F1") && stderr.contains("b/a%2F2"), "{stderr}");
+        }
     }
 }
 
@@ -204,7 +207,7 @@ fn a_wildcard_never_matches_a_part_of_an_escape() {
         let case = case_of(&with_keys(keys.map(Vec::from)));
         let listed = case.boltfs(&["ls", "db", &format!("b/{pattern}")]);
         assert_eq!(listed.text().lines().count(), matched.len(), "{pattern}");
-        case.sh_ok(&format!("boltfs rm -f --strict db 'b/{pattern}'"));
+        case.sh_ok(&format!("boltfs rm -f --glob db 'b/{pattern}'"));
         let kept = keys.into_iter().filter(|key| !matched.contains(key));
         assert!(case.content() == with_keys(kept.map(Vec::from)), "{pattern}");
     }
@@ -220,12 +223,12 @@ fn a_pattern_that_matches_bytes_and_hex_digits_is_unsafe() {
     content.nodes.insert("to".into(), Node::Bucket(Tree::default()));
     let case = case_of(&content);
     for line in ["rm db b/*42*", "rm db b/0*", "mv db b/*42* to"] {
-        assert_refused(&case, &format!("{line} --strict"), "hex digits");
+        assert_refused(&case, &format!("{line} --glob"), "hex digits");
     }
     for pattern in ["b/*", "b/0042*", "b/0x*42", "b/*01", "b/*%342*", "b/a*", "b/a%2F*"] {
         case.boltfs(&["rm", "-n", "--strict", "db", pattern]).expect_success();
     }
-    let output = case.boltfs(&["rm", "db", "b/*42*"]).expect_success();
+    let output = case.boltfs(&["rm", "--no-strict", "db", "b/*42*"]).expect_success();
     assert!(output.stderr.contains("hex digits") && output.stderr.contains("undo"), "{output}");
     assert_eq!(case.content().count(), (3, 2));
 }

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use crate::common::case::{Case, assert_failed};
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::environment::new_command;
 use crate::common::etcd::{Etcd, restore};
 use crate::common::process::{free_url, run};
@@ -214,6 +215,7 @@ fn the_report_names_the_paths_that_redact_the_rest() {
 // Proves U300.
 #[test]
 fn a_path_can_spell_a_key() {
+    commit_unsafe_edits();
     let case = Case::new();
     case.sh_ok(
         "printf secret | boltfs put -p db users/0x0000000000000007

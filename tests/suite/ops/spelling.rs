@@ -1,6 +1,7 @@
 //! Operands that spell an existing key as a number, a UUID, or the key's own text.
 
 use crate::common::case::{Case, assert_failed, while_in_use};
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::fs::{tree, value};
 use crate::common::{Node, Options, Oracle, Tree};
 use crate::ops::assert_refused;
@@ -147,6 +148,7 @@ fn two_matches_are_refused_and_an_exact_match_comes_first() {
 // Proves U300.
 #[test]
 fn a_number_does_not_reach_a_key_in_the_other_byte_order() {
+    commit_unsafe_edits();
     let case = case_of([(65_536u32.to_be_bytes().into(), value("kept"))]);
     assert_refused(&case, "cat db b/256", "b/0x00010000");
     case.sh_ok("printf new | boltfs put db b/256");
@@ -163,7 +165,9 @@ fn a_script_that_runs_twice_reaches_no_other_key() {
         assert_refused(&case, line, "b/0x0000000000000007");
     }
     for (typed, name) in [("b/7", "b/0x0000000000000007"), ("b/a/b", "b/a%2Fb")] {
-        assert!(at_terminal(&case, &format!("boltfs rm -f db {typed}")).contains(name));
+        assert!(
+            at_terminal(&case, &format!("boltfs rm -f db {typed}; [ \\$? = 1 ]")).contains(name)
+        );
         assert_failed(&case.sh(&format!("echo {typed} | boltfs rm db --files-from -")), 1, name);
     }
     assert!(case.content() == before);

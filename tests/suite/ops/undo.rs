@@ -13,6 +13,7 @@ use sha2::{Digest, Sha256};
 
 use super::assert_refused;
 use crate::common::case::{Case, assert_failed};
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::oracle::{Options, Oracle};
 use crate::common::process::Output;
 use crate::common::tree::Edit;
@@ -44,6 +45,7 @@ fn application_commits(case: &Case, order: u8) {
 // Proves U75.
 #[test]
 fn a_late_undo_is_refused() {
+    commit_unsafe_edits();
     let case = Case::new();
     let undo = make_mistake(&case);
     for order in 1..=3 {
@@ -56,6 +58,7 @@ fn a_late_undo_is_refused() {
 // Proves U75.
 #[test]
 fn an_undo_works_once_and_its_number_is_not_reused() {
+    commit_unsafe_edits();
     let case = Case::new();
     let before = case.content();
     let undo = make_mistake(&case);
@@ -88,6 +91,7 @@ fn the_last_transaction_of_the_application_is_shown_and_undone() {
 // Proves U75.
 #[test]
 fn a_rewritten_file_has_nothing_to_undo() {
+    commit_unsafe_edits();
     for rewrite in ["compact db new; mv new db", "compact --in-place db", "wipe db"] {
         let case = Case::new();
         let undo = make_mistake(&case);
@@ -99,6 +103,7 @@ fn a_rewritten_file_has_nothing_to_undo() {
 // Proves U75.
 #[test]
 fn a_previous_state_that_was_overwritten_is_refused() {
+    commit_unsafe_edits();
     let case = Case::new();
     let metas = Metas::find(&fs::read(case.db()).unwrap()).unwrap();
     let previous = metas.get(metas.current().unwrap()).unwrap();
@@ -124,6 +129,7 @@ fn a_previous_state_that_is_not_verified_needs_force() {
 // Proves U75.
 #[test]
 fn a_journal_must_be_settled_first() {
+    commit_unsafe_edits();
     let case = Case::new();
     let undo = make_mistake(&case);
     let kept = case.sh("TMPDIR=$PWD EDITOR='echo v >\"$1\"; exit 129; :' boltfs edit db b/new");
@@ -151,6 +157,7 @@ fn an_etcd_snapshot_keeps_a_valid_hash() {
 // Proves U75.
 #[test]
 fn a_data_directory_is_refused_unless_its_file_was_edited_alone() {
+    commit_unsafe_edits();
     let case = Case::cluster();
     case.sh_ok(
         r"boltfs etcd restore db d --name control-plane-1

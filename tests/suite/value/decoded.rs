@@ -1,6 +1,7 @@
 //! `.boltfs/decoded`: best-guess decoding of the values of other programs.
 
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 
 /// containerd stores times, sizes and labels.
 // Proves C9.
@@ -134,6 +135,7 @@ the key can be gob: "yo@example.com"
 // Proves V6.
 #[test]
 fn an_edit_that_breaks_an_encoding_is_reported() {
+    commit_unsafe_edits();
     for (program, edit, message) in [
         (
             "consul",

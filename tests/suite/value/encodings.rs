@@ -1,6 +1,7 @@
 //! Files as Notepad and PowerShell save them. `put`, a mount and `apply` all store the same value.
 
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 
 /// Ways to store the file `saved` at `b/KEY`.
 const WAYS: [&str; 3] = [
@@ -33,6 +34,7 @@ fn text_keeps_its_encoding_and_line_ends() {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn json_keeps_its_encoding_and_syntax_errors_are_located() {
+    commit_unsafe_edits();
     let json = "printf '\\357\\273\\277{\\r\\n  \"a\": 2\\r\\n}\\r\\n'";
     assert_stored("json", json, "{\"a\":2}", "b/json: was saved as UTF-16");
     let broken = "printf '{\\n  \"a\": 1\\n  \"b\": 2\\n}\\n'";

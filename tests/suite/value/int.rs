@@ -4,6 +4,7 @@ mod generated;
 mod table;
 
 use crate::common::case::{Case, assert_failed};
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::fs::{tree, value};
 use crate::common::tree::{Node, Tree};
 use crate::common::{Options, Oracle};
@@ -129,7 +130,7 @@ fn commands_take_new_names_bounds_and_globs_as_numbers() {
          printf 13 | boltfs put --int --strict db years/2024
          boltfs rm --int db users/1 short/1
          boltfs mv --int db users/2 users/3
-         boltfs rm -f --int db years/2024",
+         not boltfs rm -f --int db years/2024",
     );
     assert_eq!(listed("ls --int db users"), "users/3 users/10 users/256 users/301 users/302\n");
     assert!(stored(&case, "users", id(301)).is_some());
@@ -214,6 +215,7 @@ fn a_move_or_a_restore_changes_no_type_silently() {
 
 #[test]
 fn after_a_commit_the_hint_is_one_that_corrects_the_value() {
+    commit_unsafe_edits();
     let case = application();
     let report = case.sh_ok("echo 8 | boltfs put db counts/a");
     let value = report.advice("next time, add --int; now write the output of");

@@ -1,6 +1,7 @@
 //! Buckets with uint64 IDs and binary numbers, as most Go applications have them.
 
 use crate::common::case::{Case, assert_failed};
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::tree::{Node, Tree};
 use crate::common::{Options, Oracle};
 
@@ -144,6 +145,7 @@ fn tools_make_temporary_files_and_backups_beside_a_binary_key() {
 // Proves N7.
 #[test]
 fn a_committed_backup_keeps_its_name() {
+    commit_unsafe_edits();
     application()
         .sh(&format!(
             "boltfs db mnt

@@ -222,7 +222,7 @@ fn the_commands_for_etcd_are_refused_too() {
     case.sh_ok(
         "boltfs etcd get db cm/app -n shop | sed s/10.0.0.99/10.0.0.98/ > app
          boltfs rm db /registry/namespaces/default
-         boltfs mkdir db padding; printf %03000d 0 | boltfs put db padding/value",
+         boltfs mkdir --no-strict db padding; printf %03000d 0 | boltfs put db padding/value",
     );
     // The last leaf of `key` gets the content of a leaf of another bucket.
     let mut bytes = fs::read(case.db()).unwrap();

@@ -85,7 +85,7 @@ fn compact_and_export_fail_for_a_lost_freelist_only_if_a_rollback_restores_keys(
         }
         let before = db.bytes();
         assert_eq!(db.boltfs("export db files").is_success(), !is_stale);
-        assert_eq!(db.boltfs("compact --in-place db").is_success(), !is_stale);
+        assert_eq!(db.boltfs("compact --in-place --no-strict db").is_success(), !is_stale);
         assert_eq!(db.bytes() == before, is_stale);
     }
 }

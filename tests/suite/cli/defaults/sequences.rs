@@ -73,7 +73,7 @@ fn a_refusal_and_a_dry_run_raise_nothing() {
 #[test]
 fn a_new_bucket_starts_from_its_original_or_from_its_stated_sequence() {
     for (edit, bucket, expected) in [
-        ("rm users/3; cp -r users people", "people", Some(3)),
+        ("cp -r users people", "people", Some(3)),
         ("cp -r users people; cp users/3 people/4", "people", Some(4)),
         ("cp -r users people; cp users/3 people/40", "people", None),
         ("rm -r users; mkdir users", "users", Some(3)),
@@ -88,6 +88,26 @@ fn a_new_bucket_starts_from_its_original_or_from_its_stated_sequence() {
         let found = output.is_success().then(|| sequence(&case, bucket));
         assert_eq!(found, expected, "{edit}: {output}");
     }
+}
+
+// Proves V1581.
+#[test]
+fn a_copy_keeps_a_sequence_that_is_above_its_ids() {
+    let case = with_users();
+    case.sh_ok("boltfs sequence db users 9; boltfs db mnt -- cp -r mnt/users mnt/people");
+    assert_eq!(sequence(&case, "people"), 9);
+}
+
+#[test]
+fn the_hint_for_a_new_bucket_with_a_gap_lets_the_command_pass() {
+    let case = with_users();
+    let put = "printf {} | boltfs put -p --int db new/7/9";
+    let refusal = case.sh(put).expect_failure();
+    for hint in refusal.stderr.lines().filter_map(|line| line.split_once("raise the sequence: ")) {
+        case.sh_ok(hint.1);
+    }
+    case.sh_ok(put);
+    assert_eq!(sequence(&case, "new"), 7);
 }
 
 // Proves V1581.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::tree::to_hex;
 use crate::common::{Node, Options, Oracle, Rng, Tree};
@@ -361,6 +362,7 @@ fn run(command: &str, task: &Task, named: &Named, before: &Tree) -> (Observed, T
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn other_keys_change_neither_the_bytes_nor_the_warnings_nor_the_exit_status() {
+    commit_unsafe_edits();
     let (mut changes, mut warnings) = (0, 0);
     seeded(0xe8ac_7000, 800, |seed, rng| {
         let (command, Generator(generate)) = COMMANDS[seed as usize % COMMANDS.len()];

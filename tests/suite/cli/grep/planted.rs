@@ -10,6 +10,7 @@ use flate2::write::{GzEncoder, ZlibEncoder};
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::fs::{tree, value};
 use crate::common::process::Output;
 use crate::common::rng::{Floor, Rng, assert_floor, seeded};
@@ -245,6 +246,7 @@ fn cut_values_get_one_warning_and_are_listed_only_by_force() {
 // Proves U344.
 #[test]
 fn no_key_is_listed_that_only_its_spacing_keeps_from_matching() {
+    commit_unsafe_edits();
     Case::new().sh_ok(
         r#"n=0
            for json in '{"on":%s}' '{"on": %s}\r\n' '{"a":1}\n{"on":%s}\n' '{ "on" : %s }' \

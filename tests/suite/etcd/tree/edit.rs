@@ -87,7 +87,7 @@ fn objects_are_edited_without_a_mount_too() {
     };
     run_script(&format!(
         "boltfs cat copy {path} | sed s/10.0.0.99/10.0.0.11/ | boltfs put copy {path}
-         boltfs rm copy '.etcd/registry/validatingwebhookconfigurations/*'"
+         boltfs rm --glob copy '.etcd/registry/validatingwebhookconfigurations/*'"
     ))
     .expect_success();
     assert_eq!(live_values(&copy), live_values(&file));

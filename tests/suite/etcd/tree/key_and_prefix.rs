@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::environment::new_command;
 use crate::common::mount::boltfs;
 use crate::common::process::run;
@@ -51,6 +52,7 @@ fn key_map(expected: &[(&str, &str)]) -> BTreeMap<String, String> {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_prefix_is_restored_over_a_live_key() {
+    commit_unsafe_edits();
     let dir = TempDir::new("etcd-twins-back");
     let file = create_database(&dir);
     let both = key_map(&[("/p", "{\"a\":1}"), ("/p/c", "child"), ("/q", "other")]);
@@ -89,6 +91,7 @@ fn a_prefix_is_restored_over_a_live_key() {
 // Proves K8.
 #[test]
 fn the_last_write_to_either_name_wins() {
+    commit_unsafe_edits();
     let dir = TempDir::new("etcd-twins-latest");
     let file = create_database(&dir);
     let cases = [
@@ -133,6 +136,7 @@ fn discard_restores_the_original_name() {
 // Proves K8.
 #[test]
 fn a_killed_mount_finds_the_key_under_either_name() {
+    commit_unsafe_edits();
     let dir = TempDir::new("etcd-twins-killed");
     let file = create_database(&dir);
     let expected = key_map(&[("/empty/x", "new"), ("/p", "12"), ("/p/c", "new"), ("/q", "other")]);

@@ -3,6 +3,7 @@
 use std::fs;
 
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::etcd::Etcd;
 
 /// A stopped etcd in `data`, and a copy of its database in `original`.
@@ -65,6 +66,7 @@ impl Stopped {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn strict_refuses_the_raw_edits_that_clients_notice() {
+    commit_unsafe_edits();
     let stopped = Stopped::new();
     let before = stopped.served_from("original");
     for edit in [

@@ -7,6 +7,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::process::Output;
 use crate::common::{Node, Options, Oracle, Tree};
 
@@ -159,6 +160,7 @@ const CLEAR: &str = "0x1b5b324a";
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn pending_changes_do_not_control_the_terminal() {
+    commit_unsafe_edits();
     let case = case();
     case.sh_ok(&format!(
         r#"

@@ -1,6 +1,7 @@
 //! The report of a commit, especially in a mount that commits more than once.
 
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::masks::deterministic;
 
 /// Edits that each leave something to commit.
@@ -38,6 +39,7 @@ fn normalized(case: &Case, message: &str) -> String {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn each_commit_reports_only_its_own_changes() {
+    commit_unsafe_edits();
     let single_mount = Case::rich();
     let fresh_mounts = Case::rich();
     single_mount.sh("boltfs db mnt").expect_success();
@@ -72,6 +74,7 @@ fn emptying_a_database_can_be_undone() {
 
 #[test]
 fn a_broken_value_is_shown_before_editor_leftovers() {
+    commit_unsafe_edits();
     let case = Case::rich();
     let output = case.sh("
         boltfs db mnt

@@ -3,6 +3,7 @@
 use std::fs;
 
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 
 /// Returns the diff of `mnt`. Asserts that the exit status reports differences.
 #[track_caller]
@@ -27,6 +28,7 @@ fn diff_is_empty_without_pending_changes() {
 // Proves V6, C2.
 #[test]
 fn each_kind_of_change_is_shown() {
+    commit_unsafe_edits();
     let case = Case::rich();
     case.boltfs(&["db", "mnt"]).expect_success();
     case.sh_ok(

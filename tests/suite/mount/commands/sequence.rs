@@ -7,17 +7,17 @@ use crate::common::case::Case;
 fn the_hint_raises_the_sequence_under_the_names_of_the_mount() {
     let case = Case::new();
     case.sh_ok("boltfs mkdir --int db b/7; boltfs sequence --int db b/7 9; cp db before");
-    case.sh_ok("boltfs --int --output out db mnt; printf x >mnt/b/7/10");
+    case.sh_ok("boltfs --int --output out db mnt; printf x >mnt/b/7/12");
     let refusal = case.sh("boltfs umount --strict mnt").expect_failure();
     let hint = refusal.advice("raise the sequence");
     assert!(hint.starts_with("boltfs sequence "), "{refusal}");
     case.sh_ok(&format!(
         "not boltfs sequence mnt/b/7 9; {hint}
-         test $(cd mnt/b/7; boltfs sequence .) = 10
+         test $(cd mnt/b/7; boltfs sequence .) = 12
          boltfs umount --strict mnt; cmp db before; mv out db"
     ));
     let path = [b"b".to_vec(), 7u64.to_be_bytes().to_vec()];
-    assert_eq!(case.content().bucket(&path).unwrap().seq, 10);
+    assert_eq!(case.content().bucket(&path).unwrap().seq, 12);
 }
 
 // Proves X4.

@@ -5,6 +5,7 @@ use std::fs;
 
 use super::{EDIT, during_commit, has_edit, mount_and_edit};
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::mount::BARRIER;
 use crate::common::oracle::{self, Oracle};
 use crate::common::process::needs_root;
@@ -31,6 +32,7 @@ fn assert_edits_are_recovered(case: &Case) {
 // Proves T174.
 #[test]
 fn etcd_restores_the_edits_and_accepts_their_hash() {
+    commit_unsafe_edits();
     for earlier_commit in [":", &format!("mv mnt/new mnt/earlier; boltfs commit mnt; {EDIT}")] {
         // etcd 3.4 decodes the records in a restore, so they must be real ones.
         let case = Case::cluster().with_undo_records();

@@ -1,4 +1,4 @@
-//! `--strict`, `--force`, the confirmation prompt and the undo command, for each way to commit.
+//! The refusal of a script, `--no-strict`, `--strict`, `--force`, the confirmation prompt and the undo command, for each way to commit.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -137,7 +137,7 @@ impl Sample {
             printf '{"id":1234567890123456789}' >mnt/app/json
             touch mnt/ids/{1,2,3}
             setfattr -n user.bbolt.sequence -v 3 mnt/ids
-            boltfs umount mnt
+            boltfs umount --no-strict mnt
             cp db start
         "#,
         );
@@ -150,7 +150,7 @@ impl Sample {
         let script = format!("set -e; export OPTIONS='{options}' KEY={key}\n{form}\n");
         fs::write(self.case.join("form"), script).unwrap();
         self.unmount();
-        let restore = "rm -rf db db.boltfs-journal files; cp start db";
+        let restore = "rm -rf db db.boltfs-journal* files; cp start db";
         self.case.sh_ok(restore);
     }
 
@@ -257,13 +257,13 @@ fn the_variable_means_strict_in_every_form() {
 fn only_a_clear_no_turns_the_variable_off() {
     let case = Case::new();
     case.sh_ok(
-        r"for value in 1 true yes 2 $'\xff'; do
+        r"for value in '' 1 true yes 2 $'\xff'; do
               not env BOLTFS_STRICT=$value boltfs put db b/k /dev/null
           done",
     );
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
     case.sh_ok(
-        "for value in '' 0 false No OFF; do
+        "for value in 0 false No OFF; do
              export BOLTFS_STRICT=$value
              printf value | boltfs put db b/k
              not boltfs put --strict db b/k /dev/null
@@ -298,7 +298,7 @@ fn strict_refuses_an_object_that_loses_its_uid() {
     let output = sample.run(form, "--strict", key, "");
     sample.assert_refused(form, &output);
     assert!(output.stderr.contains("metadata.uid"), "{output}");
-    sample.assert_undone_by(form, &sample.run(form, NO_OPTIONS, key, ""));
+    sample.assert_undone_by(form, &sample.run(form, "--no-strict", key, ""));
 }
 
 // Proves C7, T43.
@@ -319,13 +319,16 @@ fn force_commits_what_is_refused() {
     }
 }
 
-// Proves T43.
+// Proves T43, V1580.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn a_script_commits_an_unsafe_edit_and_gets_the_undo_command() {
+fn a_script_needs_no_strict_for_an_unsafe_edit_and_gets_the_undo_command() {
     let sample = Sample::new();
     for form in form_scripts() {
-        let output = sample.run(form, NO_OPTIONS, "app/json", ROUNDED);
+        let refusal = sample.run(form, NO_OPTIONS, "app/json", ROUNDED);
+        sample.assert_refused(form, &refusal);
+        assert!(refusal.stderr.contains("--no-strict"), "{form}: {refusal}");
+        let output = sample.run(form, "--no-strict", "app/json", ROUNDED);
         assert!(output.stderr.contains("warning: app/json"), "{output}");
         sample.assert_undone_by(form, &output);
     }
@@ -339,17 +342,17 @@ fn the_undo_command_works_for_every_destination() {
     let plain = "boltfs compact start plain; mv plain db";
     let two_commits = "boltfs db mnt; printf new >mnt/app/text; boltfs commit mnt";
     for (before, edit, file) in [
-        (plain, "boltfs put db app/json value", "db"),
-        (plain, "boltfs put --output out db app/json value", "out"),
-        (two_commits, "cp value mnt/app/json; boltfs commit mnt", "db"),
+        (plain, "boltfs put $OPTIONS db app/json value", "db"),
+        (plain, "boltfs put $OPTIONS --output out db app/json value", "out"),
+        (two_commits, "cp value mnt/app/json; boltfs commit $OPTIONS mnt", "db"),
         (
             "boltfs etcd restore db dir --name control-plane-1",
-            "boltfs put dir app/json value",
+            "boltfs put $OPTIONS dir app/json value",
             "dir",
         ),
     ] {
         let form = format!("{before}; {edit}");
-        let output = sample.run(&form, NO_OPTIONS, "app/json", ROUNDED).expect_success();
+        let output = sample.run(&form, "--no-strict", "app/json", ROUNDED).expect_success();
         let is_way_back =
             |line: &&str| line.contains(": to undo ") || line.contains(": to go back");
         let way_back = output.stderr.lines().rfind(is_way_back).expect("the report has a way back");
@@ -379,8 +382,10 @@ fn a_terminal_gets_a_prompt_only_for_an_unsafe_edit() {
         sample.prepare(form, NO_OPTIONS, "app/json", ROUNDED);
         sample.assert_stored(form, &sample.run_at_a_terminal(yes), "app/json", ROUNDED);
         // An unanswered prompt would commit nothing.
-        sample.prepare(form, "--force", "app/json", ROUNDED);
-        sample.assert_stored(form, &sample.run_at_a_terminal(""), "app/json", ROUNDED);
+        for option in ["--force", "--no-strict"] {
+            sample.prepare(form, option, "app/json", ROUNDED);
+            sample.assert_stored(form, &sample.run_at_a_terminal(""), "app/json", ROUNDED);
+        }
         sample.prepare(form, NO_OPTIONS, "app/text", "new\n");
         sample.assert_stored(form, &sample.run_at_a_terminal(""), "app/text", "new");
     }

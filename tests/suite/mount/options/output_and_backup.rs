@@ -5,6 +5,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 
 use crate::common::case::{Case, assert_failed};
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::{Oracle, Tree};
 
 fn dump(file: &Path) -> Tree {
@@ -239,6 +240,7 @@ fn backup_and_output_work_together() {
 // Proves T14.
 #[test]
 fn a_dry_run_writes_nothing() {
+    commit_unsafe_edits();
     let case = Case::rich();
     let before = fs::read(case.db()).unwrap();
     case.sh_ok(

@@ -62,7 +62,7 @@ fn a_plain_unmount_keeps_the_edits_in_the_journal() {
     ",
     );
     case.await_end();
-    case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
+    case.sh_ok("boltfs --recover db mnt; boltfs umount --no-strict mnt");
     assert_eq!(case.value("b", "k").as_deref(), Some("fine"));
     assert_eq!(case.value("b", "4913").as_deref(), Some(""));
 }
@@ -79,7 +79,6 @@ fn a_command_fails_if_its_edits_are_unsafe() {
     let output = run("--strict", "new~");
     assert_eq!(output.code(), Some(125), "{output}");
     assert!(fs::read(case.db()).unwrap() == before);
-    case.sh_ok("rm db.boltfs-journal");
     run("-o strict", "new").expect_success();
     assert_eq!(case.value("b", "new").as_deref(), Some("v3"));
 }
@@ -88,7 +87,7 @@ fn a_command_fails_if_its_edits_are_unsafe() {
 #[test]
 fn record_4913_is_not_taken_for_the_test_file_of_vim() {
     Case::cluster().sh_ok(
-        "for bucket in records buckets set other; do boltfs mkdir db $bucket; done
+        "for bucket in records buckets set other; do boltfs mkdir --no-strict db $bucket; done
          printf x | boltfs put --strict -p db records/4913
          printf x | boltfs put --strict -p db buckets/4913/name
          printf x | boltfs put --strict -p db /records/4913

@@ -2,6 +2,7 @@
 //! while they are open.
 
 use crate::common::Node;
+use crate::common::environment::commit_unsafe_edits;
 use crate::mount::tools::harness::{MEMBER_A, MEMBER_B, PATH_A, PATH_B, TestMount};
 
 as_everybody! {
@@ -150,6 +151,7 @@ as_everybody! {
     /// An unlinked file stays readable and writable, and is not committed.
     // Proves B2, F5.
     fn unlinked_open_files_stay_usable(user) {
+        commit_unsafe_edits();
         let mut mount = TestMount::new(user);
         mount.sh(&format!(
             r#"exec 3<>{PATH_A} 4<config/lines 5>>config/new

@@ -1,11 +1,13 @@
 //! Copying with cp, install, tar and busybox.
 
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::tree::Node;
 use crate::mount::tools::harness::{MEMBER_A, MEMBER_B, PATH_A, PATH_B, TestMount, sample};
 
 as_everybody! {
     // Proves V9.
     fn cp_of_a_key(user) {
+        commit_unsafe_edits();
         let mut mount = TestMount::new(user);
         mount.sh(&format!(
             "cp {PATH_A} members/copy
@@ -66,10 +68,7 @@ as_everybody! {
         ");
         let mut config = mount.expected("config").clone();
         mount.expect_bucket("copy");
-        // `cp -r` copies no extended attributes, so the new bucket has the sequence 0.
-        if let Some(Node::Bucket(nested)) = config.nodes.get_mut(&b"nested"[..]) {
-            nested.seq = 0;
-        }
+        // `cp -r` copies no extended attributes, but the commit keeps the sequence of `nested`.
         compact_json_values(&mut config.nodes);
         *mount.expected("copy") = config;
         let rows = mount.expected("rows").clone();
@@ -171,7 +170,6 @@ as_everybody! {
             diff -r key .boltfs/base/key
             diff -r config .boltfs/base/config
         "#);
-        mount.expected("config/nested").seq = 0;
         mount.commit();
     }
 

@@ -1,6 +1,7 @@
 //! Interactive editors on a pseudo-terminal: vim, nano, emacs and busybox vi.
 
 use crate::common::Rng;
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::tree::{Node, Tree};
 use crate::mount::tools::harness::{MEMBER_A, PATH_A, PATH_B, TestMount, sample};
 use crate::mount::tools::terminal::Terminal;
@@ -191,6 +192,7 @@ as_everybody! {
 
     /// Tries each `backupcopy` mode. By default, vim makes no backups in /tmp.
     fn vim_with_backups(user) {
+        commit_unsafe_edits();
         let mut mount = TestMount::new(user);
         for (copy, version) in [("yes", "3.6.1"), ("no", "3.6.2"), ("auto", "3.6.3")] {
             mount.sh(&format!(

@@ -1,5 +1,6 @@
 //! Editing values in place: stream editors, redirections, and writes at an offset.
 
+use crate::common::environment::commit_unsafe_edits;
 use crate::mount::tools::harness::{MEMBER_A, MEMBER_B, PATH_A, PATH_B, TestMount, sample};
 
 /// Pending changes, each with its warning.
@@ -47,6 +48,7 @@ as_everybody! {
     }
 
     fn sed_with_a_backup(user) {
+        commit_unsafe_edits();
         let mut mount = TestMount::new(user);
         mount.sh("sed -i.orig s/5/6/ cluster/clusterVersion");
         mount.expect_value("cluster/clusterVersion", "3.6.0");
@@ -71,6 +73,7 @@ as_everybody! {
     // Proves V5.
     // Quick tier: needs bbolt, fuse, jq.
     fn jq_and_a_temporary_file(user) {
+        commit_unsafe_edits();
         let mut mount = TestMount::new(user);
         // Use a temporary file in the mount, one outside, and a shell variable.
         mount.sh(&format!(
@@ -111,6 +114,7 @@ as_everybody! {
     /// A member ID does not fit in a double, so jq 1.6 and other tools round it.
     // Proves V7.
     fn a_rounded_number_is_reported(user) {
+        commit_unsafe_edits();
         let mut mount = TestMount::new(user);
         let rounded = MEMBER_A.replace("9223940723929199765", "9223940723929200000");
         mount.sh(&format!("echo '{rounded}' >{PATH_A}"));
@@ -125,6 +129,7 @@ as_everybody! {
     // Proves F2.
     // Quick tier: needs bbolt, fuse.
     fn redirections(user) {
+        commit_unsafe_edits();
         let mut mount = TestMount::new(user);
         mount.sh("echo 3.4.27 >cluster/clusterVersion");
         mount.sh("echo -n four >>config/lines");
@@ -254,6 +259,7 @@ as_everybody! {
 
     // Proves F2, F3.
     fn truncate_and_fallocate(user) {
+        commit_unsafe_edits();
         let mut mount = TestMount::new(user);
         mount.sh("
             truncate -s 3 cluster/clusterVersion
@@ -281,6 +287,7 @@ as_everybody! {
 
     // Proves F2.
     fn dd_at_offsets(user) {
+        commit_unsafe_edits();
         let mut mount = TestMount::new(user);
         mount.sh("printf 4 | dd of=cluster/clusterVersion bs=1 seek=2 conv=notrunc status=none");
         mount.sh("printf XY | dd of=config/lines bs=1 seek=20 conv=notrunc status=none");
@@ -330,6 +337,7 @@ as_everybody! {
     // Proves V6.
     // Quick tier: needs bbolt, fuse.
     fn broken_json(user) {
+        commit_unsafe_edits();
         let mut mount = TestMount::new(user);
         mount.sh(&format!("sed -i '$d' {PATH_A}"));
         let why = "line 6: a bracket or quote is not closed";

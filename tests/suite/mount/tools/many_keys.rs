@@ -1,6 +1,7 @@
 //! Tools on buckets with up to 100,000 keys.
 
 use crate::common::Node;
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::tier::scaled;
 use crate::mount::tools::harness::{TestMount, User};
 
@@ -37,6 +38,7 @@ fn mv_of_a_bucket_with_100_000_keys() {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn listing_and_deleting_among_100_000_keys() {
+    commit_unsafe_edits();
     let mut mount = TestMount::large(User::Caller, KEYS);
     let counted = mount.sh("
         cd bucket-000000

@@ -95,7 +95,6 @@ as_everybody! {
         // A line that starts with a dot is a file that needs no transfer.
         let changes = mount.sh(r#"rsync -acni --no-times --delete config/ "$OUT"/config/"#);
         assert!(changes.lines().all(|line| line.starts_with('.')), "{changes}");
-        mount.expected("config/nested").seq = 0;
         mount.commit();
     }
 

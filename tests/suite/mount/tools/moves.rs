@@ -1,5 +1,6 @@
 //! Moving and deleting keys and buckets with mv and rm.
 
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::tree::to_hex;
 use crate::mount::tools::harness::{MEMBER_A, MEMBER_B, PATH_A, PATH_B, TestMount};
 
@@ -67,6 +68,7 @@ as_everybody! {
 
     /// `mv -b` keeps the replaced value as `NAME~`.
     fn mv_with_a_backup(user) {
+        commit_unsafe_edits();
         let mut mount = TestMount::new(user);
         mount.sh("mv -b config/lines cluster/clusterVersion");
         mount.assert_pending(&[

@@ -1,6 +1,7 @@
 //! Files that editors and tools leave behind would become stray keys. `pending` and the commit's
 //! report warn about them.
 
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::tree::{Edit, Node};
 use crate::mount::tools::harness::{TestMount, sample};
 
@@ -9,6 +10,7 @@ const WARNING: &str = "looks like an editor's leftover";
 as_everybody! {
     // Proves C8.
     fn every_kind_of_leftover_is_reported(user) {
+        commit_unsafe_edits();
         let mut mount = TestMount::new(user);
         let names = [
             "#lines#",
@@ -96,6 +98,7 @@ as_everybody! {
     }
 
     fn buckets_and_renamed_keys_can_be_leftovers(user) {
+        commit_unsafe_edits();
         let mut mount = TestMount::new(user);
         mount.sh("mv config/lines config/lines~; cp -r config/nested config/nested~");
         let pending = mount.pending();
@@ -122,6 +125,7 @@ as_everybody! {
 
     /// The report names one leftover, and counts the rest.
     fn a_report_of_many_leftovers_is_short(user) {
+        commit_unsafe_edits();
         let mut mount = TestMount::new(user);
         mount.sh("for i in $(seq 100); do echo x >config/f$i~; done");
         for number in 1..=100 {

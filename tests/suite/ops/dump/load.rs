@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use super::{load, read_content};
 use crate::common::case::{Case, assert_failed};
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::fs::{bucket, tree, value};
 use crate::common::rng::seeded;
 
@@ -108,11 +109,7 @@ fn strict_refuses_a_rounded_number_and_ids_without_a_sequence() {
     let record = r#"{"path":"jobs/0x0000000000000003","text":"x"}"#;
     assert_failed(&load(&case, &["--strict", "db"], record), 1, "sequence");
     before.assert_same(&case.content(), "refused");
-    let refused = load(&case, &["--strict", "new"], record);
-    assert_failed(&refused, 1, "jobs has IDs up to 3");
-    assert!(!case.join("new").exists());
-    let (_, advised) = refused.stderr.rsplit_once("input: ").unwrap();
-    load(&case, &["--strict", "new"], format!("{record}\n{advised}")).expect_success();
+    load(&case, &["--strict", "new"], record).expect_success();
     let new = read_content(&case, "new");
     assert_eq!(new.bucket(&[b"jobs".to_vec()]).unwrap().seq, 3);
 }
@@ -120,6 +117,7 @@ fn strict_refuses_a_rounded_number_and_ids_without_a_sequence() {
 // Proves V17.
 #[test]
 fn ids_above_the_sequence_are_reported_and_the_advice_fixes_them() {
+    commit_unsafe_edits();
     for keys in
         [["0x0000000000000002", "0x0000000000000009"], ["0x02000000", "0x09000000"], ["2", "9"]]
     {

@@ -3,6 +3,7 @@
 use std::fs;
 
 use crate::common::case::{Case, signal};
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::steps::stopped_at;
 
 /// The content of a file before, during and after an apply.
@@ -17,6 +18,7 @@ struct Save {
 // Proves U3.
 #[test]
 fn a_file_saved_during_an_apply_is_seen_by_the_next_one() {
+    commit_unsafe_edits();
     for save in [
         // A shell empties the file before it writes to it.
         Save { before: "ours", meanwhile: "", after: "ours" },

@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::common::case::Case;
 
 /// Exports buckets that all have the same key names, so only a directory's identity reveals a move.
-const BUCKETS: &str = "boltfs rm -r db '*' 2> /dev/null
+const BUCKETS: &str = "boltfs rm -r --glob db '*' 2> /dev/null
     for bucket in old new x/a x/b; do
         printf $bucket | boltfs put -p db $bucket/k 2> /dev/null
     done

@@ -1,6 +1,7 @@
 //! Files that other programs, such as git, create in an exported directory.
 
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 
 // Proves U39.
 #[test]
@@ -29,6 +30,7 @@ fn version_control_files_are_not_applied() {
 // Proves U39.
 #[test]
 fn buckets_and_keys_named_like_git_files_are_applied() {
+    commit_unsafe_edits();
     let case = Case::rich();
     let output = case.sh("for key in .git/HEAD b/.git/HEAD b/.gitignore; do
              printf 1 | boltfs put -p db $key 2> /dev/null

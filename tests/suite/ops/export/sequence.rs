@@ -45,7 +45,7 @@ fn sequences(case: &Case) -> String {
 #[test]
 fn a_bucket_keeps_its_sequence_when_its_directory_moves() {
     for (edits, expected) in [
-        ("mv a old; mkdir a; mv old/x a/x", "a=0 a/x=2 a/x/y=3 b=4 b/x=5 old=1"),
+        ("mv a old; mkdir a; mv old/x a/x", "a=1 a/x=2 a/x/y=3 b=4 b/x=5 old=1"),
         ("mv a t; mv b a; mv t b; mv a/x t; mv b/x a/x; mv t b/x", "a=4 a/x=2 a/x/y=3 b=1 b/x=5"),
         ("mv a/x/y t; mv a/x t/x; mv t a/x", "a=1 a/x=3 a/x/x=2 b=4 b/x=5"),
         ("mv b/x t; rm -r b; mv t b", "a=1 a/x=2 a/x/y=3 b=5"),

@@ -7,6 +7,7 @@ use boltfs::store::undo::format::UndoRecord;
 
 use super::{application_commits, make_mistake};
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::oracle::{Options, Oracle};
 use crate::common::rng::seeded;
 use crate::common::tree::Edit;
@@ -238,6 +239,7 @@ fn the_last_transaction_outranks_a_stale_record() {
 // Proves U82.
 #[test]
 fn a_compaction_carries_records_over() {
+    commit_unsafe_edits();
     for compact in ["--in-place db", "db new; mv new db", "db copy"] {
         let case = Case::new().with_undo_records();
         let undo = make_mistake(&case);

@@ -3,6 +3,7 @@
 use std::fs;
 
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 
 /// Vault's `config/latest_config`, and the same with the node ID "vault-1".
 const OLD: &[u8] = b"\x08\x01\x12\x15\x12\x03one\x1a\x0e127.0.0.1:8201";
@@ -19,6 +20,7 @@ fn config_value(case: &Case, key: &str) -> Option<Vec<u8>> {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn every_way_to_edit_stores_protobuf() {
+    commit_unsafe_edits();
     let ways = [
         "boltfs --values json --strict db mnt; sed -i s/one/vault-1/ mnt/$k; boltfs umount mnt",
         r#"boltfs -o values=json db mnt

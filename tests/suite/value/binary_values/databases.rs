@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::judges::{self, Format, Type, gob};
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::oracle::{Options, Oracle};
 use crate::common::rng::{Floor, Rng, assert_floor, seeded};
 use crate::common::tree::{Node, Tree};
@@ -224,6 +225,7 @@ fn value_at(content: &Tree, path: &str) -> Vec<u8> {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn each_bucket_reads_what_was_typed_unless_boltfs_objects() {
+    commit_unsafe_edits();
     let (mut decoded, mut objections) = (0, 0);
     seeded(0x72e0_0001, 30, |_, rng| {
         let mut db = Database::generate(rng);

@@ -7,6 +7,7 @@ use boltfs::value::editable::{
 };
 
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 
 /// Runs `lines` on a database with gob numbers, MessagePack and JSON. `has PATH BYTES` asserts the
 /// stored bytes.
@@ -144,6 +145,7 @@ fn no_hint_leads_to_a_value_that_cannot_be_decoded() {
 // Proves V50, V51.
 #[test]
 fn a_record_from_a_backup_that_becomes_text_gets_a_warning() {
+    commit_unsafe_edits();
     run(r"raw servers/a '\n\3one\20\1'
           raw b/server '\n\3two\20\2'
           cp db backup; boltfs rm db b/server
@@ -210,6 +212,7 @@ fn other_values_of_the_bucket_show_how_to_encode_a_nil_time() {
 // Proves V45.
 #[test]
 fn a_new_key_with_broken_json_among_objects_is_unsafe() {
+    commit_unsafe_edits();
     run(r#"raw users/a '{"password":"9f86d081884c7d659a2feaa0c55ad015"}'
            raw users/b '{"password":"60303ae22b998861bce3b28f33eec1be"}'
            printf '{"admin":false,}' >typed

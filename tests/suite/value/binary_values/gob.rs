@@ -6,6 +6,7 @@ use boltfs::value::editable::{NoSearch, SaveOutcome, Values, save, shown};
 
 use crate::common::case::Case;
 use crate::common::commands::LIST_COMMANDS;
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::oracle;
 
 /// Runs `lines` on a copy of examples/app.db, in which `$k` is a failed job. `go_reads KEY STATUS`
@@ -75,6 +76,7 @@ const COMMANDS: [(&str, &str); 16] = [
 
 #[test]
 fn every_command_with_the_option_takes_all() {
+    commit_unsafe_edits();
     let commands = run_on_jobs(&format!(
         r"for command in $({LIST_COMMANDS} | grep -v '^etcd ' | sort); do
               boltfs $command --help >help 2>&1 || continue
@@ -171,6 +173,7 @@ fn a_new_record_is_encoded_like_the_neighbour_that_proves_its_fields() {
 // Proves V6.
 #[test]
 fn strict_refuses_broken_strings_and_streams() {
+    commit_unsafe_edits();
     run_on_jobs(
         r"printf '\15\14\0\12short text' >string
           { printf '\3\4\0\4'; boltfs cat db $k; } >stream
@@ -186,6 +189,7 @@ fn strict_refuses_broken_strings_and_streams() {
 // Proves V45.
 #[test]
 fn new_json_is_unsafe_only_in_a_bucket_of_gob_values() {
+    commit_unsafe_edits();
     run_on_jobs(
         r#""$oracle" gob-invoices | boltfs load db
            cp db first

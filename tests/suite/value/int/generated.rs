@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::{case_of, id};
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::rng::{Rng, seeded};
 use crate::common::tree::{Node, Tree};
 
@@ -165,6 +166,7 @@ fn edit_in(way: Way, first_seed: u64) {
 // Proves N8, V330.
 #[test]
 fn edits_in_a_mount_and_by_commands_match_the_model() {
+    commit_unsafe_edits();
     edit_in(Way::Mount, 0x1a7_0000);
     edit_in(Way::Commands, 0x1a7_1000);
 }
@@ -172,6 +174,7 @@ fn edits_in_a_mount_and_by_commands_match_the_model() {
 // Proves V333.
 #[test]
 fn recovered_and_applied_edits_match_the_model() {
+    commit_unsafe_edits();
     edit_in(Way::Recovery, 0x1a7_2000);
     edit_in(Way::PartialRecovery, 0x1a7_3000);
     edit_in(Way::Export, 0x1a7_4000);
