@@ -46,7 +46,7 @@ fn strict_refusal(case: &Case, lines: &str) -> String {
     let output = case.boltfs(&["--strict", "db", "--", "sh", "-c", &lines]);
     assert_eq!(output.code(), Some(125), "{output}");
     assert!(case.content() == before);
-    case.sh_ok("rm -f db.boltfs-journal");
+    case.sh_ok("rm -f db.boltfs-journal.refused");
     output.to_string()
 }
 
@@ -55,20 +55,19 @@ fn strict_refusal(case: &Case, lines: &str) -> String {
 #[ignore = "slow: scripts/test --all"]
 fn the_advised_command_raises_the_sequence_to_the_highest_new_id() {
     let case = application();
-    let add = "for id in $(seq 4 30); do printf {} >users/$(boltfs name --int $id); done";
+    let add = "for id in $(seq 5 30); do printf {} >users/$(boltfs name --int $id); done";
     assert!(strict_refusal(&case, add).contains("/users 30"));
-    for edit in [
-        format!("boltfs db mnt; (cd mnt; {add}); boltfs umount mnt"),
-        "printf {} | boltfs put db users/$(boltfs name --int 31)".to_owned(),
+    for (edit, highest_id) in [
+        (format!("boltfs db mnt; (cd mnt; {add}); boltfs umount --no-strict mnt"), 30),
+        ("printf {} | boltfs put --no-strict db users/$(boltfs name --int 32)".to_owned(), 32),
     ] {
         case.sh_ok(&format!(
             r#"{{ {edit}; }} 2>msgs; eval "$(grep -o 'boltfs sequence [^;]*' msgs)""#
         ));
-        let users = read_bucket(&case, "users");
-        assert_eq!(users.seq, users.nodes.len() as u64);
+        assert_eq!(read_bucket(&case, "users").seq, highest_id);
     }
     let printed = case.boltfs(&["sequence", "db", "users"]).expect_success();
-    assert_eq!(printed.text(), "31\n");
+    assert_eq!(printed.text(), "32\n");
     case.sh_ok(
         "
         boltfs --strict db mnt

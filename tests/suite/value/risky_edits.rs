@@ -7,7 +7,7 @@ use crate::common::case::Case;
 #[track_caller]
 fn run(lines: &str) {
     Case::new().with_undo_records().sh_ok(&format!(
-        r#"raw() {{ printf "$2" | BOLTFS_STRICT= boltfs put -p db $1 2>/dev/null; }}
+        r#"raw() {{ printf "$2" | BOLTFS_STRICT=0 boltfs put -p db $1 2>/dev/null; }}
            warns() {{ "${{@:2}}" 2>msgs; grep -q committed msgs; grep "warning: .*$1" msgs; }}
            quiet() {{ "$@" 2>msgs; not grep warning: msgs; }}
            edit() {{ boltfs db -- sh -ec "cd \$BOLTFS_MOUNT; $1"; }}
@@ -65,7 +65,7 @@ fn a_json_member_with_another_type_gets_a_warning() {
            raw b/prefixed '\1{"port":80}'
            echo '{"port":81,"tls":true}' | quiet boltfs put db b/plain
            for key in plain prefixed; do
-               echo '{"port":"80"}' |
+               echo '{"port":"http"}' |
                    warns 'port was a number and is a string' boltfs put --values all db b/$key
            done
            quiet boltfs undo db"#);
@@ -73,10 +73,11 @@ fn a_json_member_with_another_type_gets_a_warning() {
 
 // Proves V46.
 #[test]
-fn a_resized_text_in_an_unknown_format_gets_a_warning() {
+fn a_resized_text_in_an_unknown_format_is_unsafe() {
     run(r#"raw b/k '\377\376\0\6viewer\0\6viewer\1'
            quiet edit 'LC_ALL=C sed -i s/viewer/editor/g b/k'
-           warns 'the text at byte 4 .* another length' edit 'LC_ALL=C sed -i s/editor/admin/g b/k'
+           not 125 edit 'LC_ALL=C sed -i s/editor/admin/g b/k' 2>msgs
+           grep 'the text at byte 4 .* another length' msgs
            printf '\377\376\0\4root\0\4root\1' | quiet boltfs put db b/k"#);
 }
 

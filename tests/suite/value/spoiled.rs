@@ -8,7 +8,7 @@ use crate::common::case::Case;
 /// `--strict` refuses the command, and `quiet COMMAND…` that the command has no warning.
 const FUNCTIONS: &str = r#"
     line() { printf '{"path":"%s","base64":"%s"}\n' "$1" "$(base64 -w0)"; }
-    store() { line "$1" | BOLTFS_STRICT= boltfs load db 2>/dev/null; }
+    store() { line "$1" | BOLTFS_STRICT=0 boltfs load db 2>/dev/null; }
     refused() { cp db before; not "$@" 2>msgs; grep 'unsafe edit' msgs; cmp db before; }
     quiet() { "$@" 2>msgs; not grep warning: msgs; }
     export BOLTFS_STRICT=1

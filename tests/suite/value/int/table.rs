@@ -2,6 +2,7 @@
 //! user means, and bbolt reads the result. No row may store other bytes without a warning.
 
 use super::{bucket, case_of, id, number};
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::fs::{tree, value};
 use crate::common::tree::{Node, Tree};
 
@@ -139,6 +140,7 @@ fn a_typed_key_is_written_as_meant_or_reported() {
 // Proves U345, V332, V334, V335, V500.
 #[test]
 fn the_verdict_follows_the_evidence() {
+    commit_unsafe_edits();
     let float = |x: f64| Node::Value(x.to_le_bytes().into());
     let counts = || [("a", number(1)), ("b", number(2)), ("c", number(3))];
     let content = tree([
