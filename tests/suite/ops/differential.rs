@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use self::generate::{Content, Line, Operand};
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::case::Case;
 use crate::common::process::{Output, run_with_input};
 use crate::common::rng::{Floor, assert_floor, seeded};
@@ -60,6 +61,7 @@ const DATABASES: usize = 120;
 // Proves U1, U63, U64.
 #[test]
 fn commands_agree_with_the_gnu_tools_in_a_mount() {
+    commit_unsafe_edits();
     let etcd_buckets = Case::cluster().content();
     let mut counts = BTreeMap::<String, usize>::new();
     let mut failures = Vec::new();

@@ -71,8 +71,8 @@ fn the_advised_command_raises_the_sequence_to_the_highest_new_id() {
     case.sh_ok(
         "
         boltfs --strict db mnt
-        printf {} >mnt/users/$(boltfs name --int 32)
-        setfattr -n user.bbolt.sequence -v 32 mnt/users
+        printf {} >mnt/users/$(boltfs name --int 40)
+        setfattr -n user.bbolt.sequence -v 40 mnt/users
         boltfs umount mnt
     ",
     );

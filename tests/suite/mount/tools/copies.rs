@@ -157,7 +157,7 @@ as_everybody! {
 
     // Proves V5.
     fn tar_out_and_in(user) {
-        let mut mount = TestMount::new(user);
+        let mount = TestMount::new(user);
         mount.sh(r#"tar c . | tar x -C "$OUT"; diff -r . "$OUT""#);
         // Extracting over the existing files changes nothing.
         mount.sh(r#"tar c -C "$OUT" . | tar x"#);

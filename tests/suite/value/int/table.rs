@@ -2,7 +2,6 @@
 //! user means, and bbolt reads the result. No row may store other bytes without a warning.
 
 use super::{bucket, case_of, id, number};
-use crate::common::environment::commit_unsafe_edits;
 use crate::common::fs::{tree, value};
 use crate::common::tree::{Node, Tree};
 
@@ -15,7 +14,7 @@ enum EditTreatment {
     Refused,
 }
 
-/// Runs `line` on a database with `content`. Returns the verdict, and the content without `--strict`.
+/// Runs `line` on a database with `content`. Returns the verdict, and the content with `--no-strict`.
 fn run(content: &Tree, line: &str) -> (EditTreatment, Tree) {
     let case = case_of(content);
     let strict = case.sh(&format!("export BOLTFS_STRICT=1; {line}"));
@@ -27,7 +26,7 @@ fn run(content: &Tree, line: &str) -> (EditTreatment, Tree) {
         );
     }
     content.assert_same(&case.content(), line);
-    let is_refused = case.sh(&format!("rm -f db.boltfs-journal; {line}")).code() != Some(0);
+    let is_refused = case.sh(&format!("export BOLTFS_STRICT=0; {line}")).code() != Some(0);
     (if is_refused { EditTreatment::Refused } else { EditTreatment::Unsafe }, case.content())
 }
 
@@ -140,7 +139,6 @@ fn a_typed_key_is_written_as_meant_or_reported() {
 // Proves U345, V332, V334, V335, V500.
 #[test]
 fn the_verdict_follows_the_evidence() {
-    commit_unsafe_edits();
     let float = |x: f64| Node::Value(x.to_le_bytes().into());
     let counts = || [("a", number(1)), ("b", number(2)), ("c", number(3))];
     let content = tree([
