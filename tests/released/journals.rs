@@ -125,3 +125,46 @@ fn a_journal_of_0_8_0_or_later_encodes_its_numbers_again() {
         }
     }
 }
+
+/// Returns the database and the journal of a killed mount of `version`. The values `b/large` and
+/// `b/other` have 2 MiB of zeros around the word "old". The mount has written "mine" to both of them,
+/// and to `b/small`.
+fn killed_mount_with_large_values(version: &str) -> Case {
+    let case = Case::with(|_| {});
+    let directory = format!("{RELEASED}/{version}/large-values");
+    case.sh_ok(&format!(
+        "gzip -dc '{directory}/db.gz' >db; cat '{directory}/journal' >db.boltfs-journal"
+    ));
+    case
+}
+
+fn values_that_are_mine(case: &Case) -> Vec<&'static str> {
+    let is_mine = |key: &&str| case.value("b", key).as_deref() == Some("mine");
+    ["large", "other", "small"].into_iter().filter(is_mine).collect()
+}
+
+// Proves T40.
+#[test]
+fn edits_of_large_values_are_recovered_with_either_fingerprint() {
+    for version in ["1.3.0", "2.0.0"] {
+        let case = killed_mount_with_large_values(version);
+        case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
+        assert_eq!(values_that_are_mine(&case), ["large", "other", "small"], "{version}");
+    }
+}
+
+/// The fingerprints of 1.3.0 cannot tell which of the large values the application has changed.
+// Proves T623.
+#[test]
+fn a_partial_recovery_keeps_a_large_value_that_was_changed_in_the_middle() {
+    for (version, recovered) in [("1.3.0", &["small"][..]), ("2.0.0", &["other", "small"])] {
+        let case = killed_mount_with_large_values(version);
+        case.sh_ok(
+            "boltfs cat --raw db b/large | sed s/old/app/ >theirs; mv db.boltfs-journal aside
+             boltfs put --raw db b/large theirs; mv aside db.boltfs-journal
+             boltfs --recover-partial db mnt; boltfs umount mnt; test -e db.boltfs-journal.kept",
+        );
+        assert_eq!(values_that_are_mine(&case), recovered, "{version}");
+        assert!(case.value("b", "large").unwrap().contains("app"), "{version}");
+    }
+}

@@ -229,3 +229,26 @@ fn commands_find_the_journal_of_another_name() {
         assert_eq!(output.expect_success().text(), "precious");
     }
 }
+
+// Proves T623.
+#[test]
+fn a_change_in_the_middle_of_a_large_value_is_noticed() {
+    let value = r#"value() { head -c 1M /dev/zero; printf $1; head -c 1M /dev/zero; }"#;
+    for edit in ["printf mine >mnt/b/large", "printf mine >>mnt/b/large", "rm mnt/b/large"] {
+        let case = Case::new();
+        case.sh_ok(&format!(
+            "{value}; value old | boltfs put --raw db b/large; cp db backup
+             boltfs --raw db mnt; {edit}; printf mine >mnt/b/k"
+        ));
+        case.kill();
+        // The second database has the meta page of the journal, and another value.
+        case.sh_ok(&format!(
+            "{value}; sed s/old/app/ backup >twin; cp db.boltfs-journal twin.boltfs-journal
+             not boltfs --raw --recover twin mnt
+             mv db.boltfs-journal away; value app | boltfs put --raw db b/large; mv away db.boltfs-journal
+             boltfs --raw --recover-partial db mnt; boltfs umount mnt
+             boltfs cat --raw db b/large | cmp - <(value app)"
+        ));
+        assert_eq!(case.value("b", "k").as_deref(), Some("mine"), "{edit}");
+    }
+}

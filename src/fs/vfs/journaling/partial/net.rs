@@ -27,7 +27,7 @@ pub struct NetNode<'a> {
     pub origin: Option<SlotId>,
     /// The node's place in the end; `None` for a removed node and for the root.
     pub place: Option<SlotId>,
-    /// The [fingerprint](journal::mark) of the value in the base.
+    /// The fingerprint of the value in the base, from [`Op::Stored`].
     pub mark: Option<u64>,
     /// The writes and truncations, in order.
     pub edits: Vec<Op<'a>>,
