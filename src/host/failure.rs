@@ -96,6 +96,23 @@ impl Failure {
         Failure { message: self.message.with_all(notes), ..self }
     }
 
+    /// Marks the statement as one that quotes a key or a value. Syslog gets `fixed_text` in its place.
+    #[must_use]
+    pub fn quoting_data(self, fixed_text: &str) -> Self {
+        Failure { message: self.message.quoting_data(fixed_text), ..self }
+    }
+
+    /// Puts `outcome` before the statement, which becomes its cause.
+    #[must_use]
+    pub fn after(mut self, outcome: &str) -> Self {
+        let Message { text, text_without_data, .. } = &mut self.message;
+        *text = format!("{outcome}: {text}");
+        if let Some(fixed_text) = text_without_data {
+            *fixed_text = format!("{outcome}: {fixed_text}").into();
+        }
+        self
+    }
+
     /// Sets the kind, which is [`FailureKind::Other`] by default.
     #[must_use]
     pub fn with_kind(self, kind: FailureKind) -> Self {

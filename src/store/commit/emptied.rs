@@ -49,6 +49,6 @@ impl Store {
             names.push(format!("and {} more", emptied.len() - MAX_NAMED));
         }
         let verb = if self.route.is_dry_run() { "would empty" } else { "emptied" };
-        Some(Note::fact(format!("{verb} {}", names.join(", "))))
+        Some(Note::fact(format!("{verb} {}", names.join(", "))).quoting_data())
     }
 }

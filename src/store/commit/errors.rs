@@ -51,7 +51,15 @@ impl Store {
         if self.is_mount() {
             notes.push(Note::fact(format!("{shown} is as it was")));
         }
-        Failure::of(format!("{bucket}{why}")).with_all(notes)
+        let failure = Failure::of(format!("{bucket}{why}")).with_all(notes);
+        match why {
+            Error::Io { source, .. } if source.raw_os_error().is_some() => failure,
+            // The check of the new pages names the bucket of a fault.
+            Error::Io { doing, .. } => failure.quoting_data(&format!("cannot {doing}")),
+            Error::Open(_) | Error::Limit(_) => failure,
+            Error::Page { .. } => failure.quoting_data(&why.to_string()),
+            _ => failure.quoting_data("an edit cannot be written"),
+        }
     }
 
     fn full_disk_advice(&self) -> Vec<Note> {
@@ -119,9 +127,7 @@ pub(super) fn with_outcome(outcome: &str, failure: &Failure) -> Failure {
     if failure.kind() == FailureKind::AfterCommit {
         return failure.clone();
     }
-    Failure::of(format!("{outcome}: {}", failure.what()))
-        .with_all(failure.notes().iter().cloned())
-        .with_kind(failure.kind())
+    failure.clone().after(outcome)
 }
 
 /// Returns the error for a database that is no longer at its path.

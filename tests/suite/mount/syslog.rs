@@ -28,8 +28,7 @@ fn sh(case: &Case, lines: &str) -> Output {
     case.sh_in_namespace(&format!("{prelude}{lines}"))
 }
 
-/// A case with a syslog socket, which is not read until the script has ended. Each case runs one
-/// script.
+/// A case with a syslog socket, which runs one script.
 struct SyslogCase {
     case: Case,
     socket: UnixDatagram,
@@ -48,6 +47,22 @@ impl SyslogCase {
     #[track_caller]
     fn log_of(&self, lines: &str) -> Vec<String> {
         sh(&self.case, lines).expect_success();
+        self.queued_messages()
+    }
+
+    /// Like [`log_of`](Self::log_of), for more messages than the socket's queue holds.
+    fn log_while(&self, lines: &str) -> Vec<String> {
+        std::thread::scope(|scope| {
+            let script = scope.spawn(|| sh(&self.case, lines).expect_success());
+            let mut log = Vec::new();
+            while !script.is_finished() {
+                log.extend(self.queued_messages());
+            }
+            [log, self.queued_messages()].concat()
+        })
+    }
+
+    fn queued_messages(&self) -> Vec<String> {
         let mut buffer = [0; 65536];
         let datagrams = std::iter::from_fn(|| {
             let length = self.socket.recv(&mut buffer).ok()?;
@@ -93,9 +108,45 @@ fn the_report_of_a_plain_unmount_is_in_syslog_as_root() {
         format!("<30>boltfs[PID]: {db} is mounted on {}", syslog.case.join("mnt").display());
     let committed =
         format!("<29>boltfs[PID]: committed transaction 3 to {db}: 1 key added, 1 changed");
-    let note = "<29>boltfs[PID]: warning: b/4913: ";
+    let note = "<29>boltfs[PID]: warning: (not logged, ";
     assert_eq!(log[..2], [mounted, committed]);
     assert!(log.iter().any(|line| line.starts_with(note)), "{log:?}");
+}
+
+// Proves T622.
+#[test]
+fn syslog_gets_no_key_and_no_value_as_root() {
+    needs_root!();
+    let edit = "sed -i s/4567891/4567000/ mnt/hidden/hidden-1";
+    for (options, lines, outcome) in [
+        ("", format!("{edit}; boltfs umount --force mnt"), "committed"),
+        ("--strict", format!("{edit}; umount -i mnt"), "NOT COMMITTED"),
+        (
+            "--strict",
+            "touch mnt/hidden/hidden~; not boltfs commit mnt; umount -i mnt".into(),
+            "NOT",
+        ),
+        ("", "rm mnt/hidden/*; umount -i mnt".into(), "committed"),
+        (
+            "",
+            "setfattr -n user.bbolt.sequence -v 1 mnt/hidden; boltfs umount --force mnt".into(),
+            "committed",
+        ),
+        ("", "exec 3>mnt/hidden/hidden-2; echo x >&3; kill $pid; await_free".into(), "cut off"),
+        ("", "echo hidden >mnt/.boltfs/control || umount -i mnt".into(), "unknown command"),
+        ("-vv", "cat mnt/hidden/hidden-1; umount -i mnt".into(), "debug"),
+    ] {
+        let syslog = SyslogCase::new();
+        syslog.case.sh_ok(
+            r#"for n in 1 2; do echo '{"card":12345678901234567891}' | boltfs put -p db hidden/hidden-$n; done
+               boltfs sequence db hidden 9"#,
+        );
+        let script = until_daemon_exits(&lines).replacen("boltfs", &format!("boltfs {options}"), 1);
+        let log = syslog.log_while(&script).join("\n");
+        assert!(log.contains(outcome), "{lines}: {log}");
+        assert!(!log.contains("hidden") && !log.contains("1234567890"), "{lines}: {log}");
+        assert!(log.contains("(not logged") || outcome == "unknown command", "{lines}: {log}");
+    }
 }
 
 // Proves T10.
