@@ -64,10 +64,10 @@ fn edits_are_rescued_to_another_disk_if_their_own_fails_as_root() {
     let case = Case::with(create_database);
     let output = unmount_on_failing_disk(&case, WRITE_CALLS);
     assert_failed(&output, 1, "NOT COMMITTED: ");
-    let rescued = format!("your edits are safe: {}/db", case.join("spare").display());
+    let rescued = format!("your edits are safe: {}/boltfs-rescue-", case.join("spare").display());
     assert_failed(&output, 1, &rescued);
     assert_failed(&output, 1, &format!(" in place of {}", case.join("disk/db").display()));
-    case.sh_ok("mv spare/db.rescued-* db");
+    case.sh_ok("mv spare/*/db.rescued-* db");
     assert_eq!(case.value("b", "k").as_deref(), Some("synced"));
 }
 

@@ -157,7 +157,8 @@ fn a_mount_has_its_journal_in_the_container_and_rescues_edits_after_its_end_as_r
     drop(process);
     let ended = case.sh("boltfs umount mnt").expect_failure();
     assert!(ended.stderr.contains("has ended") && ended.stderr.contains("rescued"), "{ended}");
-    let values = "for db in db.rescued-* volume/db data/db; do boltfs cat $db b/k; done";
+    let values =
+        "for db in boltfs-rescue-*/db.rescued-* volume/db data/db; do boltfs cat $db b/k; done";
     assert_eq!(case.sh_ok(values).text(), "twoonehost");
 }
 

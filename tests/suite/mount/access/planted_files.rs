@@ -1,6 +1,7 @@
 //! Another user plants files and links under predictable names in a world-writable directory.
 //! boltfs must neither write to them nor trust them.
 
+use crate::common::case::Case;
 use crate::common::process::{Output, needs_root};
 use crate::mount::access::{case, run_script};
 
@@ -223,14 +224,30 @@ fn a_rescue_file_avoids_a_planted_name_as_root() {
             mv open/db open/old
             not boltfs umount mnt 2>&1
             untouched
-            stat -c '%a %n' tmp/*
+            stat -c '%a %n' tmp/*/*
             ",
         )
         .expect_success();
         let text = output.text();
-        assert!(text.contains("/tmp/db.rescued-"), "{kind}: {output}");
-        assert!(text.contains("\n600 tmp/db.rescued-"), "{kind}: {output}");
+        assert!(text.contains("/tmp/boltfs-rescue-"), "{kind}: {output}");
+        assert!(text.contains("\n600 tmp/boltfs-rescue-"), "{kind}: {output}");
     }
+}
+
+// Proves T621.
+#[test]
+fn a_rescue_file_in_the_temporary_directory_is_private_as_root() {
+    needs_root!();
+    let case = Case::new();
+    case.sh_ok(
+        r#"mkdir -m 700 private; mkdir -m 1777 tmp; export TMPDIR=$PWD/tmp
+           install -m 644 db private; boltfs private/db mnt; printf new >mnt/b/k
+           rm -r private; not boltfs umount mnt
+           [ $(stat -c %a tmp/*/db.rescued-*) = 644 ]
+           not 2 setpriv --reuid=65534 --regid=65534 --clear-groups grep -rqs new tmp
+           mv tmp/*/db.rescued-* db"#,
+    );
+    assert_eq!(case.value("b", "k").as_deref(), Some("new"));
 }
 
 // Proves S4.
