@@ -1,6 +1,7 @@
 //! `boltfs export` and `boltfs apply`: editing a database as a directory of plain files.
 
 mod concurrent_saves;
+mod deleted_data;
 mod directory_replacement;
 mod durability;
 mod foreign_files;

@@ -36,7 +36,10 @@ fn each_step_is_on_disk_before_the_next_one() {
     case.sh_ok("printf new >out/b/text");
     let apply = syncs_and_renames(&case, "apply out").join(", ");
     let replace = |name: &str| format!("sync {name}.new, rename {name}, sync .boltfs");
-    let expected =
-        format!("syncfs, sync base, {}, sync db, {}", replace("buckets"), replace("origin"));
+    let expected = format!(
+        "syncfs, sync base, {}, sync db, {}, sync base",
+        replace("buckets"),
+        replace("origin")
+    );
     assert_eq!(apply, expected);
 }
