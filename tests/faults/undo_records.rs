@@ -32,7 +32,7 @@ fn a_record_in_memory_has_at_most_64_mib_and_a_larger_one_is_not_begun_as_root()
     let output = case.sh_ok(
         r#"mkdir memory; $as_root mount -t tmpfs -o size=1g,mode=777 tmpfs memory
            trap '$as_root umount memory' EXIT
-           export XDG_STATE_HOME=$PWD/memory
+           export XDG_STATE_HOME=$PWD/memory BOLTFS_UNDO=anywhere
            head -c 65M /dev/zero | boltfs put db b/large; boltfs mv db b c
            strace -f -o trace -e trace=openat boltfs rm db c/large; not grep -F .new trace
            ls memory/boltfs | cut -d- -f1"#,

@@ -6,8 +6,8 @@
 use std::collections::HashMap;
 use std::fs::File;
 use std::ops::Range;
-use std::path::Path;
 
+use super::directory::RecordFile;
 use super::format::UndoRecord;
 use crate::bolt::Map;
 use crate::fs::journal::{BucketMark, DirKey, JournalReader, Op};
@@ -135,14 +135,14 @@ pub struct Delta {
 }
 
 impl Delta {
-    /// Reads the record at `path`. Returns `None` if it is unreadable or damaged.
-    pub fn read(path: &Path) -> Option<Delta> {
-        Delta::read_with_progress(path, &|| {})
+    /// Reads `record`. Returns `None` if it is unreadable or damaged.
+    pub fn read(record: &RecordFile) -> Option<Delta> {
+        Delta::read_with_progress(&record.open().ok()?, &|| {})
     }
 
-    /// Like [`read`](Self::read), and calls `tick` for each key of the record.
-    pub fn read_with_progress(path: &Path, tick: &dyn Fn()) -> Option<Delta> {
-        Delta::parse_with_progress(Map::of(&File::open(path).ok()?).ok()?, tick)
+    /// Like [`read`](Self::read), for any open file. Calls `tick` for each key of the record.
+    pub fn read_with_progress(record: &File, tick: &dyn Fn()) -> Option<Delta> {
+        Delta::parse_with_progress(Map::of(record).ok()?, tick)
     }
 
     /// Parses a record. Returns `None` if it is damaged.

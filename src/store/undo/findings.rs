@@ -107,7 +107,7 @@ impl<'a> Findings<'a> {
     fn later_paths(&self) -> &HashSet<u64> {
         self.later_paths.get_or_init(|| {
             let mut paths = HashSet::new();
-            for delta in self.later_records.iter().filter_map(|record| Delta::read(&record.path)) {
+            for delta in self.later_records.iter().copied().filter_map(Delta::read) {
                 paths.extend(changed_paths(&delta));
             }
             paths

@@ -68,8 +68,8 @@ impl<'a> UndoRecord<'a> {
 }
 
 /// Returns the path of the database that the file `record` names. Reads only the trailer.
-pub fn database_of(record: &Path) -> Option<PathBuf> {
-    let bytes = Map::of(&File::open(record).ok()?).ok()?;
+pub fn database_of(record: &File) -> Option<PathBuf> {
+    let bytes = Map::of(record).ok()?;
     let (covered, _crc) = bytes.split_last_chunk::<4>()?;
     Some(UndoRecord::split(covered)?.database.to_owned())
 }

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use super::delta::{BucketDelta, Delta, PlaceContent, PlaceId};
 use super::directory::MAX_SMALL;
+use super::directory::RecordFile;
 use super::format::RecordWriter;
 use super::inverse::{RecordError, changes_key_space, write_inverse};
 use crate::bolt::Snapshot;
@@ -17,9 +18,9 @@ use crate::host::text::visible::line;
 /// The number of paths in a summary.
 const MAX_PATHS: usize = 2;
 
-/// Describes the commit of the record at `path`.
-pub fn of_record(path: &Path, view: &ViewOptions) -> String {
-    Delta::read(path).map_or("the record is damaged".to_owned(), |delta| describe(&delta, view))
+/// Describes the commit of `record`.
+pub fn of_record(record: &RecordFile, view: &ViewOptions) -> String {
+    Delta::read(record).map_or("the record is damaged".to_owned(), |delta| describe(&delta, view))
 }
 
 /// Describes the transaction that has turned `old` into `new`, in a database of `program`.

@@ -2,6 +2,7 @@
 //! boltfs cannot ensure that, the edits still exist afterwards.
 
 mod snapshot;
+mod spare_copy;
 
 use std::path::Path;
 

@@ -5,6 +5,7 @@ mod limits;
 mod moved_keys;
 mod range;
 mod records;
+mod volumes;
 
 use std::fs;
 

@@ -48,7 +48,7 @@ fn a_commit_whose_record_has_no_place_is_announced_as_root() {
     ] {
         let case = Case::new().with_undo_records();
         case.sh_in_namespace(&format!(
-            r#"touch boltfs; chown -R 65534 .; mount --bind "$boltfs" boltfs; umask 022; {obstacle}
+            r#"export BOLTFS_UNDO=anywhere; touch boltfs; chown -R 65534 .; mount --bind "$boltfs" boltfs; umask 022; {obstacle}
                run="{} ./boltfs"; cp db before
                $run rm -n db b/k 2>out; grep 'no undo record' out
                echo n | not script -qec "$run rm db b/k" /dev/null >out; grep 'y/N' out; cmp db before
@@ -89,7 +89,7 @@ fn a_commit_that_is_too_large_for_a_record_is_announced_as_root() {
     Case::new()
         .with_undo_records()
         .sh_in_namespace(
-            r#"mkdir .local; mount -t tmpfs -o size=1G none .local
+            r#"mkdir .local; mount -t tmpfs -o size=1G none .local; export BOLTFS_UNDO=anywhere
            for key in 1 2; do head -c 33M /dev/zero | boltfs put -p db big/deep/$key; done
            mv db full
            says() { cp full db; "$@" >out 2>&1; grep -q 'too large' out; }
@@ -118,7 +118,7 @@ fn a_large_record_is_named_and_undoes_a_purge_after_the_application_has_run_as_r
     // The room is the free space of about 480 MiB, less 64 MiB.
     Case::new().with_undo_records().sh_in_namespace(
         r#"truncate -s 512M image; /sbin/mkfs.ext4 -q -m0 -N 64 -O ^has_journal image
-           mkdir .local; mount -o loop image .local
+           mkdir .local; mount -o loop image .local; export BOLTFS_UNDO=anywhere
            for key in 1 2; do head -c 40M /dev/urandom | BOLTFS_UNDO=0 boltfs put --raw -p db big/$key; done
            cp db full; boltfs rm -rn db big 2>out; not grep 'undo record' out
            boltfs rm -r --strict db big 2>out
