@@ -99,7 +99,7 @@ fn the_hints_for_a_journal_recover_its_edits() {
          follow 'to store one' 's,DB PATH,db b/k,; s,FILE,DIR/b/k,'",
         "leave_journal db; commit_behind b/k
          ask boltfs --recover-partial db mnt; boltfs umount mnt; follow 'as files'
-         boltfs put --no-strict db b/k DIR/b/k",
+         boltfs put db b/k DIR/b/k",
     ]);
 }
 

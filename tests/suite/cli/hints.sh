@@ -32,7 +32,7 @@ put_new() {
 # commit_behind PATH: empties the key PATH, as a program does that knows nothing of the journal.
 commit_behind() {
     cp db other
-    boltfs put other "$1" /dev/null
+    boltfs put --no-strict other "$1" /dev/null
     cat other >db
     rm other
 }

@@ -43,7 +43,7 @@ fn bulk_commands_make_no_system_call_for_each_key() {
         "sed 's/v/w/' many.jsonl | boltfs load db",
         "sed 's/key/new/' many.jsonl | boltfs load db",
         "boltfs ls db many | boltfs rm db --files-from -",
-        "boltfs rm db 'many/*'",
+        "boltfs rm --glob db 'many/*'",
         "boltfs rm -r db many",
         "boltfs redact db out many",
     ]);

@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use self::generate::{Content, Line, Operand};
-use crate::common::environment::commit_unsafe_edits;
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::process::{Output, run_with_input};
 use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::{Options, Oracle, Tree};

@@ -3,7 +3,6 @@
 use std::fs;
 
 use crate::common::case::Case;
-use crate::common::environment::commit_unsafe_edits;
 use crate::common::etcd::Etcd;
 
 /// A stopped etcd in `data`, and a copy of its database in `original`.
@@ -40,13 +39,13 @@ impl Stopped {
     }
 
     /// Runs `edit` on a new copy `db`, with the flag `$f`. Returns true if it was committed, and
-    /// false if `--strict` has refused it.
+    /// false if it was refused as unsafe.
     fn commits(&self, edit: &str, flag: &str) -> bool {
         let prepare = "rm -rf out db.boltfs-journal; cp original db";
         let output = self.case.sh(&format!("{prepare}; {}; f={flag}\n{edit}", self.variables));
         let [db, original] = ["db", "original"].map(|name| fs::read(self.case.join(name)).unwrap());
         assert_eq!(output.is_success(), db != original, "{edit}: {output}");
-        assert!(output.is_success() || output.stderr.contains("--strict"), "{edit}: {output}");
+        assert!(output.is_success() || output.stderr.contains("unsafe edit"), "{edit}: {output}");
         output.is_success()
     }
 
@@ -65,8 +64,7 @@ impl Stopped {
 // Proves K305.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn strict_refuses_the_raw_edits_that_clients_notice() {
-    commit_unsafe_edits();
+fn a_script_is_refused_the_raw_edits_that_clients_notice() {
     let stopped = Stopped::new();
     let before = stopped.served_from("original");
     for edit in [
@@ -77,17 +75,17 @@ fn strict_refuses_the_raw_edits_that_clients_notice() {
         "boltfs rm $f db $unused",
         "boltfs rm $f -r db lease",
         "boltfs mv $f db lease aside",
-        "boltfs rm $f db 'meta/*CompactRev'",
+        "boltfs rm $f --glob db 'meta/*CompactRev'",
         r"printf '\0\0\0\0\0\0\0\4' | boltfs put $f db meta/consistent_index",
         "boltfs $f db mnt -- sh -c 'mv mnt/key mnt/aside; mkdir mnt/key'",
-        "boltfs rm $f db 'members/*'",
+        "boltfs rm $f --glob db 'members/*'",
         "boltfs rm $f -r db alarm",
         "boltfs rm $f db authRoles/spare",
         r"printf '\0' | boltfs put $f db auth/authEnabled",
         "boltfs sequence $f db key 5",
     ] {
-        let is_safe = stopped.commits(edit, "--strict");
-        assert!(stopped.commits(edit, ""), "{edit}");
+        let is_safe = stopped.commits(edit, "");
+        assert!(stopped.commits(edit, "--no-strict"), "{edit}");
         assert_eq!(is_safe, stopped.served_from("db") == before, "{edit}");
     }
 }
