@@ -14,6 +14,7 @@ use rustix::fs::{Mode, OFlags, openat};
 use crate::etcd::directory::{DEBIAN_NAME, DataDir};
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::file::resolve;
+use crate::host::file::volume::is_housekeeping;
 use crate::host::file::xattr::{self, POSIX_ACL};
 use crate::host::terminal::message::Note;
 use crate::host::text::plural;
@@ -233,8 +234,8 @@ fn sorted_entries(directory: &Path) -> Vec<PathBuf> {
 }
 
 fn belongs_in_data_dir(path: &Path) -> bool {
-    let name = path.file_name().unwrap_or_default().as_encoded_bytes();
-    name.starts_with(b"member") || name == b"lost+found"
+    let name = path.file_name().unwrap_or_default();
+    name.as_encoded_bytes().starts_with(b"member") || is_housekeeping(name)
 }
 
 /// Returns true for a database, a raft snapshot or a WAL segment.

@@ -86,7 +86,8 @@ impl HistoryRange {
                 },
             );
         let mut unknown = ranges.chain(keys);
-        let mut listed: Vec<_> = unknown.by_ref().take(MAX_LISTED).map(Note::detail).collect();
+        let mut listed: Vec<_> =
+            unknown.by_ref().take(MAX_LISTED).map(|key| Note::detail(key).quoting_data()).collect();
         if listed.is_empty() {
             return None;
         }

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 
 use crate::host::command_line::CommandLine;
 use crate::host::file::resolve;
+use crate::host::file::volume::is_housekeeping;
 
 /// The name of the data directory in `/var/lib/etcd`, with the etcd package of Debian and Ubuntu.
 pub const DEBIAN_NAME: &str = "default";
@@ -71,7 +72,7 @@ fn is_denied(directory: &Path) -> bool {
 /// Returns true if `directory` exists, and is as empty as a new file system.
 fn is_empty(directory: &Path) -> bool {
     directory.read_dir().is_ok_and(|mut entries| {
-        entries.all(|entry| entry.is_ok_and(|entry| entry.file_name() == "lost+found"))
+        entries.all(|entry| entry.is_ok_and(|entry| is_housekeeping(&entry.file_name())))
     })
 }
 

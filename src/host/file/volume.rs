@@ -1,5 +1,6 @@
 //! Volumes: the sets of files that are stored, encrypted and discarded together.
 
+use std::ffi::OsStr;
 use std::fs::File;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -49,4 +50,12 @@ fn is_encrypted(start: impl std::os::fd::AsFd, path: &Path) -> bool {
 #[cfg(not(target_os = "linux"))]
 fn is_encrypted(_start: impl std::os::fd::AsFd, _path: &Path) -> bool {
     false
+}
+
+/// The name of a user's directory of undo records on a volume, without the user ID at its end.
+pub const UNDO_DIRECTORY: &str = ".boltfs-undo-";
+
+/// Returns true if `name` belongs to the volume, and not to the application whose data is at its top.
+pub fn is_housekeeping(name: &OsStr) -> bool {
+    name == "lost+found" || name.as_encoded_bytes().starts_with(UNDO_DIRECTORY.as_bytes())
 }

@@ -41,7 +41,7 @@ impl RaisedSequences {
             format!("{} to {sequence}", name::path(bucket.iter().map(Vec::as_slice)))
         };
         let buckets = plural::names(&self.iter().map(describe).collect::<Vec<_>>());
-        let text = format!("the sequence is raised, so that no ID is assigned twice: {buckets}");
+        let text = format!("the sequence is raised, so that no record is overwritten: {buckets}");
         Some(Note::fact(text).quoting_data())
     }
 }

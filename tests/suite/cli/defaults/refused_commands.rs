@@ -78,6 +78,24 @@ fn the_eleventh_journal_blocks_and_discard_removes_it_first() {
 
 // Proves T1581.
 #[test]
+fn a_command_that_fails_on_its_own_refused_commit_loses_nothing() {
+    let case = Case::new();
+    case.sh_ok("printf only-copy >file");
+    let edit = "mv file mnt/b; touch mnt/b/k~; boltfs commit mnt";
+    let failure = case.sh_ok(&format!("not boltfs db mnt -- sh -ec '{edit}'"));
+    assert_eq!(journals(&case), ["journal.refused"]);
+    case.sh_ok(failure.advice("to get the edits back, mount again"));
+    case.sh_ok("rm mnt/b/k~; boltfs umount mnt");
+    assert_eq!(case.value("b", "file").as_deref(), Some("only-copy"));
+
+    // After a commit that has passed, a failure is the command's own.
+    let edit = "touch mnt/b/k~; boltfs commit mnt; mv mnt/b/k~ mnt/b/a; boltfs commit mnt; rm mnt/b/a; false";
+    case.sh_ok(&format!("not boltfs db mnt -- sh -c '{edit}'"));
+    assert!(journals(&case).is_empty());
+}
+
+// Proves T1581.
+#[test]
 fn a_recovered_journal_stays_in_place() {
     let case = Case::new();
     case.sh_ok("boltfs db mnt; printf earlier >mnt/b/earlier");
