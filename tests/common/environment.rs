@@ -13,10 +13,23 @@ use rustix::fs::Mode;
 
 use super::mount::BOLTFS;
 
+/// The variable from which boltfs takes the time that chooses the revision of a restore.
+pub const TIME_VARIABLE: &str = "BOLTFS_TEST_TIME";
+
+/// The time of all tests and transcripts, in seconds since the Unix epoch: June 1, 2026. It stands
+/// still, so a test in which time passes gives its commands [`hours_later`].
+const TIME: &str = "1780272000";
+
+/// Returns the assignment with which a shell command runs `hours` after the time of the tests.
+pub fn hours_later(hours: u32) -> String {
+    format!("{TIME_VARIABLE}={}", TIME.parse::<u32>().unwrap() + hours * 3600)
+}
+
 /// The variables that every child has, besides `HOME` and `PATH`.
-const FIXED: [(&str, &str); 7] = [
+const FIXED: [(&str, &str); 8] = [
     // Makes boltfs pass each command that it advises to its own argument parser.
     ("BOLTFS_CHECK_ADVICE", "1"),
+    (TIME_VARIABLE, TIME),
     // Undo records add a note and system calls to a commit; see `Case::with_undo_records`.
     ("BOLTFS_UNDO", "0"),
     ("GIT_CONFIG_NOSYSTEM", "1"),

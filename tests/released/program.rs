@@ -18,6 +18,7 @@
 //! | a8daf05 | 1.1.0 | `1.1.0`: the same |
 //! | f790b5a | 1.2.0 | `1.2.0`: the same, and a rescue copy |
 
+mod crashed_member;
 // Quick tier: needs bbolt.
 mod dumps;
 // Quick tier: needs bbolt, jq.

@@ -12,6 +12,7 @@ pub mod nospace;
 mod overlay;
 mod refusals;
 mod releases;
+mod revisions;
 
 use crate::common::Etcd;
 use crate::etcd::support::data_dirs::{DataDirs, RARE_COMMITS};

@@ -182,9 +182,9 @@ fn a_data_directory_is_read_and_edited_with_its_own_wal_as_root() {
         peer
     });
     let container = Container::start(case, ":");
-    let get = "boltfs etcd get $data/d /side --include-uncommitted";
+    let get = "boltfs etcd get $data/d /side";
     assert_eq!(container.sh(get).expect_success().text().trim(), "container");
-    let put = "printf new | boltfs put $data/d .etcd/other --include-uncommitted";
+    let put = "printf new | boltfs put $data/d .etcd/other";
     container.sh(&format!("{put}; boltfs check $data/d")).expect_success();
     // The repair opens each file without following links, to correct its owner.
     let wrong_owner = "chown -R 1234:1234 volume/d volume/wal; chown 0:0 volume/d/member/snap/db";

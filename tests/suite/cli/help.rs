@@ -6,7 +6,7 @@ use crate::common::case::Case;
 use crate::common::mount::boltfs;
 
 const FOR_ETCD: &str = "--etcd --k8s --bump-revision --mark-compacted --from --force-new-cluster \
-    --encryption-config --wal-dir --include-uncommitted --keep-later --ignore-wal --name --peer-url";
+    --encryption-config --wal-dir --committed-only --keep-later --ignore-wal --name --peer-url";
 
 /// Returns the commands that `boltfs --help` lists.
 pub fn listed_commands() -> BTreeSet<String> {

@@ -1,7 +1,7 @@
 //! Clusters of three members, from the crash to the cluster that runs again.
 
 mod compaction;
-mod compare;
+pub mod compare;
 mod deleted;
 mod follower;
 mod installation;

@@ -273,7 +273,7 @@ fn edits_of_a_killed_mount_are_recovered_with_the_same_wal_options() {
     signal("KILL", &dirs.case.daemon().to_string());
     dirs.sh("boltfs ls d --wait 60; boltfs umount mnt || true");
     let report = dirs.refused("boltfs d mnt --recover");
-    assert_contains(&report, "if that mount had --include-uncommitted or --ignore-wal");
+    assert_contains(&report, "if that mount had --committed-only or --ignore-wal");
     assert_contains(&dirs.refused("boltfs etcd restore before.db d"), "--recover");
     dirs.sh("boltfs d mnt --recover --ignore-wal; boltfs umount mnt");
     assert_eq!(key_names(&dirs.start("d")), ["/old/2"]);

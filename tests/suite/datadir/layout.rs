@@ -7,6 +7,8 @@ use crate::etcd::support::assert_contains;
 
 const WAL_DIR: &[&str] = &["--wal-dir={}/wal"];
 
+const FOREIGN_WAL: &str = "has a WAL whose member is not in";
+
 // Proves K34.
 #[test]
 #[ignore = "slow: scripts/test --all"]
@@ -28,10 +30,10 @@ fn with_wal_dir_etcd_starts_with_its_usual_flags_and_undoes_nothing() {
     assert!(old.lines().eq(ALL_KEYS), "{old}");
     let etcd = dirs.start("d");
     assert_eq!(key_names(&etcd), ALL_KEYS[..3]);
-    for target in ["d", "elsewhere"] {
-        let line = format!("boltfs etcd restore before.db {target} --wal-dir wal");
-        assert_contains(&dirs.refused(&line), "in use by etcd");
-    }
+    let restore =
+        |target| dirs.refused(&format!("boltfs etcd restore before.db {target} --wal-dir wal"));
+    assert_contains(&restore("d"), "in use by etcd");
+    assert_contains(&restore("elsewhere"), FOREIGN_WAL);
     etcd.stop();
 
     // The WAL of an earlier generation does not belong to this database.
@@ -41,12 +43,22 @@ fn with_wal_dir_etcd_starts_with_its_usual_flags_and_undoes_nothing() {
     assert_eq!(key_names(&dirs.start("d")), ALL_KEYS[3..]);
 }
 
-// Proves K34.
+// Proves K458.
 #[test]
-fn a_restore_to_another_path_also_replaces_the_wal_dir() {
+fn a_restore_never_replaces_the_wal_of_another_data_directory() {
     let dirs = killed_etcd(WAL_DIR);
-    dirs.sh("boltfs etcd restore d new --wal-dir wal");
-    assert_eq!(key_names(&dirs.start("new")), ALL_KEYS);
+    dirs.sh("boltfs etcd restore before.db restored; mkdir empty");
+    let files = || dirs.sh("ls -AR d wal* restored empty; head -c 1M wal/*.wal | cksum");
+    let before = files();
+    for arguments in ["before.db new", "d new", "before.db empty", "before.db restored"] {
+        for option in ["", "--force", "--dry-run"] {
+            let line = format!("boltfs etcd restore {arguments} --wal-dir wal {option}");
+            assert_contains(&dirs.refused(&line), FOREIGN_WAL);
+        }
+    }
+    assert_eq!(files(), before);
+    dirs.sh("test ! -e new");
+    assert_eq!(key_names(&dirs.start("d")), ALL_KEYS);
 }
 
 /// Two directories cannot be exchanged in one step. Wherever boltfs is killed, etcd serves the old
@@ -207,73 +219,33 @@ fn revision(etcd: &Etcd) -> u64 {
 // Proves K34.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn the_steps_keep_a_wal_dir_that_lies_inside_the_old_data_directory() {
+fn a_wal_dir_inside_the_data_directory_is_replaced_only_with_that_directory() {
     for wal in ["d/wal", "d/member/wal"] {
         let dirs = killed_etcd(&[&format!("--wal-dir={{}}/{wal}")]);
-        let restore =
-            |target| dirs.sh(&format!("boltfs etcd restore before.db {target} --wal-dir {wal}"));
-        let go_back = |report| dirs.sh(advised_command(report, "to go back, stop etcd and run: "));
+        let restore = |target| format!("boltfs etcd restore before.db {target} --wal-dir {wal}");
+        assert_contains(&dirs.refused(&restore("new")), FOREIGN_WAL);
 
-        let report = restore("new");
-        assert!(!report.contains(" at its path"), "{report}");
-        assert_contains(&report, "/d, go back, and restore into that directory");
-        go_back(&report);
-        let report = restore("d");
-        assert!(!report.contains("restore into that directory"), "{report}");
+        let report = dirs.sh(&restore("d"));
         let etcd = dirs.start("d");
         assert_eq!(key_names(&etcd), ALL_KEYS[3..]);
         let cluster_id = header(&etcd)["cluster_id"].as_u64().unwrap();
         assert_contains(&report, &format!("cluster ID {cluster_id:x}"));
         etcd.stop();
 
-        go_back(&report);
+        dirs.sh(advised_command(&report, "to go back, stop etcd and run: "));
         assert_eq!(key_names(&dirs.start("d")), ALL_KEYS);
     }
 }
 
-// Proves K34.
+// Proves K224.
 #[test]
-#[ignore = "slow: scripts/test --all"]
-fn a_restore_to_a_new_directory_counts_the_writes_since_an_earlier_restore() {
+fn a_lone_wal_on_a_mount_point_is_not_advised_to_move_as_root() {
+    needs_root!();
     let dirs = killed_etcd(WAL_DIR);
-    dirs.sh("boltfs etcd restore before.db d --wal-dir wal");
-    let etcd = dirs.start("d");
-    put_keys(&etcd, "/new", 3);
-    etcd.stop();
-
-    let restore = "boltfs etcd restore before.db new --wal-dir wal";
-    let reports = [dirs.sh(&format!("{restore} --dry-run")), dirs.sh(restore)];
-    for report in &reports {
-        assert_contains(report, "has 3 later write");
-        assert_contains(report, "another data directory than new, check that one instead");
-    }
-    dirs.sh(advised_command(&reports[1], "to go back, stop etcd and run: "));
-    dirs.sh(&advised_command(&reports[1], "the directory instead: ").replacen("new", "d", 1));
-    assert_eq!(key_names(&dirs.start("d")), ALL_KEYS);
-}
-
-// Proves K34.
-#[test]
-#[ignore = "slow: scripts/test --all"]
-fn restores_into_new_directories_with_one_wal_dir_reuse_no_revision() {
-    let dirs = killed_etcd(WAL_DIR);
-    let mut served = 0;
-    // etcd never runs on `unused`, and `emptied` stands for a new data disk.
-    for targets in ["first", "undone", "second", "unused third", "emptied"] {
-        dirs.sh("mkdir -p emptied");
-        let mut report = String::new();
-        for target in targets.split(' ') {
-            report = dirs.sh(&format!("boltfs etcd restore before.db {target} --wal-dir wal"));
-        }
-        let etcd = dirs.start(targets.rsplit(' ').next().unwrap());
-        assert!(revision(&etcd) > served, "{targets}");
-        put_keys(&etcd, "/new", 2);
-        served = revision(&etcd);
-        etcd.stop();
-        if targets == "undone" {
-            dirs.sh(advised_command(&report, "to go back, stop etcd and run: "));
-        }
-    }
+    let script = "rm -r d/member; mount --bind wal wal
+         not boltfs etcd restore before.db d --wal-dir wal 2>&1";
+    let report = dirs.case.sh_in_namespace(script).expect_success().text();
+    assert!(report.contains("is a mount point") && !report.contains("mv -T"), "{report}");
 }
 
 // Proves K34, K19.
@@ -292,51 +264,12 @@ fn the_printed_command_goes_back_to_the_previous_state() {
     }
 }
 
-// Proves K34.
-#[test]
-#[ignore = "slow: scripts/test --all"]
-fn going_back_from_a_new_directory_never_pairs_its_database_with_the_old_wal() {
-    let restore = "boltfs etcd restore before.db new --wal-dir wal";
-    for (is_moved, restores) in [(true, 1), (false, 1), (true, 3), (false, 2)] {
-        let dirs = killed_etcd(WAL_DIR);
-        let report = (0..restores).fold(String::new(), |_, _| dirs.sh(restore));
-        assert_contains(&report, " at its path\n");
-        let way_back = advised_command(&report, "to go back, stop etcd and run: ");
-        let place = if is_moved { "mv -T new d" } else { r#"ln -sT "$PWD/new" d"# };
-        dirs.sh(&format!("mv -T d d.away; {place}"));
-        let restored = key_names(&dirs.start("d"));
-        assert_ne!(restored, ALL_KEYS);
-
-        if is_moved {
-            dirs.sh(&format!("if {way_back}; then exit 1; fi"));
-            assert_eq!(key_names(&dirs.start("d")), restored);
-            assert_contains(&report, "/new, move it back before that command");
-            dirs.sh("mv -T d new");
-        }
-        dirs.sh(way_back);
-        assert_contains(&report, "put the previous directory back");
-        dirs.sh("rm -f d; mv -T d.away d");
-        let etcd = dirs.start("d");
-        assert_eq!(key_names(&etcd), ALL_KEYS);
-        etcd.ask(&["put", "/after", "1"]);
-    }
-}
-
 /// The report of the last restore has a command that leads to the state that etcd has last served.
 // Proves K34, K19.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn after_several_restores_a_command_leads_to_the_served_state() {
-    // The targets of the restores. The first restore has a newer source than the others.
-    let cases = [
-        (&[][..], "d d"),
-        (WAL_DIR, "d d"),
-        (WAL_DIR, "new new"),
-        (WAL_DIR, "new d"),
-        (WAL_DIR, "new d d"),
-        (WAL_DIR, "d new d"),
-    ];
-    for (flags, targets) in cases {
+    for flags in [&[][..], WAL_DIR] {
         for has_older_generation in [false, true] {
             let dirs = killed_etcd(flags);
             let option = if flags.is_empty() { "" } else { "--wal-dir wal" };
@@ -353,35 +286,17 @@ fn after_several_restores_a_command_leads_to_the_served_state() {
             let served = records(etcd.ask(&read));
             etcd.stop();
 
-            let mut report = String::new();
-            for (number, target) in targets.split(' ').enumerate() {
-                let source = if number == 0 { "d" } else { "before.db" };
-                report = dirs.sh(&format!("boltfs etcd restore {source} {target} {option}"));
-            }
+            // The first restore has a newer source than the second.
+            dirs.sh(&format!("boltfs etcd restore d d {option}"));
+            let report = dirs.sh(&format!("boltfs etcd restore before.db d {option}"));
             let labels = ["that it has served, run instead: ", "to go back, stop etcd and run: "];
             let label = labels.iter().find(|label| report.contains(*label)).expect(&report);
             dirs.sh(advised_command(&report, label));
             let etcd = dirs.start("d");
-            assert_eq!(records(etcd.ask(&read)), served, "{targets}: {report}");
+            assert_eq!(records(etcd.ask(&read)), served, "{report}");
             etcd.ask(&["put", "/after", "1"]);
         }
     }
-}
-
-// Proves K34.
-#[test]
-#[ignore = "slow: scripts/test --all"]
-fn the_steps_to_go_back_from_a_second_new_directory_find_the_first_wal() {
-    let dirs = killed_etcd(WAL_DIR);
-    dirs.sh("boltfs etcd restore before.db first --wal-dir wal");
-    let report = dirs.sh("boltfs etcd restore before.db second --wal-dir wal");
-    dirs.sh(advised_command(&report, "to go back, stop etcd and run: "));
-    let check = advised_command(&report, "has its own WAL: ").replacen("DIR", "d", 1);
-    let error = dirs.sh(&format!("not 2 {check}"));
-    dirs.sh(advised_command(&error, "before etcd starts: "));
-    let etcd = dirs.start("d");
-    assert_eq!(key_names(&etcd), ALL_KEYS);
-    etcd.ask(&["put", "/after", "1"]);
 }
 
 // Proves K34.

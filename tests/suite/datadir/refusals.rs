@@ -89,7 +89,7 @@ fn a_repair_reports_lost_v2_keys_and_names_the_way_that_keeps_them() {
         send_v2_request(etcd, "PUT", "/config?value=kept");
         etcd.add_member("other", &format!("http://127.0.0.1:{}", free_port()), &[]);
     });
-    let repair = "boltfs repair d --force-new-cluster --include-uncommitted";
+    let repair = "boltfs repair d --force-new-cluster";
     assert_contains(&dirs.refused(repair), "`etcd --force-new-cluster`");
     dirs.copy("d", "copy");
     let etcd = dirs.start_with("copy", &["--enable-v2", "--force-new-cluster"]);
@@ -196,7 +196,7 @@ fn a_restore_says_unchanged_only_if_nothing_was_replaced() {
 #[test]
 fn a_restore_in_place_restores_quorum_without_an_edit() {
     let dirs = etcd_without_quorum();
-    dirs.sh("boltfs etcd restore d d --include-uncommitted");
+    dirs.sh("boltfs etcd restore d d");
     let etcd = dirs.start("d");
     etcd.ask(&["put", "/after", "1"]);
     assert_eq!(key_names(&etcd), ["/a/1", "/a/2", "/after"]);

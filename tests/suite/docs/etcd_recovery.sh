@@ -277,7 +277,7 @@ stopped_cluster_with_wal_dirs() {
 
 repaired_cluster_with_wal_dirs() {
     stopped_cluster_with_wal_dirs
-    not boltfs repair machine1/DIR --wal-dir machine1/WAL --force-new-cluster --include-uncommitted
+    not boltfs repair machine1/DIR --wal-dir machine1/WAL --force-new-cluster
     : >"$scratch/cp1.log"
     start_member 1
     await_cluster_version cp1.log

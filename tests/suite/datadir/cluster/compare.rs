@@ -22,7 +22,7 @@ const START: &str = "\nhint: start the members; no repair is needed\n";
 
 impl Cluster {
     /// Starts three members, and makes `m1` the leader for the rest of the test.
-    fn start_with_stable_leader(&self) -> [Etcd; 3] {
+    pub fn start_with_stable_leader(&self) -> [Etcd; 3] {
         let [a, b, c] = &self.peers;
         let initial = format!("--initial-cluster=m0={a},m1={b},m2={c}");
         // The first election takes up to one election timeout, so `m0` has a short one.
@@ -67,7 +67,7 @@ fn column(rows: &Value, field: &str) -> Value {
 }
 
 /// Sends 30 writes to a leader without a quorum, and kills it when its WAL has them all.
-fn write_without_quorum(cluster: &Cluster, leader: Etcd) {
+pub fn write_without_quorum(cluster: &Cluster, leader: Etcd) {
     let gateway = Gateway::new(&leader);
     thread::scope(|scope| {
         for number in 0..30 {
@@ -102,7 +102,7 @@ fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
     assert_eq!(report["continue_with"]["last_requests"], kept);
     assert_eq!(
         report["continue_with"]["command"],
-        "boltfs repair m1 --force-new-cluster --include-uncommitted --from m0 --from m2"
+        "boltfs repair m1 --force-new-cluster --from m0 --from m2"
     );
 
     // The followers elect a leader, and are killed before they store that the last write is
@@ -120,7 +120,7 @@ fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
     let kinds = column(&report["differences"], "kind");
     assert_eq!(kinds, json!(["uncommitted", "uncommitted"]), "{message}");
     assert_contains(&message, "m1 has uncommitted entries");
-    let command = "boltfs repair m0 --force-new-cluster --include-uncommitted";
+    let command = "boltfs repair m0 --force-new-cluster";
     assert_contains(report["continue_with"]["command"].as_str().unwrap(), command);
     let proved = json!({"committed": 1, "undecided": 0, "uncommitted": 0});
     assert_eq!(report["continue_with"]["last_requests"], proved, "{message}");

@@ -157,7 +157,7 @@ fn obstacles_in_the_raft_log_reach_every_report_as_root() {
     // The comparison has the findings also if it advises a repair, or shows two sides.
     let lose_peer = "test $m = m0 || rm -r $m/member/wal";
     Reports::after(&cluster, "m0 m1", lose_peer, 1).assert_comparison_has_findings();
-    let split = "test $m != m2 || not boltfs repair m2 --force-new-cluster --include-uncommitted";
+    let split = "test $m != m2 || not boltfs repair m2 --force-new-cluster";
     Reports::after(&cluster, "m0 m1 m2", split, 1).assert_comparison_has_findings();
 
     // Whichever member is ahead, its damage does not hide the object.

@@ -17,10 +17,12 @@ const STOP_STEP: &str = "on each other member, stop etcd";
 fn the_first_rule_that_applies_chooses_the_member() {
     for (arguments, directory, expected) in [
         // The writer of the source's WAL, or of `--wal`.
-        ("m2 m1", "m1", 2),
         ("m2 new", "new", 2),
         ("fresh.db new --wal m2", "new", 2),
-        // The writer of the replaced WAL.
+        // The writer of the replaced WAL, whatever the source.
+        ("m2 m1", "m1", 1),
+        ("fresh.db m1 --wal m2", "m1", 1),
+        ("m1 m1; boltfs etcd restore m2 m1", "m1", 1),
         ("fresh.db m1", "m1", 1),
         ("fresh.db m2 --name m2", "m2", 2),
         // A restore has given the directory new IDs, and has kept the peer URL.
@@ -36,6 +38,27 @@ fn the_first_rule_that_applies_chooses_the_member() {
         let output = case.sh(&format!("boltfs etcd restore {arguments}"));
         assert_eq!(output.code(), Some(i32::from(arguments.contains("--wal"))), "{output}");
         assert_eq!(only_member(&case, directory), identity(expected), "{arguments}: {output}");
+    }
+}
+
+// Proves K722.
+#[test]
+fn the_only_member_of_another_cluster_keeps_its_address_unless_that_is_the_default() {
+    let case = grown_cluster("3-whole");
+    let url = free_url();
+    for (advertised, loss, expected) in [
+        (&*url, "true", ("own".to_owned(), url.clone())),
+        (&*url, "rm -r d/member/wal", ("own".to_owned(), url.clone())),
+        ("http://localhost:2380", "true", identity(0)),
+    ] {
+        case.sh_ok("rm -rf d");
+        let flags = [
+            &*format!("--initial-advertise-peer-urls={advertised}"),
+            &*format!("--initial-cluster=own={advertised}"),
+        ];
+        Etcd::start_existing_with(&case.join("d"), "own", &url, &flags).stop();
+        case.sh_ok(&format!("{loss}; boltfs etcd restore fresh.db d --force"));
+        assert_eq!(only_member(&case, "d"), expected, "{advertised}, {loss}");
     }
 }
 

@@ -1,13 +1,17 @@
-//! The writes of a killed member that are not known to be committed: printed commands keep them, and
-//! a command that makes a new cluster names their keys.
+//! The writes of a killed member that are not known to be committed: every command keeps them, and a
+//! command that makes a new cluster names their keys.
 
-use super::Cluster;
+use std::thread;
+
+use serde_json::{Value, json};
+
+use super::{Cluster, WAIT_LIMIT};
 use crate::common::Etcd;
-use crate::common::case::Case;
-use crate::common::process::free_url;
+use crate::common::process::{free_url, wait_until};
 use crate::datadir::{advised_command, key_names};
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::RARE_COMMITS;
+use crate::etcd::support::gateway::Gateway;
 use crate::etcd::support::grown::grown_cluster;
 
 const MISPLACED_KEY: &str = "/registry/configmaps/shop/wrong";
@@ -43,7 +47,8 @@ fn printed_edits_keep_the_last_acknowledged_write() {
     ];
     for (arguments, words) in advice {
         cluster.sh("rm -rf m0; cp -a --sparse=always killed m0");
-        assert_contains(&cluster.sh("boltfs etcd status m0"), "not known to be committed");
+        let status = cluster.sh("boltfs etcd status m0 --committed-only");
+        assert_contains(&status, "not known to be committed");
         let report = cluster.sh(&format!("boltfs {arguments} || test $? = 1"));
         let command = advised_command(&report, words);
         // The retry of a dry run is a dry run.
@@ -55,9 +60,10 @@ fn printed_edits_keep_the_last_acknowledged_write() {
     }
 }
 
+// Proves K326.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn the_advice_brings_a_skipped_write_back_after_the_member_is_replaced() {
+fn every_way_to_a_new_cluster_keeps_the_last_acknowledged_write() {
     let cluster = Cluster::new(RARE_COMMITS);
     let [first, second, third] = cluster.grow(cluster.start(0));
     first.ask(&["put", "/b", "1"]);
@@ -65,33 +71,82 @@ fn the_advice_brings_a_skipped_write_back_after_the_member_is_replaced() {
     first.ask(&["put", "/acknowledged", "1"]);
     first.kill();
     drop((second, third));
+    cluster.sh("boltfs cat m0 /acknowledged; not boltfs cat m0 /acknowledged --committed-only");
     cluster.sh("mv m0 killed");
-    let run = |line: &str| cluster.sh(&format!("{line} || test $? = 1"));
-    let skip_write = |line: &str| {
-        cluster.sh("rm -rf m0 NEWDIR; cp -a --sparse=always killed m0");
-        let report = run(line);
-        cluster.sh("ls -d m0/member.old-*; not boltfs cat m0 /acknowledged --include-uncommitted");
-        report
-    };
-    let is_served = || key_names(&cluster.start(0)).iter().any(|key| key == "/acknowledged");
 
-    for damage in ["true", "rm m0/member/snap/db"] {
-        let report = skip_write(&format!("{damage}; boltfs repair m0 --force-new-cluster"));
-        assert_eq!(report.matches("--include-uncommitted").count(), 1, "{report}");
-        let file = cluster.sh("cat m0/repair-*.txt");
-        let first_mention = file.lines().find(|line| line.contains("--include-uncommitted"));
-        assert_contains(first_mention.expect(&file), "member.old-");
-        let report = run(advised_command(&report, "skipped requests, before etcd starts: "));
-        cluster.sh(advised_command(&report, "put the result in place: "));
-        assert!(is_served(), "{report}");
+    for line in [
+        "boltfs repair m0 --force-new-cluster",
+        "rm m0/member/snap/db; boltfs repair m0 --force-new-cluster",
+        "boltfs rm m0 .etcd/b",
+        // Runbooks of earlier releases have this option.
+        "boltfs rm m0 .etcd/b --include-uncommitted",
+        "boltfs etcd restore m0 m0",
+        "boltfs etcd restore before.db m0 --wal m0",
+        "boltfs snapshot m0 copy.db; boltfs etcd restore copy.db m0",
+    ] {
+        let copy = "rm -rf m0; cp -a --sparse=always killed m0";
+        let report = cluster.sh(&format!("{copy}; {line} || test $? = 1; ls -d m0/member.old-*"));
+        assert_contains(&report, "put: /acknowledged");
+        let keys = key_names(&cluster.start(0));
+        assert!(keys.iter().any(|key| key == "/acknowledged"), "{line}: {report}");
     }
-    for command in ["rm m0 .etcd/b", "etcd restore m0 m0", "etcd restore before.db m0 --wal m0"] {
-        let report = skip_write(&format!("boltfs {command}"));
-        assert_contains(advised_command(&report, "add --include-uncommitted"), "go back first");
-        cluster.sh(advised_command(&report, "to go back, stop etcd and run: "));
-        run(&format!("boltfs {command} --include-uncommitted"));
-        assert!(is_served(), "{report}");
+}
+
+// Proves K1600.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_removal_that_never_committed_removes_no_member() {
+    for victim in [0, 1] {
+        let cluster = Cluster::new(&[]);
+        let [first, leader, third] = cluster.start_with_stable_leader();
+        leader.ask(&["put", "/k", "v"]);
+        let list = leader.ask(&["member", "list"]);
+        let id_of = |n: usize| {
+            let line = list.lines().find(|line| line.contains(&cluster.peers[n]));
+            line.and_then(|line| line.split(',').next()).expect(&list)
+        };
+        drop((first, third));
+        let request = json!({"ID": u64::from_str_radix(id_of(victim), 16).unwrap().to_string()});
+        send_without_quorum(&cluster, leader, "cluster/member/remove", &request);
+
+        cluster.sh("cp -a --sparse=always m1 copy");
+        assert_contains(&cluster.sh("boltfs etcd restore copy copy"), "one member, m1");
+        cluster.sh(&format!("boltfs rm m1 members/{}", id_of(0)));
+        assert_eq!(key_names(&cluster.start(1)), ["/k"]);
     }
+}
+
+/// Sends `request` to the `leader` `m1`, which has no quorum, and kills it when its WAL has the entry.
+fn send_without_quorum(cluster: &Cluster, leader: Etcd, path: &str, request: &Value) {
+    let gateway = Gateway::new(&leader);
+    let checksum = || cluster.sh("head -c 1M m1/member/wal/*.wal | cksum");
+    let before = checksum();
+    thread::scope(|scope| {
+        scope.spawn(|| assert!(!matches!(gateway.call(path, request), Ok(Some(_)))));
+        wait_until("the leader has appended the entry", WAIT_LIMIT, || checksum() != before);
+        leader.kill();
+    });
+}
+
+/// The database lists one member, so it is compacted with the entries of its WAL. The WAL has
+/// added two more members, which can still overwrite its end.
+// Proves K5.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_compaction_in_place_leaves_the_end_of_the_wal_to_raft() {
+    let cluster = Cluster::new(RARE_COMMITS);
+    let first = cluster.start(0);
+    first.ask(&["put", "/k", "old"]);
+    first.ask(&["put", "/k", "new"]);
+    first.stop();
+    cluster.sh("cp m0/member/snap/db alone.db");
+    let members = cluster.grow(cluster.start(0));
+    members[0].ask(&["put", "/unproved", "v"]);
+    drop(members);
+    cluster.sh("cp alone.db m0/member/snap/db; not boltfs cat m0 /unproved --committed-only");
+
+    assert_contains(&cluster.sh("boltfs etcd compact m0"), "compacted m0");
+    cluster.sh("not boltfs cat m0 /unproved --ignore-wal; boltfs cat m0 /unproved");
 }
 
 // Proves K1005.
@@ -106,10 +161,10 @@ fn the_repair_of_an_unused_result_names_the_member_that_has_its_skipped_writes()
         let warning = text.lines().find(|line| line.contains("an earlier result"));
         (warning.map(str::to_owned), output.code())
     };
-    assert_eq!(repair(&format!("--name m0 --peer-url {url}")).0, None);
+    assert_eq!(repair(&format!("--name m0 --peer-url {url} --committed-only")).0, None);
     let original = case.sh_ok("printf %s m0/member.old-*").text();
     // The second repair in place replaces a result, too.
-    for options in ["--dry-run", "--output new", "--include-uncommitted", ""] {
+    for options in ["--dry-run", "--output new", "", ""] {
         let (warning, status) = repair(options);
         assert!(
             warning.as_ref().is_some_and(|it| it.ends_with(&original)),
@@ -119,21 +174,6 @@ fn the_repair_of_an_unused_result_names_the_member_that_has_its_skipped_writes()
     }
     Etcd::start_existing(&case.join("m0"), "m0", &url).stop();
     assert_eq!(repair(""), (None, Some(0)));
-}
-
-#[test]
-fn undelete_prints_the_flag_only_while_entries_are_skipped() {
-    let case = Case::with(|_| {});
-    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd/releases/3.6.tar.xz");
-    case.sh_ok(&format!("tar --no-same-owner -xSf '{archive}' ./three; mv three/m1 d"));
-    let list = || case.sh_ok("boltfs etcd undelete d").text();
-    let listed = list();
-    let undo = advised_command(&listed, "undo:    ");
-    assert_contains(undo, "--include-uncommitted");
-    let report = case.sh_ok(undo).stderr;
-    assert!(!report.contains("skipped"), "{report}");
-    let listed = list();
-    assert!(!advised_command(&listed, "undo:    ").contains("--include-uncommitted"), "{listed}");
 }
 
 // Proves K326.
@@ -160,7 +200,7 @@ fn a_new_cluster_names_the_keys_of_the_unproved_end_and_asks_at_a_terminal() {
         "etcd restore before.db m0 --wal m0",
         "repair m0 --force-new-cluster",
     ] {
-        for flag in ["", "--include-uncommitted"] {
+        for flag in ["", "--committed-only"] {
             let command = command.replacen("m0", &format!("m0 {flag}"), 1);
             let script = format!("boltfs {command}\n");
             std::fs::write(cluster.case.join("command"), script).unwrap();
@@ -179,7 +219,7 @@ fn a_new_cluster_names_the_keys_of_the_unproved_end_and_asks_at_a_terminal() {
             let listed = cluster.sh("boltfs etcd undelete m0 2>&1 || true");
             assert!(!listed.contains("at the end of the WAL"), "{command}: {listed}");
             let keys = key_names(&cluster.start(0));
-            assert_eq!(keys.iter().any(|key| key == "/a/1"), flag.is_empty(), "{command}");
+            assert_eq!(keys.iter().any(|key| key == "/a/1"), !flag.is_empty(), "{command}");
         }
     }
 }

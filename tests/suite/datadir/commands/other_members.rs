@@ -17,7 +17,7 @@ const SPLITS: [&str; 8] = [
     "not boltfs repair d --force-new-cluster --output new",
     "not boltfs etcd restore before.db d --wal d",
     "not boltfs etcd restore before.db new --wal d",
-    "rm d/member/snap/db; not boltfs etcd restore d d --wal d --include-uncommitted",
+    "rm d/member/snap/db; not boltfs etcd restore d d --wal d",
     "boltfs etcd restore before.db new --wal d --revision 4",
     "boltfs etcd restore before.db d --name m0",
     "boltfs etcd restore d new --name a --initial-cluster a=http://127.0.0.1:1,b=http://127.0.0.1:2",

@@ -127,7 +127,7 @@ fn every_backup_is_continued_by_its_own_wal() {
 // Proves K206, K31.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn replay_ends_at_the_last_committed_write_of_a_grown_cluster() {
+fn replay_of_a_grown_cluster_ends_with_the_wal_or_at_the_last_committed_write() {
     let dir = TempDir::new("etcd-wal-grown");
     // The leader must outlast the loss of its follower, to append an entry without a quorum.
     let patient = ["--heartbeat-interval=100", "--election-timeout=5000"];
@@ -165,8 +165,8 @@ fn replay_ends_at_the_last_committed_write_of_a_grown_cluster() {
     let (found, _) = recovered(&follower, "x", &[]);
     assert_eq!(found, "a0\nb0\n");
     let (found, output) = recovered(&leader, "y", &[]);
-    assert_eq!(found, "a0\nb0\n");
-    assert!(output.contains("--include-uncommitted"), "{output}");
-    let (found, _) = recovered(&leader, "z", &["--include-uncommitted"]);
     assert_eq!(found, "a0\nb0\nuncommitted\n");
+    assert!(output.contains("put: uncommitted"), "{output}");
+    let (found, _) = recovered(&leader, "z", &["--committed-only"]);
+    assert_eq!(found, "a0\nb0\n");
 }

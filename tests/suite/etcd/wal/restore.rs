@@ -92,16 +92,17 @@ fn several_members_start_from_one_snapshot() {
     assert_eq!(served_keys(&second), keys);
     assert_eq!(ClusterState::of(&first), ClusterState::of(&second));
 
-    assert_a_killed_member_shows_the_committed_writes(first, second);
+    assert_a_killed_member_shows_the_acknowledged_writes(first, second);
 }
 
-/// Kills both members, and checks that the directory of the first shows at least the entries that
-/// its WAL marks as committed.
-fn assert_a_killed_member_shows_the_committed_writes(first: Etcd, second: Etcd) {
+/// Kills both members, and checks that the directory of the first shows every acknowledged
+/// write.
+fn assert_a_killed_member_shows_the_acknowledged_writes(first: Etcd, second: Etcd) {
     first.ask(&["put", "last", "1"]);
-    let keys = served_keys(&first);
+    let mut keys = served_keys(&first);
     first.ask(&["put", "last", "2"]);
-    first.ask(&["put", "last", "3"]);
+    first.ask(&["put", "very last", "3"]);
+    keys.insert(b"very last".to_vec(), keys[&b"last"[..]].clone());
     let data = first.data.clone();
     first.kill();
     second.kill();

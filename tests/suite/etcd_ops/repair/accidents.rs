@@ -10,6 +10,7 @@ mod lost_wal;
 mod next_steps;
 mod operator;
 mod order;
+mod promise;
 mod running;
 mod tasks;
 
@@ -360,7 +361,7 @@ fn the_steps_add_a_moved_machine_and_no_deleted_one() {
         let accident = Accident { is_purged: true, fates, backup: Backup::None, is_moved: false };
         let ledger = accident.ledger(recordings);
         let mut operator = Operator::new(&accident, &ledger, recordings, Ending::Running);
-        let report = operator.run("boltfs repair m0 --force-new-cluster --include-uncommitted");
+        let report = operator.run("boltfs repair m0 --force-new-cluster");
         operator.follow_steps(&report.text(), "m0");
         let recovery = operator.recovery;
         assert!(recovery.added == added && recovery.unreachable.is_empty(), "{report}");
@@ -421,7 +422,7 @@ fn a_member_that_only_the_cluster_id_ties_is_no_base_without_force() {
         let ledger = accident.ledger(judge.recordings.path());
         let mut operator =
             Operator::new(&accident, &ledger, judge.recordings.path(), Ending::Files);
-        let repair = "boltfs repair m2 --force-new-cluster --include-uncommitted --from m0";
+        let repair = "boltfs repair m2 --force-new-cluster --from m0";
         let refusal = operator.run(repair).expect_failure().text();
         assert!(refusal.contains("not repaired: m0 may not belong to m2"), "{refusal}");
         let report = operator.run(&format!("{repair} --force")).text();
@@ -468,8 +469,7 @@ fn a_repair_continues_with_the_less_damaged_input() {
     let keys_after = |member: &str, inputs: &str| {
         let mut operator =
             Operator::new(&accident, &ledger, judge.recordings.path(), Ending::Files);
-        let line =
-            format!("boltfs repair {member} --force-new-cluster --include-uncommitted {inputs}");
+        let line = format!("boltfs repair {member} --force-new-cluster {inputs}");
         let report = operator.run(&line).expect_failure().text();
         operator.follow_steps(&report, member);
         operator.recovery.state.unwrap().into_keys().collect::<BTreeSet<_>>()

@@ -248,7 +248,7 @@ fn other_members_prove_a_repair_and_supply_its_last_writes() {
 
     // A member that has lost its WAL proves nothing.
     case.sh_ok("cp -a --sparse=always m1 no-wal; rm no-wal/member/wal/*");
-    let flags = "--force-new-cluster --include-uncommitted";
+    let flags = "--force-new-cluster";
     exits(case, 1, &format!("repair m0 {flags} --from no-wal --dry-run"));
     // Nor does one whose WAL may have lost its end.
     case.sh_ok("cp -a --sparse=always m2 torn");

@@ -1,4 +1,5 @@
-//! NOSPACE is cleared in the database of a lone member, but not in its WAL.
+//! NOSPACE is cleared in the database of a lone member, but not in its WAL, as `etcd compact` of
+//! boltfs 1.x could leave it.
 
 use serde_json::json;
 
@@ -41,9 +42,9 @@ fn with_alarm(restarts: usize) -> DataDirs {
     dirs
 }
 
-/// Compacts `d` while a hard link keeps boltfs from appending to the WAL. Returns the report.
+/// Replaces the database of `d` with a compacted copy, which has no alarm. Returns the report.
 fn clear_in_database(dirs: &DataDirs) -> String {
-    dirs.sh("ln d/member/wal/*.wal link; boltfs etcd compact d; rm link")
+    dirs.sh("boltfs etcd compact d --output cleared; cp cleared d/member/snap/db; rm cleared")
 }
 
 /// Lets etcd write in two runs, and saves `last.db`. Returns the last keys.
@@ -205,11 +206,11 @@ fn assert_new_member_gets_all_keys(dirs: &DataDirs) {
 // Proves K453.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn a_member_that_joins_after_the_advised_repair_gets_the_later_puts() {
+fn a_member_that_joins_after_a_repair_gets_the_later_puts() {
     let dirs = with_alarm(0);
-    let report = clear_in_database(&dirs);
+    clear_in_database(&dirs);
     keep_writing(&dirs);
-    dirs.sh(printed_after(&report, "stop etcd and run"));
+    dirs.exits(0, "repair d --force-new-cluster");
     assert_new_member_gets_all_keys(&dirs);
 }
 
@@ -221,8 +222,7 @@ fn after_a_raft_snapshot_a_new_member_needs_no_repair() {
         fill(&Gateway::new(etcd), 0..30);
         set_alarm(&Gateway::new(etcd), "ACTIVATE", "NOSPACE");
     });
-    let report = clear_in_database(&dirs);
-    assert!(!report.contains("boltfs repair"), "{report}");
+    clear_in_database(&dirs);
     keep_writing(&dirs);
     assert_new_member_gets_all_keys(&dirs);
 }
@@ -277,14 +277,29 @@ fn the_puts_that_an_inherited_alarm_has_refused_are_no_damage() {
     }
 }
 
-// Proves K453.
+// Proves K456.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn a_compaction_without_the_separate_wal_asks_for_its_path() {
-    let dirs = with_alarm(0);
-    let report = dirs.sh("mv d/member/wal WALDIR; boltfs etcd compact d");
-    assert!(!report.contains("member/wal"), "{report}");
-    dirs.sh(printed_after(&report, "stop etcd and run"));
+fn an_alarm_that_the_wal_must_keep_stays_until_the_printed_command_ends_it() {
+    for compaction in [
+        "ln d/member/wal/*.wal link; boltfs etcd compact d; rm link",
+        "mv d/member/wal wal; boltfs etcd compact d; mv wal d/member/wal",
+    ] {
+        let dirs = with_alarm(0);
+        let report = dirs.sh(compaction);
+        let etcd = dirs.start("d");
+        send_refused_puts(&etcd, "/still-refused");
+        let command = printed_after(&report, "start etcd, and run");
+        etcd.ask(&command.split(' ').skip(1).collect::<Vec<_>>());
+        etcd.stop();
+        let truth = keep_writing(&dirs);
+
+        dirs.copy("d", "lost");
+        dirs.sh("rm lost/member/snap/db");
+        dirs.exits(0, "repair lost --from nightly.db");
+        assert_exact(&truth, &dirs.keys_served("lost"));
+        assert_new_member_gets_all_keys(&dirs);
+    }
 }
 
 // Proves K310, K505.

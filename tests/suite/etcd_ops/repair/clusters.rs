@@ -56,7 +56,7 @@ fn killed_members_and_members_with_a_leader_snapshot_are_healthy() {
     assert_all_healthy(&cluster);
 
     // Of an older database, only a guess can be recovered. It does not refute the sound members.
-    let flags = "--force-new-cluster --include-uncommitted --dry-run";
+    let flags = "--force-new-cluster --dry-run";
     exits(&cluster.case, 0, &format!("repair m0 --from m1 --from damaged {flags}"));
 
     // This WAL starts at the cluster's first entry, but lacks the entries of the snapshot.
@@ -280,7 +280,7 @@ fn a_member_of_several_is_repaired_only_as_a_new_cluster() {
     assert_contains(&report, "--force-new-cluster");
 
     // The other members may be ahead, so the result is never proved.
-    let flags = "--force-new-cluster --include-uncommitted";
+    let flags = "--force-new-cluster";
     for (n, member) in [(0, "m0"), (2, "m2")] {
         exits(case, 1, &format!("repair {member} {flags}"));
         assert_healthy(case, member);

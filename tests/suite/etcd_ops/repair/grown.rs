@@ -71,7 +71,7 @@ fn generated_wal_damage_neither_splits_a_cluster_nor_swaps_its_members() {
         let damage = damage_wal(&MemberFiles(case.join(&own)), rng);
         let what = format!("{own} of {history}, {damage}");
 
-        for command in ["check", "etcd status", "repair --force --include-uncommitted"] {
+        for command in ["check", "etcd status", "repair --force"] {
             let output = boltfs(&case, &format!("{command} {own}")).to_string();
             assert!(!FALSE_CLAIMS.iter().any(|claim| output.contains(claim)), "{what}: {output}");
             assert!(!is_replaced(&case, &own), "{what}: {output}");

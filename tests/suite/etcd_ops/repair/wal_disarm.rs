@@ -7,7 +7,7 @@ use rustix::fs::{FlockOperation, fcntl_lock};
 use serde_json::json;
 
 use super::damage::{MemberFiles, overwrite, truncate};
-use super::{assert_exact, call, fill, fingerprint, printed_after, put, read_keys, set_alarm};
+use super::{assert_exact, call, fill, fingerprint, put, read_keys, set_alarm};
 use crate::common::case::signal;
 use crate::common::mount::BOLTFS;
 use crate::common::process::free_url;
@@ -60,12 +60,13 @@ impl FullMember {
         self.dirs.sh("boltfs check d; rm d/member/snap/db; boltfs repair d; boltfs cat d /later");
     }
 
-    /// Checks that `lines` compact `d` with the warning, and leave its WAL unchanged.
+    /// Checks that `lines` compact `d`, and leave its alarm and its WAL unchanged.
     #[track_caller]
     fn assert_leaves_wal(&self, lines: &str) {
         let before = fingerprint(&self.dirs.case, "d/member/wal");
-        assert_contains(&self.dirs.sh(lines), "the WAL keeps the alarm");
+        assert_contains(&self.dirs.sh(lines), "the NOSPACE alarm stays");
         assert_eq!(fingerprint(&self.dirs.case, "d/member/wal"), before, "{lines}");
+        assert_contains(&self.dirs.sh("boltfs etcd status d --ignore-wal"), "NOSPACE");
         self.dirs.copy("full", "d");
     }
 }
@@ -169,6 +170,7 @@ fn a_wal_that_is_not_safe_to_continue_stays_unchanged() {
     let member = FullMember::with_alarms(1);
     let FullMember { dirs, files, .. } = &member;
     let compact = "boltfs etcd compact d";
+    member.assert_leaves_wal(&format!("{compact} --ignore-wal --dry-run"));
     member.assert_leaves_wal(&format!("{compact} --ignore-wal"));
     member.assert_leaves_wal(&format!("ln d/member/wal/*.wal link; {compact}"));
     member.assert_leaves_wal(&format!(
@@ -187,7 +189,7 @@ fn a_wal_that_is_not_safe_to_continue_stays_unchanged() {
     let before = member.wal_bytes();
     let segment = File::options().write(true).open(files.wal()).unwrap();
     fcntl_lock(&segment, FlockOperation::NonBlockingLockExclusive).unwrap();
-    assert_contains(&dirs.sh(compact), "the WAL keeps the alarm");
+    assert_contains(&dirs.sh(compact), "the NOSPACE alarm stays");
     assert_eq!(member.wal_bytes(), before);
 
     dirs.copy("full", "d");
@@ -195,28 +197,6 @@ fn a_wal_that_is_not_safe_to_continue_stays_unchanged() {
     let before = member.wal_bytes();
     assert_contains(&dirs.sh(compact), "alarm stays");
     assert_eq!(member.wal_bytes(), before);
-}
-
-// Proves K455.
-#[test]
-#[ignore = "slow: scripts/test --all"]
-fn a_later_compaction_repeats_the_warning_until_its_cure_has_run() {
-    let member = FullMember::with_alarms(1);
-    // etcd 3.4 stores its applied index only with a write. Until then, a replay raises the alarm.
-    let etcd = member.dirs.start("d");
-    etcd.ask(&["del", "/app/k004"]);
-    etcd.stop();
-    member.dirs.sh("mv d/member/wal wal; boltfs etcd compact d; mv wal d/member/wal");
-    let before = member.wal_bytes();
-    let report = member.dirs.exits(0, "etcd compact d");
-    assert_contains(&report, "nothing to compact");
-    put(&Gateway::new(&member.dirs.start("d")), "/app/k000", "accepted");
-    assert_contains(&member.dirs.exits(0, "etcd compact d"), "the WAL keeps the alarm");
-    assert!(member.wal_bytes().starts_with(&before));
-
-    member.dirs.sh(printed_after(&report, "stop etcd and run"));
-    assert!(!member.dirs.exits(0, "etcd compact d").contains("alarm"));
-    assert_eq!(member.dirs.keys_served("d")[&b"/app/k000"[..]].value, b"accepted");
 }
 
 // Proves K456.

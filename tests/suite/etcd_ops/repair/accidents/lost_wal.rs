@@ -25,7 +25,7 @@ fn repair(recordings: &Path, fates: [Fate; 3], is_purged: bool, member: &str) ->
     let mut operator = Operator::new(&accident, &ledger, recordings, Ending::Files);
     operator.run("rm -r m2/member/wal").expect_success();
     let comparison = operator.run("boltfs check m0 m1 m2").text();
-    let mut line = format!("boltfs repair {member} --force-new-cluster --include-uncommitted");
+    let mut line = format!("boltfs repair {member} --force-new-cluster");
     for other in operator.paths.iter().filter(|&path| path != member) {
         line += &format!(" --from {other}");
     }

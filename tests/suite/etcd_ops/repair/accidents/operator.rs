@@ -249,7 +249,7 @@ impl<'a> Operator<'a> {
             self.follow(command);
         } else if output.is_success() && paths.len() < quorum {
             let path = paths[0];
-            self.follow(&format!("boltfs repair {path} --force-new-cluster --include-uncommitted"));
+            self.follow(&format!("boltfs repair {path} --force-new-cluster"));
         } else if output.is_success() {
             let offer = report.lines().find_map(|line| line.split_once("put it in place: "));
             if let Some((_, command)) = offer {
@@ -265,7 +265,7 @@ impl<'a> Operator<'a> {
         members.sort_by_key(|member| self.fate(member).revision(self.ledger));
         self.recovery.started = members.iter().map(|&member| member.to_owned()).collect();
         let leader = members[self.accident.fates.len() / 2];
-        let started = self.run(&format!("boltfs etcd restore {leader} new --include-uncommitted"));
+        let started = self.run(&format!("boltfs etcd restore {leader} new"));
         assert!(started.is_success(), "{}", self.recovery.transcript);
         self.recovery.state = Some(self.read_state("new"));
     }

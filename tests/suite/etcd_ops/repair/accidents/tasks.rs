@@ -23,14 +23,14 @@ impl Task {
         let command = match self {
             Task::Edit => {
                 let (key, _) = state.pop_first().unwrap();
-                format!("boltfs rm {path} .etcd{key} --include-uncommitted")
+                format!("boltfs rm {path} .etcd{key}")
             }
             Task::Undelete => {
                 let mut writes = ledger.writes.iter().filter(|write| write.key.contains("/as/"));
                 let deletion = writes.rfind(|write| !state.contains_key(&write.key)).unwrap();
                 let key = &deletion.key;
                 state.insert(key.clone(), ledger.state_at(deletion.revision - 1)[key]);
-                format!("boltfs etcd undelete {path} {key} --include-uncommitted")
+                format!("boltfs etcd undelete {path} {key}")
             }
             Task::Restore => {
                 state = ledger.state_at(ledger.revisions["nightly.db"]);

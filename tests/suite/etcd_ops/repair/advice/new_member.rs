@@ -103,7 +103,7 @@ fn the_etcdctl_commands_follow_the_start_and_work_with_authentication() {
     for task in ["repair m0 --force-new-cluster", "etcd restore m0 m0", "sequence m0 cluster 7"] {
         let report = cluster.sh(&format!(
             "rm -rf m0; cp -a --sparse=always saved m0
-             boltfs {task} --include-uncommitted || test $? = 1"
+             boltfs {task} || test $? = 1"
         ));
         let etcd = cluster.launch(0);
         let disarm = printed_etcdctl(&report, "alarm disarm");

@@ -5,7 +5,8 @@ use crate::etcd::support::data_dirs::DataDirs;
 use crate::etcd::support::gateway::Gateway;
 use crate::etcd::support::keys::Keys;
 use crate::etcd_ops::repair::{
-    assert_exact, exits_unchanged, fill, printed_after, read_keys, save, wrong_values,
+    assert_exact, exits_unchanged, fill, printed_after, printed_command, read_keys, save,
+    wrong_values,
 };
 
 /// Creates `d` with 10 keys, of which `nightly.db` has 5. Returns all keys.
@@ -66,20 +67,16 @@ fn a_surviving_wal_marks_only_an_empty_directory_as_a_data_directory() {
 // Proves K458.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn a_restore_after_a_lost_data_disk_names_the_wal_with_the_later_writes() {
+fn a_restore_after_a_lost_data_disk_is_refused_with_the_steps_that_keep_the_later_writes() {
     let (dirs, truth) = with_nightly_backup(&["--wal-dir={}/wal"]);
     let restore = "etcd restore nightly.db d --wal-dir wal";
     dirs.sh("rm -r d/member");
-    dirs.sh(printed_after(&dirs.exits(0, restore), "to go back, stop etcd and run"));
+    let refusal = exits_unchanged(&dirs.case, "wal", 1, restore);
     assert_eq!(dirs.sh("ls -A d"), "");
-    dirs.copy("wal", "survivor");
-    for option in ["", "--dry-run"] {
-        dirs.sh("rm -rf d/* wal.old-*");
-        dirs.copy("survivor", "wal");
-        let report = dirs.exits(0, &format!("{restore} {option}"));
-        dirs.sh(printed_after(&report, "run before etcd starts"));
-        assert_exact(&truth, &read_keys(&Gateway::new(&dirs.start("d"))));
-    }
+
+    dirs.sh(printed_after(&refusal, "and restore again"));
+    dirs.exits(0, &format!("{restore} {}", printed_command(&refusal, "--wal ")));
+    assert_exact(&truth, &read_keys(&Gateway::new(&dirs.start("d"))));
 }
 
 // Proves K457.
