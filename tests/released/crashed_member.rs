@@ -45,7 +45,8 @@ fn the_refusal_of_the_export_has_the_command_that_applies_it_whole() {
     for option in ["", "--merge"] {
         let case = crashed_member();
         let refusal = case.sh(&format!("boltfs apply out {option}")).expect_failure();
-        let command = refusal.stderr.split_once("last requests of the WAL: ").unwrap().1.trim_end();
+        let (_, rest) = refusal.stderr.split_once("last requests of the WAL: ").unwrap();
+        let command = rest.lines().next().unwrap();
         assert_contains(command, "--committed-only");
         case.sh_ok(command);
         assert_has_the_edits(&case);

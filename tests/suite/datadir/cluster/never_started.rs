@@ -87,10 +87,12 @@ fn a_skipped_write_raises_the_revision_and_a_lost_one_also_keeps_the_steps() {
     let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd/never-started.tar.xz");
     cluster
         .sh(&format!("rm -r m0; tar --no-same-owner -xSf '{archive}' timed-out; mv timed-out m0"));
-    for (options, is_raised) in [("", false), ("--ignore-wal", true), ("--committed-only", true)] {
+    for (options, is_raised, has_steps) in
+        [("", false, false), ("--committed-only", true, false), ("--ignore-wal", true, true)]
+    {
         let report = on_copy(&cluster, &format!("boltfs rm d /last {options}"));
         assert_eq!(report.contains(RAISED), is_raised, "{options}: {report}");
-        assert!(!report.contains("member add"), "{options}: {report}");
+        assert_eq!(report.contains("member add"), has_steps, "{options}: {report}");
     }
 }
 
