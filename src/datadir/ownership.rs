@@ -18,6 +18,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use super::age::{PutShare, share_of_puts};
 use super::audit::pages::visit_records;
+use super::state::revision_before_bump;
 use crate::bolt::{Map, Snapshot};
 use crate::etcd::meta::{Cluster, CompactionState};
 use crate::etcd::mvcc::history::{is_guess, records};
@@ -32,8 +33,6 @@ use crate::k8s::object;
 pub use placement::{BackupPosition, Ownership};
 use placement::{Evidence, Order, WalPuts};
 
-/// The revision bump of a restore, by default and in etcd's documentation.
-const USUAL_BUMP: i64 = 1_000_000_000;
 /// The number of later writes whose values are compared with those of the backup.
 const MAX_SUCCESSORS: usize = 256;
 /// The number of conditional puts in a row that cannot all have failed.
@@ -197,7 +196,7 @@ impl<'a> Comparison<'a> {
         self.cluster_revision = self.cluster_revision.max(revision);
         if kv.key.is_empty() {
             // The placeholder of a revision bump: the cluster never had the skipped revisions.
-            let restored = revision - USUAL_BUMP;
+            let restored = revision_before_bump(&Record { key, kv });
             if self.revision < revision && (1..self.revision).contains(&restored) {
                 self.add_conflict(restored + 1, kv.key);
             }
