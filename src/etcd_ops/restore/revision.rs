@@ -109,7 +109,8 @@ fn served_by_generations(directory: &DataDir) -> i64 {
 /// 8 to 1,000,000,008, and the operator has later moved `member` away: only the 8 is left.
 pub fn shows_last_revision(directory: &DataDir) -> bool {
     if directory.has_run() {
-        return directory.revision_on_disk().is_some() || has_writes_since_creation(directory);
+        // Single pages do not count: those with the raised revisions may be the lost ones.
+        return directory.has_readable_revision() || has_writes_since_creation(directory);
     }
     let last_run = directory.origin_of_unused_result();
     last_run.is_some_and(|member| shows_last_revision(&DataDir::of_member(&member)))

@@ -41,6 +41,12 @@ fn the_clock_counts_only_where_no_file_shows_the_last_revision() {
         // The WAL starts from an empty cluster.
         ("first", "rm d/member/snap/db", "before.db d", RESTORED + BUMP),
         ("second", "rm d/member/snap/db", "before.db d", CLOCK),
+        (
+            "second",
+            "dd if=/dev/zero of=d/member/snap/db bs=4K count=2 conv=notrunc",
+            "before.db d",
+            CLOCK,
+        ),
         // An old generation does not show the revisions of the `member` that has replaced it.
         ("second", "rm -r d/member", "before.db d", CLOCK),
         ("first", "boltfs etcd restore before.db d", "before.db d", RESTORED + BUMP),
