@@ -76,6 +76,7 @@ fn the_application_may_hold_the_lock() {
 // Proves U76.
 #[test]
 fn a_journal_in_use_and_a_foreign_file_stay() {
+    commit_unsafe_edits();
     let case = Case::new();
     leave_journal(&case, "db b/k");
     case.sh_ok(
