@@ -10,7 +10,7 @@ transcripts! {
         "boltfs metadata.db -- sh",
         "boltfs rm -r meta.db",
         "boltfs --values all meta.db",
-        "boltfs rm vault.db",
+        "boltfs rm --glob vault.db",
         "boltfs rm -r state.db",
         "boltfs cat --decoded raft.db",
         "nomad operator raft state",

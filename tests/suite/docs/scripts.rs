@@ -5,6 +5,8 @@ use super::transcript::transcripts;
 transcripts! {
     page: "docs/scripts.md",
     not_run: [],
+    #[test]
+    refusals: "Refusals",
     // Quick tier: needs bbolt, fuse, jq.
     #[test]
     keys_from_variables: "Keys from variables",

@@ -26,7 +26,7 @@ etcd_restores() {
 }
 
 killed_mount() {
-    cp examples/cluster.db DB
+    cp examples/app.db DB
     mkdir mnt
     boltfs DB mnt
     mkdir mnt/new

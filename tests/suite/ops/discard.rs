@@ -6,12 +6,11 @@ use crate::common::process::Output;
 
 /// Runs `boltfs edit ARGUMENTS` with an edit that is refused, and renames its journal back.
 #[track_caller]
-fn leave_journal(case: &Case, arguments: &str) -> Output {
+fn leave_journal(case: &Case, arguments: &str) {
     let output = case.sh(&format!("TMPDIR=$PWD EDITOR=': >' boltfs edit --strict {arguments}"));
     assert_failed(&output, 125, "--recover");
     let (rename, _) = output.advice("mount again").split_once(" && ").unwrap();
     case.sh_ok(rename);
-    output
 }
 
 /// Runs the `boltfs discard` that `output` advises, and asserts that no journal is left.
@@ -59,7 +58,9 @@ fn the_journal_of_every_destination_is_dropped() {
     {
         leave_journal(&case, &format!("{arguments} b/k"));
         case.sh_ok(&format!("boltfs discard {name}; [ -z \"$(find -name '*-journal')\" ]"));
-        follow_advice(&case, &leave_journal(&case, &format!("{arguments} b/k")));
+        leave_journal(&case, &format!("{arguments} b/k"));
+        let blocked = case.sh(&format!("EDITOR=: boltfs edit {arguments} b/k"));
+        follow_advice(&case, &blocked.expect_failure());
     }
     case.sh_ok("boltfs discard db; not boltfs discard out; sha256sum -c sums");
     assert_eq!(case.sh_ok("getfattr -d db").text(), "");

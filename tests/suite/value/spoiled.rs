@@ -119,6 +119,6 @@ fn the_traces_of_an_editor_are_told_from_correct_binary_values() {
         edit env '\1\0{"on":true}' '\1\0{"on":false}\n'
         edit env '\x08\1\x10\2' '\x08\1\x10\2\x20\n'
         edit env '\x9c\1\xfe\x80\x11' '\x83\xef\xbf\xbd\x99\2\xc4'
-        edit env '\1\0 text' '\1\0 te\xef\xbf\xbdt'"#;
+        edit env '\1\0 tenant' '\1\0 te\xef\xbf\xbdt'"#;
     run(Case::new(), lines);
 }

@@ -54,7 +54,7 @@ fn writes_that_the_database_counts_as_applied_but_lacks_come_from_the_wal() {
         let (dirs, source, _) = small_etcd(wal);
         dirs.sh(&format!(
             "cp d/member/snap/db one
-             boltfs one -- sh -c 'cd \"$BOLTFS_MOUNT\"/key && rm $(grep -l {lost} *)'
+             boltfs --no-strict one -- sh -c 'cd \"$BOLTFS_MOUNT\"/key && rm $(grep -l {lost} *)'
              cp one d/member/snap/db"
         ));
         let served = dirs.keys_if_started("d").expect("etcd starts");

@@ -322,7 +322,10 @@ fn a_record_that_was_deleted_before_a_restore_is_no_loss() {
     fill(&Gateway::new(&etcd), 0..20);
     save(&etcd, "edited.db");
     etcd.stop();
-    dirs.exits(0, &format!("rm edited.db key/0x{:016x}5f{:016x}", revision_of_key(10), 0));
+    dirs.exits(
+        0,
+        &format!("rm --no-strict edited.db key/0x{:016x}5f{:016x}", revision_of_key(10), 0),
+    );
     dirs.restore("edited.db", "d");
     let etcd = dirs.start("d");
     fill(&Gateway::new(&etcd), 20..50);

@@ -228,7 +228,7 @@ fn repeated_requests_do_not_make_an_old_edit_look_like_damage() {
             repeater(&Gateway::new(etcd));
             fill(&Gateway::new(etcd), 0..50);
         });
-        let removal = dirs.sh(&format!("boltfs rm d key/0x{:016x}5f{:016x}", 30, 0));
+        let removal = dirs.sh(&format!("boltfs rm --no-strict d key/0x{:016x}5f{:016x}", 30, 0));
         assert_contains(&removal, "committed");
 
         // First only the WAL has the requests, and then the database has applied them.
