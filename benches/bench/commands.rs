@@ -82,7 +82,13 @@ pub fn whole_buckets(place: &Place, runner: &mut Runner<'_>) {
         Some(("bbolt reads and hashes", &mut read_all)),
     );
     place.copy(&database, &copy);
-    run(Command::new(BOLTFS).args(["put", &new, "bucket-000000/key-00000500", "/dev/null"]));
+    run(Command::new(BOLTFS).args([
+        "put",
+        "--no-strict",
+        &new,
+        "bucket-000000/key-00000500",
+        "/dev/null",
+    ]));
     runner.row(
         &diff,
         &mut || time(None, || sh(&format!("{BOLTFS} diff {old} {new}"))),

@@ -11,6 +11,7 @@ use std::time::Duration;
 use rustix::io::Errno;
 
 use crate::common::case::{Case, signal};
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::mount::boltfs;
 use crate::common::process::{WAIT_LIMIT, needs_root, wait_until};
 use crate::common::rng::{Floor, assert_floor, seeded};
@@ -185,6 +186,7 @@ impl Killed {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn acknowledged_edits_survive_a_kill() {
+    commit_unsafe_edits();
     let mut kills = 0;
     let mut operations = 0;
     seeded(0x6588_b9bf_ee3a, 200, |seed, rng| {
@@ -204,6 +206,7 @@ fn acknowledged_edits_survive_a_kill() {
 // Proves T6.
 #[test]
 fn edits_before_fsync_survive_a_power_cut() {
+    commit_unsafe_edits();
     let mut cuts = 0;
     let mut lost = 0;
     seeded(0x0857_e9b7_3b84, 40, |seed, rng| {

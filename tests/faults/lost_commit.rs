@@ -7,6 +7,7 @@ use boltfs::bolt::page::HEADER;
 
 use crate::common::Oracle;
 use crate::common::case::{Case, assert_failed};
+use crate::common::environment::commit_unsafe_edits;
 
 const LAST_WRITE: &str = "the last write";
 
@@ -64,6 +65,7 @@ fn assert_salvaged(case: &Case, file: &str) {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn every_writer_refuses_until_it_is_forced() {
+    commit_unsafe_edits();
     for writer in WRITERS {
         let case = with_damaged_meta(MetaPage::Newer);
         let before = fs::read(case.db()).unwrap();
@@ -80,6 +82,7 @@ fn every_writer_refuses_until_it_is_forced() {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_damaged_older_meta_stops_no_writer() {
+    commit_unsafe_edits();
     for writer in WRITERS {
         let case = with_damaged_meta(MetaPage::Older);
         case.sh_ok(&format!("boltfs {writer}"));
@@ -90,6 +93,7 @@ fn a_damaged_older_meta_stops_no_writer() {
 // Proves D20.
 #[test]
 fn a_backup_or_an_output_keeps_the_commit() {
+    commit_unsafe_edits();
     for writer in ["put db notes/new /dev/null", "repair db"] {
         for (option, kept) in [("--backup", "copy"), ("--output", "db")] {
             let case = with_damaged_meta(MetaPage::Newer);
@@ -102,6 +106,7 @@ fn a_backup_or_an_output_keeps_the_commit() {
 // Proves D20.
 #[test]
 fn a_mount_warns_at_once_and_keeps_its_edits() {
+    commit_unsafe_edits();
     let case = with_damaged_meta(MetaPage::Newer);
     let stderr = case.boltfs(&["db", "mnt"]).expect_success().stderr;
     assert!(stderr.contains("a commit will be refused"), "{stderr}");
@@ -118,6 +123,7 @@ fn a_mount_warns_at_once_and_keeps_its_edits() {
 
 #[test]
 fn a_check_advises_salvage_before_repair() {
+    commit_unsafe_edits();
     let text = with_damaged_meta(MetaPage::Newer).boltfs(&["check", "db"]).text();
     let salvage = text.find("boltfs salvage").expect(&text);
     let repair = text.find("boltfs repair").expect(&text);
@@ -127,6 +133,7 @@ fn a_check_advises_salvage_before_repair() {
 // Proves D33, D20.
 #[test]
 fn a_copy_warns_that_it_may_lack_the_last_commit() {
+    commit_unsafe_edits();
     let copiers = [
         "compact db copy",
         "redact db copy notes",
@@ -148,6 +155,7 @@ fn a_copy_warns_that_it_may_lack_the_last_commit() {
 
 #[test]
 fn a_dry_run_reports_the_refusal() {
+    commit_unsafe_edits();
     let case = with_damaged_meta(MetaPage::Newer);
     for writer in ["repair", "wipe"] {
         for (option, is_refused) in [("", true), ("--force", false)] {

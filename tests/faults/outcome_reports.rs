@@ -43,7 +43,9 @@ fn a_value_that_is_a_database_is_stored_like_any_other() {
 /// The second sync is that of the meta page, in a copy that is then discarded.
 #[test]
 fn a_failed_sync_of_a_copy_is_no_commit() {
-    for command in ["put db b/k /dev/null", "put --output out db b/k /dev/null"] {
+    for command in
+        ["put --no-strict db b/k /dev/null", "put --no-strict --output out db b/k /dev/null"]
+    {
         let case = Case::new();
         append_hash(&case);
         let before = fs::read(case.db()).unwrap();
@@ -62,7 +64,9 @@ fn a_failed_sync_of_a_copy_is_no_commit() {
 fn a_disk_error_at_the_meta_page_is_reported_as_an_unknown_outcome_as_root() {
     // Under an ordinary user's strace, `fusermount3` loses its set-user-ID bit and cannot mount.
     needs_root!();
-    for (command, status) in [("put db b/k /dev/null", 1), ("db mnt -- rm mnt/b/k", 125)] {
+    for (command, status) in
+        [("put --no-strict db b/k /dev/null", 1), ("db mnt -- rm mnt/b/k", 125)]
+    {
         for call in ["pwrite64", "fdatasync"] {
             let output = Case::new().sh(&format!(
                 "cp db before
@@ -141,9 +145,11 @@ fn a_state_with_a_lost_write_never_becomes_current() {
 // Proves T80.
 #[test]
 fn a_replaced_file_that_stays_valid_fails_the_command() {
-    for (command, value) in
-        [("put db b/k /dev/null", ""), ("compact --in-place db", "value"), ("wipe db", "value")]
-    {
+    for (command, value) in [
+        ("put --no-strict db b/k /dev/null", ""),
+        ("compact --in-place db", "value"),
+        ("wipe db", "value"),
+    ] {
         let case = Case::new();
         case.sh_ok("seq 1000 | boltfs put db b/secret; boltfs rm db b/secret");
         append_hash(&case);

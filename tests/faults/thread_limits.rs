@@ -2,6 +2,7 @@
 
 use crate::common::Oracle;
 use crate::common::case::{Case, assert_failed};
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::process::needs_root;
 use crate::corruption::read_errors::all_commands::command_lines;
 
@@ -26,6 +27,7 @@ fn large_database() -> Case {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn each_command_works_without_a_second_thread_as_root() {
+    commit_unsafe_edits();
     needs_root!();
     let case = large_database();
     case.sh_ok(r#"cp "$(command -v boltfs)" program"#);
@@ -57,6 +59,7 @@ fn each_command_works_without_a_second_thread_as_root() {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_search_starts_no_worker_in_a_limited_address_space() {
+    commit_unsafe_edits();
     large_database().sh_ok(
         r#"search() { strace -f -o trace -e prctl boltfs grep -c intact EDGE files; }
            search >expected

@@ -3,6 +3,7 @@
 use std::fs;
 
 use crate::common::case::{Case, assert_failed};
+use crate::common::environment::commit_unsafe_edits;
 use crate::create_database;
 
 /// Commands that damage the journal, each with the reason that boltfs must then give.
@@ -60,6 +61,7 @@ fn lost_content_stops_the_commit_as_root() {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_journal_damaged_at_the_end_is_kept() {
+    commit_unsafe_edits();
     for (damage, _) in DAMAGES {
         let case = Case::with(create_database);
         let before = fs::read(case.db()).unwrap();

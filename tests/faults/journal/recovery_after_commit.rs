@@ -3,6 +3,7 @@
 use std::fs;
 
 use crate::common::case::Case;
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::{Node, Options, Oracle, Tree};
 
 /// A hashed name can only be created in a bucket that had its key. Recovery must remember that key,
@@ -115,6 +116,7 @@ const EDITS: [EditPair; 8] = [
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_save_is_compared_with_the_last_commit() {
+    commit_unsafe_edits();
     for EditPair { first, then, value } in EDITS {
         let case = Case::with(|db| {
             let mut bucket = Tree::default();
@@ -158,6 +160,7 @@ fn a_save_is_compared_with_the_last_commit() {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_recovery_stores_copies_of_mounted_values_as_the_mount_does() {
+    commit_unsafe_edits();
     let case = Case::cluster();
     case.sh_ok(
         r#"printf '\b\1\22\3one' | boltfs put -p db b/message

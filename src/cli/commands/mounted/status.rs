@@ -367,6 +367,7 @@ mod tests {
             point: "/mnt".into(),
             fstype: String::new(),
             source: "/db".into(),
+            root: "/".into(),
             super_options: String::new(),
         };
         let mut out = Vec::new();

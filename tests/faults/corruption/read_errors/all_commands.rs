@@ -123,7 +123,7 @@ fn subjects() -> [Subject; 2] {
         let case = Case::cluster().with_undo_records();
         fs::write(case.join("photo"), [&b"START"[..], &[b'v'; 70 * PAGE]].concat()).unwrap();
         case.sh_ok(&format!(
-            "boltfs mkdir db files; echo 1 | boltfs put db files/a; boltfs put db files/photo photo
+            "boltfs mkdir --no-strict db files; echo 1 | boltfs put db files/a; boltfs put db files/photo photo
              boltfs put db .etcd/photo photo; boltfs compact db packed
              boltfs {command} packed intact
              find intact -name '*.wal' -exec truncate -s 64K {{}} +"

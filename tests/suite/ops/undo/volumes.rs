@@ -49,6 +49,19 @@ fn a_record_goes_to_the_top_of_the_volume_and_is_used_from_there_as_root() {
     assert_eq!(case.value("b", "later").as_deref(), Some("x"));
 }
 
+// Proves U922.
+#[test]
+fn a_bind_mount_hides_no_record_from_undo_and_wipe_as_root() {
+    needs_root!();
+    on_volume(
+        &case(),
+        TMPFS,
+        "mkdir bound; mount --bind vol/lib/app bound
+         boltfs rm $db b/secret; boltfs undo bound/db 4; has_secret
+         boltfs rm $db b/secret; boltfs wipe bound/db; not grep -r hunter2 vol",
+    );
+}
+
 // Proves U920.
 #[test]
 fn a_user_gets_the_highest_writable_directory_as_root() {
