@@ -1,4 +1,4 @@
-//! What the WALs of other members show about the last entries of a directory's WAL.
+//! Judges the last entries of a directory's WAL by the WALs of other members.
 
 use crate::datadir::input::Input;
 use crate::datadir::quorum::{Quorum, RaftLog};
