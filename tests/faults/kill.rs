@@ -129,6 +129,8 @@ impl KillAfter {
 }
 
 fn run_until_killed(seed: u64, rng: &mut Rng, fsync: Fsync, after: KillAfter) -> Killed {
+    // The random script empties values, and so does a kill between a truncation and a write.
+    commit_unsafe_edits();
     let dir = TempDir::new("kill");
     let database = dir.join("db");
     let journal = dir.join("db.boltfs-journal");
@@ -186,7 +188,6 @@ impl Killed {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn acknowledged_edits_survive_a_kill() {
-    commit_unsafe_edits();
     let mut kills = 0;
     let mut operations = 0;
     seeded(0x6588_b9bf_ee3a, 200, |seed, rng| {
@@ -206,7 +207,6 @@ fn acknowledged_edits_survive_a_kill() {
 // Proves T6.
 #[test]
 fn edits_before_fsync_survive_a_power_cut() {
-    commit_unsafe_edits();
     let mut cuts = 0;
     let mut lost = 0;
     seeded(0x0857_e9b7_3b84, 40, |seed, rng| {
