@@ -73,7 +73,7 @@ fn load_shows_each_phase() {
 fn undo_shows_each_phase_and_names_the_saving_of_its_record() {
     let case = log();
     let record = case.sh_ok("boltfs rm -r db log; echo .local/state/boltfs/2-*.undo").text();
-    let line = format!("{} boltfs undo db 2", delaying("openat", record.trim_end()));
+    let line = format!("{} boltfs undo db 2", delaying("mmap", record.trim_end()));
     let screen = at_terminal(&case, &line);
     let phases = [
         "preparing the undo in db: 1024 entries",

@@ -66,7 +66,7 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("put", "echo x | boltfs put d cluster/x --backup out", Copies("out")),
     ("mv", "boltfs mv d cluster/clusterVersion cluster/x --output out", Copies("out")),
     ("rm", "boltfs rm d cluster/clusterVersion", Serves("d")),
-    ("mkdir", "boltfs mkdir d notes", Serves("d")),
+    ("mkdir", "boltfs mkdir --no-strict d notes", Serves("d")),
     ("sequence", "boltfs sequence d cluster 7", Serves("d")),
     ("export", "boltfs export --etcd d files; ls files/new | xargs", Prints("1 2 3")),
     (

@@ -1,6 +1,7 @@
 //! A large database is copied for its new `member` while its directory is diagnosed.
 
 use super::{ALL_KEYS, key_names, killed_etcd};
+use crate::common::environment::commit_unsafe_edits;
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;
 
@@ -41,6 +42,7 @@ fn a_refused_edit_leaves_no_copy() {
 /// strace counts the calls of each thread, so the first sync of every thread fails.
 #[test]
 fn a_failed_sync_of_a_large_copy_changes_nothing() {
+    commit_unsafe_edits();
     let dirs = killed_etcd(&[]);
     // Without writes to replay, the copy has the first sync.
     dirs.start("d").stop();

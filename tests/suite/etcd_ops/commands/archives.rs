@@ -79,7 +79,7 @@ const TABLE: &[(&str, Use)] = &[
     ("put", Edits("echo x | boltfs put $b cluster/x")),
     ("mv", Edits("boltfs mv $b cluster/clusterVersion cluster/x")),
     ("rm", Edits("boltfs rm $b cluster/clusterVersion")),
-    ("mkdir", Edits("boltfs mkdir $b notes")),
+    ("mkdir", Edits("boltfs mkdir --no-strict $b notes")),
     ("create", TakesNoDatabase),
     ("sequence", Reads("boltfs sequence $b cluster")),
     ("sequence", Edits("boltfs sequence $b cluster 7")),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::common::Etcd;
 use crate::common::case::{Case, assert_failed};
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::rng::{Floor, Rng, assert_floor, seeded};
 use crate::common::temp::TempDir;
 use crate::etcd::support::keys::{save_snapshot, served_keys, start_restored};
@@ -146,7 +147,7 @@ fn a_listing_of_all_keys_loads_with_its_leases() {
             "boltfs rm --output without-a emptied /a
              boltfs load --strict without-a lines
              boltfs load --strict without-a lines 2>&1 | grep 'nothing to commit'
-             boltfs load emptied lines
+             boltfs load --no-strict emptied lines
              boltfs ls -R db .etcd | grep -v '/$' | xargs -d '\\n' boltfs cat emptied",
         );
         assert_eq!(state_of(&start_restored(&dir, "loaded", &case.join("without-a"))), expected);
@@ -170,6 +171,7 @@ fn a_key_that_cannot_get_its_lease_is_an_unsafe_edit() {
 // Proves U100, U502.
 #[test]
 fn an_ambiguous_write_keeps_its_meaning_as_a_path_and_names_both() {
+    commit_unsafe_edits();
     let case = Case::cluster();
     case.sh_ok(
         "for key in /dns/zone /dns/zone/www /t/node; do printf old | boltfs put db $key; done",
@@ -238,7 +240,7 @@ fn a_new_top_level_bucket_is_unsafe_and_never_advised() {
          printf v | boltfs put --strict db $(grep -o '[.]etcd/.*' advice)
          boltfs etcd get db -o keys | grep -x app/b
          boltfs rm -r db alarm; boltfs mkdir --strict db alarm
-         boltfs mkdir db notes; printf v | boltfs put --strict -p db notes/a/b",
+         boltfs mkdir --no-strict db notes; printf v | boltfs put --strict -p db notes/a/b",
     );
 }
 

@@ -294,7 +294,9 @@ fn edits_that_keep_etcd_from_starting_are_refused() {
     assert!(output.stderr.contains("etcd does not start"), "{output}");
     case.sh_ok("rm mnt/members/*.bak; boltfs umount mnt");
     // A bucket can be replaced with an equal one.
-    case.sh_ok("boltfs db -- sh -ec 'cd $BOLTFS_MOUNT; mv meta m; cp -r m meta; rm -r m'");
+    case.sh_ok(
+        "boltfs --no-strict db -- sh -ec 'cd $BOLTFS_MOUNT; mv meta m; cp -r m meta; rm -r m'",
+    );
     let output = case.sh_ok("boltfs mv --force db members alarm");
     let report = "no longer start from this database\n  alarm/members: its key must be an alarm";
     assert!(output.stderr.contains(report), "{output}");
