@@ -114,7 +114,7 @@ fn a_mount_warns_at_once_and_keeps_its_edits() {
     case.refuses(&["commit", "mnt"]);
     case.refuses(&["umount", "mnt"]);
     // The advice must work while the mount holds the lock.
-    assert!(stderr.contains(" COPY; boltfs salvage COPY OUT"), "{stderr}");
+    assert!(stderr.contains(" COPY && boltfs salvage COPY OUT"), "{stderr}");
     case.sh_ok("cp db copy");
     assert_salvaged(&case, "copy");
     case.boltfs(&["umount", "--force", "mnt"]).expect_success();

@@ -163,9 +163,9 @@ fn typing_that_is_not_committed_stays_in_a_named_directory() {
     for (editor, options, file) in [
         ("echo typed >$1; exit 1", "", "json"),
         ("echo typed >$1", "--strict", "json"),
-        ("echo typed >$1", "--dry-run", "json"),
+        ("echo typed >$1", "--no-strict --dry-run", "json"),
         ("echo typed >$1", "--read-only", "json"),
-        ("echo typed >$1; touch out", "--output out", "json"),
+        ("echo typed >$1; touch out", "--no-strict --output out", "json"),
         ("echo typed >$1.save; kill -KILL $$", "", "json.save"),
         ("echo typed >$1.new; rm $1", "", "json.new"),
         ("echo typed >$1.new", "", "json.new"),

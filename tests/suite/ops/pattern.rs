@@ -126,7 +126,7 @@ fn commands_seek_unless_a_check_has_found_damage() {
         );
         assert_eq!(listed.text().lines().count(), 10 + usize::from(is_checked));
         // An edit always checks, and cannot delete the misplaced key.
-        case.refuses(&["rm", "db", "b/key-001*"]);
+        case.refuses(&["rm", "--glob", "db", "b/key-001*"]);
         // The corrupted key must not end the run of its neighbours.
         assert_eq!(case.sh_ok("boltfs ls db 'b/key-1*'").text().lines().count(), 999);
     }

@@ -114,7 +114,11 @@ fn a_typed_key_is_written_as_meant_or_reported() {
             ),
             (format!("boltfs mv db b/{old} b/{new}"), with(&[1, 2, 9], &[]), EditTreatment::Unsafe),
             (format!("boltfs mv db b/{old} c/{old}"), with(&[1, 2], &[7]), EditTreatment::Unsafe),
-            (format!("boltfs rm -f db 'b/{old}*'"), with(&[1, 2], &[]), EditTreatment::Warned),
+            (
+                format!("boltfs rm -f --glob db 'b/{old}*'"),
+                with(&[1, 2], &[]),
+                EditTreatment::Warned,
+            ),
             (
                 "boltfs ls --int db b | boltfs rm -f db --files-from -".into(),
                 with(&[], &[]),
