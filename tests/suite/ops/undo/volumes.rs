@@ -301,6 +301,21 @@ fn wipe_removes_the_kept_journals_of_a_database_that_is_gone() {
     );
 }
 
+// Proves U924.
+#[test]
+fn wipe_refuses_a_database_that_is_gone_until_its_journal_is_discarded() {
+    Case::rich().with_undo_records().sh_ok(
+        r#"printf hunter2 | boltfs put db b/secret; boltfs rm db b/secret
+           not 125 boltfs db mnt -- sh -c 'echo "{hunter2" >mnt/b/json'
+           mv db.boltfs-journal.refused db.boltfs-journal; rm db
+           grep -rla hunter2 . >before; test "$(wc -l <before)" -ge 2
+
+           not boltfs wipe -n db; not boltfs wipe db 2>out; grep -rla hunter2 . | cmp - before
+           $(sed -n 's/^hint: to drop the edits: //p' out)
+           boltfs wipe db; not grep -rqa hunter2 ."#,
+    );
+}
+
 /// A volume with a place for records, and with room for commits but not for a record.
 const NEARLY_FULL: &str = "mount -t tmpfs -o size=4M,mode=755 none vol; fallocate -l 3M vol/other";
 
