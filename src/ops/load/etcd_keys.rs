@@ -71,7 +71,8 @@ pub(super) fn stage(store: &Store, spool: &mut Spool) -> Result<()> {
     keys.sort_unstable_by(|a, b| b.key.cmp(&a.key));
     let vfs = store.vfs();
     let view = &vfs.options().view;
-    let as_stored = vfs.program().filter(|_| view.encrypts_raw && !keys.is_empty());
+    let decrypts = view.decryption_keyring().is_some_and(|keyring| !keyring.is_empty());
+    let as_stored = vfs.program().filter(|_| decrypts && !keys.is_empty());
     let as_stored =
         as_stored.and_then(|etcd| etcd.open(vfs.snapshot(), None, None, view.names).ok());
     let mut lines = HashMap::new();
