@@ -7,7 +7,9 @@ use crate::common::case::Case;
 transcripts! {
     page: "docs/kubernetes.md",
     // tests/suite/etcd_ops/apiserver/recipes.rs runs these with kubectl and kube-apiserver.
-    not_run: ["boltfs etcd get s.db --revision N", "boltfs etcd shell db -- kubectl", "boltfs etcd get db --namespace shop | kubectl"],
+    not_run: ["boltfs etcd get s.db --revision N", "boltfs etcd shell db -- kubectl", "boltfs etcd get db --namespace shop | kubectl",
+        // tests/suite/etcd_ops/apiserver/references.rs runs these with the controllers.
+        "boltfs etcd get backup.db secret/login", "boltfs etcd get db pv/pv-new"],
     #[test]
     #[ignore = "slow: scripts/test --all"]
     bring_back_what_was_deleted: "Bring back what was deleted",

@@ -7,6 +7,7 @@ mod manifests;
 mod next_deployment;
 mod output;
 mod recipes;
+mod references;
 mod repaired_directory;
 mod server;
 mod shell;

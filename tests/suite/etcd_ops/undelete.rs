@@ -7,6 +7,7 @@ mod key_rotation;
 mod keys;
 mod neighbours;
 mod objects;
+mod references;
 mod revisions;
 
 use std::collections::BTreeMap;

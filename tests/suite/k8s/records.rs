@@ -8,6 +8,7 @@ use boltfs::etcd::cluster::validation::{Concern, review};
 use boltfs::etcd::mvcc::append::{AppendOptions, KeyChange, MvccAdditions, append};
 use boltfs::etcd::mvcc::history::deleted;
 use boltfs::etcd::mvcc::index::Index;
+use boltfs::fs::program::EditSource;
 use boltfs::k8s::display::{Saved, save};
 
 use super::{protobuf_objects, yaml_of};
@@ -75,6 +76,7 @@ fn a_deleted_object_is_shown_as_it_was_before_its_deletion_timestamp() {
 
     // Restoring the terminating version gives a warning.
     let changes = BTreeMap::from([(CONFIG.as_bytes().to_vec(), KeyChange::Put(&marked))]);
-    let warnings = review(&snapshot, &Index::latest(&snapshot).unwrap(), None, &changes);
+    let warnings =
+        review(&snapshot, &Index::latest(&snapshot).unwrap(), None, EditSource::Files, &changes);
     assert!(warnings.iter().any(|warning| warning.concern == Concern::Terminating), "{warnings:?}");
 }

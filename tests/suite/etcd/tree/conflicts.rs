@@ -7,6 +7,7 @@ use boltfs::bolt::Snapshot;
 use boltfs::etcd::cluster::validation::{Concern, review};
 use boltfs::etcd::mvcc::append::{AppendOptions, KeyChange, MvccAdditions, append};
 use boltfs::etcd::mvcc::index::Index;
+use boltfs::fs::program::EditSource;
 use boltfs::k8s::display::{ObjectForm, Saved, ShownValue, save};
 use boltfs::k8s::object::{ENCRYPTED, MAGIC};
 use boltfs::k8s::placement::Misplaced;
@@ -18,7 +19,7 @@ use crate::etcd::support::keys::{commit_to, open, open_writable, unpack};
 fn concerns(snapshot: &Snapshot, key: &str, value: &[u8]) -> Vec<Concern> {
     let index = Index::latest(snapshot).unwrap();
     let changes = BTreeMap::from([(key.as_bytes().to_vec(), KeyChange::Put(value))]);
-    let warnings = review(snapshot, &index, None, &changes);
+    let warnings = review(snapshot, &index, None, EditSource::Files, &changes);
     assert!(warnings.iter().all(|warning| warning.key == key.as_bytes()));
     warnings.into_iter().map(|warning| warning.concern).collect()
 }
@@ -103,7 +104,7 @@ fn harmless_edits_have_no_warning() {
         .collect();
     let changes = to_changes(&changed);
     assert!(changes.len() > 200);
-    assert_eq!(review(&snapshot, &index, None, &changes), []);
+    assert_eq!(review(&snapshot, &index, None, EditSource::Files, &changes), []);
 }
 
 fn to_changes<'a>(changed: &'a [(&[u8], Vec<u8>)]) -> BTreeMap<Vec<u8>, KeyChange<'a>> {

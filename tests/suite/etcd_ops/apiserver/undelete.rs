@@ -39,11 +39,11 @@ spec:
 ";
 
 /// A running kube-controller-manager; killed on drop.
-struct ControllerManager(Child);
+pub(super) struct ControllerManager(Child);
 
 impl ControllerManager {
     /// Starts the program next to kube-apiserver, for the server with its files in `directory`.
-    fn start(server: &ApiServer, directory: &Path) -> ControllerManager {
+    pub(super) fn start(server: &ApiServer, directory: &Path) -> ControllerManager {
         let program = PathBuf::from(std::env::var_os("KUBE_APISERVER").unwrap());
         let log = File::create(directory.join("controller-log")).unwrap();
         let controllers = "deployment,replicaset,namespace,garbagecollector,serviceaccount,\
@@ -52,6 +52,7 @@ impl ControllerManager {
             .arg("--kubeconfig")
             .arg(directory.join("config"))
             .args(["--leader-elect=false", "--secure-port=0", "--kube-api-qps=200"])
+            .arg("--pvclaimbinder-sync-period=1s")
             .arg(format!("--controllers={controllers}"))
             .args((server.minor < 20).then_some("--port=0"))
             .stdin(Stdio::null())
@@ -89,7 +90,7 @@ fn objects(server: &ApiServer) -> BTreeMap<String, Value> {
 
 /// Waits until `kubectl get -n shop ARGUMENTS` prints `expected` for the `field` of each object.
 #[track_caller]
-fn await_field(server: &ApiServer, arguments: &str, field: &str, expected: &str) {
+pub(super) fn await_field(server: &ApiServer, arguments: &str, field: &str, expected: &str) {
     let path = format!("jsonpath={{.items[*].{field}}}");
     let words: Vec<_> =
         ["get", "-n", "shop", "-o", &path].into_iter().chain(arguments.split(' ')).collect();

@@ -129,6 +129,7 @@ fn the_command_for_a_refused_value_runs_whichever_source_has_the_value() {
     let mut cluster = Cluster::new();
     cluster.run_online(&format!(
         "{WRITES}
+         ns kube-system
          ns shop
          service web
          put '/app/a b' old
@@ -157,8 +158,7 @@ fn the_command_for_a_refused_value_runs_whichever_source_has_the_value() {
         let report = cluster.run_offline_with_status(1, &line).stderr;
         let shown = cluster.run_offline(rest_of_line(&report, "to see an old value: "));
         assert_contains_all(&shown.text(), &[value]);
-        assert!(!report.contains("undelete the owners"), "{report}");
-        let has_orphan = report.contains("owners cannot come back");
+        let has_orphan = report.contains("their owners are gone");
         assert_eq!(has_orphan, arguments == "d svc/web", "{report}");
     }
 }

@@ -218,6 +218,7 @@ fn objects_are_named_as_in_kubectl_and_checked_against_the_cluster() {
     cluster.run_online(
         r#"ns shop
         ns ci
+        ns kube-system
         cm shop app a
         cm ci app b
         cm shop live c

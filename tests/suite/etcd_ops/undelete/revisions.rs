@@ -132,6 +132,7 @@ status: {phase: Bound}"
     let mut cluster = Cluster::new();
     cluster.run_online(&format!(
         "{BIND}
+         ns kube-system
          ns shop
          secret shop s YQ==
          service db 5
@@ -152,17 +153,19 @@ status: {phase: Bound}"
          bind rebound 2 same Retain
          compact"
     ));
-    let mut recreated = cluster.values();
     let entry = cluster.incidents("").remove(0);
     let report = cluster.run_offline_with_status(1, rest_of_line(&entry, "undo:"));
     assert_eq!(keys_after(&report.stderr, "not overwritten").len(), 5);
 
     let line = rest_of_line(&report.stderr, "to replace the live values: ");
+    let refusal = cluster.run_offline_with_status(2, line).stderr;
+    assert_contains_all(&refusal, &["erase the storage of /registry/persistentvolumes/empty"]);
+    cluster.run_offline("boltfs etcd get d pv/empty | sed s/Delete/Retain/ | boltfs etcd put d -");
+    let mut recreated = cluster.values();
     let report = cluster.run_offline_with_status(1, line).stderr;
     let web = "services/specs/shop/web";
     assert_eq!(keys_after(&report, "now has the cluster IP"), [web]);
     assert!(!keys_after(&report, "are replaced").contains(&web));
-    assert_eq!(keys_after(&report, "reclaim policy"), ["persistentvolumes/empty"]);
     expected.remove(&format!("/registry/{web}"));
     recreated.extend(expected);
     assert_eq!(cluster.values(), recreated);
