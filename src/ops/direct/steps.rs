@@ -2,7 +2,7 @@
 
 use std::ffi::OsStr;
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, Read, Seek};
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
@@ -233,12 +233,17 @@ fn read_file(path: &Path) -> Result<Vec<u8>> {
     read_all(open_without_symlinks(path)?).map_err(|e| read_failure(path, &e))
 }
 
-/// Reads a value, up to one byte more than the limit, into a buffer of the exact size.
+/// Reads a value into a buffer of the exact size. Of a pipe, reads at most one byte more than the limit.
 ///
 /// # Errors
-/// The read or the allocation fails.
+/// The file is longer than the limit, or the read or the allocation fails.
 pub fn read_all(file: File) -> io::Result<Vec<u8>> {
-    let len = file.metadata()?.len().min(MAX_VALUE);
+    let mut len = file.metadata()?.len();
+    // Standard input may be a file that was read in part.
+    len = len.saturating_sub((&file).stream_position().unwrap_or(0));
+    if len > MAX_VALUE {
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, Error::TooBig.to_string()));
+    }
     let mut value = Vec::new();
     value.try_reserve_exact(usize::try_from(len).map_err(io::Error::other)?)?;
     file.take(MAX_VALUE.saturating_add(1)).read_to_end(&mut value)?;

@@ -357,3 +357,15 @@ fn a_large_value_is_held_in_memory_only_once() {
          boltfs cat db b/long | cmp - out/b/long");
     output.expect_success();
 }
+
+#[test]
+fn a_file_above_the_limit_of_a_value_is_refused_before_it_is_read() {
+    let case = Case::new();
+    for input in ["huge", "<huge"] {
+        // With this limit, an attempt to read the file would fail for lack of memory.
+        let line = format!("truncate -s 3G huge; ulimit -d 500000; boltfs put db b/k {input}");
+        let refusal = case.sh(&line).expect_failure();
+        assert!(refusal.stderr.contains("limit for a value"), "{refusal}");
+    }
+    assert_eq!(case.value("b", "k").as_deref(), Some("value"));
+}
