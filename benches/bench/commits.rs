@@ -113,30 +113,36 @@ pub fn committing(place: &Place, runner: &mut Runner<'_>) {
     });
 }
 
-/// One `put`, which checks the whole file before it writes.
+/// One `put`, which checks the whole file before it writes. bbolt commits with and without its check.
 pub fn putting(place: &Place, runner: &mut Runner<'_>) {
     let name = format!("boltfs put of one of {} keys", thousand(place.many));
-    if !runner.wants(&[&name]) {
+    let with_check = format!("{name}, beside a check");
+    if !runner.wants(&[&name, &with_check]) {
         return;
     }
     let (copy, value) = (place.disk("ours.copy"), place.shm("value"));
     place.copy(&place.large(), &copy);
     let spec = serde_json::json!({"change": 1, "of": place.many, "stride": 1, "value": 450});
     let mut round = 0;
-    runner.row(
-        &name,
-        &mut || {
-            round += 1;
-            fs::write(&value, changed_value(round, 450)).unwrap();
-            let key = Path::new("bucket-000000/key-00000500");
-            time(None, || drop(run(Command::new(BOLTFS).arg("put").args([&copy, key, &value]))))
-        },
-        Some(("bbolt", &mut || {
-            time(None, || {
-                update(place, &copy, &spec);
-            })
-        })),
-    );
+    let mut put = || {
+        round += 1;
+        fs::write(&value, changed_value(round, 450)).unwrap();
+        let key = Path::new("bucket-000000/key-00000500");
+        time(None, || drop(run(Command::new(BOLTFS).arg("put").args([&copy, key, &value]))))
+    };
+    let mut commit = || {
+        time(None, || {
+            update(place, &copy, &spec);
+        })
+    };
+    runner.row(&name, &mut put, Some(("bbolt", &mut commit)));
+    let mut check_and_commit = || {
+        time(None, || {
+            place.oracle("bench-check", &copy, None);
+            update(place, &copy, &spec);
+        })
+    };
+    runner.row(&with_check, &mut put, Some(("bbolt checks and commits", &mut check_and_commit)));
     fs::remove_file(&copy).unwrap();
 }
 

@@ -11,6 +11,7 @@ mod page_count;
 pub mod read_errors;
 // Quick tier: needs bbolt, fuse.
 mod truncated_file;
+mod whole_check;
 
 use std::collections::BTreeMap;
 use std::fs;
