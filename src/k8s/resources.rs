@@ -10,10 +10,8 @@ pub const ROOTS: [&str; 3] = ["/registry/", "/kubernetes.io/", "/openshift.io/"]
 /// for the core group) and scope. `scripts/kubernetes-types/run` generates them with the schema.
 const GENERATED: &str = include_str!("types/resources.txt");
 
-/// The built-in resources whose types are declared outside of `k8s.io/api`, in the same format.
-const OTHERS: &str = "\
-customresourcedefinitions CustomResourceDefinition apiextensions.k8s.io Cluster
-apiservices APIService apiregistration.k8s.io Cluster
+/// OpenShift's own resources, in the same format.
+const OPENSHIFT: &str = "\
 oauthaccesstokens OAuthAccessToken oauth.openshift.io Cluster
 oauthauthorizetokens OAuthAuthorizeToken oauth.openshift.io Cluster
 routes Route route.openshift.io Namespaced
@@ -68,7 +66,7 @@ const DIRECTORIES: [(&str, &str); 8] = [
 
 /// The lines of both tables, split into their four columns.
 static ROWS: LazyLock<Vec<[&str; 4]>> = LazyLock::new(|| {
-    let lines = GENERATED.lines().chain(OTHERS.lines());
+    let lines = GENERATED.lines().chain(OPENSHIFT.lines());
     let columns = |line: &'static str| line.split(' ').collect::<Vec<_>>().try_into().ok();
     lines.filter_map(columns).collect()
 });
