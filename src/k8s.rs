@@ -16,6 +16,7 @@
 //! | [`daemon_set`] | the template generation of a DaemonSet |
 //! | [`documents`] | the objects of a manifest file |
 //! | [`verify`] | checks that kube-apiserver can decode a stored value |
+//! | [`field_types`] | finds the field that keeps kube-apiserver from decoding an object |
 //! | [`convert`] | conversion between API versions |
 //! | [`server_defaults`], [`apply_form`] | add and remove the fields that kube-apiserver sets |
 //! | [`field_managers`] | the clients that have set the fields of an object |
@@ -38,6 +39,7 @@ pub mod display;
 pub mod documents;
 pub mod encryption;
 pub mod field_managers;
+pub mod field_types;
 pub mod format;
 pub mod job;
 pub mod object;

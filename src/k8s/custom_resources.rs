@@ -4,9 +4,8 @@
 use std::collections::HashMap;
 
 use super::format::cbor;
-use super::format::protobuf_encode::Encoder;
-use super::scalar;
 use super::schema::{FieldType, MessageId, Schema};
+use super::{field_types, scalar};
 use crate::value;
 use crate::value::object::{FieldPath, MapMember, Node, ValidationError, Value, json};
 
@@ -37,13 +36,7 @@ pub fn encode(
     previous: Option<&[u8]>,
 ) -> Result<Vec<u8>, ValidationError> {
     let mut node = scalar::resolve(node, &FieldPath::Object)?;
-    if let Some(id) = metadata_type(schema)
-        && let Some(metadata) = node.get("metadata")
-    {
-        let place = FieldPath::Field(&FieldPath::Object, "metadata");
-        // The server prunes unknown metadata fields of a custom resource.
-        Encoder::pruning(schema).encode_message(id, metadata, &place, &[])?;
-    }
+    field_types::check_edit(schema, &node, previous)?;
     if previous.is_some_and(|previous| previous.starts_with(cbor::MAGIC)) {
         return cbor::write(&node);
     }

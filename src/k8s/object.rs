@@ -12,7 +12,7 @@ use super::format::protobuf_decode::{DecodeError, Decoder};
 use super::format::protobuf_encode::Encoder;
 use super::resources::Resource;
 use super::schema::Schema;
-use super::{custom_resources, scalar};
+use super::{custom_resources, field_types, scalar};
 use crate::value::codec::protobuf::{Fields, put_bytes};
 use crate::value::object::{FieldPath, MapMember, Node, Reason, ValidationError, Value};
 
@@ -159,12 +159,6 @@ pub fn is_known(schema: &Schema, node: &Node) -> bool {
     }
 }
 
-/// Returns the first field of a built-in object whose value kube-apiserver could not decode.
-pub fn invalid_field(schema: &Schema, node: &Node) -> Option<ValidationError> {
-    let id = schema.kind(node.text_at(&["apiVersion"]), node.text_at(&["kind"]))?;
-    Encoder::pruning(schema).encode_message(id, node, &FieldPath::Object, &[]).err()
-}
-
 /// Returns true if Kubernetes itself defines `kind` in the API group of `api_version`.
 pub fn is_built_in(api_version: &str, kind: &str) -> bool {
     Resource::of_kind(api_version, kind).is_some()
@@ -226,6 +220,7 @@ pub fn encode(
     };
     let message =
         Encoder::strict(schema).encode_message(id, node, &root_path, &["apiVersion", "kind"])?;
+    field_types::check_annotations(node)?;
     let envelope = Envelope { api_version, kind, message: &message };
     Ok(envelope.encode())
 }

@@ -4,6 +4,7 @@ mod cbor;
 // Quick tier.
 mod custom_resources;
 mod encryption;
+mod field_types;
 mod manifests;
 // Quick tier.
 mod manual_edits;

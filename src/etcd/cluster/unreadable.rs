@@ -16,7 +16,7 @@ use crate::k8s::object::{self, MAGIC};
 use crate::k8s::object_key::ObjectKey;
 use crate::k8s::schema::Schema;
 use crate::k8s::server_defaults::{Finished, finish_new, new_uid};
-use crate::k8s::verify::verify;
+use crate::k8s::verify::verify_encoding;
 use crate::value::text::is_text;
 
 /// Returns true if `key` is that of an object, and `written` replaces a value `before` that cannot
@@ -31,7 +31,7 @@ pub fn replaces_unreadable(
     let has_same_encoding = [MAGIC, cbor::MAGIC, b"{"]
         .iter()
         .any(|prefix| written.starts_with(prefix) && before.starts_with(prefix));
-    if (has_same_encoding && verify(Schema::get(), before).is_ok())
+    if (has_same_encoding && verify_encoding(Schema::get(), before).is_ok())
         || object::read(before).is_some()
     {
         return false;
@@ -99,7 +99,7 @@ impl KeyRevisions {
     pub fn last_readable(&self, snapshot: &Snapshot, index: &Index, key: &[u8]) -> Option<Vec<u8>> {
         self.values(snapshot, key)
             .filter_map(|stored| index.keys().decrypt(key, stored).ok())
-            .filter(|value| verify(Schema::get(), value).is_ok())
+            .filter(|value| verify_encoding(Schema::get(), value).is_ok())
             .find_map(|value| object::uid_of(&value).map(|_| value.into_owned()))
     }
 }

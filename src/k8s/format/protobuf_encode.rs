@@ -20,22 +20,40 @@ use crate::value::object::{FieldPath, MapMember, Node, Reason, ValidationError, 
 
 type Result<T> = std::result::Result<T, ValidationError>;
 
+/// The description of a `MicroTime` in an error.
+const MICRO_TIME: &str = "a time such as 2006-01-02T15:04:05.000000Z";
+
 /// A schema-driven protobuf encoder.
 #[derive(Debug, Clone, Copy)]
 pub struct Encoder<'t> {
     schema: &'t Schema,
-    skips_unknown_fields: bool,
+    mode: Mode,
+}
+
+/// The input that an [`Encoder`] accepts; see its constructors.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Strict,
+    Pruning,
+    Lenient,
 }
 
 impl<'t> Encoder<'t> {
     /// Returns an encoder that rejects unknown fields.
     pub fn strict(schema: &'t Schema) -> Encoder<'t> {
-        Encoder { schema, skips_unknown_fields: false }
+        Encoder { schema, mode: Mode::Strict }
     }
 
-    /// Returns an encoder that skips unknown fields, at any depth.
+    /// Returns an encoder that checks an object which will be stored as JSON. It skips unknown
+    /// fields, at any depth.
     pub fn pruning(schema: &'t Schema) -> Encoder<'t> {
-        Encoder { schema, skips_unknown_fields: true }
+        Encoder { schema, mode: Mode::Pruning }
+    }
+
+    /// Like [`pruning`](Self::pruning), but also skips the doubtful values that kube-apiserver can
+    /// decode from JSON, such as a null in a list.
+    pub fn lenient(schema: &'t Schema) -> Encoder<'t> {
+        Encoder { schema, mode: Mode::Lenient }
     }
 
     /// Encodes a message. `ignored` names members that do not belong to the message.
@@ -66,7 +84,7 @@ impl<'t> Encoder<'t> {
             let is_known = ignored.contains(&&*member.name)
                 || member.name == UNKNOWN
                 || self.has_member(message, &member.name);
-            if !is_known && !self.skips_unknown_fields {
+            if !is_known && self.mode == Mode::Strict {
                 let child_path = FieldPath::Field(path, &member.name);
                 return Err(child_path.refuse(member.line, Reason::UnknownField));
             }
@@ -240,6 +258,12 @@ impl<'t> Encoder<'t> {
         node: &Node,
         path: &FieldPath<'_>,
     ) -> Result<()> {
+        if self.mode == Mode::Lenient && is_doubtful_but_decodable(kind, node) {
+            return Ok(());
+        }
+        if self.mode != Mode::Strict && kind == FieldType::Special(WellKnownType::MicroTime) {
+            check_microseconds(node, path)?;
+        }
         match kind {
             FieldType::Text => put_bytes(out, number, scalar::text(node, path)?.as_bytes()),
             FieldType::Bytes => put_bytes(out, number, &decode_base64(node, path)?),
@@ -267,6 +291,43 @@ fn defaults_to_zero(field: &SchemaField) -> bool {
     field.shape == Cardinality::One && !field.is_pointer && !field.is_retired
 }
 
+/// Returns true for a JSON value that kube-apiserver decodes, although it never writes one.
+fn is_doubtful_but_decodable(kind: FieldType, node: &Node) -> bool {
+    let is_byte = |item: &Node| match &item.value {
+        Value::Number(number) => number.parse::<u8>().is_ok(),
+        value => *value == Value::Null,
+    };
+    match (kind, &node.value) {
+        (_, Value::Null) => true,
+        (FieldType::Bytes, Value::List(items)) => items.iter().all(is_byte),
+        // The server drops the fraction of a second, and reads the year 1 as "not set".
+        (FieldType::Special(WellKnownType::Time), Value::Text(text)) => {
+            text == "0001-01-01T00:00:00Z"
+                || read_time(&without_fraction(text), Precision::Seconds).is_some()
+        }
+        _ => false,
+    }
+}
+
+/// Removes the fraction of a second from a time.
+fn without_fraction(time: &str) -> String {
+    match time.split_once('.') {
+        Some((seconds, rest)) if rest.starts_with(|c: char| c.is_ascii_digit()) => {
+            format!("{seconds}{}", rest.trim_start_matches(|c: char| c.is_ascii_digit()))
+        }
+        _ => time.to_owned(),
+    }
+}
+
+/// Checks that a `MicroTime` in JSON has the six decimal places that kube-apiserver requires.
+fn check_microseconds(node: &Node, path: &FieldPath<'_>) -> Result<()> {
+    let (_, fraction) = node.as_text().and_then(|text| text.split_once('.')).unwrap_or_default();
+    if fraction.bytes().take_while(u8::is_ascii_digit).count() != 6 {
+        return Err(type_error(MICRO_TIME, node, path));
+    }
+    Ok(())
+}
+
 fn decode_base64(node: &Node, path: &FieldPath<'_>) -> Result<Vec<u8>> {
     const EXPECTED: &str = "base64 (as `base64 -w0` prints it)";
     let Some(text) = node.as_text() else {
@@ -285,7 +346,7 @@ fn encode_well_known(special: WellKnownType, node: &Node, path: &FieldPath<'_>) 
             let time = node.as_text().and_then(|text| read_time(text, precision));
             let Some((seconds, nanos)) = time else {
                 let expected = match precision {
-                    Precision::Microseconds => "a time such as 2006-01-02T15:04:05.000000Z",
+                    Precision::Microseconds => MICRO_TIME,
                     Precision::Seconds => "a time such as 2006-01-02T15:04:05Z",
                 };
                 return Err(type_error(expected, node, path));

@@ -303,6 +303,18 @@ impl Plain {
 /// Returns true if any YAML reader treats `text` as a number: decimal, octal, hexadecimal, binary,
 /// with underscores, sexagesimal, or infinite.
 fn is_number(text: &str) -> bool {
+    // After a sign or a digit, kubectl ignores every underscore: `-_1` and `0_x1` are numbers.
+    let ignores_underscores =
+        text.starts_with(|c: char| c.is_ascii_digit() || c == '+' || c == '-');
+    has_number_syntax(text)
+        || (ignores_underscores && text.contains('_') && has_number_syntax(&text.replace('_', "")))
+}
+
+fn has_number_syntax(text: &str) -> bool {
+    // kubectl also accepts a sign after the prefix of a binary number.
+    if let Some(digits) = text.strip_prefix("0b-").or_else(|| text.strip_prefix("0b+")) {
+        return !digits.is_empty() && digits.bytes().all(|byte| matches!(byte, b'0' | b'1'));
+    }
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
     if !unsigned.starts_with(|c: char| c.is_ascii_digit() || c == '.') {
         return false;

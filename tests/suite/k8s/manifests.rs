@@ -42,7 +42,7 @@ pub(super) fn get_object(case: &Case, key: &str) -> Value {
 }
 
 /// The commands that write the file `f` to the key `$key`. `$force` is empty or `--force`.
-const WRITE_COMMANDS: [&str; 4] = [
+pub(super) const WRITE_COMMANDS: [&str; 4] = [
     "boltfs put db .etcd$key f $force",
     "trap 'boltfs umount --discard mnt || true' EXIT
      boltfs db mnt

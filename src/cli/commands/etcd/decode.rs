@@ -26,7 +26,7 @@ use crate::k8s::format::cbor;
 use crate::k8s::object::MAGIC;
 use crate::k8s::object_key::ObjectKey;
 use crate::k8s::schema::Schema;
-use crate::k8s::verify::verify;
+use crate::k8s::verify::verify_encoding;
 use crate::store::database::advice::for_path_error;
 use crate::value::text;
 
@@ -203,7 +203,7 @@ fn render_value(keys: &EncryptionKeys, pair: &Pair, form: ObjectForm) -> Result<
     let text = decrypted
         .map_err(|e| Failure::of(format!("{} is {e}", pair.name())).with_all(e.advice()))?;
     if must_be_object(&pair.key, &text)
-        && let Err(why) = verify(Schema::get(), &text)
+        && let Err(why) = verify_encoding(Schema::get(), &text)
     {
         return Err(Failure::new(
             format!("{} is a damaged object: {why}", pair.name()),

@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::common::environment::new_command;
-use crate::common::process::{Output, WAIT_LIMIT, free_port, run, wait_until};
+use crate::common::process::{Output, WAIT_LIMIT, free_port, run, run_with_input, wait_until};
 use crate::common::{Etcd, TempDir};
 use crate::etcd::support::keys::start_restored;
 
@@ -22,6 +22,7 @@ pub struct ApiServer {
     /// The minor version: 34 for Kubernetes 1.34.
     pub minor: u32,
     pub etcd: Etcd,
+    port: u16,
     directory: PathBuf,
 }
 
@@ -44,7 +45,7 @@ impl ApiServer {
             let port = free_port();
             let child = launch(&program, minor, port, &etcd, directory);
             if let Some(child) = wait_until_ready(child, port, directory) {
-                return ApiServer { child, minor, etcd, directory: directory.to_owned() };
+                return ApiServer { child, minor, etcd, port, directory: directory.to_owned() };
             }
         }
         let log = fs::read_to_string(directory.join("log")).unwrap_or_default();
@@ -95,6 +96,21 @@ impl ApiServer {
     pub fn object(&self, path: &str) -> Value {
         let text = self.ask(&["get", "--raw", path]);
         serde_json::from_str(&text).expect("valid JSON")
+    }
+
+    /// Requests each API path, and returns the HTTP status codes.
+    #[track_caller]
+    pub fn statuses(&self, paths: &[String]) -> Vec<u16> {
+        let request =
+            |path| format!("url = https://127.0.0.1:{}{path}\noutput = /dev/null\n", self.port);
+        let requests: String = paths.iter().map(request).collect();
+        let mut curl = new_command("curl");
+        curl.args(["--silent", "--insecure", "--oauth2-bearer", TOKEN, "--config", "-"]);
+        curl.args(["--write-out", "%{http_code}\n"]);
+        let codes = run_with_input(&mut curl, requests.as_bytes()).expect_success().text();
+        let codes: Vec<u16> = codes.lines().map(|code| code.parse().unwrap()).collect();
+        assert_eq!(codes.len(), paths.len());
+        codes
     }
 
     /// Saves a snapshot of etcd, and stops both servers.
