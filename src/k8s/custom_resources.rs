@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use super::format::cbor;
-use super::schema::{FieldType, MessageId, Schema};
+use super::schema::Schema;
 use super::{field_types, scalar};
 use crate::value;
 use crate::value::object::{FieldPath, MapMember, Node, ValidationError, Value, json};
@@ -36,7 +36,7 @@ pub fn encode(
     previous: Option<&[u8]>,
 ) -> Result<Vec<u8>, ValidationError> {
     let mut node = scalar::resolve(node, &FieldPath::Object)?;
-    field_types::check_edit(schema, &node, previous)?;
+    field_types::check_edit(schema, &node, || previous.and_then(read))?;
     if previous.is_some_and(|previous| previous.starts_with(cbor::MAGIC)) {
         return cbor::write(&node);
     }
@@ -51,17 +51,6 @@ pub fn encode(
         compact.push('\n');
         compact.into_bytes()
     }))
-}
-
-/// Returns the message type `ObjectMeta`.
-pub fn metadata_type(schema: &Schema) -> Option<MessageId> {
-    // Every kind has the same metadata; ConfigMap is an arbitrary choice.
-    let config_map = schema.kind("v1", "ConfigMap")?;
-    let field = schema.message(config_map)?.fields.iter().find(|field| field.name == "metadata")?;
-    match field.kind {
-        FieldType::Message(id) => Some(id),
-        _ => None,
-    }
 }
 
 /// Returns true if two objects are equal, ignoring the order of members.

@@ -7,10 +7,8 @@
 use compact_str::ToCompactString;
 
 use super::custom_resources::is_same;
+pub use super::field_types::TEMPLATE_GENERATION;
 use crate::value::object::{Node, Value};
-
-/// The annotation that holds the template generation.
-pub const TEMPLATE_GENERATION: &str = "deprecated.daemonset.template.generation";
 
 /// Gives `written` at least the generations that it would have as an update of `old`.
 ///

@@ -6,17 +6,15 @@
 //! In the schema of a CRD, the content of `items`, `additionalItems`, `additionalProperties` and
 //! `dependencies` is not checked, because each of these fields has several types.
 
-use serde::Deserialize;
-
-use super::custom_resources::{self, metadata_type};
-use super::daemon_set::TEMPLATE_GENERATION;
 use super::format::protobuf_encode::Encoder;
-use super::object::{self, MAGIC};
 use super::scalar;
-use super::schema::Schema;
-use crate::value::object::{FieldPath, Node, ValidationError, json};
+use super::schema::{FieldType, MessageId, Schema};
+use crate::value::object::{FieldPath, Node, ValidationError};
 
 type Result<T> = std::result::Result<T, ValidationError>;
+
+/// The annotation that holds the template generation of a DaemonSet.
+pub const TEMPLATE_GENERATION: &str = "deprecated.daemonset.template.generation";
 
 /// An annotation that kube-apiserver parses as an integer whenever it reads an object of this kind.
 struct IntegerAnnotation {
@@ -34,13 +32,17 @@ const INTEGER_ANNOTATIONS: [IntegerAnnotation; 2] = [
     },
 ];
 
-/// Checks an object that is about to be stored as JSON or CBOR, over the value `previous`. Its
-/// unquoted scalars must be resolved.
+/// Checks an object that is about to be stored as JSON or CBOR. Its unquoted scalars must be
+/// resolved. `previous` reads the object that it replaces.
 ///
 /// # Errors
 /// kube-apiserver could not decode a field, or would not read it as it is written. An error that
-/// `previous` also has is ignored, because the server that stored it may have had another schema.
-pub fn check_edit(schema: &Schema, object: &Node, previous: Option<&[u8]>) -> Result<()> {
+/// the previous object also has is ignored, because its server may have had another schema.
+pub fn check_edit(
+    schema: &Schema,
+    object: &Node,
+    previous: impl FnOnce() -> Option<Node>,
+) -> Result<()> {
     let check = |object: &Node| {
         check_metadata(schema, object)?;
         check_fields(schema, Encoder::pruning(schema), object)
@@ -48,67 +50,28 @@ pub fn check_edit(schema: &Schema, object: &Node, previous: Option<&[u8]>) -> Re
     let Err(error) = check(object) else {
         return Ok(());
     };
-    match previous.and_then(custom_resources::read).map(|previous| check(&previous)) {
+    match previous().map(|previous| check(&previous)) {
         Some(Err(old)) if old.path == error.path && old.reason == error.reason => Ok(()),
         _ => Err(error),
     }
 }
 
-/// Checks a stored value, and ignores one that cannot be read as an object.
+/// Checks an object that is already stored as JSON or CBOR.
 ///
 /// # Errors
 /// kube-apiserver cannot decode a field.
-pub fn check_stored(schema: &Schema, stored: &[u8]) -> Result<()> {
-    if !may_have_invalid_field(schema, stored) {
-        return Ok(());
-    }
-    let Some(object) = object::read(stored) else {
-        return Ok(());
-    };
-    if stored.starts_with(MAGIC) {
-        return check_annotations(&object);
-    }
-    // The user sees the object as YAML, so a line of its JSON would mislead.
-    check_fields(schema, Encoder::lenient(schema), &object)
-        .map_err(|error| ValidationError { line: 0, ..error })
+pub fn check_stored(schema: &Schema, object: &Node) -> Result<()> {
+    check_fields(schema, Encoder::lenient(schema), object)
 }
 
-/// Returns false for most stored objects that need not be decoded, which takes far longer.
-fn may_have_invalid_field(schema: &Schema, stored: &[u8]) -> bool {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct TypeMeta {
-        api_version: String,
-        kind: String,
-    }
-
-    if let Some((kind, metadata)) = object::metadata(stored) {
-        return INTEGER_ANNOTATIONS.iter().any(|annotation| {
-            annotation.kind == kind
-                && memchr::memmem::find(metadata, annotation.name.as_bytes()).is_some()
-        });
-    }
-    if !stored.starts_with(b"{") {
-        return !stored.starts_with(MAGIC);
-    }
-    let type_meta = serde_json::from_slice::<TypeMeta>(stored);
-    type_meta.is_ok_and(|it| schema.fields_of(&it.api_version, &it.kind).is_some())
-        || has_infinite_number(stored)
-}
-
-/// Returns true if a number in the JSON `text` is too large for a 64-bit float.
-fn has_infinite_number(mut text: &[u8]) -> bool {
-    // Strings and the text between them alternate.
-    loop {
-        let (between, rest) = text.split_at(memchr::memchr(b'"', text).unwrap_or(text.len()));
-        let mut words = between.split(|byte| b"{}[]:, \t\r\n".contains(byte));
-        if words.any(|word| str::from_utf8(word).is_ok_and(scalar::is_infinite)) {
-            return true;
-        }
-        match json::string_len(rest).and_then(|len| rest.get(len..)) {
-            Some(after) => text = after,
-            None => return false,
-        }
+/// Returns the message type `ObjectMeta`.
+pub fn metadata_type(schema: &Schema) -> Option<MessageId> {
+    // Every kind has the same metadata; ConfigMap is an arbitrary choice.
+    let config_map = schema.kind("v1", "ConfigMap")?;
+    let field = schema.message(config_map)?.fields.iter().find(|field| field.name == "metadata")?;
+    match field.kind {
+        FieldType::Message(id) => Some(id),
+        _ => None,
     }
 }
 
@@ -133,6 +96,14 @@ fn check_metadata(schema: &Schema, object: &Node) -> Result<()> {
         Encoder::pruning(schema).encode_message(id, metadata, &path, &[])?;
     }
     Ok(())
+}
+
+/// Returns false if [`check_annotations`] has nothing to check in this protobuf `ObjectMeta`.
+pub fn has_checked_annotation(kind: &str, metadata: &[u8]) -> bool {
+    INTEGER_ANNOTATIONS.iter().any(|annotation| {
+        annotation.kind == kind
+            && memchr::memmem::find(metadata, annotation.name.as_bytes()).is_some()
+    })
 }
 
 /// Checks the annotations of a built-in object that kube-apiserver converts to fields.
