@@ -104,14 +104,20 @@ fn an_export_of_0_4_0_keeps_gob_binary() {
 fn an_export_of_0_5_0_encodes_its_json_again() {
     assert_commits_the_edits_of_0_5_0(
         &export_of("0.5.0"),
-        r#"jq -e '.format == 4 and .values == "all"' out/.boltfs/origin; boltfs apply out"#,
+        r#"jq -e '.format == 4 and .values == "all"' out/.boltfs/origin
+           not boltfs apply out; boltfs apply --force out"#,
     );
 }
 
+/// Up to 0.7.0, the edits include an edited copy in a new bucket, whose encoding is a guess.
 #[test]
 fn an_export_of_0_6_0_or_later_is_applied() {
     commit_unsafe_edits();
-    for version in ["0.6.0", "0.7.0", "0.8.0", "0.9.0", "1.0.0", "1.1.0", "1.2.0"] {
+    for version in ["0.6.0", "0.7.0"] {
+        let lines = "not boltfs apply out; boltfs apply --force out";
+        assert_commits_the_edits_of(version, &export_of(version), lines);
+    }
+    for version in ["0.8.0", "0.9.0", "1.0.0", "1.1.0", "1.2.0"] {
         assert_commits_the_edits_of(version, &export_of(version), "boltfs apply out");
     }
 }

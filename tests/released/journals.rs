@@ -98,7 +98,7 @@ fn a_journal_of_0_5_0_encodes_its_json_again() {
             "not boltfs {recover} --values json db mnt 2>msgs
              grep -e '--values all' msgs
              boltfs {recover} --values all db mnt
-             boltfs umount mnt"
+             not boltfs umount mnt; boltfs umount --force mnt"
         );
         assert_commits_the_edits_of_0_5_0(&killed_mount("0.5.0"), &lines);
     }
@@ -108,7 +108,7 @@ fn a_journal_of_0_5_0_encodes_its_json_again() {
 fn a_journal_of_0_6_0_or_later_is_recovered() {
     for version in ["0.6.0", "0.7.0"] {
         for recover in ["--recover", "--recover-partial"] {
-            let lines = format!("boltfs {recover} --values all db mnt; boltfs umount mnt");
+            let lines = format!("boltfs {recover} --values all db mnt; boltfs umount --force mnt");
             assert_commits_the_edits_of(version, &killed_mount(version), &lines);
         }
     }

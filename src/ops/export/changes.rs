@@ -35,6 +35,8 @@ pub struct ExportChange {
     etcd_key: Option<Vec<u8>>,
     /// The bytes of a new binary value that is shown as JSON or as a number.
     encoded: Option<Vec<u8>>,
+    /// The encoding is that of a similar value in another bucket.
+    is_like_other_bucket: bool,
 }
 
 /// The state whose values show how to encode a new binary value.
@@ -53,9 +55,10 @@ impl ExportChange {
         let path = naming::path_in_mount(&pending.path, view);
         // On a new bucket even 0 is set: it shows that a copy has not lost the sequence.
         let has_explicit_zero = pending.kind == ChangeKind::Added && scan.sequenced.contains(&path);
+        let is_like_other_bucket = pending.warnings.contains(&Warning::LikeOtherBucket);
         let is_encoded = |value: &&[u8]| {
             pending.kind == ChangeKind::Added
-                && !pending.warnings.iter().any(Warning::is_refusal)
+                && (is_like_other_bucket || !pending.warnings.iter().any(Warning::is_refusal))
                 && view.is_encoded(value)
         };
         let steps = pending.path.iter().skip(1).map(Vec::as_slice);
@@ -67,6 +70,7 @@ impl ExportChange {
             sequence: pending.sequence.map(|change| change.new).or(has_explicit_zero.then_some(0)),
             etcd_key: view.keys_only.then(|| step::key(steps)),
             encoded: change.new.filter(is_encoded).map(<[u8]>::to_vec),
+            is_like_other_bucket,
         }
     }
 
@@ -81,11 +85,16 @@ impl ExportChange {
         }
     }
 
+    /// Returns the bytes to store in place of the file's content, if the export has encoded them.
+    fn encoded_for(&self, templates: TemplateState) -> Option<&[u8]> {
+        self.encoded.as_deref().filter(|_| templates == TemplateState::Export)
+    }
+
     /// Returns the content to store, or `None` for a deletion. The content comes from `ours`, the
     /// base copy, because the file may have been saved again since the scan.
     fn content(&self, ours: &Vfs, templates: TemplateState) -> vfs::Result<Option<Arc<Content>>> {
-        if let (Some(encoded), TemplateState::Export) = (&self.encoded, templates) {
-            return Ok(Some(Arc::new(encoded.clone().into())));
+        if let Some(encoded) = self.encoded_for(templates) {
+            return Ok(Some(Arc::new(encoded.to_vec().into())));
         }
         let content = self.entry_in(ours)?.and_then(|entry| ours.staged_content(entry.attr.ino));
         match self.kind {
@@ -135,6 +144,11 @@ pub fn stage(
             let interim_name = change.from.as_deref().and_then(|from| interim_names.get(from));
             stage_bucket(change, path, interim_name.map(Path::new), store)?;
             continue;
+        }
+        // The commit gets the encoded bytes, which no longer show that they are a guess.
+        if change.is_like_other_bucket && change.encoded_for(templates).is_some() {
+            let problem = Warning::LikeOtherBucket.problem();
+            store.add_unsafe(vec![format!("{}: {problem}; it is encoded like that", change.path)]);
         }
         match (change.content(&ours, templates).map_err(to_failure)?, &change.etcd_key) {
             (Some(content), Some(key)) => {

@@ -82,7 +82,9 @@ fn run_in_form(input: &[u8], values: Values) -> bool {
         SaveOutcome::Other | SaveOutcome::LeftAsText => {
             assert!(!is_text(&edited) || shown(&edited).is_some())
         }
-        SaveOutcome::EncodedAlike(_) => panic!("the key has a template of its own"),
+        SaveOutcome::EncodedAlike(_) | SaveOutcome::LikeOtherBucket(_) => {
+            panic!("the key has a template of its own")
+        }
     }
     true
 }

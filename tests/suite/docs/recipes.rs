@@ -15,6 +15,8 @@ transcripts! {
     #[test]
     rewrite_urls: "Rewrite URLs",
     #[test]
+    migrate_from_gob_to_json: "Migrate from gob to JSON",
+    #[test]
     other_binary_formats: "Other binary formats",
     #[test]
     move_the_data_to_sqlite: "Move the data to SQLite",

@@ -58,6 +58,17 @@ copy_with_an_undated_comment() {
     cp db "$scratch/db"
 }
 
+# Each value of BUCKET must be the JSON that Go writes for the original job.
+has_the_jobs_as_json() { # BUCKET
+    local job
+    bbolt_accepts db
+    [[ $(boltfs sequence db "$1") == "$(boltfs sequence examples/app.db jobs)" ]]
+    for job in $(boltfs ls examples/app.db jobs); do
+        boltfs cat --raw examples/app.db "$job" | "$oracle" gob-job | jq -S . >"$scratch/job"
+        boltfs cat --raw db "$1/${job#jobs/}" | jq -S . | diff - "$scratch/job"
+    done
+}
+
 # A double cannot hold this number.
 add_a_large_integer() { # FILE
     printf '{"id":9007199254740993,"text":"a \\u0026 \\"b\\""}' | boltfs put "$1" settings/large

@@ -284,6 +284,7 @@ fn the_bucket_decides_how_new_json_is_stored() {
     let case = case_with_formats();
     case.sh_ok(
         r#"
+        printf '{"name":"y"}' | boltfs put db j/named
         printf '{"name":"z"}' | boltfs put db many/named
         cp db both
         boltfs rm db many/named

@@ -11,5 +11,6 @@ mod gob_fields;
 // Quick tier: needs bbolt.
 mod gob_generated;
 mod judges;
+mod likeness;
 mod model;
 mod schemas;

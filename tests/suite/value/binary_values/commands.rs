@@ -137,7 +137,7 @@ fn a_key_keeps_its_encoding_and_plain_json_stays_plain() {
 #[ignore = "slow: scripts/test --all"]
 fn json_that_cannot_be_encoded_is_not_committed() {
     let field = "2.2: expected a string";
-    let unknown = "no stored value shows how to encode it";
+    let unknown = "its place shows no encoding";
     let edits = [
         ("sed -i 's/\"one\"/1/' $k", field),
         (": >$k", "the file is empty"),

@@ -308,6 +308,8 @@ enum Promise {
     Reads(Type, Value),
     /// The same, unless the commit is refused.
     ReadsOrRefused(Type, Value),
+    /// The commit is refused.
+    Refused,
     /// The target is this text.
     Text(&'static str),
 }
@@ -344,7 +346,7 @@ fn database_for_copies(rng: &mut Rng, record: (Type, &Value), lone: (Type, &Valu
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn copies_beside_text_among_older_records_and_in_new_buckets_stay_readable() {
-    use Promise::{BytesOf, Reads, ReadsOrRefused, Text};
+    use Promise::{BytesOf, Reads, ReadsOrRefused, Refused, Text};
     let mut broken = Vec::new();
     seeded(0x79c0_0001, 10, |seed, rng| {
         let is_record =
@@ -367,17 +369,18 @@ fn copies_beside_text_among_older_records_and_in_new_buckets_stay_readable() {
             ("echo 41 >$to", "text/x", Text("41\n")),
             ("mkdir new; echo 41 >$to", "new/count", Text("41\n")),
             (r#"mkdir new; printf \"grey\" >$to"#, "new/x", Text(r#""grey""#)),
-            (r#"echo \"grey\" >$to"#, "a/x", Text("\"grey\"\n")),
+            ("cp lone/x $to; $change $to", "a/x", Refused),
+            ("cp lone/x $to; $change $to", "text/other", Refused),
             ("jq -c . jobs/z >$to", "text/new", Reads(json, grown("zed"))),
-            ("cp jobs/z $to", "objects/new", Reads(json, grown("zed"))),
+            ("cp jobs/z $to", "objects/new", Refused),
             ("cp jobs/z $to", "jobs/new", BytesOf("jobs/z")),
             ("cp jobs/z $to", "jobs/k0", BytesOf("jobs/z")),
             ("cp newer/a $to", "jobs/k1", BytesOf("newer/a")),
             ("cp jobs/k1 $to", "jobs/z", BytesOf("jobs/k1")),
             ("cp jobs/k1 $to", "newer/new", BytesOf("jobs/k1")),
             ("sed s/zed/eve/ jobs/z >$to", "jobs/new", Reads(GROWN, grown("eve"))),
-            ("cp -a lone new; $change $to", "new/x", Reads(lone_type, edited.clone())),
-            ("$change lone/x; mkdir new; mv lone/x $to", "new/x", Reads(lone_type, edited.clone())),
+            ("cp -a lone new; $change $to", "new/x", Refused),
+            ("$change lone/x; mkdir new; mv lone/x $to", "new/x", Refused),
             (
                 "mkdir new; cp lone/x $to; $change $to",
                 "new/other",
@@ -392,7 +395,8 @@ fn copies_beside_text_among_older_records_and_in_new_buckets_stay_readable() {
                 .sh(&format!("export to={to} change='sed -i s/dark/grey/'; edit='{edit}'\n{form}"));
             let stored = || value_at(&case.content(), to);
             let is_kept = match promise {
-                ReadsOrRefused(..) if !output.is_success() => case.content() == content,
+                ReadsOrRefused(..) | Refused if !output.is_success() => case.content() == content,
+                Refused => false,
                 _ if !output.is_success() => false,
                 BytesOf(source) => stored() == value_at(&content, source),
                 Text(text) => stored() == text.as_bytes(),

@@ -142,20 +142,19 @@ fn no_hint_leads_to_a_value_that_cannot_be_decoded() {
            boltfs value --int 1028 --bytes 4 --little-endian | boltfs put --strict db ints/zero"#);
 }
 
-// Proves V50, V51.
+// Proves V50, V1620.
 #[test]
-fn a_record_from_a_backup_that_becomes_text_gets_a_warning() {
-    commit_unsafe_edits();
+fn a_record_from_a_backup_does_not_become_text() {
     run(r"raw servers/a '\n\3one\20\1'
           raw b/server '\n\3two\20\2'
           cp db backup; boltfs rm db b/server
-          boltfs cat --values all backup b/server | boltfs put --values all db b/server 2>msgs
-          grep '^warning: b/server' msgs
+          boltfs cat --values all backup b/server | not boltfs put --values all db b/server 2>msgs
+          grep 'b/server: looks like' msgs
           boltfs cat --raw backup b/server | boltfs put --raw db b/server
           has b/server '\n\3two\20\2'");
 }
 
-// Proves V320.
+// Proves V1620.
 #[test]
 fn json_among_text_that_equals_a_gob_list_or_map_is_refused() {
     run(r#"raw roles/bob '\14\377\205\2\1\2\377\206\0\1\14\0\0\12\377\206\0\1\5admin'
@@ -164,7 +163,7 @@ fn json_among_text_that_equals_a_gob_list_or_map_is_refused() {
            for json in '[\n  "admin"\n]\n' '{\n  "k": "v"\n}\n'; do
                printf "$json" >typed
                not boltfs put --values all db settings/new typed 2>msgs
-               grep 'may be a copy' msgs
+               grep 'stores it as text' msgs
                boltfs put --force --values all db settings/new typed
                boltfs cat --raw db settings/new | tr -d ' \n' | cmp - <(tr -d ' \n' <typed)
                boltfs rm db settings/new
@@ -180,7 +179,7 @@ fn a_gob_string_from_another_database_does_not_become_text() {
            for key in mails/ann mails/bytes; do
                boltfs cat --values all backup $key >shown
                not boltfs put -p --values all db $key shown 2>msgs
-               grep 'no stored value' msgs
+               grep 'stores it as text' msgs
            done
            echo '"ann"' | boltfs put -p --force --values all db forced/ann
            echo '"ann"' | boltfs put -p db plain/ann"#);
