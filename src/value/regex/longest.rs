@@ -101,6 +101,12 @@ impl LongestMatcher {
     }
 }
 
+/// Returns true if the part `found` of `line` has no word character next to it, as `-w` requires.
+pub fn is_whole_word(line: &[u8], found: &Range<usize>) -> bool {
+    holds(Look::WordStartHalfUnicode, line, found.start)
+        && holds(Look::WordEndHalfUnicode, line, found.end)
+}
+
 /// Returns true if the assertion `look` holds before the byte `at` of `line`.
 fn holds(look: Look, line: &[u8], at: usize) -> bool {
     let (left, right) = line.split_at(at);

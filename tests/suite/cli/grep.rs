@@ -1,6 +1,8 @@
 //! `boltfs grep`, judged by GNU grep in a mount.
 
+mod compressed;
 mod escapes;
+mod objects;
 mod planted;
 mod records;
 mod skipping;
@@ -145,33 +147,40 @@ fn rm_deletes_the_listed_records_of_a_real_database() {
 
 // Proves U344.
 #[test]
-fn no_key_is_listed_that_only_its_indentation_keeps_from_matching() {
+fn compact_json_matches_although_it_is_shown_indented() {
     Case::new().sh_ok(
-        r#"printf '{"role":"admin","on":true}' | boltfs put -p db users/ann
+        r#"printf '{"role":"admin","on":true,"ids":[1,2]}' | boltfs put -p db users/ann
            printf '{"role":"user","boss":"admin"}' | boltfs put db users/bob
-           for pattern in '"on":true' 'on.:t' '"admin","on"'; do
-               not 2 boltfs grep -L db "$pattern" users >listed
-               test "$(cat listed)" = users/bob
-               boltfs grep -L --raw db "$pattern" users | cmp - listed
-               not 1 boltfs grep -L --force db "$pattern" users >all
-               grep ann all
+           for pattern in '"on":true' '"admin","on"' '"on":\(true\|null\)' '"ids":\[1'; do
+               test "$(boltfs grep -l db "$pattern" users 2>&1)" = users/ann
+               test "$(boltfs grep -c db "$pattern" users | xargs)" = 'users/ann:1 users/bob:0'
+               boltfs grep db "$pattern" | cmp - <(boltfs grep --raw db "$pattern")
            done
-           boltfs grep -L db 'role":.*admin' users >again
-           cmp listed again"#,
+           for pattern in '"on":true' 'on.:t' '"admin","on"' 'role":.*admin'; do
+               for options in -L '-L --force'; do
+                   boltfs grep $options db "$pattern" users >listed 2>&1
+                   test "$(cat listed)" = users/bob
+               done
+               boltfs grep -q db "$pattern" users/ann 2>msgs
+               not boltfs grep -q db "$pattern" users/bob 2>>msgs; test ! -s msgs
+           done
+           test "$(boltfs grep -l db 'role":.*admin')" = users/ann
+           test "$(boltfs grep -lF db '"ids":[1,2]')" = users/ann
+           test "$(boltfs grep -o db '"on":t[a-z]*')" = 'users/ann:"on":true'
+           boltfs grep -v db '"on":true' users/ann | cmp - <(boltfs cat db users/ann)"#,
     );
 }
 
 // Proves U344.
 #[test]
-fn a_quiet_search_finds_a_value_that_only_its_indentation_keeps_from_matching() {
+fn every_document_of_a_value_matches_in_another_spacing() {
     Case::new().sh_ok(
-        r#"printf '{"role":"admin","on":true}' | boltfs put -p db users/ann
-           printf '{"role":"user","on":false}' | boltfs put db users/bob
-           for pattern in '"on":true' '"admin","on"'; do
-               boltfs grep -q db "$pattern" users/ann 2>msgs; boltfs grep -q db "$pattern" users 2>>msgs
-               not boltfs grep -q db "$pattern" users/bob 2>>msgs; test ! -s msgs
-               not boltfs grep -q --force db "$pattern" users/ann
-           done"#,
+        r#"printf '{"id": %s, "on": %s}\n' 1 true 2 false 3 true | boltfs put -p db log/a
+           printf '{"id":%s,"on":true}\n' 1 3 | cmp - <(boltfs grep db '"on":true' log/a)
+           test "$(boltfs grep -c db '"on":true' log/a)" = 2
+           not boltfs grep --raw db '"on":true'
+           printf '\0{"on": true}' | boltfs put -p db binary/a
+           boltfs grep -q db '"on":true' binary; not boltfs grep -qI db '"on":true' binary"#,
     );
 }
 

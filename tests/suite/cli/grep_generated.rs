@@ -211,6 +211,93 @@ fn arbitrary_patterns_match_as_in_gnu_grep_or_are_refused() {
     assert_floor("patterns with a match", matches, Floor { quick: 8, full: 120 });
 }
 
+/// Returns a list that is too long for a regular expression. Its first strings are overlapping pieces
+/// and whole lines of `values`, and the others match nothing.
+fn long_list(rng: &mut Rng, values: &[Vec<u8>], is_ascii: bool) -> Vec<String> {
+    let text = String::from_utf8_lossy(&values.concat()).into_owned();
+    let lines: Vec<_> = text.split(['\n', '\r', '\0', char::REPLACEMENT_CHARACTER]).collect();
+    let mut list = Vec::new();
+    for _ in 0..rng.range(2, 12) {
+        let line: Vec<char> = rng.pick(&lines).chars().collect();
+        for _ in 0..rng.range(1, 4) {
+            let start = if rng.one_in(2) { 0 } else { rng.below(line.len() + 1) };
+            let len = if rng.one_in(3) { line.len() } else { rng.range(1, 5) };
+            let piece: String = line[start..].iter().take(len).collect();
+            // The upper case of `ſ` and `ı` is ASCII.
+            list.push(if rng.one_in(4) { piece.to_uppercase() } else { piece });
+        }
+    }
+    list.extend(word(rng, "s I k").lines().map(String::from));
+    list.retain(|string| !string.is_empty() && (string.is_ascii() || !is_ascii));
+    if rng.one_in(6) {
+        list.insert(rng.below(list.len()), String::new());
+    }
+    let filler_count = if is_ascii && rng.one_in(4) { 1000 } else { 70 };
+    list.extend((0..filler_count).map(|n| format!("abzzzzzzzzzzzzzzzzzz{n}")));
+    list
+}
+
+// Proves U70.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn long_lists_of_fixed_strings_give_the_output_of_gnu_grep() {
+    const FLAGS: &str = "-i -i -v -w -w -x -o -o -c -a -a -n -l -L -m1 --color=always";
+    let mut matches = 0;
+    seeded(0x67eb, 100, |_, rng| {
+        let values = random_values(rng);
+        let twins = Twins::new(&values);
+        for _ in 0..4 {
+            let mut flags: Vec<_> = (0..rng.below(5)).map(|_| word(rng, FLAGS)).collect();
+            let is_ascii = !rng.one_in(3);
+            let mut list = long_list(rng, &values, is_ascii);
+            // After the first match of a line, GNU grep 3.8 has two bugs with -w. With -i, it misses some
+            // matches. Without -i, it ignores the last character of the previous match.
+            let shows_matches = flags.contains(&"-o") || flags.contains(&"--color=always");
+            if shows_matches && flags.contains(&"-i") {
+                flags.retain(|&flag| flag != "-w");
+            } else if shows_matches && flags.contains(&"-w") {
+                list.retain(|string| string.starts_with(char::is_alphanumeric));
+            }
+            fs::write(twins.case.join("list"), list.join("\n") + "\n").unwrap();
+            let args = [&flags[..], &["-F", "-f", "list"]].concat();
+            match twins.judge(&args) {
+                GrepOutcome::BothMatch => matches += 1,
+                GrepOutcome::NeitherMatches => {}
+                GrepOutcome::OnlyGnuRefuses => panic!("{args:?} is not valid"),
+                GrepOutcome::OnlyBoltfsRefuses => {
+                    assert!(flags.contains(&"-w") && list.contains(&String::new()), "{args:?}");
+                }
+            }
+            // GNU grep would take a carriage return for a part of the string.
+            if rng.one_in(4) {
+                let search = || twins.case.boltfs(&[&["grep", "--raw", "db"], &args[..]].concat());
+                let expected = search();
+                fs::write(twins.case.join("list"), list.join("\r\n") + "\r\n").unwrap();
+                assert!(search().stdout == expected.stdout, "{args:?}");
+            }
+        }
+    });
+    assert_floor("searches with a match", matches, Floor { quick: 25, full: 300 });
+}
+
+// Proves U70.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_long_list_needs_little_memory_and_finds_json_as_it_is_shown() {
+    Case::new().sh_ok(
+        r#"printf %s '{"mail":"U7@example.org","team":"R\u0026D"}' | boltfs put -p db users/ann
+           printf '{"mail":"u0@example.org"}' | boltfs put db users/bob
+           seq -f 'u%g@example.org' 30000 >list
+           test "$(ulimit -d 100000; boltfs grep -liF -f list db)" = users/ann
+           { seq -f 'absent%g' 100; echo '"mail": "u0'; } >list
+           test "$(boltfs grep -lF -f list db)" = users/bob
+           { seq -f 'absent%g' 100; echo 'R&D'; } >list
+           not 2 boltfs grep -LF -f list db users >listed; test "$(cat listed)" = users/bob
+           echo >>list
+           not 2 boltfs grep -wF -f list db 2>msgs; not grep -e 'add -F' msgs"#,
+    );
+}
+
 // Proves U70.
 #[test]
 fn unusual_patterns_with_one_meaning_are_accepted() {

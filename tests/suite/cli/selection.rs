@@ -223,9 +223,9 @@ fn a_terminal_gets_a_binary_value_decoded() {
 }
 
 #[test]
-fn grep_says_in_a_pipe_that_json_is_searched_indented() {
+fn an_inverted_grep_says_in_a_pipe_that_json_is_searched_indented() {
     let case = Case::rich();
-    for flags in ["", "-l", "-L", "-v", "-lv", "-c", "-L --decoded", "-L --values all"] {
+    for flags in ["-v", "-lv", "-cv", "-v --decoded", "-v --values all"] {
         let has_hint = |regex| {
             case.sh(&format!("boltfs grep {flags} db '{regex}' b")).stderr.contains("--raw")
         };

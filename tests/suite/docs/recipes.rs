@@ -19,6 +19,8 @@ transcripts! {
     #[test]
     other_binary_formats: "Other binary formats",
     #[test]
+    edit_a_compressed_value: "Edit a compressed value",
+    #[test]
     move_the_data_to_sqlite: "Move the data to SQLite",
     #[test]
     share_a_database: "Share a database without its private data",

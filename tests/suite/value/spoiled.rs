@@ -122,3 +122,23 @@ fn the_traces_of_an_editor_are_told_from_correct_binary_values() {
         edit env '\1\0 tenant' '\1\0 te\xef\xbf\xbdt'"#;
     run(Case::new(), lines);
 }
+
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn large_raw_snappy_is_judged_without_the_memory_for_its_content() {
+    const COPY_OF_64_BYTES: &[u8] = b"\xfe\x01\x00";
+    const COPIES: usize = 2 << 20;
+    let case = Case::new();
+    for name in ["a", "b"] {
+        // The length of the content, 128 MiB and a byte, and a literal of one byte.
+        let start = b"\x81\x80\x80\x40\x00";
+        let block = [start, name.as_bytes(), &COPY_OF_64_BYTES.repeat(COPIES)].concat();
+        std::fs::write(case.join(name), block).unwrap();
+    }
+    let lines = "boltfs put -p db blobs/k a
+        ulimit -d 100000
+        quiet boltfs put db blobs/k b
+        boltfs cat db blobs/k | cmp - b
+        head -c -1 a >broken; refused boltfs put db blobs/k broken";
+    run(case, lines);
+}

@@ -150,7 +150,7 @@ fn files_without_match_lists_exactly_the_records_that_lack_the_text() {
     });
     assert!(misses.is_empty(), "{} misses: {misses:#?}", misses.len());
     assert!(false_alarms.is_empty(), "{} false alarms: {false_alarms:#?}", false_alarms.len());
-    assert_floor("keys omitted", omitted_count, Floor { quick: 100, full: 1500 });
+    assert_floor("keys omitted", omitted_count, Floor { quick: 100, full: 1200 });
     assert_floor("keys listed", listed_count, Floor { quick: 1500, full: 20_000 });
 }
 

@@ -257,14 +257,14 @@ fn no_key_is_listed_that_only_its_spacing_keeps_from_matching() {
            done
            boltfs ls db 'teams/false*' >expected
            for pattern in '"on":true' '"on": true'; do
-               not 2 boltfs grep -L db "$pattern" teams >listed 2>msgs; cmp listed expected
+               boltfs grep -L db "$pattern" teams >listed 2>msgs; cmp listed expected; test ! -s msgs
            done
-           grep -F "'\"active\" *: *true'" msgs
+           boltfs grep -l db '"on":true' teams | cmp - <(boltfs ls db 'teams/true*')
            boltfs grep -L db '"on" *: *true' teams | cmp - expected
            printf '{"role":"user","boss":"admin"}\n%.0s' 1 2 | boltfs put -p db lines/a
            not boltfs grep -L db '"role": .*admin' lines >listed; test "$(cat listed)" = lines/a
            printf '{"on":true}' | gzip | boltfs put -p db packed/a
-           not 2 boltfs grep -L --decoded db '"on":true' packed >listed; test ! -s listed"#,
+           boltfs grep -L --decoded db '"on":true' packed >listed; test ! -s listed"#,
     );
 }
 

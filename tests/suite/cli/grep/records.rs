@@ -75,7 +75,10 @@ fn compare_with_gnu_grep(first_seed: u64, case: &Case, view: &[&str], paths: &[&
             let line = if flags.contains('i') { line.to_uppercase() } else { line.to_owned() };
             patterns.push(pattern_in(&line, rng));
         }
-        let args = [flags, "-e", &patterns.join("|")];
+        let pattern = patterns.join("|");
+        // With a colon, -L also tries other spacings, which GNU grep does not.
+        let flags = if flags == "-rEL" && pattern.contains(':') { "-rEl" } else { flags };
+        let args = [flags, "-e", &pattern];
         let expected = gnu(&args);
         matches += usize::from(expected.is_success());
         for launcher in [ON_ONE_CORE, r#"exec "$@""#] {
