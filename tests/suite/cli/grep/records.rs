@@ -76,8 +76,10 @@ fn compare_with_gnu_grep(first_seed: u64, case: &Case, view: &[&str], paths: &[&
             patterns.push(pattern_in(&line, rng));
         }
         let pattern = patterns.join("|");
-        // With a colon, -L also tries other spacings, which GNU grep does not.
-        let flags = if flags == "-rEL" && pattern.contains(':') { "-rEl" } else { flags };
+        // For these patterns, boltfs also tries other spacings, unless the search is inverted.
+        let is_compact = ["{\"", ",\"", "\"}"].iter().any(|tokens| pattern.contains(tokens));
+        let is_respaced = is_compact || (flags == "-rEL" && pattern.contains(':'));
+        let flags = if is_respaced { "-rEvc" } else { flags };
         let args = [flags, "-e", &pattern];
         let expected = gnu(&args);
         matches += usize::from(expected.is_success());
