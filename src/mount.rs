@@ -10,6 +10,7 @@
 pub(crate) mod control;
 mod control_handler;
 mod decision;
+mod dry_run;
 pub mod fuse;
 mod greeting;
 pub(crate) mod ready;

@@ -5,6 +5,7 @@ use clap::error::{ContextKind, ErrorKind};
 use crate::host::failure::Failure;
 use crate::host::terminal::message::Message;
 use crate::host::terminal::printer::say;
+use crate::host::terminal::stdout::print;
 use crate::store::commit::report::CommitReport;
 use crate::store::database::doubt::DatabaseDoubt;
 use crate::store::database::read_errors::drop_outdated_hints;
@@ -41,7 +42,11 @@ impl From<Failure> for Failed {
 
 /// Prints the report of a commit or discard, and returns its exit status.
 pub fn reported(report: CommitReport) -> u8 {
-    let status = report.exit_status();
+    let mut status = report.exit_status();
+    if let Err(failure) = print(&report.listing) {
+        say(&failure);
+        status = FAILURE;
+    }
     say(if report.failed { drop_outdated_hints(report.message) } else { report.message });
     status
 }

@@ -1,12 +1,17 @@
 //! `boltfs diff DB1 DB2`: compares two databases.
+//!
+//! Each change is printed when it is found. Only the nested buckets of a bucket wait in memory,
+//! because the order of `ls -R` puts their content after all entries of that bucket.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::ControlFlow;
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
 
-use crate::fs::overlay::diff::pending::{ChangeValue, SequenceChange, ShownChange, ShownKind};
-use crate::fs::overlay::{Values, ViewOptions};
-use crate::fs::program::TREE;
+use super::json::{JsonChange, Side};
+use super::selection::SelectedPaths;
+use super::{Layout, Printer};
+use crate::fs::overlay::diff::pending::{ChangeValue, SequenceChange, ShownChange};
+use crate::fs::overlay::{ChangeKind, Values, ViewOptions};
+use crate::fs::program::{TREE, is_tree};
 use crate::fs::vfs::{self, Vfs};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -14,88 +19,76 @@ use crate::host::terminal::logging;
 use crate::host::terminal::message::Note;
 use crate::host::terminal::progress::{self, Phase, ProgressReporter};
 use crate::host::text::visible::line;
-use crate::ops::diff::Printer;
-use crate::ops::direct::compare::{for_each_difference_with_progress, is_same_entry, sequence};
-use crate::ops::direct::path::{PathEntry, for_each_child, lookup, root};
+use crate::ops::direct::compare::{
+    EntryPair, for_each_candidate, for_each_pair, is_same_entry, sequence,
+};
+use crate::ops::direct::path::{PathEntry, lookup, lookup_child, root};
 use crate::ops::direct::value::{EncryptedValues, PIECE_LEN, read_value};
 use crate::store::Store;
 
-/// Prints the differences between two stores that were opened with [`stored_view`]; with `stat`
-/// only a summary. If both have a key tree, its keys and objects are compared in place of its
+/// Prints the `selected` differences between the old and the new store, which were opened with
+/// [`stored_view`]. If both have a key tree, its keys and objects are compared in place of its
 /// records. Returns the exit status.
 ///
 /// # Errors
 /// A database cannot be read.
 pub fn print_differences(
-    old_store: &Store,
-    new_store: &Store,
+    stores: [&Store; 2],
     view: &ViewOptions,
-    stat: bool,
+    selected: &SelectedPaths,
+    layout: Layout,
 ) -> Result<u8> {
-    let mut printer = Printer::new(view.form_in_buckets(), stat);
     let to_failure = |e: vfs::Error| {
-        let [old, new] = [old_store, new_store].map(|store| CommandLine::on("check", store.path()));
+        let [old, new] = stores.map(|store| CommandLine::on("check", store.path()));
         Failure::of(format!("the databases cannot be compared: {e}")).with_all([
             Note::hint("see if the old one is damaged").run(old),
             Note::hint("see if the new one is damaged").run(new),
         ])
     };
-    let old = old_store.vfs();
-    let new = new_store.vfs();
-
+    let [old_store, new_store] = stores;
+    let [old, new] = stores.map(Store::vfs);
     let progress = ProgressReporter::shown(new_store.path());
     let mut on_compared = progress_counter(&progress, &new);
-    let old_objects = object_view(old_store, view);
-    let new_objects = object_view(new_store, view);
+    let mut output = Output {
+        printer: Printer::new(view.form_in_buckets(), layout),
+        layout,
+        encrypted: EncryptedValues::default(),
+    };
 
+    let objects = stores.map(|store| object_view(store, view));
+    let mut walk =
+        Walk { trees: objects.each_ref(), selected, skipped: None, on_compared: &mut on_compared };
     // The MVCC records are not listed again as a bucket if they were compared as keys.
-    let mut skipped_bucket = None;
-    let mut encrypted = EncryptedValues::default();
-    if let Some(program) = new.program() {
-        let names = program.names();
-        let old_keys = lookup(&old_objects, TREE.as_ref());
-        let new_keys = lookup(&new_objects, TREE.as_ref());
-        let old_keys = old_keys.map_err(to_failure)?;
-        let new_keys = new_keys.map_err(to_failure)?;
-        if old_keys.is_some() && new_keys.is_some() {
-            let trees = [&old_objects, &new_objects];
-            encrypted = print_keys(trees, [old_keys, new_keys], &mut on_compared, &mut printer)
-                .map_err(to_failure)?;
-            skipped_bucket = Some(names.records.as_bytes());
+    let mut records = None;
+    let mut tree_names = Vec::from_iter(selected.names_in("").filter(|it| is_tree(it.as_bytes())));
+    if selected.has("")
+        && let Some(program) = new.program()
+    {
+        let trees = walk.look_up(TREE).map_err(to_failure)?;
+        if trees.iter().all(Option::is_some) {
+            tree_names = vec![TREE];
+            records = Some(program.names().records);
         }
     }
+    for name in tree_names {
+        let pair = walk.look_up(name).map_err(to_failure)?;
+        let is_whole = selected.has("") || selected.has(name);
+        let start = Bucket { pair, partial_path: (!is_whole).then(|| name.to_owned()) };
+        walk.print(start, &mut output).map_err(to_failure)?;
+    }
 
-    let mut old_buckets = children_by_name(&old, &root(old_store)?).map_err(to_failure)?;
-    let mut new_buckets = children_by_name(&new, &root(new_store)?).map_err(to_failure)?;
-    let mut names: BTreeSet<_> = old_buckets.keys().cloned().collect();
-    names.extend(new_buckets.keys().cloned());
-    if let Some(name) = skipped_bucket {
-        names.remove(&(name.to_vec(), true));
-    }
-    for name in names {
-        let pair = [old_buckets.remove(&name), new_buckets.remove(&name)];
-        print_top_level([&old, &new], pair, &mut on_compared, &mut printer).map_err(to_failure)?;
-    }
+    walk.trees = [&old, &new];
+    walk.skipped = records;
+    let pair = [Some(root(old_store)?), Some(root(new_store)?)];
+    let start = Bucket { pair, partial_path: (!selected.has("")).then(String::new) };
+    walk.print(start, &mut output).map_err(to_failure)?;
 
     // Clear the progress line before the rest of the output is flushed. The guard only holds back
     // updates of the line, and none follows.
     drop(progress::erase());
-    let status = printer.finish()?;
-    encrypted.warning("compared as stored").into_iter().for_each(logging::warn);
+    let status = output.printer.finish()?;
+    output.encrypted.warning("compared as stored").into_iter().for_each(logging::warn);
     Ok(status)
-}
-
-/// Returns the entries by name and kind: a key and a bucket of the same name are not a pair.
-fn children_by_name(
-    vfs: &Vfs,
-    parent: &PathEntry,
-) -> vfs::Result<BTreeMap<(Vec<u8>, bool), PathEntry>> {
-    let mut children = BTreeMap::new();
-    for_each_child(vfs, parent, &mut |entry| {
-        children.insert((entry.name.clone(), entry.is_bucket()), entry);
-        ControlFlow::Continue(())
-    })?;
-    Ok(children)
 }
 
 /// Returns the view in which values are compared. JSON does not show every byte, so only the
@@ -124,105 +117,203 @@ fn object_view(store: &Store, view: &ViewOptions) -> Vfs {
     Vfs::new(vfs.snapshot().clone(), options)
 }
 
-/// Prints the etcd keys that differ. Their directories are not buckets, and are not reported.
-/// Returns the keys among them that could not be decrypted.
-fn print_keys(
-    trees: [&Vfs; 2],
-    pair: [Option<PathEntry>; 2],
-    on_compared: &mut dyn FnMut(u64),
-    printer: &mut Printer,
-) -> vfs::Result<EncryptedValues> {
-    let mut encrypted = EncryptedValues::default();
-    let mut stack = vec![pair];
-    while let Some(pair) = stack.pop()
-        && !printer.has_failed()
-    {
-        for_each_difference_with_progress(trees, pair, on_compared, &mut |a, b| match (a, b) {
-            // The comparison descends into an added directory, but not into a deleted one.
-            (Some(a), None) if a.is_bucket() => {
-                stack.push([Some(a.clone()), None]);
-                Ok(ControlFlow::Continue(()))
-            }
-            (None, Some(b)) if b.is_bucket() => Ok(ControlFlow::Continue(())),
-            _ => {
-                for (vfs, entry) in trees.into_iter().zip([a, b]) {
-                    let Some(entry) = entry else { continue };
-                    let meet = |piece: &[u8]| encrypted.meet(vfs, &entry.path, piece);
-                    // A key counts once.
-                    if matches!(vfs.read(entry.attr.ino, 0, PIECE_LEN, meet), Ok(true)) {
-                        break;
+/// A bucket whose entries remain to be compared.
+struct Bucket {
+    pair: EntryPair,
+    /// The path in the selection, if only some of the entries are selected.
+    partial_path: Option<String>,
+}
+
+/// A comparison of two trees in the order of `ls -R`.
+struct Walk<'a> {
+    trees: [&'a Vfs; 2],
+    selected: &'a SelectedPaths,
+    /// The top-level bucket that is left out.
+    skipped: Option<&'a str>,
+    on_compared: &'a mut dyn FnMut(u64),
+}
+
+impl Walk<'_> {
+    fn look_up(&self, path: &str) -> vfs::Result<EntryPair> {
+        let [old, new] = self.trees.map(|vfs| lookup(vfs, path.as_ref()));
+        Ok([old?, new?])
+    }
+
+    /// Prints the differences below `start`, until a write fails.
+    fn print(&mut self, start: Bucket, output: &mut Output) -> vfs::Result<()> {
+        let trees = self.trees;
+        let mut stack = vec![start];
+        while let Some(bucket) = stack.pop()
+            && !output.printer.has_failed()
+        {
+            let first_nested = stack.len();
+            let _ = match &bucket.partial_path {
+                None => for_each_candidate(trees, &bucket.pair, self.on_compared, &mut |pair| {
+                    if either(&pair)
+                        .is_some_and(|it| it.is_bucket() && Some(&*it.path) == self.skipped)
+                    {
+                        return Ok(Continue(()));
                     }
+                    output.print_entry(trees, pair, &mut stack)
+                })?,
+                Some(path) => self.print_selected(&bucket.pair, path, output, &mut stack)?,
+            };
+            // The first nested bucket comes next.
+            stack[first_nested..].reverse();
+        }
+        Ok(())
+    }
+
+    /// Prints the selected entries of the buckets `parents` at `path`, which are found by lookups.
+    /// Adds the buckets with selected content to `nested`.
+    fn print_selected(
+        &self,
+        parents: &EntryPair,
+        path: &str,
+        output: &mut Output,
+        nested: &mut Vec<Bucket>,
+    ) -> vfs::Result<ControlFlow<()>> {
+        let mut listings = [Vec::new(), Vec::new()];
+        // Key trees are compared on their own.
+        let is_compared = |name: &&str| !path.is_empty() || !is_tree(name.as_bytes());
+        for ((vfs, parent), listing) in self.trees.into_iter().zip(parents).zip(&mut listings) {
+            let Some(parent) = parent else { continue };
+            for name in self.selected.names_in(path).filter(is_compared) {
+                match lookup_child(vfs, parent, name.as_bytes()) {
+                    Ok(entry) => listing.push(entry),
+                    Err(vfs::Error::NotFound) => {}
+                    Err(e) => return Err(e),
                 }
-                print_difference(trees, [a, b], printer)
             }
-        })?;
+        }
+        for_each_pair(self.trees, listings, &mut |pair| {
+            let path = whole_path(self.trees, &pair);
+            if self.selected.has(&path) {
+                return output.print_entry(self.trees, pair, nested);
+            }
+            if either(&pair).is_some_and(PathEntry::is_bucket) {
+                nested.push(Bucket { pair, partial_path: Some(path) });
+            }
+            Ok(Continue(()))
+        })
     }
-    Ok(encrypted)
 }
 
-/// Prints the differences of a top-level entry and its contents.
-fn print_top_level(
+/// Returns the new entry of `pair`, or else the old one.
+fn either([old, new]: &EntryPair) -> Option<&PathEntry> {
+    new.as_ref().or(old.as_ref())
+}
+
+/// Returns the path of `pair`, in which no name is shortened.
+fn whole_path([old, new]: [&Vfs; 2], pair: &EntryPair) -> String {
+    match pair {
+        [_, Some(entry)] => entry.clone().with_whole_path(new).path,
+        [Some(entry), None] => entry.clone().with_whole_path(old).path,
+        [None, None] => String::new(),
+    }
+}
+
+/// The destination of the differences.
+struct Output {
+    printer: Printer,
+    layout: Layout,
+    /// The changed etcd keys that could not be decrypted.
+    encrypted: EncryptedValues,
+}
+
+impl Output {
+    /// Prints `pair` if its entries differ, and adds it to `nested` if its content is to be compared.
+    /// Breaks after a write error.
+    fn print_entry(
+        &mut self,
+        trees: [&Vfs; 2],
+        pair: EntryPair,
+        nested: &mut Vec<Bucket>,
+    ) -> vfs::Result<ControlFlow<()>> {
+        let Some(entry) = either(&pair) else {
+            return Ok(Continue(()));
+        };
+        let is_bucket = entry.is_bucket();
+        let is_in_key_tree = entry.attr.ino.is_in_key_tree();
+        // A directory of etcd's keys is no bucket: only its keys are reported.
+        let is_prefix = is_bucket && is_in_key_tree;
+        if !is_prefix && !is_same_entry(trees, pair.each_ref().map(Option::as_ref))? {
+            if is_in_key_tree {
+                self.count_if_encrypted(trees, &pair);
+            }
+            self.print_difference(trees, &pair)?;
+        }
+        // The content of a deleted bucket is not listed.
+        if is_prefix || (is_bucket && pair[1].is_some()) {
+            nested.push(Bucket { pair, partial_path: None });
+        }
+        Ok(if self.printer.has_failed() { Break(()) } else { Continue(()) })
+    }
+
+    fn count_if_encrypted(&mut self, trees: [&Vfs; 2], pair: &EntryPair) {
+        for (vfs, entry) in trees.into_iter().zip(pair) {
+            let Some(entry) = entry else { continue };
+            let meet = |piece: &[u8]| self.encrypted.meet(vfs, &entry.path, piece);
+            // A key counts once.
+            if matches!(vfs.read(entry.attr.ino, 0, PIECE_LEN, meet), Ok(true)) {
+                break;
+            }
+        }
+    }
+
+    fn print_difference(&mut self, trees: [&Vfs; 2], pair: &EntryPair) -> vfs::Result<()> {
+        let kind = match pair {
+            [None, _] => ChangeKind::Added,
+            [_, None] => ChangeKind::Deleted,
+            _ => ChangeKind::Changed,
+        };
+        let is_bucket = either(pair).is_some_and(PathEntry::is_bucket);
+        let sequences = if is_bucket { read_both(trees, pair, sequence)? } else { [None, None] };
+        let values = match self.layout {
+            _ if is_bucket => [None, None],
+            Layout::Unified | Layout::Stat => read_both(trees, pair, read_value)?,
+            Layout::Lines | Layout::Json { .. } => {
+                read_both(trees, pair, |vfs, entry| vfs.stored_value(entry.attr.ino).map(Some))?
+            }
+        };
+        let _no_progress_line = progress::erase();
+        if let Layout::Json { shows_fields } = self.layout {
+            let sides = [0, 1].map(|side| match &values[side] {
+                Some(value) => Some(Side::Key(value)),
+                None => pair[side].is_some().then_some(Side::Bucket(sequences[side])),
+            });
+            let path = whole_path(trees, pair);
+            let has_int_names = trees[1].options().view.names.int;
+            let change = JsonChange { kind, path, from: None, has_int_names, sides };
+            self.printer.print_json(&change.line(shows_fields));
+            return Ok(());
+        }
+        let [old_len, new_len] = values.each_ref().map(|it| Some(it.as_ref()?.len() as u64));
+        let [old, new] = sequences.map(|sequence| sequence.unwrap_or(0));
+        let change = ShownChange {
+            kind: kind.into(),
+            path: line(&either(pair).map(PathEntry::display_path).unwrap_or_default()).into_owned(),
+            bucket: is_bucket,
+            from: None,
+            old_len,
+            new_len,
+            sequence: (kind != ChangeKind::Deleted && old != new)
+                .then_some(SequenceChange { old, new }),
+            warnings: Vec::new(),
+        };
+        let sides = values.each_ref().map(|value| value.as_deref().map(ChangeValue::of));
+        self.printer.print_change(&change, sides);
+        Ok(())
+    }
+}
+
+/// Calls `read` for each entry that `pair` has.
+fn read_both<T>(
     trees: [&Vfs; 2],
-    pair: [Option<PathEntry>; 2],
-    on_compared: &mut dyn FnMut(u64),
-    printer: &mut Printer,
-) -> vfs::Result<()> {
-    let [a, b] = pair.each_ref().map(Option::as_ref);
-    if !is_same_entry(trees, [a, b])? && print_difference(trees, [a, b], printer)?.is_break() {
-        return Ok(());
-    }
-    // The content of a deleted bucket is not listed.
-    if !b.is_some_and(PathEntry::is_bucket) {
-        return Ok(());
-    }
-    for_each_difference_with_progress(trees, pair, on_compared, &mut |a, b| {
-        print_difference(trees, [a, b], printer)
-    })
-}
-
-/// Prints one difference. Breaks after a write error.
-fn print_difference(
-    trees: [&Vfs; 2],
-    [a, b]: [Option<&PathEntry>; 2],
-    printer: &mut Printer,
-) -> vfs::Result<ControlFlow<()>> {
-    let change = describe_change(trees, [a, b])?;
-    let values = [read_entry_value(trees[0], a)?, read_entry_value(trees[1], b)?];
-    let sides = values.each_ref().map(|value| value.as_deref().map(ChangeValue::of));
-    let _no_progress_line = progress::erase();
-    Ok(printer.print_change(&change, sides))
-}
-
-fn read_entry_value(vfs: &Vfs, entry: Option<&PathEntry>) -> vfs::Result<Option<Vec<u8>>> {
-    entry.map_or(Ok(None), |entry| read_value(vfs, entry))
-}
-
-fn describe_change(
-    [old, new]: [&Vfs; 2],
-    [a, b]: [Option<&PathEntry>; 2],
-) -> vfs::Result<ShownChange> {
-    let entry = b.or(a);
-    let sequence_of = |vfs, entry: Option<&PathEntry>| match entry {
-        Some(entry) if entry.is_bucket() => sequence(vfs, entry),
-        _ => Ok(None),
-    };
-    let sequences = SequenceChange {
-        old: sequence_of(old, a)?.unwrap_or(0),
-        new: sequence_of(new, b)?.unwrap_or(0),
-    };
-    let kind = match (a, b) {
-        (None, _) => ShownKind::Added,
-        (_, None) => ShownKind::Deleted,
-        _ => ShownKind::Changed,
-    };
-    Ok(ShownChange {
-        kind,
-        path: line(&entry.map(PathEntry::display_path).unwrap_or_default()).into_owned(),
-        bucket: entry.is_some_and(PathEntry::is_bucket),
-        from: None,
-        old_len: None,
-        new_len: None,
-        sequence: (b.is_some() && sequences.old != sequences.new).then_some(sequences),
-        warnings: Vec::new(),
-    })
+    pair: &EntryPair,
+    read: impl Fn(&Vfs, &PathEntry) -> vfs::Result<Option<T>>,
+) -> vfs::Result<[Option<T>; 2]> {
+    let [old, new] =
+        [0, 1].map(|side| pair[side].as_ref().map_or(Ok(None), |entry| read(trees[side], entry)));
+    Ok([old?, new?])
 }

@@ -1,7 +1,5 @@
 //! Formats changes without their values: a line for each change, or for each bucket (`--stat`).
 
-use std::fmt;
-
 use similar::ChangeTag;
 
 use super::unified::{compare_lines, split_lines, text_of};
@@ -25,7 +23,7 @@ pub fn format_pending(changes: &[ShownChange], total: u64, full_list: &str) -> S
 }
 
 /// Formats one line for each change, in columns.
-fn format_rows(changes: &[ShownChange]) -> String {
+pub(super) fn format_rows(changes: &[ShownChange]) -> String {
     /// The column of paths is at most this wide. A longer path shifts the rest of its line.
     const MAX_WIDTH: usize = 40;
     let path_width = changes
@@ -77,8 +75,9 @@ const MAX_WIDTH: usize = 60;
 /// The summary of the changes so far.
 #[derive(Default)]
 pub struct Stat {
-    /// Path and description of each change.
+    /// Path and description of each change that is not printed yet.
     rows: Vec<(String, String)>,
+    changes: u64,
     added_lines: usize,
     removed_lines: usize,
 }
@@ -92,6 +91,34 @@ impl Stat {
             self.count_lines(sides, form).unwrap_or_else(|| describe_lengths(sides))
         };
         self.rows.push((change.path.clone(), description));
+        self.changes += 1;
+    }
+
+    /// Returns the number of rows that are not printed yet.
+    pub fn row_count(&self) -> usize {
+        self.rows.len()
+    }
+
+    /// Formats the rows that are not printed yet, and forgets them.
+    pub fn take_rows(&mut self) -> String {
+        let widths = self.rows.iter().map(|(path, _)| path.chars().count());
+        let width = widths.max().unwrap_or(0).min(MAX_WIDTH);
+        let mut lines = String::new();
+        for (path, description) in self.rows.drain(..) {
+            lines.push_str(&format!(" {path:<width$} | {description}\n"));
+        }
+        lines
+    }
+
+    /// Returns the last line; nothing if there was no change.
+    pub fn summary(&self) -> String {
+        if self.changes == 0 {
+            return String::new();
+        }
+        let changes = count(self.changes, "change");
+        let added = count(self.added_lines as u64, "line");
+        let removed = count(self.removed_lines as u64, "line");
+        format!(" {changes}, {added} added, {removed} removed\n")
     }
 
     /// Counts and describes the added and removed lines, if both values are text.
@@ -134,28 +161,6 @@ fn describe_lengths(sides: &[Option<ChangeValue<'_>>; 2]) -> String {
     }
 }
 
-impl fmt::Display for Stat {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.rows.is_empty() {
-            return Ok(());
-        }
-        let widths = self.rows.iter().map(|(path, _)| path.chars().count());
-        let width = widths.max().unwrap_or(0).min(MAX_WIDTH);
-        for (path, description) in &self.rows {
-            writeln!(f, " {path:<width$} | {description}")?;
-        }
-        let changes = count(self.rows.len() as u64, "change");
-        let added = self.added_lines as u64;
-        let removed = self.removed_lines as u64;
-        writeln!(
-            f,
-            " {changes}, {} added, {} removed",
-            count(added, "line"),
-            count(removed, "line")
-        )
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -173,7 +178,7 @@ mod tests {
             warnings: Vec::new(),
         };
         let mut stat = Stat::default();
-        assert_eq!(stat.to_string(), "");
+        assert_eq!(stat.summary(), "");
         let side = |bytes: &'static [u8]| Some(ChangeValue::of(bytes));
         stat.add(&change("changed", "b/k"), &[side(b"a\nb\n"), side(b"a\nc\nd\n")], Form::Text);
         stat.add(
@@ -186,6 +191,6 @@ mod tests {
         let expected = " b/k      | +2 -1\n b/json   | +1 -1\n b/binary | 1 byte deleted\n \
                         new/     | bucket added\n \
                         4 changes, 3 lines added, 2 lines removed\n";
-        assert_eq!(stat.to_string(), expected);
+        assert_eq!(stat.take_rows() + &stat.summary(), expected);
     }
 }

@@ -6,8 +6,8 @@ use serde_json::json;
 
 use super::exported::ExportedDir;
 use super::origin::{ExportOrigin, MetadataDir};
+use crate::fs::overlay::ChangeFilter;
 use crate::fs::overlay::diff::pending::{self, ShownChange};
-use crate::fs::overlay::{ChangeFilter, Values};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::Result;
 use crate::host::mount::mountinfo;
@@ -15,7 +15,8 @@ use crate::host::terminal::message::Note;
 use crate::host::terminal::printer::Style;
 use crate::host::terminal::stdout::print;
 use crate::host::text::quote::Quotable;
-use crate::ops::diff::{Printer, list};
+use crate::ops::diff::selection::{PathError, SelectedPaths, missing_path_failure};
+use crate::ops::diff::{PendingRequest, Printer, list};
 use crate::ops::direct::{Opener, vfs_failure};
 
 /// Returns true if `boltfs export` has created `directory`. A boltfs mount is not accessed, since
@@ -88,27 +89,30 @@ pub fn run_status(directory: &Path, opener: Opener, as_json: bool) -> Result<u8>
     Ok(0)
 }
 
-/// Prints the changes in an exported `directory` as a unified diff; `values` overrides the option
-/// of the export. Returns the exit status.
+/// Prints the changes in an exported `directory` for `boltfs diff`. Returns the exit status.
 ///
 /// # Errors
-/// As [`run_status`].
-pub fn run_diff(
-    directory: &Path,
-    opener: Opener,
-    values: Option<Values>,
-    int: bool,
-    stat: bool,
-) -> Result<u8> {
+/// As [`run_status`], or a path of `request` does not exist.
+pub fn run_diff(directory: &Path, opener: Opener, request: &PendingRequest) -> Result<u8> {
     let exported = ExportedDir::open(directory, opener)?;
     exported.stage()?;
+    let vfs = exported.base.vfs();
+    let to_failure = |e| vfs_failure(&exported.base, "the changes", &e);
+    let staged = vfs.staged_snapshot();
+    let selected = match SelectedPaths::in_pending(&exported.base, &staged, &request.paths) {
+        Ok(selected) => selected,
+        Err(PathError::Missing(path)) => return Err(missing_path_failure(&path)),
+        Err(PathError::Unreadable(e)) => return Err(to_failure(e)),
+    };
     let mut view = exported.origin.view.clone();
-    view.values = values.unwrap_or(view.values);
-    view.names.int |= int && exported.base.vfs().program().is_none();
-    let mut printer = Printer::new(view.form_in_buckets(), stat);
-    let listed = exported.base.vfs().pending(ChangeFilter::All, &mut |change| {
-        printer.print_staged(&change);
+    view.values = request.values.unwrap_or(view.values);
+    view.names.int |= request.int && vfs.program().is_none();
+    let mut printer = Printer::new(view.form_in_buckets(), request.layout);
+    let listed = vfs.pending_at(&staged, ChangeFilter::ForDiff, &mut |change| {
+        if selected.includes(&change.pending) {
+            printer.print_staged(&change);
+        }
     });
-    listed.map_err(|e| vfs_failure(&exported.base, "the changes", &e.into()))?;
+    listed.map_err(|e| to_failure(e.into()))?;
     printer.finish()
 }

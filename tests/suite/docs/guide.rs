@@ -39,6 +39,8 @@ transcripts! {
     count_and_select: "Count and select",
     #[test]
     compare_databases: "Compare databases",
+    #[test]
+    review_a_migration: "Review a migration",
     // Quick tier: needs bbolt, jq.
     #[test]
     a_running_application: "A running application",

@@ -1,5 +1,7 @@
 //! `boltfs diff DB1 DB2`.
 
+mod review;
+
 use crate::common::case::Case;
 
 #[test]
@@ -60,5 +62,5 @@ fn diff_skips_only_the_etcd_keys_that_are_equal() {
     let text = output.text();
     let paths =
         text.lines().filter_map(|line| line.trim().strip_prefix(".etcd/a/")?.split(' ').next());
-    assert_eq!(paths.collect::<Vec<_>>(), ["b%", "c", "c%", "d", "c/d", "b/c"], "{text}");
+    assert_eq!(paths.collect::<Vec<_>>(), ["b%", "c", "c%", "d", "b/c", "c/d"], "{text}");
 }

@@ -10,15 +10,18 @@ use crate::fs::overlay::{Values, ViewOptions};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
-use crate::ops::diff::Printer;
+use crate::mount::control::protocol::ChangesQuery;
+use crate::ops::diff::selection::missing_path_failure;
+use crate::ops::diff::{Layout, PendingRequest, Printer};
 use crate::value::name::NameStyle;
 
-/// Prints the pending changes of the mount at `path`; with `stat`, only their sizes. `values`
-/// overrides the option of the mount. Returns the exit status.
+/// Prints the pending changes of the mount at `path`. Returns the exit status.
 ///
 /// # Errors
-/// No database is mounted there, or the mount daemon does not answer.
-pub fn run_diff(path: &Path, values: Option<Values>, int: bool, stat: bool) -> Result<u8> {
+/// No database is mounted there, the mount daemon does not answer, or a path of `request` does not
+/// exist.
+pub fn run_diff(path: &Path, request: &PendingRequest) -> Result<u8> {
+    let PendingRequest { layout, values, int, .. } = *request;
     let mount = connect::mount_at(path, "diff")?;
     let point = mount.point.maybe_quote();
     let fallback_advice = || {
@@ -44,17 +47,20 @@ pub fn run_diff(path: &Path, values: Option<Values>, int: bool, stat: bool) -> R
         names: NameStyle { int: info.int || (int && !is_etcd), ..NameStyle::default() },
         ..ViewOptions::default()
     };
-    let mut printer = Printer::new(view.form_in_buckets(), stat);
-    let received = client.changes(&mut |value, sides| {
-        let change = pending::from_json(value).ok_or(io::ErrorKind::InvalidData)?;
-        if printer.print_change(&change, sides).is_continue() {
-            Ok(())
+    let mut printer = Printer::new(view.form_in_buckets(), layout);
+    let query = ChangesQuery { paths: request.paths.clone(), layout: Some(layout) };
+    let received = client.changes(query, &mut |value, sides| {
+        if let Layout::Json { .. } = layout {
+            printer.print_json(value.as_str().ok_or(io::ErrorKind::InvalidData)?);
         } else {
-            Err(io::ErrorKind::Interrupted.into())
+            let change = pending::from_json(value).ok_or(io::ErrorKind::InvalidData)?;
+            printer.print_change(&change, sides);
         }
+        if printer.has_failed() { Err(io::ErrorKind::Interrupted.into()) } else { Ok(()) }
     });
-    if !printer.has_failed() {
-        received.map_err(to_failure)?;
+    match received {
+        Err(e) if e.kind() == io::ErrorKind::NotFound => Err(missing_path_failure(&e.to_string())),
+        Err(e) if !printer.has_failed() => Err(to_failure(e)),
+        _ => printer.finish(),
     }
-    printer.finish()
 }

@@ -25,6 +25,7 @@ use crate::host::text::quote::Quotable;
 use crate::host::text::size::size;
 use crate::host::text::visible::line;
 use crate::mount::control::client::Client;
+use crate::mount::control::protocol::ChangesQuery;
 use crate::mount::control::protocol::MountStatus;
 use crate::ops::diff::list::{self, MAX_LISTED};
 
@@ -134,7 +135,7 @@ fn request_all_changes(mount: &Mount) -> std::result::Result<Value, NoAnswer> {
         // The mount is alive. It streams the changes, which may be millions.
         client.give_up_after(None)?;
         let mut changes = Vec::new();
-        client.changes(&mut |change, _| {
+        client.changes(ChangesQuery::default(), &mut |change, _| {
             changes.push(change.clone());
             Ok(())
         })?;

@@ -258,7 +258,8 @@ impl LastCommit {
         Merged { base, staged: &self.staged }
     }
 
-    fn snapshot<'a>(&'a self, base: &'a Base) -> &'a Snapshot {
+    /// Returns the committed state, or before the first commit the mounted one.
+    pub(in crate::fs) fn snapshot<'a>(&'a self, base: &'a Base) -> &'a Snapshot {
         match &self.state {
             State::Written { snapshot, .. } => snapshot,
             State::Mounted | State::Unreadable => base.snapshot(),

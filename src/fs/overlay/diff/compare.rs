@@ -75,6 +75,21 @@ struct OpenDir<'a, Facts> {
     depth: usize,
 }
 
+impl<'a, Facts> OpenDir<'a, Facts> {
+    fn new(pair: DirPair<'a>, facts: Facts, depth: usize) -> Box<Self> {
+        Box::new(OpenDir { pair, facts, depth })
+    }
+}
+
+/// A directory that is opened after all entries of its parent.
+struct DeferredDir<Facts> {
+    ino: Ino,
+    key: Vec<u8>,
+    facts: Facts,
+    /// The number of keys in the parent's path.
+    parent_depth: usize,
+}
+
 /// Like [`compare`], for the changes of `selection`, each after its `review`.
 pub(super) fn compare_with<'a, R: Review<'a>>(
     old: Merged<'a>,
@@ -88,13 +103,22 @@ pub(super) fn compare_with<'a, R: Review<'a>>(
     // entry, so the directory's own path is `path[..depth]`.
     let mut path: Vec<Vec<u8>> = Vec::new();
     // An explicit stack, since deeply nested buckets would overflow the call stack.
-    let pair = DirPair::new(old, new, Ino::ROOT, rules)?;
-    let mut stack = vec![Box::new(OpenDir { pair, facts: R::Facts::default(), depth: 0 })];
+    let root = DirPair::new(old, new, Ino::ROOT, rules)?;
+    let mut stack = vec![OpenDir::new(root, R::Facts::default(), 0)];
+    // For a diff: the directories in the open one, and a stack of those in finished ones.
+    let mut nested: Vec<DeferredDir<R::Facts>> = Vec::new();
+    let mut deferred = Vec::new();
 
     while let Some(open) = stack.last_mut() {
         let OpenDir { pair, facts, depth } = &mut **open;
         let Some(entries) = pair.entries.next() else {
             stack.pop();
+            deferred.extend(nested.drain(..).rev());
+            if let Some(DeferredDir { ino, key, facts, parent_depth }) = deferred.pop() {
+                path.truncate(parent_depth);
+                path.push(key);
+                stack.push(OpenDir::new(DirPair::new(old, new, ino, rules)?, facts, path.len()));
+            }
             continue;
         };
         path.truncate(*depth);
@@ -125,13 +149,13 @@ pub(super) fn compare_with<'a, R: Review<'a>>(
         let mut inner_facts = None;
         if let Some(mut deletion) = key.deletion() {
             review.review(facts, &key, &mut deletion)?;
-            if each(deletion).is_break() {
+            if each(key.with_sequences(deletion, selection)).is_break() {
                 break;
             }
         }
         if let Some(mut change) = key.new_state()? {
             inner_facts = review.review(facts, &key, &mut change)?;
-            if each(change).is_break() {
+            if each(key.with_sequences(change, selection)).is_break() {
                 break;
             }
         }
@@ -145,15 +169,17 @@ pub(super) fn compare_with<'a, R: Review<'a>>(
             }
             continue;
         }
+        let facts = inner_facts.unwrap_or_default();
+        if selection == ChangeFilter::ForDiff {
+            let key = entries.key.into_owned();
+            nested.push(DeferredDir { ino: inner, key, facts, parent_depth: *depth });
+            continue;
+        }
         // Free a finished directory before descending, so that deep nesting takes little memory.
         if pair.entries.peek().is_none() {
             stack.pop();
         }
-        stack.push(Box::new(OpenDir {
-            pair: DirPair::new(old, new, inner, rules)?,
-            facts: inner_facts.unwrap_or_default(),
-            depth: path.len(),
-        }));
+        stack.push(OpenDir::new(DirPair::new(old, new, inner, rules)?, facts, path.len()));
     }
     Ok(())
 }
@@ -277,6 +303,17 @@ impl<'b> KeyPair<'_, 'b> {
             ..self.pending(kind, NodeKind::File)
         };
         Change { old, new, ..Change::of(pending) }
+    }
+
+    /// Adds the sequences to the `change` of a bucket, if `selection` needs them.
+    fn with_sequences(&self, change: Change<'b>, selection: ChangeFilter) -> Change<'b> {
+        let ino = match (change.deleted_bucket, self.new) {
+            _ if selection != ChangeFilter::ForDiff || !change.pending.bucket => return change,
+            (Some(ino), _) | (None, &StoredEntry::Bucket(ino)) => ino,
+            _ => return change,
+        };
+        let sequences = [self.dirs.old.tree, self.dirs.new.tree].map(|it| sequence(it, ino).ok());
+        Change { sequences, ..change }
     }
 
     /// Returns the deletion of the old entry, unless the new entry continues it.

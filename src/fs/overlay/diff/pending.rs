@@ -133,6 +133,8 @@ pub struct Change<'a> {
     pub new: Option<&'a [u8]>,
     /// The inode number that a deleted bucket has in the old tree.
     pub deleted_bucket: Option<Ino>,
+    /// The old and the new sequence of a bucket. Only [`ChangeFilter::ForDiff`] reads them.
+    pub sequences: [Option<u64>; 2],
     /// The objects and their format, if the values belong to a key tree.
     pub objects: Option<Objects>,
 }
@@ -146,7 +148,14 @@ impl<'a> Change<'a> {
 
     /// Creates a change without values.
     pub fn of(pending: Pending<'a>) -> Change<'a> {
-        Change { pending, old: None, new: None, deleted_bucket: None, objects: None }
+        Change {
+            pending,
+            old: None,
+            new: None,
+            deleted_bucket: None,
+            sequences: [None, None],
+            objects: None,
+        }
     }
 }
 
@@ -155,6 +164,8 @@ impl<'a> Change<'a> {
 pub enum ChangeFilter {
     /// All changes.
     All,
+    /// All changes, in the order of `ls -R`: the entries of a bucket precede the content of its buckets.
+    ForDiff,
     /// Omit deletions that need no warning. Each would cost a lookup in the base.
     WithoutDeletions,
 }

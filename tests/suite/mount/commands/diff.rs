@@ -48,7 +48,10 @@ fn each_kind_of_change_is_shown() {
         mkdir n/sub
     "#,
     );
-    let expected = "Values a/b/binary and b/b/binary differ: 3 bytes; 1 byte
+    let expected = "Sequence of bucket b/c/ is 7, was 0
+Bucket a/d/ is deleted with all that is in it
+Bucket b/n/ is new
+Values a/b/binary and b/b/binary differ: 3 bytes; 1 byte
 -00000000: 0001 ff                                  ...
 +00000000: 00                                       .
 Key a/b/empty is deleted: empty
@@ -72,10 +75,7 @@ Key a/b/empty is deleted: empty
 @@ -1 +0,0 @@
 -some text
 \\ No newline at end of file
-Sequence of bucket b/c/ is 7, was 0
 Bucket a/c/deep/ is moved to b/c/moved/
-Bucket a/d/ is deleted with all that is in it
-Bucket b/n/ is new
 Note on b/n/4913~: looks like an editor's leftover
 --- /dev/null
 +++ b/n/4913~
