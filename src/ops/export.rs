@@ -15,6 +15,7 @@ mod moved_files;
 mod origin;
 pub mod run_command;
 mod scan;
+pub mod sequence;
 mod stat_cache;
 pub mod status;
 pub mod write;

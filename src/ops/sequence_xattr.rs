@@ -1,16 +1,19 @@
 //! The sequence of a bucket as an extended attribute of its exported directory, as in a mount.
 //! Tools that copy extended attributes preserve it.
 
-use std::fs::File;
+use std::fs::{File, ReadDir};
 use std::io;
 use std::path::Path;
 
-use rustix::fs::{XattrFlags, fsetxattr, lgetxattr, lsetxattr};
+use rustix::fs::{XattrFlags, fsetxattr, lgetxattr, lsetxattr, setxattr};
 use rustix::io::Errno;
 
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
+use crate::value::dump::path::decode_name;
+use crate::value::ids;
+use crate::value::name::Parent;
 
 /// Name of the attribute.
 pub const SEQUENCE: &str = "user.bbolt.sequence";
@@ -26,6 +29,31 @@ pub fn write_sequence(directory: &File, number: u64) -> io::Result<()> {
         Ok(()) | Err(Errno::OPNOTSUPP | Errno::PERM | Errno::ACCESS) => Ok(()),
         Err(e) => Err(e.into()),
     }
+}
+
+/// Sets the attribute on behalf of the user, who must learn of any failure.
+///
+/// # Errors
+/// `setxattr` fails.
+pub fn set_sequence(directory: &Path, number: u64) -> io::Result<()> {
+    Ok(setxattr(directory, SEQUENCE, number.to_string().as_bytes(), XattrFlags::empty())?)
+}
+
+/// Returns the highest ID among `entries` that a bucket at `sequence` would still assign, or 0.
+///
+/// # Errors
+/// The directory cannot be read.
+pub fn highest_id_above(sequence: u64, entries: ReadDir) -> io::Result<u64> {
+    let mut highest_id = 0;
+    for entry in entries {
+        // A number of `--int` is read as decimal text, which is the same ID.
+        if let Ok(key) = decode_name(&entry?.file_name().to_string_lossy(), Parent::Other)
+            && let Some(id) = ids::ahead_of(sequence, &key)
+        {
+            highest_id = highest_id.max(id);
+        }
+    }
+    Ok(highest_id)
 }
 
 /// Replaces the attribute, if `directory` has it.

@@ -1,6 +1,7 @@
 //! `boltfs sequence`: prints or sets the sequence of a bucket.
 
 use std::ffi::OsString;
+use std::path::Path;
 
 use clap::Args;
 
@@ -9,6 +10,7 @@ use super::mounted;
 use crate::bolt::live::Below;
 use crate::cli::aliases::{is_certainly_database, see_help};
 use crate::cli::exit::{SUCCESS, USAGE};
+use crate::cli::programs::open_store;
 use crate::host::failure::Result;
 use crate::host::terminal::message::Message;
 use crate::host::terminal::printer::say;
@@ -16,6 +18,7 @@ use crate::host::terminal::stdout::print;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::finder::Finder;
 use crate::ops::direct::{sequence, target};
+use crate::ops::export;
 use crate::store::commit::destination::Destination;
 
 /// The refusal that only this command has, for the help of `--force`.
@@ -24,12 +27,12 @@ const REUSE: &str = "- the application would assign IDs twice\n";
 /// Print or set the sequence of a bucket
 ///
 /// The sequence is the last ID that bbolt's NextSequence has assigned. After you add a record with
-/// a new ID, raise the sequence to that ID, or the application assigns it again. In a mount, give the
-/// bucket's directory in place of DB and BUCKET; the new sequence is committed with the other edits.
-/// Exit status: 0 done; 1 nothing was changed.
+/// a new ID, raise the sequence to that ID, or the application assigns it again. In a mount or an
+/// export, give the bucket's directory in place of DB and BUCKET; the new sequence is committed with
+/// the other edits. Exit status: 0 done; 1 nothing was changed.
 #[derive(Debug, Args)]
 #[command(override_usage = "boltfs sequence [OPTIONS] <DB> <BUCKET> [NUMBER]\n       \
-    boltfs sequence [--force] <MOUNTPOINT/BUCKET> [NUMBER]")]
+    boltfs sequence [--force] <DIR/BUCKET> [NUMBER]")]
 #[command(after_help = "Example: boltfs sequence db posts 14")]
 #[command(mut_arg("force", |force| force.long_help(force_long_help(REUSE))))]
 #[command(mut_arg("snapshot", |arg| arg.conflicts_with_all(["number"])))]
@@ -61,10 +64,17 @@ impl SequenceArgs {
     /// # Errors
     /// The bucket does not exist, or the new sequence is refused. Nothing was changed.
     pub fn run(self) -> Result<u8> {
-        // A value in a mount can itself be a database.
+        // A value in a mount or an export can itself be a database.
         let first = &self.source.database;
-        if mounted::is_in_mount(first) && !is_certainly_database(first) {
-            return self.run_in_mount();
+        if mounted::is_in_mount(first) {
+            if !is_certainly_database(first) {
+                return self.run_in_directory(mounted::run_sequence);
+            }
+        } else if !is_certainly_database(first) && export::sequence::is_in_export(first) {
+            let run = |bucket: &Path, number, force| {
+                export::sequence::run(bucket, number, force, open_store)
+            };
+            return self.run_in_directory(run);
         }
         match &self.bucket {
             Some(path) => self.run_on_database(path),
@@ -72,20 +82,23 @@ impl SequenceArgs {
         }
     }
 
-    /// Runs `boltfs sequence MOUNTPOINT/BUCKET [NUMBER]`, whose number is the second operand.
-    fn run_in_mount(&self) -> Result<u8> {
+    /// Runs `boltfs sequence DIR/BUCKET [NUMBER]`, whose number is the second operand.
+    fn run_in_directory(
+        &self,
+        run: impl FnOnce(&Path, Option<u64>, bool) -> Result<()>,
+    ) -> Result<u8> {
         let parsed = self.bucket.as_ref().map(|text| text.to_string_lossy().parse()).transpose();
         let (Ok(number), None) = (parsed, self.number) else {
             return Ok(usage_error(
-                "in a mount, give MOUNTPOINT/BUCKET as one path, and then the number",
+                "in a mount or an export, give DIR/BUCKET as one path, and then the number",
             ));
         };
         if self.edit.destination() != (Destination::Database { backup: None }) {
             return Ok(usage_error(
-                "--backup, --output and --dry-run must be given to the mount itself",
+                "--backup, --output and --dry-run must be given to the mount itself, or to apply",
             ));
         }
-        mounted::run_sequence(&self.source.database, number, self.edit.force)?;
+        run(&self.source.database, number, self.edit.force)?;
         Ok(SUCCESS)
     }
 

@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
-use std::sync::Arc;
 
 use super::spool::{EtcdKey, Spool, SpoolKind, SpoolRecord, bad_line, spool_failure};
 use crate::fs::program::TREE;
@@ -18,6 +17,7 @@ use crate::host::text::visible;
 use crate::ops::direct::value::read_value;
 use crate::ops::direct::{etcd_key, vfs_failure};
 use crate::store::Store;
+use crate::value::dump::shown::LineValue;
 
 /// The fate of the lease in a line.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -63,7 +63,7 @@ pub(super) fn stage(store: &Store, spool: &mut Spool) -> Result<()> {
     }
     for record in spool.root() {
         let record = record.map_err(|e| spool_failure(&e))?;
-        if record.key == TREE.as_bytes() && record.kind != SpoolKind::Value {
+        if record.key == TREE.as_bytes() && !record.kind.is_key() {
             collect(record, &mut keys)?;
         }
     }
@@ -87,11 +87,12 @@ pub(super) fn stage(store: &Store, spool: &mut Spool) -> Result<()> {
         }
         let place = || format!("line {line} of {}: {shown}", spool.name);
         // The commit compares plaintexts, so the stored ciphertext would count as a change.
-        if as_stored.as_ref().and_then(|tree| tree.value(vfs.snapshot(), &key)) == Some(&value)
+        if as_stored.as_ref().and_then(|tree| tree.value(vfs.snapshot(), &key))
+            == Some(&value.bytes)
             && let Some(entry) = etcd_key::find_live(&vfs, &key)
             && let Ok(Some(plaintext)) = read_value(&vfs, &entry)
         {
-            value = plaintext;
+            value = LineValue::stored(plaintext);
         }
         match stage_key(&vfs, &key, value, lease).map_err(|e| vfs_failure(store, &place(), &e))? {
             Lease::Kept => {}
@@ -125,12 +126,12 @@ fn collect(tree: SpoolRecord<'_>, keys: &mut Vec<EtcdKey>) -> Result<()> {
         };
         let record = record.map_err(|e| spool_failure(&e))?;
         let key = [prefix, &b"/"[..], record.key].concat();
-        if record.kind == SpoolKind::Value {
+        if record.kind.is_key() {
             keys.push(EtcdKey {
                 line: record.line,
                 key,
                 is_operand: false,
-                value: record.body.to_vec(),
+                value: record.value(),
                 lease: None,
             });
         } else {
@@ -140,10 +141,11 @@ fn collect(tree: SpoolRecord<'_>, keys: &mut Vec<EtcdKey>) -> Result<()> {
     Ok(())
 }
 
-fn stage_key(vfs: &Vfs, key: &[u8], value: Vec<u8>, lease: Option<i64>) -> vfs::Result<Lease> {
+fn stage_key(vfs: &Vfs, key: &[u8], value: LineValue, lease: Option<i64>) -> vfs::Result<Lease> {
     let find = || etcd_key::find_live(vfs, key).map(|entry| entry.attr.ino);
     let existing = lease.and_then(|_| find());
-    etcd_key::store(vfs, key, Arc::new(value.into()))?;
+    let (dir, step) = etcd_key::make_place(vfs, key)?;
+    super::put(vfs, dir, &step, value)?;
     let Some(lease) = lease else {
         return Ok(Lease::Kept);
     };

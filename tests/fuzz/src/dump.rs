@@ -2,7 +2,9 @@
 //! either refused or means something that a dump can hold.
 
 use boltfs::value::dump::parse::{DumpContent, DumpEntry, Line, parse};
+use boltfs::value::dump::shown::{LineValue, Listing};
 use boltfs::value::dump::{path, write};
+use boltfs::value::editable::Values;
 use boltfs::value::name::Parent;
 
 pub fn run(input: &[u8]) {
@@ -13,7 +15,7 @@ pub fn run(input: &[u8]) {
     {
         round_trip(&DumpEntry {
             path: vec![key.to_vec(), key.to_vec()],
-            content: DumpContent::Value(value.to_vec()),
+            content: DumpContent::Value(LineValue::stored(value.to_vec())),
         });
     }
 }
@@ -21,14 +23,20 @@ pub fn run(input: &[u8]) {
 /// Parses arbitrary bytes. An accepted entry must be JSON by serde_json's judgement as well.
 /// Returns true if the line is accepted as an entry.
 pub fn as_line(line: &[u8]) -> bool {
-    let Ok(Line::Entry(entry)) = parse(line) else {
+    // With these options, any result is right, except a panic.
+    let _ = parse(line, Listing { values: Values::All, int: true });
+    let Ok(Line::Entry(entry)) = parse(line, Listing::default()) else {
         return false;
     };
     let text = str::from_utf8(line).expect("an accepted line is UTF-8");
     // Unlike JSON, `load` takes a form feed between members for white space. A tab is valid in the
     // same places, and not in a string, so the replacement must not change the entry.
     let text = text.replace('\x0c', "\t");
-    assert_eq!(parse(text.as_bytes()), Ok(Line::Entry(entry.clone())), "{text}");
+    assert_eq!(
+        parse(text.as_bytes(), Listing::default()),
+        Ok(Line::Entry(entry.clone())),
+        "{text}"
+    );
     if let Err(e) = serde_json::from_str::<serde_json::Value>(text.trim_matches('\u{feff}')) {
         // Valid JSON for which serde_json has no tree.
         let limits = ["out of range", "recursion limit", "surrogate", "hex escape"];
@@ -53,11 +61,11 @@ pub fn round_trip(entry: &DumpEntry) {
     let written = match &entry.content {
         DumpContent::Bucket { sequence: None } => return,
         DumpContent::Bucket { sequence: Some(n) } => write::bucket(&mut line, &names, *n),
-        DumpContent::Value(value) => write::key(&mut line, &names, value),
+        DumpContent::Value(value) => write::key(&mut line, &names, &value.bytes),
     };
     written.unwrap();
     let text = str::from_utf8(&line).expect("a line is UTF-8");
     let text = text.strip_suffix('\n').expect("a line ends");
     assert!(!text.chars().any(char::is_control), "{text:?}");
-    assert_eq!(parse(&line), Ok(Line::Entry(entry.clone())), "{text}");
+    assert_eq!(parse(&line, Listing::default()), Ok(Line::Entry(entry.clone())), "{text}");
 }

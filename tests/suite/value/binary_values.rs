@@ -12,5 +12,6 @@ mod gob_fields;
 mod gob_generated;
 mod judges;
 mod likeness;
+mod load;
 mod model;
 mod schemas;

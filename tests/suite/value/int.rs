@@ -280,7 +280,7 @@ fn load_refuses_a_listing_with_decimal_names() {
     let sum =
         case.sh_ok("boltfs ls --int --json db counts | tee lines | jq -s 'map(.shown) | add'");
     assert_eq!(sum.text(), "307\n");
-    assert_refused(&case, "load db lines", "list without --int");
+    assert_refused(&case, "load db lines", "add --int");
 }
 
 // Proves N8.

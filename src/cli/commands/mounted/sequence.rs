@@ -3,8 +3,6 @@
 use std::path::Path;
 use std::{fs, io};
 
-use rustix::fs::{XattrFlags, setxattr};
-
 use super::connect::describe_error;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -14,10 +12,7 @@ use crate::host::terminal::printer::say;
 use crate::host::terminal::stdout::print;
 use crate::host::text::quote::Quotable;
 use crate::ops::direct::sequence::refuse_below;
-use crate::ops::sequence_xattr::{SEQUENCE, read_sequence};
-use crate::value::dump::path::decode_name;
-use crate::value::ids;
-use crate::value::name::Parent;
+use crate::ops::sequence_xattr::{highest_id_above, read_sequence, set_sequence};
 
 /// Returns true if `path`, which need not exist, is in a boltfs mount.
 pub fn is_in_mount(path: &Path) -> bool {
@@ -46,24 +41,9 @@ pub fn run_sequence(bucket: &Path, number: Option<u64>, force: bool) -> Result<(
         let highest_id = highest_id_above(number, entries).map_err(to_failure)?;
         refuse_below(&bucket.to_string_lossy(), highest_id.max(old_sequence), number)?;
     }
-    setxattr(bucket, SEQUENCE, number.to_string().as_bytes(), XattrFlags::empty())
-        .map_err(|e| to_failure(e.into()))?;
+    set_sequence(bucket, number).map_err(to_failure)?;
     say(format!("the sequence of {shown} is {number}, pending until the mount commits"));
     Ok(())
-}
-
-/// Returns the highest ID among `entries` that a bucket at `sequence` would still assign, or 0.
-fn highest_id_above(sequence: u64, entries: fs::ReadDir) -> io::Result<u64> {
-    let mut highest_id = 0;
-    for entry in entries {
-        // A number of `--int` is read as decimal text, which is the same ID.
-        if let Ok(key) = decode_name(&entry?.file_name().to_string_lossy(), Parent::Other)
-            && let Some(id) = ids::ahead_of(sequence, &key)
-        {
-            highest_id = highest_id.max(id);
-        }
-    }
-    Ok(highest_id)
 }
 
 fn access_failure(bucket: &Path, e: &io::Error) -> Failure {

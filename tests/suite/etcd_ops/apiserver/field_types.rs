@@ -10,6 +10,7 @@ use boltfs::etcd::check::check;
 use boltfs::etcd::cluster::validation::review;
 use boltfs::etcd::mvcc::append::KeyChange;
 use boltfs::etcd::mvcc::index::Index;
+use boltfs::fs::program::tree::EditSource;
 use boltfs::k8s::display::{self, ObjectForm, Saved};
 use boltfs::k8s::format::yaml_write;
 use boltfs::k8s::resources::{directory_of, group_of};
@@ -211,7 +212,7 @@ fn commit(snapshot: &Snapshot, index: &Index, old: &Original, content: Vec<u8>) 
         Finished::Removed => return None,
     };
     let changes = BTreeMap::from([(old.key.clone().into_bytes(), KeyChange::Put(&value))]);
-    let warnings = review(snapshot, index, None, &changes);
+    let warnings = review(snapshot, index, None, EditSource::default(), &changes);
     let is_refused = warnings.iter().any(|warning| warning.concern.is_fatal());
     (!is_refused).then_some(value)
 }

@@ -4,6 +4,7 @@
 mod target;
 
 use boltfs::value::dump::parse::{DumpContent, DumpEntry};
+use boltfs::value::dump::shown::LineValue;
 
 use crate::common::Rng;
 use crate::common::rng::{Floor, assert_floor, seeded};
@@ -21,9 +22,9 @@ const SCALARS: [&str; 10] = [
 ];
 
 #[rustfmt::skip]
-const LINE_PARTS: [&str; 13] = [
+const LINE_PARTS: [&str; 15] = [
     "{", "}", ",", ":", "\"", "\\", " ", "\r", "[", r#","sequence":7"#, r#","newline":true"#, "%",
-    "\x0c",
+    "\x0c", r#","shown":[1.0]"#, r#","int":true"#,
 ];
 
 fn random_key(rng: &mut Rng) -> Vec<u8> {
@@ -61,7 +62,7 @@ fn any_key_and_value_round_trip_through_a_dump_line() {
         let value = random_json(rng, depth, space) + *rng.pick(&["", "", "\n", " ", "\r\n"]);
         target::round_trip(&DumpEntry {
             path: vec![random_key(rng), random_key(rng)],
-            content: DumpContent::Value(value.into()),
+            content: DumpContent::Value(LineValue::stored(value.into())),
         });
         let len = rng.below(400);
         target::run(&rng.bytes(len));

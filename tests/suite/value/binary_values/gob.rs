@@ -55,7 +55,7 @@ fn every_way_to_edit_stores_gob() {
 }
 
 /// For each command with `--values`: a script in which that command has `--values all`.
-const COMMANDS: [(&str, &str); 16] = [
+const COMMANDS: [(&str, &str); 17] = [
     ("buckets", "all buckets db | grep jobs"),
     ("cat", "all cat db $k | jq -e '.Status == \"failed\"'"),
     ("diff", "boltfs rm db $k; not all diff first db | grep '^-  \"Status\": \"failed\"'"),
@@ -64,6 +64,7 @@ const COMMANDS: [(&str, &str); 16] = [
     ("get", "all get db $k | jq -e .Status"),
     ("grep", "all grep db '\"Status\": \"failed\"' $k"),
     ("keys", "all keys db jobs | grep 0x"),
+    ("load", "echo '{\"path\":\"'$k'\",\"shown\":{\"Status\":\"new\"}}' | all load db; go_reads $k new"),
     ("ls", "all ls --json db $k | jq -e .shown.Status"),
     ("mkdir", "all mkdir db jobs/new; go_reads $k failed"),
     ("mv", "all mv db $k jobs/new; boltfs cat db jobs/new | cmp - <(boltfs cat first $k)"),
