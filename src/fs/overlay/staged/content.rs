@@ -24,7 +24,8 @@ pub struct Content(Bytes);
 #[derive(Debug, Clone)]
 enum Bytes {
     InMemory(Vec<u8>),
-    InJournal(Pieces),
+    /// Boxed, so that content in memory takes no more than its vector.
+    InJournal(Box<Pieces>),
 }
 
 /// Content that lies in a journal, except for its start.
@@ -255,11 +256,11 @@ impl Content {
         match &mut self.0 {
             Bytes::InJournal(content) => content.pieces.extend(new),
             Bytes::InMemory(head) => {
-                self.0 = Bytes::InJournal(Pieces {
+                self.0 = Bytes::InJournal(Box::new(Pieces {
                     reader: Arc::clone(reader),
                     head: std::mem::take(head),
                     pieces: new.collect(),
-                });
+                }));
             }
         }
     }

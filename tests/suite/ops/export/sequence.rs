@@ -70,6 +70,26 @@ fn a_bucket_keeps_its_sequence_when_its_directory_moves() {
     }
 }
 
+// Proves U1635.
+#[test]
+fn the_command_sequence_takes_an_exported_directory() {
+    let case = case_with_sequences();
+    case.sh_ok(
+        r#"boltfs export db out; rm out/b/n; mkdir out/new
+           [ "$(boltfs sequence out/a/x) $(boltfs sequence out/new)" = "2 0" ]
+           (cd out/b; boltfs sequence . 9; boltfs sequence ../new 6)
+           [ "$(boltfs sequence out/b)" = 9 ]
+           not boltfs sequence out/b 8 2>msgs; grep 'has used IDs up to 9' msgs
+           not boltfs sequence out 2>msgs; grep 'has no sequence' msgs
+           not boltfs sequence out/missing 1 2>msgs; grep 'give the directory of a bucket' msgs
+           # A file system without extended attributes.
+           setfattr -x user.bbolt.sequence out/a/x/y; mv out/a/x/y out/y
+           [ "$(boltfs sequence out/y)" = 3 ]
+           boltfs apply out"#,
+    );
+    assert_eq!(sequences(&case), "a=1 a/x=2 b=9 b/x=5 new=6 y=3");
+}
+
 /// A sequence that the application has advanced meanwhile is not reset.
 // Proves U4.
 #[test]

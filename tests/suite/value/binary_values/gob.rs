@@ -64,7 +64,10 @@ const COMMANDS: [(&str, &str); 17] = [
     ("get", "all get db $k | jq -e .Status"),
     ("grep", "all grep db '\"Status\": \"failed\"' $k"),
     ("keys", "all keys db jobs | grep 0x"),
-    ("load", "echo '{\"path\":\"'$k'\",\"shown\":{\"Status\":\"new\"}}' | all load db; go_reads $k new"),
+    (
+        "load",
+        "echo '{\"path\":\"'$k'\",\"shown\":{\"Status\":\"new\"}}' | all load db; go_reads $k new",
+    ),
     ("ls", "all ls --json db $k | jq -e .shown.Status"),
     ("mkdir", "all mkdir db jobs/new; go_reads $k failed"),
     ("mv", "all mv db $k jobs/new; boltfs cat db jobs/new | cmp - <(boltfs cat first $k)"),
