@@ -39,7 +39,7 @@ pub use change_set::stored_value::{FileSet, StoreRules, stored_file, value_to_st
 pub use diff::compare::compare;
 pub use diff::count::count;
 pub use diff::pending::{Change, ChangeFilter, ChangeKind, Pending};
-pub use diff::review::review;
+pub use diff::review::{review, review_for_warnings};
 pub use form::Form;
 pub use ino::Ino;
 pub use key_tree::key_changes::appended;

@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 /// Escapes control characters and invisible characters: `^[` for ESC, as `cat -v` writes it, and
 /// `<U+202E>` outside ASCII. Line feeds and tabs are kept.
 pub fn visible(text: &str) -> Cow<'_, str> {
-    if !text.contains(needs_escape) {
+    if is_plain_ascii(text) || !text.contains(needs_escape) {
         return Cow::Borrowed(text);
     }
     let mut shown = String::with_capacity(text.len() + 16);
@@ -39,6 +39,12 @@ pub fn line(text: &str) -> Cow<'_, str> {
 /// Formats a key as [`line`] does.
 pub fn key(key: &[u8]) -> String {
     line(&String::from_utf8_lossy(key)).into_owned()
+}
+
+/// Returns true if `text` has only printable ASCII and line feeds. There is no branch for each byte, so
+/// that the compiler can use vector instructions.
+pub fn is_plain_ascii(text: &str) -> bool {
+    text.bytes().fold(true, |all, byte| all & ((0x20..0x7f).contains(&byte) | (byte == b'\n')))
 }
 
 fn needs_escape(c: char) -> bool {

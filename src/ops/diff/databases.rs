@@ -237,11 +237,22 @@ impl Output {
         let is_in_key_tree = entry.attr.ino.is_in_key_tree();
         // A directory of etcd's keys is no bucket: only its keys are reported.
         let is_prefix = is_bucket && is_in_key_tree;
-        if !is_prefix && !is_same_entry(trees, pair.each_ref().map(Option::as_ref))? {
+        if !is_bucket && !is_in_key_tree {
+            // Each read costs a system call, so these values are read only once.
+            let values = read_both(trees, &pair, read_stored)?;
+            if values[0] != values[1] {
+                self.print_difference(trees, &pair, values)?;
+            }
+        } else if !is_prefix && !is_same_entry(trees, pair.each_ref().map(Option::as_ref))? {
+            let values = match self.layout {
+                _ if is_bucket => [None, None],
+                Layout::Unified | Layout::Stat => read_both(trees, &pair, read_value)?,
+                Layout::Lines | Layout::Json { .. } => read_both(trees, &pair, read_stored)?,
+            };
             if is_in_key_tree {
                 self.count_if_encrypted(trees, &pair);
             }
-            self.print_difference(trees, &pair)?;
+            self.print_difference(trees, &pair, values)?;
         }
         // The content of a deleted bucket is not listed.
         if is_prefix || (is_bucket && pair[1].is_some()) {
@@ -261,7 +272,12 @@ impl Output {
         }
     }
 
-    fn print_difference(&mut self, trees: [&Vfs; 2], pair: &EntryPair) -> vfs::Result<()> {
+    fn print_difference(
+        &mut self,
+        trees: [&Vfs; 2],
+        pair: &EntryPair,
+        values: [Option<Vec<u8>>; 2],
+    ) -> vfs::Result<()> {
         let kind = match pair {
             [None, _] => ChangeKind::Added,
             [_, None] => ChangeKind::Deleted,
@@ -269,13 +285,6 @@ impl Output {
         };
         let is_bucket = either(pair).is_some_and(PathEntry::is_bucket);
         let sequences = if is_bucket { read_both(trees, pair, sequence)? } else { [None, None] };
-        let values = match self.layout {
-            _ if is_bucket => [None, None],
-            Layout::Unified | Layout::Stat => read_both(trees, pair, read_value)?,
-            Layout::Lines | Layout::Json { .. } => {
-                read_both(trees, pair, |vfs, entry| vfs.stored_value(entry.attr.ino).map(Some))?
-            }
-        };
         let _no_progress_line = progress::erase();
         if let Layout::Json { shows_fields } = self.layout {
             let sides = [0, 1].map(|side| match &values[side] {
@@ -305,6 +314,10 @@ impl Output {
         self.printer.print_change(&change, sides);
         Ok(())
     }
+}
+
+fn read_stored(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<Option<Vec<u8>>> {
+    vfs.stored_value(entry.attr.ino).map(Some)
 }
 
 /// Calls `read` for each entry that `pair` has.

@@ -12,7 +12,8 @@ use similar::{ChangeTag, TextDiff};
 use crate::fs::overlay::Form;
 use crate::fs::overlay::diff::pending::{ChangeValue, SequenceChange, ShownChange, ShownKind};
 use crate::host::text::plural::count;
-use crate::host::text::visible::visible;
+use crate::host::text::visible::{is_plain_ascii, visible};
+use crate::value::codec::hex;
 use crate::value::decoded::render_structure;
 use crate::value::editable::{FieldLine, fields};
 
@@ -175,14 +176,16 @@ impl<W: Write> Diff<W> {
 
     /// Writes the names of the old and the new file; `None` for one that does not exist.
     fn write_header(&mut self, old: Option<&str>, new: Option<&str>) -> io::Result<()> {
-        let name = |side, path: Option<&str>| match path {
-            // As diff(1) does: a tab marks the end of a name with spaces.
-            Some(path) if path.contains(' ') => format!("{side}/{path}\t"),
-            Some(path) => format!("{side}/{path}"),
-            None => "/dev/null".to_owned(),
-        };
-        self.write_line(Part::Header, &format!("--- {}", name('a', old)))?;
-        self.write_line(Part::Header, &format!("+++ {}", name('b', new)))
+        for (mark, side, path) in [("--- ", "a/", old), ("+++ ", "b/", new)] {
+            let pieces: &[&str] = match path {
+                // As diff(1) does: a tab marks the end of a name with spaces.
+                Some(path) if path.contains(' ') => &[mark, side, path, "\t"],
+                Some(path) => &[mark, side, path],
+                None => &[mark, "/dev/null"],
+            };
+            self.write_pieces(Part::Header, pieces)?;
+        }
+        Ok(())
     }
 
     fn write_hunks(&mut self, old: &[&str], new: &[&str]) -> io::Result<()> {
@@ -191,13 +194,13 @@ impl<W: Write> Diff<W> {
             self.write_line(Part::Hunk, &hunk.header().to_string())?;
             for change in hunk.iter_changes() {
                 let (sign, part) = match change.tag() {
-                    ChangeTag::Equal => (' ', Part::Plain),
-                    ChangeTag::Delete => ('-', Part::Removed),
-                    ChangeTag::Insert => ('+', Part::Added),
+                    ChangeTag::Equal => (" ", Part::Plain),
+                    ChangeTag::Delete => ("-", Part::Removed),
+                    ChangeTag::Insert => ("+", Part::Added),
                 };
                 let without_newline = change.value().strip_suffix('\n');
                 let text = visible(without_newline.unwrap_or(change.value()));
-                self.write_line(part, &format!("{sign}{text}"))?;
+                self.write_pieces(part, &[sign, &text])?;
                 if without_newline.is_none() {
                     self.write_line(Part::Plain, "\\ No newline at end of file")?;
                 }
@@ -207,6 +210,11 @@ impl<W: Write> Diff<W> {
     }
 
     fn write_line(&mut self, part: Part, text: &str) -> io::Result<()> {
+        self.write_pieces(part, &[text])
+    }
+
+    /// Writes one line that consists of `pieces`.
+    fn write_pieces(&mut self, part: Part, pieces: &[&str]) -> io::Result<()> {
         let colour = match part {
             Part::Header => "\x1b[1m",
             Part::Hunk => "\x1b[36m",
@@ -214,11 +222,10 @@ impl<W: Write> Diff<W> {
             Part::Added => "\x1b[32m",
             Part::Plain => "",
         };
-        if self.colours && part != Part::Plain {
-            writeln!(self.out, "{colour}{text}\x1b[m")
-        } else {
-            writeln!(self.out, "{text}")
-        }
+        let (start, end) =
+            if self.colours && part != Part::Plain { (colour, "\x1b[m\n") } else { ("", "\n") };
+        let mut all = [&start].into_iter().chain(pieces).chain([&end]);
+        all.try_for_each(|piece| self.out.write_all(piece.as_bytes()))
     }
 }
 
@@ -232,7 +239,7 @@ pub fn text_of(side: &ChangeValue<'_>, form: Form) -> Option<String> {
     // that only happens to be valid UTF-8.
     let is_binary_char =
         |c: char| c.is_control() && !matches!(c, '\t' | '\n' | '\r' | '\x0c' | '\x1b');
-    (!text.contains(is_binary_char)).then_some(text)
+    (is_plain_ascii(&text) || !text.contains(is_binary_char)).then_some(text)
 }
 
 /// Returns the bytes of a value that is short enough to be shown in hex.
@@ -258,10 +265,7 @@ fn summarize_value(side: &ChangeValue<'_>) -> String {
 /// Returns the lines that `xxd` prints for these bytes.
 fn hex_lines(bytes: &[u8]) -> impl Iterator<Item = String> {
     bytes.chunks(16).enumerate().map(|(index, line)| {
-        let pairs = line
-            .chunks(2)
-            .map(|pair| pair.iter().map(|byte| format!("{byte:02x}")).collect::<String>());
-        let pairs = pairs.collect::<Vec<_>>().join(" ");
+        let pairs = line.chunks(2).map(hex::encode).collect::<Vec<_>>().join(" ");
         let text: String = line
             .iter()
             .map(|&byte| match byte {

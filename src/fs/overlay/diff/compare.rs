@@ -23,8 +23,8 @@ pub(super) trait Review<'a> {
     /// The facts that the review keeps about one directory.
     type Facts: Default;
 
-    /// Returns true if the deletion of the entry at `path` in `dir` can get a warning.
-    fn warns_of_deletion(&self, facts: &Self::Facts, dir: Ino, path: &[Vec<u8>]) -> bool;
+    /// Returns true if the staged `entry` at `path` in `dir` is no bucket, and is known to get no warning.
+    fn can_skip(&self, facts: &Self::Facts, dir: Ino, path: &[Vec<u8>], entry: Entry) -> bool;
 
     /// Adds the warnings on `change`. Returns the facts about a new bucket.
     ///
@@ -44,7 +44,7 @@ struct NoReview;
 impl<'a> Review<'a> for NoReview {
     type Facts = ();
 
-    fn warns_of_deletion(&self, (): &(), _: Ino, _: &[Vec<u8>]) -> bool {
+    fn can_skip(&self, (): &(), _: Ino, _: &[Vec<u8>], _: Entry) -> bool {
         false
     }
 
@@ -125,8 +125,7 @@ pub(super) fn compare_with<'a, R: Review<'a>>(
         path.push(entries.key.to_vec());
         // A deletion costs a lookup in the base, which most commits do not need.
         if selection == ChangeFilter::WithoutDeletions
-            && entries.new == Some(Entry::Whiteout)
-            && !review.warns_of_deletion(facts, pair.dir, &path)
+            && entries.new.is_some_and(|entry| review.can_skip(facts, pair.dir, &path, entry))
         {
             continue;
         }

@@ -200,3 +200,26 @@ fn a_dump_with_a_top_level_key_is_loaded() {
         assert!(output.code() == Some(1) && output.text().contains("changed"), "{output}");
     }
 }
+
+/// Many changed values are screened by several threads, which take them in chunks.
+#[test]
+fn each_unsafe_edit_among_many_is_found() {
+    const KEYS: usize = 5000;
+    let lines = |json_of: &dyn Fn(usize) -> &'static str| {
+        let mut lines = String::new();
+        for n in 0..KEYS {
+            let (bucket, text) = (n / 1700, json_of(n));
+            writeln!(lines, r#"{{"path":"b{bucket}/k{n:04}","text":"{text}"}}"#).unwrap();
+        }
+        lines
+    };
+    let case = Case::new();
+    load(&case, &["db"], &lines(&|_| "[1]")).expect_success();
+    let unsafe_keys = [0, 255, 256, 1699, 1700, 3000, KEYS - 1];
+    let spoiled = lines(&|n| if unsafe_keys.contains(&n) { "[2" } else { "[2]" });
+    let refusal = load(&case, &["--strict", "db"], &spoiled);
+    assert_failed(&refusal, 1, "7 unsafe edits");
+    assert!(refusal.stderr.contains("b0/k0000"), "{refusal}");
+    load(&case, &["--strict", "db"], &lines(&|_| "[2]")).expect_success();
+    assert_eq!(case.value("b2", "k4999").as_deref(), Some("[2]"));
+}
