@@ -17,7 +17,7 @@ use crate::host::text::visible;
 use crate::ops::direct::value::read_value;
 use crate::ops::direct::{etcd_key, vfs_failure};
 use crate::store::Store;
-use crate::value::dump::shown::LineValue;
+use crate::value::dump::shown::{LineValue, Listing};
 
 /// The fate of the lease in a line.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -54,7 +54,8 @@ pub(super) fn warn_of_raw_bucket(spool: &Spool) {
 }
 
 /// Stages the etcd keys of `spool`. A key that cannot get its lease is an unsafe edit.
-pub(super) fn stage(store: &Store, spool: &mut Spool) -> Result<()> {
+/// Returns a line whose `shown` is the stored value, and overrides other bytes.
+pub(super) fn stage(store: &Store, spool: &mut Spool, listing: Listing) -> Result<Option<u64>> {
     let mut keys = std::mem::take(&mut spool.etcd_keys);
     for EtcdKey { line, key, .. } in keys.iter_mut().filter(|key| key.is_operand) {
         *key = etcd_key::key_to_write(store, OsStr::from_bytes(key)).map_err(|failure| {
@@ -77,6 +78,7 @@ pub(super) fn stage(store: &Store, spool: &mut Spool) -> Result<()> {
         as_stored.and_then(|etcd| etcd.open(vfs.snapshot(), None, None, view.names).ok());
     let mut lines = HashMap::new();
     let mut lost_leases = Vec::new();
+    let mut ignored_edit = None;
     let tick = store.progress.each(Phase::Staging, keys.len() as u64);
     for EtcdKey { line, key, mut value, lease, .. } in keys {
         tick();
@@ -86,6 +88,13 @@ pub(super) fn stage(store: &Store, spool: &mut Spool) -> Result<()> {
             return Err(bad_line(&spool.name, other.max(line), &why, None));
         }
         let place = || format!("line {line} of {}: {shown}", spool.name);
+        if value.overrides
+            && let Some(entry) = etcd_key::find_live(&vfs, &key)
+            && let Ok(Some(old)) = read_value(&vfs, &entry)
+            && listing.shows(&old, &value.bytes)
+        {
+            ignored_edit = Some(line);
+        }
         // The commit compares plaintexts, so the stored ciphertext would count as a change.
         if as_stored.as_ref().and_then(|tree| tree.value(vfs.snapshot(), &key))
             == Some(&value.bytes)
@@ -113,7 +122,7 @@ pub(super) fn stage(store: &Store, spool: &mut Spool) -> Result<()> {
             store.add_unsafe(vec![format!("{keys} {problem}")]);
         }
     }
-    Ok(())
+    Ok(ignored_edit)
 }
 
 /// Adds the keys below `tree`, the record of `.etcd`, to `keys`.

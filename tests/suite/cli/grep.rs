@@ -184,6 +184,22 @@ fn every_document_of_a_value_matches_in_another_spacing() {
     );
 }
 
+// Proves U344.
+#[test]
+fn json_matches_in_the_spacing_of_python() {
+    Case::new().sh_ok(
+        r#"user='{"role": "%s", "age": 3, "tags": ["a", "b"], "n": {"k": 1}}'
+           printf "$user" admin | boltfs put -p db users/spaced
+           printf "$user" admin | jq -cj . | boltfs put db users/compact
+           printf '{"role": "guest"}' | boltfs put db users/other
+           for pattern in '"role": "admin", "age"' '"age": 3, "tags"' '"tags": ["a' '"a", "b"' '"n": {"k": 1}'; do
+               test "$(boltfs grep -FL db "$pattern" users)" = users/other
+               test "$(boltfs grep -Fl db "$pattern" users | xargs)" = 'users/compact users/spaced'
+               test "$(boltfs grep -F db "$pattern" users/spaced)" = "$(printf "$user" admin)"
+           done"#,
+    );
+}
+
 // Proves U344, U503.
 #[test]
 fn no_key_is_listed_that_only_an_escape_of_go_keeps_from_matching() {

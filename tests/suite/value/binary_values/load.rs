@@ -75,7 +75,11 @@ fn an_edited_shown_is_stored_as_put_stores_it() {
 fn a_listing_that_jq_only_passes_through_changes_nothing() {
     let case = case();
     case.sh_ok(
-        r#"printf '{"price": 1.0, "note": "\\u003c"}' | boltfs put db text/spaced; cp db before
+        r#"printf '{"price": 1.0, "note": "\\u003c"}' | boltfs put db text/spaced
+           printf '{"id":10501334649042878790}' | boltfs put db text/id; cp db before
+           # As jq 1.6 prints it.
+           printf %s '{"path":"text/id","text":"{\"id\":10501334649042878790}","shown":{"id":10501334649042878000}}' |
+               boltfs load --values all db
            for options in '--values all' '--values all --int' --int; do
                boltfs ls -R --json $options db | jq -c . | boltfs load $options db
                cmp db before
@@ -109,6 +113,20 @@ fn a_value_in_etcd_is_encoded_too() {
                boltfs load --values all db
            boltfs cat --raw db /app/task | cmp - <(printf '\202\244Kind\244mail\242ID\2')"#,
     );
+}
+
+// Proves U1634.
+#[test]
+fn an_edit_of_the_text_beside_shown_is_not_dropped() {
+    for (case, key) in [(case(), "json/c"), (Case::cluster(), "/app/c")] {
+        case.sh_ok(&format!(
+            r#"printf '{{"Name":"old"}}' | boltfs put db {key}; cp db before
+               boltfs ls --json --values all db {key} | jq -c '.text |= sub("old"; "new")' >lines
+               not boltfs load --values all db lines 2>msgs; grep -F 'del(.shown)' msgs; cmp db before
+               jq -c 'del(.shown)' lines | boltfs load --values all db
+               test "$(boltfs cat --raw db {key})" = '{{"Name":"new"}}'"#
+        ));
+    }
 }
 
 // Proves U1634.
