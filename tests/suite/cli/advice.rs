@@ -64,12 +64,13 @@ fn sequence_shows_every_refusal_that_force_overrides() {
 }
 
 #[test]
-fn the_help_names_every_refusal_that_force_overrides() {
+fn the_man_page_names_every_refusal_that_force_overrides() {
     let case = Case::new();
+    case.sh_ok("boltfs generate man --dir man");
     for command in ["put", "mv", "rm", "apply", "sequence"] {
-        let help = case.boltfs(&[command, "--help"]).expect_success().text();
-        for refusal in ["kube-apiserver could", "meta page", "v2 store", "edits of members"] {
-            assert!(help.contains(refusal), "{command}: {refusal}");
+        let page = fs::read_to_string(case.join(&format!("man/man1/boltfs-{command}.1"))).unwrap();
+        for refusal in ["apiserver could", "meta page", "v2 store", "edits of members"] {
+            assert!(page.contains(refusal), "{command}: {refusal}");
         }
     }
 }

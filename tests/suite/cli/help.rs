@@ -128,6 +128,27 @@ fn the_short_help_of_every_command_fits_on_a_screen() {
 }
 
 #[test]
+fn the_long_help_of_every_command_has_about_sixty_lines() {
+    for command in listed_commands() {
+        let help = help_of(&command, "--help");
+        assert!(help.lines().count() <= 64, "{help}");
+        let page = format!("More: man boltfs-{},", command.replace(' ', "-"));
+        assert!(help.contains(&page), "{help}");
+
+        let from_force = help.lines().skip_while(|line| !line.starts_with("      --force "));
+        let continued = from_force.skip(1).take_while(|line| line.starts_with("        "));
+        assert!(continued.count() <= 1, "--force has more than two lines: {help}");
+    }
+    assert_eq!(help_of("vi", "--help"), help_of("edit", "--help"));
+}
+
+#[test]
+fn the_short_help_shows_a_mount_for_one_command() {
+    let help = help_of("", "-h");
+    assert!(help.contains("    boltfs db -- COMMAND "), "{help}");
+}
+
+#[test]
 fn the_short_help_names_every_option_that_the_long_help_describes() {
     let mut named = 0;
     for command in listed_commands() {
@@ -156,13 +177,14 @@ fn with_a_database_the_short_flag_means_what_it_does_in_ls_and_grep() {
     );
 }
 
-/// Returns the headings of the options in `--help`, each with the lines that name its options.
+/// Returns the headings of the options in `--help`, each with its options, as in `-n, --dry-run`.
 fn option_sections(command: &str) -> Vec<(String, Vec<String>)> {
     let help = help_of(command, "--help");
     let mut sections = vec![(String::new(), Vec::new())];
     for line in help.lines().skip_while(|line| !line.starts_with("Usage:")) {
         if line.starts_with("  -") || line.starts_with("      --") {
-            sections.last_mut().unwrap().1.push(line.trim().to_owned());
+            let (names, _) = line.trim().split_once("  ").unwrap_or((line.trim(), ""));
+            sections.last_mut().unwrap().1.push(names.to_owned());
         } else if let Some(heading) = line.strip_suffix(':').filter(|_| !line.starts_with(' ')) {
             sections.push((heading.to_owned(), Vec::new()));
         }
@@ -196,7 +218,7 @@ fn the_options_for_etcd_come_last_and_only_in_the_long_help() {
         }
         for (heading, lines) in &long {
             assert!(!lines.iter().any(is_for_etcd), "{command}, {heading}: {lines:?}");
-            assert!(lines.len() <= 12, "{command}, {heading}: {lines:?}");
+            assert!(lines.len() <= 14, "{command}, {heading}: {lines:?}");
         }
     }
     assert!(with_section >= 2, "{with_section}");

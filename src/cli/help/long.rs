@@ -1,0 +1,51 @@
+//! The `--help` of a command: its whole description, and the summary of each option.
+//!
+//! clap's own long help takes at least three lines for an option, and prints all paragraphs of its
+//! doc comment. The man pages have those paragraphs.
+
+use clap::builder::StyledStr;
+use clap::{Arg, Command};
+
+use super::{ETCD, MAX_COLUMNS};
+use crate::cli::common_options::{CommonOptions, fold};
+
+/// Returns the long help of `command`, which the user types as `words`. `globals` are the options
+/// that it inherits.
+pub fn long_help(
+    command: &Command,
+    words: &str,
+    globals: &[Arg],
+    common: &CommonOptions,
+) -> StyledStr {
+    let is_for_etcd = |arg: &Arg| ETCD.1.split(' ').any(|name| arg.get_long() == Some(name));
+    let (summary, etcd_options) =
+        fold(command.clone(), |arg| common.contain(arg) && is_for_etcd(arg));
+
+    let mut end = String::new();
+    if !etcd_options.is_empty() {
+        let names = etcd_options.join(", ");
+        end += &format!("Common options for etcd (boltfs --help describes them):\n    {names}\n\n");
+    }
+    let examples = command.get_after_long_help().or(command.get_after_help());
+    let page = words.replace(' ', "-");
+    end += &format!(
+        "{}\nMore: man {page}, and man boltfs for the options that commands share",
+        examples.cloned().unwrap_or_default()
+    );
+
+    let is_inherited =
+        |global: &&Arg| command.get_arguments().all(|own| own.get_id() != global.get_id());
+    let description = command.get_long_about().or(command.get_about());
+    summary
+        .args(globals.iter().filter(is_inherited))
+        .mut_args(|arg| {
+            let is_help = arg.get_id() == "help";
+            arg.hide_short_help(is_help)
+        })
+        .bin_name(words)
+        .max_term_width(MAX_COLUMNS)
+        .disable_help_flag(true)
+        .about(description.cloned().unwrap_or_default())
+        .after_help(end)
+        .render_help()
+}
