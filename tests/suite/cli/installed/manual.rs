@@ -133,7 +133,7 @@ fn the_man_page_has_its_sections_and_examples() {
     for words in [".boltfs/", ".boltfs-journal", "125, 126, 127", "umask=OCTAL", "BOLTFS_MOUNT"] {
         assert!(text.contains(words), "no {words} in {text}");
     }
-    assert_eq!(text.matches("/var/lib/rancher/k3s").count(), 1, "{text}");
+    assert_eq!(text.matches("/var/lib/rancher/").count(), 1, "{text}");
     // Examples can be pasted: no typographic hyphens or quotation marks, and no Markdown.
     assert!(text.contains("boltfs db -- sh -c 'rm \"$BOLTFS_MOUNT\"/members"), "{text}");
     assert!(!text.contains(['\u{2010}', '\u{2212}', '\u{2019}', '`']), "{text}");
