@@ -6,21 +6,17 @@
 use clap::builder::StyledStr;
 use clap::{Arg, Command};
 
-use super::{ETCD, MAX_COLUMNS};
-use crate::cli::common_options::{CommonOptions, fold};
+/// The width of `--help` on a wide terminal.
+pub const MAX_COLUMNS: usize = 100;
 
 /// Returns the long help of `command`, which the user types as `words`. `globals` are the options
-/// that it inherits.
+/// that it inherits, and `etcd_options` the names of the hidden options that the help only lists.
 pub fn long_help(
     command: &Command,
     words: &str,
     globals: &[Arg],
-    common: &CommonOptions,
+    etcd_options: &[String],
 ) -> StyledStr {
-    let is_for_etcd = |arg: &Arg| ETCD.1.split(' ').any(|name| arg.get_long() == Some(name));
-    let (summary, etcd_options) =
-        fold(command.clone(), |arg| common.contain(arg) && is_for_etcd(arg));
-
     let mut end = String::new();
     if !etcd_options.is_empty() {
         let names = etcd_options.join(", ");
@@ -36,7 +32,8 @@ pub fn long_help(
     let is_inherited =
         |global: &&Arg| command.get_arguments().all(|own| own.get_id() != global.get_id());
     let description = command.get_long_about().or(command.get_about());
-    summary
+    command
+        .clone()
         .args(globals.iter().filter(is_inherited))
         .mut_args(|arg| {
             let is_help = arg.get_id() == "help";
