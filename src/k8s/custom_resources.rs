@@ -37,6 +37,7 @@ pub fn encode(
 ) -> Result<Vec<u8>, ValidationError> {
     let mut node = scalar::resolve(node, &FieldPath::Object)?;
     field_types::check_edit(schema, &node, || previous.and_then(read))?;
+    field_types::check_names(schema, &node, || previous.and_then(read))?;
     if previous.is_some_and(|previous| previous.starts_with(cbor::MAGIC)) {
         return cbor::write(&node);
     }

@@ -2,14 +2,11 @@
 //!
 //! Protobuf cannot hold a value of the wrong type, but JSON and CBOR can. In any encoding, a few
 //! annotations must be numbers.
-//!
-//! In the schema of a CRD, the content of `items`, `additionalItems`, `additionalProperties` and
-//! `dependencies` is not checked, because each of these fields has several types.
 
 use super::format::protobuf_encode::Encoder;
 use super::scalar;
 use super::schema::{FieldType, MessageId, Schema};
-use crate::value::object::{FieldPath, Node, ValidationError};
+use crate::value::object::{FieldPath, Node, Reason, ValidationError};
 
 type Result<T> = std::result::Result<T, ValidationError>;
 
@@ -43,10 +40,45 @@ pub fn check_edit(
     object: &Node,
     previous: impl FnOnce() -> Option<Node>,
 ) -> Result<()> {
-    let check = |object: &Node| {
+    unless_inherited(object, previous, |object| {
         check_metadata(schema, object)?;
         check_fields(schema, Encoder::pruning(schema), object)
-    };
+    })
+}
+
+/// Checks the names of the fields in a saved CRD or APIService. The server would drop a misspelt one.
+/// `previous` reads the object that it replaces.
+///
+/// # Errors
+/// A field is unknown, unless the previous object has it too.
+pub fn check_names(
+    schema: &Schema,
+    object: &Node,
+    previous: impl FnOnce() -> Option<Node>,
+) -> Result<()> {
+    unless_inherited(object, previous, |object| {
+        let id = schema.json_kind(object.text_at(&["apiVersion"]), object.text_at(&["kind"]));
+        let Some(id) = id else {
+            return Ok(());
+        };
+        match Encoder::strict(schema).encode_message(
+            id,
+            object,
+            &FieldPath::Object,
+            &["apiVersion", "kind"],
+        ) {
+            Err(error) if error.reason == Reason::UnknownField => Err(error),
+            _ => Ok(()),
+        }
+    })
+}
+
+/// Returns the error of `check` for `object`, unless the `previous` object has the same one.
+fn unless_inherited(
+    object: &Node,
+    previous: impl FnOnce() -> Option<Node>,
+    check: impl Fn(&Node) -> Result<()>,
+) -> Result<()> {
     let Err(error) = check(object) else {
         return Ok(());
     };

@@ -90,6 +90,11 @@ impl<'t> Encoder<'t> {
             }
         }
         self.put_fields(&mut out, message, members, path)?;
+        if message.name.ends_with(".JSONSchemaProps") {
+            for member in members {
+                self.check_nested_schemas(id, member, path)?;
+            }
+        }
         if let Some(unknown) = node.get(UNKNOWN) {
             let child_path = FieldPath::Field(path, UNKNOWN);
             let bytes = decode_base64(unknown, &child_path)?;
@@ -100,6 +105,46 @@ impl<'t> Encoder<'t> {
             out.extend_from_slice(&bytes);
         }
         Ok(out)
+    }
+
+    /// Checks a `member` of a CRD's schema, whose type is `id`, if it takes schemas among other values.
+    /// The table has such a field as any JSON, and kube-apiserver goes by the type of its value.
+    fn check_nested_schemas(
+        &self,
+        id: MessageId,
+        member: &MapMember,
+        parent: &FieldPath<'_>,
+    ) -> Result<()> {
+        let path = FieldPath::Field(parent, &member.name);
+        let check = |node: &Node, path: &FieldPath<'_>| match node.value {
+            Value::Null if self.mode == Mode::Lenient => Ok(()),
+            _ => self.encode_message(id, node, path, &[]).map(drop),
+        };
+        match (&*member.name, &member.node.value) {
+            ("items" | "additionalItems" | "additionalProperties", Value::Map(_)) => {
+                check(&member.node, &path)
+            }
+            ("items", Value::List(items)) => items
+                .iter()
+                .enumerate()
+                .try_for_each(|(index, item)| check(item, &FieldPath::Item(&path, index))),
+            ("additionalItems" | "additionalProperties", Value::Bool(_) | Value::Null) => Ok(()),
+            ("additionalItems" | "additionalProperties", _) => {
+                Err(type_error("a schema, true or false", &member.node, &path))
+            }
+            ("dependencies", Value::Map(dependencies)) => dependencies.iter().try_for_each(|it| {
+                let path = FieldPath::Field(&path, &it.name);
+                match &it.node.value {
+                    Value::Map(_) => check(&it.node, &path),
+                    Value::List(names) => names
+                        .iter()
+                        .filter(|name| name.value != Value::Null)
+                        .try_for_each(|name| scalar::text(name, &path).map(drop)),
+                    _ => Ok(()),
+                }
+            }),
+            _ => Ok(()),
+        }
     }
 
     /// Returns true if the message has a JSON member with this name.

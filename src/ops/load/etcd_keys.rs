@@ -5,6 +5,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 
 use super::spool::{EtcdKey, Spool, SpoolKind, SpoolRecord, bad_line, spool_failure};
+use super::value::put;
 use crate::fs::program::TREE;
 use crate::fs::vfs::{self, Vfs};
 use crate::host::failure::{Failure, Result};
@@ -154,7 +155,7 @@ fn stage_key(vfs: &Vfs, key: &[u8], value: LineValue, lease: Option<i64>) -> vfs
     let find = || etcd_key::find_live(vfs, key).map(|entry| entry.attr.ino);
     let existing = lease.and_then(|_| find());
     let (dir, step) = etcd_key::make_place(vfs, key)?;
-    super::put(vfs, dir, &step, value)?;
+    put(vfs, dir, &step, value)?;
     let Some(lease) = lease else {
         return Ok(Lease::Kept);
     };

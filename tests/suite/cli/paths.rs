@@ -13,6 +13,10 @@ const COMMANDS: &[(&str, &str)] = &[
     ("cat", r#"test "$(boltfs cat -o names=text db "$K")" = secret"#),
     ("grep", r#"boltfs grep db secret "$K"; boltfs grep db secret "$B""#),
     ("dump", r#"boltfs dump db "$K" | grep secret; boltfs dump db "$B" | grep secret"#),
+    (
+        "diff",
+        r#"rm -f none; boltfs create none; for path in "$K" "$B"; do not boltfs diff none db "$path" | grep secret; done"#,
+    ),
     ("stats", r#"boltfs stats --json db "$B" | grep '"keys": 1,'"#),
     ("du", r#"boltfs du --json db "$B" | grep '"keys": 1,'"#),
     ("info", r#"boltfs info --json db "$B" | grep '"keys": 1,'"#),

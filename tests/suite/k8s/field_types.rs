@@ -65,7 +65,8 @@ fn both_versions_of_definitions_and_api_services_are_checked_and_stay_json() {
         ("apiregistration", "APIService", "caBundle: Y2E=", "caBundle: ca.crt"),
         // Unquoted, this base64 is stored as a number.
         ("apiregistration", "APIService", "caBundle: '1234'", "caBundle: 1234"),
-        ("apiregistration", "APIService", "newField: 1", "service: {port: https}"),
+        ("apiregistration", "APIService", "service: {port: 1}", "service: {port: https}"),
+        ("apiregistration", "APIService", "versionPriority: 1", "versionpriority: 1"),
     ] {
         for version in ["v1", "v1beta1"] {
             let head = format!("apiVersion: {group}.k8s.io/{version}\nkind: {kind}\nspec:\n  ");
@@ -115,4 +116,33 @@ fn an_old_mistyped_field_is_kept_but_does_not_excuse_another() {
     assert!(matches!(edit(stored.replace("Cluster", "Namespaced")), Ok(Saved::Changed(_))));
     let refusal = edit(DEFINITION.replace(r#""Cluster""#, "5")).unwrap_err();
     assert_eq!(refusal.path, "spec.scope");
+}
+
+// Proves K1650.
+#[test]
+fn the_schemas_of_list_items_and_map_values_are_checked() {
+    let save_with =
+        |members: &str| save(DEFINITION.replace(r#""maxProperties": 9"#, members).as_bytes(), None);
+    for nesting in [
+        r#""items": SCHEMA"#,
+        r#""items": [{}, SCHEMA]"#,
+        r#""additionalProperties": {"additionalItems": SCHEMA}"#,
+        r#""additionalProperties": false, "dependencies": {"a": ["b"], "c": SCHEMA}"#,
+    ] {
+        let with = |schema| save_with(&nesting.replace("SCHEMA", schema));
+        assert!(matches!(with(r#"{"maxLength": 30}"#), Ok(Saved::Changed(_))), "{nesting}");
+        assert!(with(r#"{"maxLength": "30"}"#).unwrap_err().path.ends_with("maxLength"));
+        assert!(with(r#"{"maxlength": 30}"#).unwrap_err().path.ends_with("maxlength"));
+    }
+    assert!(save_with(r#""additionalProperties": "false""#).is_err());
+}
+
+#[test]
+fn a_field_of_a_newer_server_is_kept() {
+    let stored = DEFINITION.replace(r#""scope""#, r#""newField": 1, "scope""#);
+    let edited = stored.replace("Cluster", "Namespaced");
+    let Ok(Saved::Changed(saved)) = save(edited.as_bytes(), Some(stored.as_bytes())) else {
+        panic!("the edit is refused");
+    };
+    assert!(String::from_utf8(saved).unwrap().contains("newField"));
 }

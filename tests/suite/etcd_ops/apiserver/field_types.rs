@@ -48,9 +48,6 @@ const VALUES: [&str; 13] = [
     r#"{"a":"b"}"#,
 ];
 
-/// The fields of a CRD's schema that have several types. boltfs does not check them.
-const UNIONS: [&str; 4] = ["items", "additionalItems", "additionalProperties", "dependencies"];
-
 /// An object of the cluster.
 struct Original {
     key: String,
@@ -89,9 +86,6 @@ impl<'a> Field<'a> {
             _ => Vec::new(),
         };
         for (position, (name, node)) in children.into_iter().enumerate() {
-            if self.names.contains(&"openAPIV3Schema") && UNIONS.contains(&name) {
-                continue;
-            }
             let child = Field {
                 original: self.original,
                 names: [&self.names[..], &[name]].concat(),
