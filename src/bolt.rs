@@ -44,12 +44,13 @@
 //! # The lower-level API
 //!
 //! These pages leave out the components from which `boltfs` builds its commands: `Snapshot`,
-//! `commit`, and modules such as `repair`, `salvage`, `compact` and `stats`. They also leave out
-//! `Db::view` and `Db::update`, which run a transaction as a closure. All of these are documented in
-//! the source, and those of earlier releases remain public. `docs/reference/format.md` in the
-//! repository describes the file format.
+//! `commit`, and modules such as `repair`, `salvage`, `compact` and `stats`. These hidden
+//! items are public only for the tests of `boltfs`. Any release may change or remove them.
+//! `docs/reference/format.md` in the repository describes the file format.
 
 #![warn(missing_debug_implementations)]
+// Only the program uses some of the private items.
+#![cfg_attr(not(feature = "cli"), allow(dead_code, unused_imports))]
 
 mod example;
 
@@ -64,13 +65,11 @@ pub mod meta;
 #[doc(hidden)]
 pub mod page;
 pub(crate) mod pageset;
-#[doc(hidden)]
-pub mod text;
+pub(crate) mod text;
 pub(crate) mod unread;
 
 // Reading a committed state.
 pub(crate) mod cursor;
-#[cfg_attr(not(feature = "cli"), allow(dead_code))]
 pub(crate) mod failed_files;
 pub(crate) mod file;
 pub(crate) mod layer;
@@ -82,7 +81,6 @@ pub(crate) mod map;
 pub(crate) mod memory;
 pub(crate) mod nesting;
 pub(crate) mod range;
-#[cfg_attr(not(feature = "cli"), allow(dead_code))]
 pub(crate) mod raw;
 mod readahead;
 pub(crate) mod snapshot;
@@ -97,7 +95,6 @@ pub(crate) mod db;
 pub(crate) mod edit;
 mod error_kind;
 pub(crate) mod free;
-#[cfg_attr(not(feature = "cli"), allow(dead_code, unused_imports))]
 pub(crate) mod lost_writes;
 #[doc(hidden)]
 pub mod repair;
@@ -118,17 +115,15 @@ pub use map::survive_lost_bytes;
 pub use writer::CommitError;
 
 // The lower-level API, and the details of errors, whose pages are in `error`.
+pub(crate) use self::{bucket::BucketRef, layered::Layered};
 #[doc(hidden)]
 pub use self::{
-    bucket::BucketRef,
     create::empty_database,
     cursor::Cursor,
-    db::BucketMut,
     edit::{BucketEdit, Changes, Edit, Edits, Source},
     error::{Damage, EditError, Limit, OpenError},
     file::{DbFile, Disk},
     free::FreePages,
-    layered::Layered,
     map::Map,
     meta::{Meta, Metas},
     page::Element,

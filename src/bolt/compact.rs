@@ -38,7 +38,7 @@ pub fn compact(
 ///
 /// # Errors
 /// As [`compact`].
-pub fn compact_some<'a>(
+pub(crate) fn compact_some<'a>(
     source: &'a Snapshot,
     disk: &dyn Disk,
     wanted: &'a [Vec<Vec<u8>>],

@@ -15,7 +15,6 @@ use std::collections::HashSet;
 use std::fmt;
 
 use super::error::{Damage, Error, Result};
-use super::example::example;
 use super::page::{Element, Page};
 use super::snapshot::{Bucket, MAX_LEVELS};
 
@@ -51,29 +50,17 @@ pub struct Cursor<'a> {
 impl<'a> Bucket<'a> {
     /// Iterates over all elements in key order. Each item is a `Result<Element>`: an error where a
     /// page is corrupted. Iteration continues after it.
-    ///
-    #[doc = example!(view)]
-    /// for element in users.iter() {
-    ///     println!("{}", element?.key.escape_ascii());
-    /// }
-    #[doc = example!(end_closure)]
     pub fn iter(&self) -> Cursor<'a> {
         Cursor::first(*self)
     }
 
     /// Iterates from the first element whose key is not less than `key`.
-    ///
-    #[doc = example!(view)]
-    /// let first = users.iter_from(b"b").next().unwrap()?;
-    /// assert_eq!(first.key, b"bob");
-    #[doc = example!(end_closure)]
-    pub fn iter_from(&self, key: &[u8]) -> Cursor<'a> {
+    pub(crate) fn iter_from(&self, key: &[u8]) -> Cursor<'a> {
         Cursor::seek(*self, key)
     }
 
     /// Iterates from the element after `element`, which a cursor over this bucket has returned.
-    #[doc(hidden)]
-    pub fn iter_after(&self, element: &Element<'a>) -> Cursor<'a> {
+    pub(crate) fn iter_after(&self, element: &Element<'a>) -> Cursor<'a> {
         Cursor::after(*self, element)
     }
 }
@@ -363,13 +350,12 @@ mod tests {
         let path = directory.path().join("db");
         let mut db = Db::create(&path).unwrap();
         let mut put = |step, value: &[u8]| {
-            db.update(|root| {
-                let mut bucket = root.create_bucket_if_missing(b"b")?;
-                (0..4000_u16)
-                    .step_by(step)
-                    .try_for_each(|key| bucket.put(&key.to_be_bytes(), value))
-            })
-            .unwrap();
+            let tx = db.begin_write().unwrap();
+            let bucket = tx.create_bucket_if_missing("b").unwrap();
+            for key in (0..4000_u16).step_by(step) {
+                bucket.put(key.to_be_bytes(), value).unwrap();
+            }
+            tx.commit().unwrap();
             Snapshot::open(std::fs::read(&path).unwrap().into(), Default::default()).unwrap()
         };
         let states = [put(1, &[1; 400]), put(999, &[2; 400])];

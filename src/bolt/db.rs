@@ -17,10 +17,7 @@ use super::create::create_file;
 use super::error::{Error, ErrorKind, KindMarker, Result};
 use super::example::example;
 use super::file::{DbFile, Disk};
-use super::snapshot::{Bucket, Snapshot};
-use super::writer::CommitError;
 pub use bounds::KeyBounds;
-pub use bucket_mut::BucketMut;
 pub use read::{ReadBucket, ReadTransaction};
 use store::LockedDb;
 pub use write::{WriteBucket, WriteTransaction};
@@ -138,7 +135,8 @@ impl Db {
     #[doc = example!(end)]
     ///
     /// # Errors
-    /// [`Error::Io`] if the database must be opened again after [`CommitError::Unknown`].
+    /// [`Error::Io`] if the database must be opened again after
+    /// [`CommitError::Unknown`](super::CommitError::Unknown).
     pub fn begin_read(&self) -> Result<ReadTransaction<'_>> {
         self.store.verify_current("read the database")?;
         Ok(ReadTransaction::begin(self.store.snapshot()))
@@ -158,7 +156,8 @@ impl Db {
     ///
     /// # Errors
     /// [`Error::Io`] with [`io::ErrorKind::PermissionDenied`] if the database was opened read-only.
-    /// [`Error::Io`] if the database must be opened again after [`CommitError::Unknown`].
+    /// [`Error::Io`] if the database must be opened again after
+    /// [`CommitError::Unknown`](super::CommitError::Unknown).
     pub fn begin_write(&mut self) -> Result<WriteTransaction<'_>> {
         if !self.store.file().is_writable() {
             let why = "it was opened read-only; use Db::open";
@@ -195,55 +194,6 @@ impl Db {
     #[doc = example!(end)]
     pub fn allow_commit_after_lost_write(&mut self) {
         self.store.allow_commit_after_lost_write();
-    }
-
-    /// Runs a closure as a read-only transaction. `read` receives the root bucket. For string keys
-    /// and your own error type, use [`begin_read`](Self::begin_read).
-    ///
-    #[doc = example!(db)]
-    /// let has_users = db.view(|root| Ok(root.bucket(b"users")?.is_some()))?;
-    /// assert!(has_users);
-    #[doc = example!(end)]
-    ///
-    /// # Errors
-    /// Any error from `read`, or an I/O error if the file was truncated or unreadable meanwhile.
-    #[doc(hidden)]
-    pub fn view<T>(&self, read: impl for<'t> FnOnce(Bucket<'t>) -> Result<T>) -> Result<T> {
-        let tx = ReadTransaction::begin(self.store.snapshot());
-        let result = read(self.store.snapshot().root());
-        tx.finish().and(result)
-    }
-
-    /// Runs a closure as a read-write transaction, and [commits](WriteTransaction::commit) it.
-    /// `change` receives the root bucket. If it returns an error, nothing is written. For several
-    /// open buckets, string keys and your own error type, use [`begin_write`](Self::begin_write).
-    ///
-    #[doc = example!(db)]
-    /// db.update(|root| root.create_bucket_if_missing(b"users")?.put(b"dave", b"guest"))?;
-    #[doc = example!(end)]
-    ///
-    /// # Errors
-    /// Any error from `change`, or a failed commit. After [`CommitError::Unknown`] the database
-    /// must be reopened. If [`CommitError::is_committed`] returns true, the transaction is durable
-    /// despite the error and must not be repeated.
-    #[doc(hidden)]
-    pub fn update<T>(
-        &mut self,
-        change: impl for<'t, 'a> FnOnce(&mut BucketMut<'t, 'a>) -> Result<T>,
-    ) -> Result<T, CommitError> {
-        let mut tx = WriteTransaction::begin(&mut self.store)?;
-        let result = change(&mut tx.root_mut()).map_err(CommitError::NotCommitted)?;
-        tx.commit_staged()?;
-        Ok(result)
-    }
-
-    /// Returns the current state, for use with the lower-level API. Do not read a clone of the
-    /// snapshot after a commit: later commits reuse its pages.
-    #[doc(hidden)]
-    #[deprecated(note = "unsound: a later commit changes the bytes of a clone of the snapshot; \
-            use `begin_read`")]
-    pub fn snapshot(&self) -> &Snapshot {
-        self.store.snapshot()
     }
 }
 

@@ -46,7 +46,7 @@ pub enum Error {
     /// The edits of a transaction contradict each other or their base snapshot. This is a bug in
     /// the caller.
     Contradiction(String),
-    /// An error that the caller returned to abort a transaction, or the outcome of a failed commit
+    /// An error of the caller ([`Error::other`]), or the outcome of a failed commit
     /// ([`Error::as_commit_error`]).
     Other(Box<dyn std::error::Error + Send + Sync>),
 }

@@ -4,8 +4,7 @@
 ///
 /// Every example has its own database `db` at `path`. The bucket `users` holds the keys `alice`,
 /// `bob` and `carol`, and the bucket `teams` holds the empty bucket `red`. With `read` or `write`,
-/// the example also has the transaction `tx`; with `view` or `update`, it has `root`. In all four,
-/// `users` and `teams` are open, except that `update` can open only `users`.
+/// the example also has the transaction `tx`, and its buckets `users` and `teams`.
 macro_rules! example {
     (db) => {
         r#"```
@@ -32,28 +31,8 @@ macro_rules! example {
 # let users = tx.open_bucket("users")?;
 # let teams = tx.open_bucket("teams")?;"#
     };
-    (view) => {
-        concat!(
-            example!(db),
-            r#"
-# db.view(|root| {
-# let users = root.bucket(b"users")?.unwrap();
-# let teams = root.bucket(b"teams")?.unwrap();"#
-        )
-    };
-    (update) => {
-        concat!(
-            example!(db),
-            r#"
-# db.update(|root| {
-# let mut users = root.bucket(b"users")?.unwrap();"#
-        )
-    };
     (end) => {
         "# Ok::<(), Box<dyn std::error::Error>>(())\n```"
-    };
-    (end_closure) => {
-        concat!("# Ok(()) })?;\n", example!(end))
     };
 }
 

@@ -98,14 +98,12 @@ impl DbFile {
 
     /// Wraps a file for reading that the archive or directory at `container` holds. The file is
     /// known by that path, and always counts as [in place](Self::is_in_place).
-    #[doc(hidden)]
-    pub fn contained_in(file: File, container: &Path) -> DbFile {
+    pub(crate) fn contained_in(file: File, container: &Path) -> DbFile {
         DbFile { writable: false, is_contained: true, ..DbFile::from_file(file, container) }
     }
 
     /// Returns true for a file from [`contained_in`](Self::contained_in).
-    #[doc(hidden)]
-    pub fn is_contained(&self) -> bool {
+    pub(crate) fn is_contained(&self) -> bool {
         self.is_contained
     }
 
@@ -132,7 +130,7 @@ impl DbFile {
     }
 
     /// Returns true if the file is open for writing.
-    pub fn is_writable(&self) -> bool {
+    pub(crate) fn is_writable(&self) -> bool {
         self.writable
     }
 

@@ -9,13 +9,13 @@ pub const MAX_KEY: usize = 32_768;
 
 /// Maximum size in bytes of an element's header, key and value together. bbolt reads them through
 /// one slice, which must be shorter than 2 GiB.
-pub const MAX_ELEMENT: usize = (1 << 31) - 1;
+pub(crate) const MAX_ELEMENT: usize = (1 << 31) - 1;
 
 /// Maximum value length in bytes that is valid with a key of any length.
 pub const MAX_VALUE: u64 = (MAX_ELEMENT - ELEMENT_SIZE - MAX_KEY) as u64;
 
 /// Smallest file that bbolt opens, in bytes: it reads that many to find the meta pages.
-pub const MIN_FILE: u64 = 4096;
+pub(crate) const MIN_FILE: u64 = 4096;
 
 /// The treatment of a key that is longer than [`MAX_KEY`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -107,7 +107,7 @@ pub fn follow(
 ///
 /// # Errors
 /// The copy cannot be written.
-pub fn point_metas_at(copy: &dyn Disk, slot: u8, meta: Meta) -> io::Result<()> {
+pub(crate) fn point_metas_at(copy: &dyn Disk, slot: u8, meta: Meta) -> io::Result<()> {
     let older = Meta { txid: meta.txid.saturating_sub(1), ..meta };
     for (slot, meta) in [(slot, meta), (other_slot(slot), older)] {
         let offset = u64::from(slot) * u64::from(meta.page_size);

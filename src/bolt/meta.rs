@@ -24,9 +24,9 @@ const CHECKSUM_OFFSET: usize = 56;
 /// The freelist pgid that means that no freelist is stored (`NoFreelistSync`).
 pub const NO_FREELIST: u64 = u64::MAX;
 /// Smallest page size that is read.
-pub const MIN_PAGE_SIZE: u32 = 512;
+pub(crate) const MIN_PAGE_SIZE: u32 = 512;
 /// Largest page size that is read.
-pub const MAX_PAGE_SIZE: u32 = 16 << 20;
+pub(crate) const MAX_PAGE_SIZE: u32 = 16 << 20;
 
 /// FNV-1a, 64 bits: the checksum of a meta.
 #[doc(hidden)]
@@ -142,7 +142,7 @@ impl Meta {
 /// Both meta pages of a file, and its page size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Metas {
-    /// Page size in bytes: a power of two, [`MIN_PAGE_SIZE`] to [`MAX_PAGE_SIZE`].
+    /// Page size in bytes: a power of two, `MIN_PAGE_SIZE` to `MAX_PAGE_SIZE`.
     pub page_size: u32,
     /// The record of each slot.
     pub slots: [Result<Meta, MetaError>; 2],

@@ -34,7 +34,7 @@ pub(crate) struct Visits {
 
 impl Visits {
     /// Starts a walk in the bucket `top`.
-    pub fn starting_in(top: BucketRef) -> Visits {
+    pub(crate) fn starting_in(top: BucketRef) -> Visits {
         Visits { counts: HashMap::from([(Content::RootPage(top.root), 1)]) }
     }
 

@@ -4,7 +4,6 @@ use std::fmt;
 use std::ops::{Bound, RangeBounds};
 
 use super::error::{Damage, Error, Result};
-use super::example::example;
 use super::page::{Element, Page};
 use super::snapshot::{Bucket, MAX_LEVELS};
 
@@ -15,11 +14,6 @@ impl<'a> Bucket<'a> {
     ///
     /// An item is an error where a page is corrupted or a key is out of order. Iteration continues
     /// after it.
-    ///
-    #[doc = example!(view)]
-    /// let last = users.range("a".as_bytes().."c".as_bytes()).next_back().unwrap()?;
-    /// assert_eq!(last.key, b"bob");
-    #[doc = example!(end_closure)]
     pub fn range<'k>(&self, keys: impl RangeBounds<&'k [u8]>) -> Range<'a> {
         let end = |direction, bound: Bound<&&[u8]>| End {
             bucket: *self,
@@ -80,7 +74,7 @@ pub(super) enum Direction {
 
 impl Direction {
     /// Returns true if an iteration in this direction reaches `key` before `other`.
-    pub fn is_before(self, key: &[u8], other: &[u8]) -> bool {
+    pub(crate) fn is_before(self, key: &[u8], other: &[u8]) -> bool {
         match self {
             Direction::Ascending => key < other,
             Direction::Descending => key > other,

@@ -149,7 +149,8 @@ fn collect_losses(
         strays.push(Stray {
             name: KEY_BUCKET.to_vec(),
             page: 0,
-            keys: (first.key.to_bytes(), last.key.to_bytes()),
+            first_key: first.key.to_bytes(),
+            last_key: last.key.to_bytes(),
             kind: Kind::Free,
         });
     }

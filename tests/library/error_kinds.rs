@@ -219,13 +219,8 @@ fn a_step_fails_after_the_commit() {
 }
 
 #[test]
-fn an_aborted_transaction_does_not_take_the_outcome_of_another() -> Result<()> {
-    let (_directory, path) = save(&sample().file());
-    let mut db = Db::open(path)?;
-    let other = with_failing_sync(1, commit_to);
-    assert_eq!(kind(db.update(|_| commit_to(&other))), ErrorKind::Other);
-    assert_eq!(kind(db.update(|_| Err::<(), _>(Error::other("mine")))), ErrorKind::Other);
-    Ok(())
+fn an_error_of_the_caller_has_no_other_kind() {
+    assert_eq!(Error::other("mine").kind(), ErrorKind::Other);
 }
 
 #[test]

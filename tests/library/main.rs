@@ -43,19 +43,15 @@ fn a_database_is_created_updated_and_read() -> Result<(), Box<dyn std::error::Er
     assert!(has_kind(Db::create(&path), ErrorKind::AlreadyExists));
     assert!(has_kind(Db::open(&path), ErrorKind::WouldBlock));
     assert!(Db::open(&path).is_err_and(|e| e.to_string().contains("locked by another program")));
-    db.update(|root| {
-        let mut bucket = root.create_bucket(b"b")?;
-        (0..1000).try_for_each(|n| bucket.put(format!("k{n:04}").as_bytes(), b"value"))
-    })?;
-    db.update(|root| match root.bucket(b"b")? {
-        Some(mut bucket) => bucket.delete(b"k0500"),
-        None => Err(Error::other("the bucket is gone")),
-    })?;
-    let (count, gone) = db.view(|root| {
-        let bucket = root.bucket(b"b")?.unwrap();
-        Ok((bucket.iter().count(), bucket.value(b"k0500")?.is_none()))
-    })?;
-    assert_eq!((count, gone), (999, true));
+    let tx = db.begin_write()?;
+    let bucket = tx.create_bucket("b")?;
+    (0..1000).try_for_each(|n| bucket.put(format!("k{n:04}"), "value"))?;
+    tx.commit()?;
+    let tx = db.begin_write()?;
+    tx.open_bucket("b")?.delete("k0500")?;
+    tx.commit()?;
+    let bucket = db.begin_read()?.open_bucket("b")?;
+    assert_eq!((bucket.iter().count(), bucket.get("k0500")?), (999, None));
     assert!(db.check().is_sound());
     drop(db);
     assert_eq!(state_of(&path)?.meta().txid, 3);

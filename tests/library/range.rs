@@ -43,11 +43,10 @@ fn a_range_has_the_keys_within_its_bounds_in_both_directions() {
     for count in [0, 1, 100] {
         let all: BTreeSet<_> = (0..count).map(|n| key(2 * n + 1)).collect();
         let name = count.to_string().into_bytes();
-        let filled = db.update(|root| {
-            let mut bucket = root.create_bucket(&name)?;
-            all.iter().try_for_each(|key| bucket.put(key, b""))
-        });
-        filled.unwrap();
+        let tx = db.begin_write().unwrap();
+        let filled = tx.create_bucket(&name).unwrap();
+        all.iter().try_for_each(|key| filled.put(key, "")).unwrap();
+        tx.commit().unwrap();
         let state = state_of(&path).unwrap();
         let bucket = state.root().bucket(&name).unwrap().unwrap();
         let limits: Vec<_> = (0..16).chain([99, 100, 199, 200]).map(key).collect();

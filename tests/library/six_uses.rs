@@ -31,11 +31,11 @@ impl From<Utf8Error> for ShopError {
 }
 
 impl Shop {
-    /// Use 2: one error type for opening, `update` and `commit`.
+    /// Use 2: one error type for opening, editing and `commit`.
     fn create(path: &Path) -> bolt::Result<Shop> {
         let mut db = Db::create(path)?;
-        db.update(|root| root.create_bucket(b"archive").map(drop))?;
         let tx = db.begin_write()?;
+        tx.create_bucket("archive")?;
         let orders = tx.create_bucket("orders")?;
         // Use 3: string keys and values.
         orders.put("2023-12", "figs")?;

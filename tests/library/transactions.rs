@@ -82,21 +82,19 @@ fn two_handles_of_one_bucket_see_the_same_content() -> Result<()> {
 }
 
 #[test]
-fn a_closure_sees_committed_and_staged_values() -> Result<()> {
+fn a_bucket_shows_committed_and_staged_values() -> Result<()> {
     let (_directory, _, mut db) = sample()?;
-    db.update(|root| {
-        let mut bucket = root.bucket(b"b")?.unwrap();
-        bucket.put(b"c", b"staged")?;
-        bucket.put(b"g", b"staged")?;
-        bucket.delete(b"d")?;
-        assert_eq!(bucket.value(b"b")?, Some("secret".as_bytes()));
-        assert_eq!(bucket.value(b"c")?, Some("staged".as_bytes()));
-        assert_eq!((bucket.value(b"d")?, bucket.value(b"inner")?), (None, None));
-        assert_eq!(keys(bucket.iter()), "b c f g inner");
-        assert_eq!(keys(bucket.range(..="c")), "b c");
-        assert_eq!(keys(bucket.range("g"..).rev()), "inner g");
-        Ok(())
-    })?;
+    let tx = db.begin_write()?;
+    let bucket = tx.open_bucket("b")?;
+    bucket.put("c", "staged")?;
+    bucket.put("g", "staged")?;
+    bucket.delete("d")?;
+    assert_eq!(bucket.get("b")?.as_deref(), Some("secret".as_bytes()));
+    assert_eq!(bucket.get("c")?.as_deref(), Some("staged".as_bytes()));
+    assert_eq!((bucket.get("d")?, bucket.get("inner")?), (None, None));
+    assert_eq!(keys(bucket.iter()), "b c f g inner");
+    assert_eq!(keys(bucket.range(..="c")), "b c");
+    assert_eq!(keys(bucket.range("g"..).rev()), "inner g");
     Ok(())
 }
 
@@ -195,13 +193,6 @@ fn a_range_takes_strings_and_bytes() -> Result<()> {
     let bucket = tx.open_bucket("b")?;
     bucket.put("d", "staged")?;
     assert_ranges!(bucket);
-    tx.rollback();
-    db.update(|root| {
-        let mut bucket = root.create_bucket_if_missing(b"b")?;
-        bucket.put(b"d", b"staged")?;
-        assert_ranges!(bucket);
-        Ok(())
-    })?;
     Ok(())
 }
 
@@ -258,7 +249,10 @@ fn a_commit_reports_that_another_program_has_written() -> Result<()> {
     let (directory, path, mut db) = sample()?;
     let copy = directory.path().join("copy");
     fs::copy(&path, &copy).unwrap();
-    Db::open(&copy)?.update(|root| root.create_bucket(b"theirs").map(drop))?;
+    let mut other = Db::open(&copy)?;
+    let theirs = other.begin_write()?;
+    theirs.create_bucket("theirs")?;
+    theirs.commit()?;
     let tx = db.begin_write()?;
     tx.create_bucket("ours")?;
     let mut file = File::options().write(true).open(&path).unwrap();
@@ -270,18 +264,12 @@ fn a_commit_reports_that_another_program_has_written() -> Result<()> {
 
 /// A caller that takes an unknown outcome for "not committed" could apply its change twice.
 #[test]
-fn the_outcome_of_a_commit_survives_conversions() -> Result<()> {
+fn the_outcome_of_a_commit_survives_conversions() {
     let unknown = || Error::from(CommitError::Unknown { why: Error::lost(), shows: None, txid: 7 });
     assert!(unknown().to_string().starts_with("it is not known whether the commit"));
     assert!(matches!(CommitError::from(unknown()), CommitError::Unknown { txid: 7, .. }));
-
-    let (_directory, _, mut db) = sample()?;
-    let refused = db.update(|root| root.delete_bucket(b"missing")).map_err(Error::from);
-    assert_eq!(refusal(refused), Some(EditError::NoBucket));
-    // The closure passes on the error of another database's commit.
-    let aborted = Error::from(db.update(|_| Err::<(), _>(unknown())).unwrap_err());
+    let aborted = Error::from(CommitError::NotCommitted(unknown()));
     assert!(matches!(aborted.as_commit_error(), Some(CommitError::NotCommitted(_))));
-    Ok(())
 }
 
 #[test]
@@ -330,8 +318,6 @@ fn debug_shows_no_data() -> Result<()> {
     let tx = db.begin_write()?;
     tx.open_bucket("b")?.put("k", "secret")?;
     text += &format!("{tx:?} {:?}", tx.open_bucket("b")?);
-    tx.rollback();
-    text += &db.update(|root| Ok(format!("{root:?}")))?;
     assert!(!text.contains("secret") && !text.contains("115, 101, 99"), "{text}");
     Ok(())
 }

@@ -186,15 +186,13 @@ pub(in crate::bolt) fn path_bytes(path: &[Vec<u8>]) -> usize {
 }
 
 /// Formats a bucket path for safe printing: each name as in [`show_key`], without quotes.
-#[doc(hidden)]
-pub fn show_path(path: &[Vec<u8>]) -> String {
+pub(crate) fn show_path(path: &[Vec<u8>]) -> String {
     let names: Vec<String> = path.iter().map(|name| format_key(name)).collect();
     names.join("/")
 }
 
 /// Formats a key in quotes for safe printing: as text if it is mostly text, otherwise in hex.
-#[doc(hidden)]
-pub fn show_key(key: &[u8]) -> String {
+pub(crate) fn show_key(key: &[u8]) -> String {
     format!("\"{}\"", format_key(key))
 }
 
@@ -219,8 +217,7 @@ fn format_key(key: &[u8]) -> String {
 }
 
 /// Formats the first runs of `pages`: `3, 7 to 9, …`.
-#[doc(hidden)]
-pub fn show_pages(pages: &PageSet) -> String {
+pub(crate) fn show_pages(pages: &PageSet) -> String {
     const SHOWN: usize = 8;
     let mut runs = pages.runs();
     let shown: Vec<String> = runs

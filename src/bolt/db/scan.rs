@@ -26,15 +26,7 @@ pub(super) enum Item<'a, 's> {
     Staged(KeyValue<&'s [u8]>),
 }
 
-impl<'a: 's, 's> Item<'a, 's> {
-    /// Returns the key and value without a copy.
-    pub fn borrowed(self) -> KeyValue<&'s [u8]> {
-        match self {
-            Item::Committed(item) => item,
-            Item::Staged(item) => item,
-        }
-    }
-
+impl<'a> Item<'a, '_> {
     /// Returns the key and value, copied if they are staged.
     pub fn detached(self) -> KeyValue<Cow<'a, [u8]>> {
         match self {

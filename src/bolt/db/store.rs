@@ -194,15 +194,15 @@ mod tests {
         std::fs::write(&path, bytes).unwrap();
         let mut db = Db::open(&path).unwrap();
         for round in 0..20_u8 {
-            db.update(|root| {
-                if round % 5 == 4 {
-                    return root.delete_bucket(b"b").map(drop);
-                }
-                let mut bucket = root.create_bucket_if_missing(b"b")?;
-                bucket.create_bucket(&[round, 0])?.put(b"large", &[round; 20_000])?;
-                (round..round + 50).try_for_each(|key| bucket.put(&[key], &[round; 500]))
-            })
-            .unwrap();
+            let tx = db.begin_write().unwrap();
+            if round % 5 == 4 {
+                tx.delete_bucket("b").unwrap();
+            } else {
+                let bucket = tx.create_bucket_if_missing("b").unwrap();
+                bucket.create_bucket([round, 0]).unwrap().put("large", [round; 20_000]).unwrap();
+                (round..round + 50).try_for_each(|key| bucket.put([key], [round; 500])).unwrap();
+            }
+            tx.commit().unwrap();
             let Some(Proof::Inherited(free)) = &db.store.proof else {
                 panic!("the commit after round {round} would check the whole file");
             };

@@ -14,7 +14,6 @@ use super::store::LockedDb;
 use crate::bolt::error::{EditError, Error, Result};
 use crate::bolt::example::example;
 use crate::bolt::snapshot::Bucket;
-use crate::bolt::writer::CommitError;
 
 /// A read-write transaction, from [`Db::begin_write`](crate::bolt::Db::begin_write).
 ///
@@ -126,14 +125,17 @@ impl<'db> WriteTransaction<'db> {
     ///
     /// # Errors
     /// An I/O error, or corruption in a page that the changes touch. Nothing was committed, unless
-    /// [`Error::as_commit_error`] returns [`CommitError::Unknown`]. In that case the database must
-    /// be opened again.
+    /// [`Error::as_commit_error`] returns [`CommitError::Unknown`](crate::bolt::CommitError::Unknown).
+    /// In that case the database must be opened again.
     ///
     /// [`Error::Io`] with [`InvalidData`](std::io::ErrorKind::InvalidData) if the file is not sound,
     /// and a rollback would repair it. See
     /// [`Db::allow_commit_after_lost_write`](crate::bolt::Db::allow_commit_after_lost_write).
     pub fn commit(self) -> Result<()> {
-        Ok(self.commit_staged()?)
+        // The changes may be based on zeros that were read in place of the lost bytes.
+        verify_no_loss_since(self.store.snapshot(), self.losses)?;
+        let staged = self.staged.into_inner().unwrap_or_else(PoisonError::into_inner);
+        Ok(self.store.commit(&staged)?)
     }
 
     /// Discards all changes, as dropping the transaction does.
@@ -144,18 +146,6 @@ impl<'db> WriteTransaction<'db> {
     /// assert!(db.begin_read()?.bucket("users")?.is_some());
     #[doc = example!(end)]
     pub fn rollback(self) {}
-
-    /// Returns the root bucket for the closure of `Db::update`.
-    pub(super) fn root_mut(&mut self) -> BucketMut<'_, '_> {
-        let staged = self.staged.get_mut().unwrap_or_else(PoisonError::into_inner);
-        BucketMut { base: Some(self.store.snapshot().root()), staged, id: BucketId::ROOT }
-    }
-
-    pub(super) fn commit_staged(self) -> Result<(), CommitError> {
-        // The changes may be based on zeros that were read in place of the lost bytes.
-        verify_no_loss_since(self.store.snapshot(), self.losses)?;
-        self.store.commit(&self.staged.into_inner().unwrap_or_else(PoisonError::into_inner))
-    }
 }
 
 impl fmt::Debug for WriteTransaction<'_> {

@@ -13,14 +13,12 @@ fn create_database(directory: &TempDir) -> PathBuf {
     let path = directory.path().join("db");
     fs::write(&path, crate::bolt::empty_database(4096)).unwrap();
     let mut db = Db::open(&path).unwrap();
-    db.update(|root| {
-        let mut bucket = root.create_bucket(b"bucket")?;
-        for n in 0..4000_u32 {
-            bucket.put(&n.to_be_bytes(), &[n as u8; 1000])?;
-        }
-        Ok(())
-    })
-    .unwrap();
+    let tx = db.begin_write().unwrap();
+    let bucket = tx.create_bucket("bucket").unwrap();
+    for n in 0..4000_u32 {
+        bucket.put(n.to_be_bytes(), [n as u8; 1000]).unwrap();
+    }
+    tx.commit().unwrap();
     path
 }
 

@@ -104,7 +104,7 @@ impl Selection {
     }
 
     /// Returns true if the whole database is selected.
-    pub fn is_everything(&self) -> bool {
+    pub(crate) fn is_everything(&self) -> bool {
         self.root() == Part::Everything
     }
 
@@ -117,7 +117,7 @@ impl Selection {
     }
 
     /// Adds the keys at `path`, and the entries in `range` of those that are buckets.
-    pub fn add_range(&mut self, path: &[Step], range: &KeyRange) {
+    pub(crate) fn add_range(&mut self, path: &[Step], range: &KeyRange) {
         for scope in self.add_path(path) {
             self.scopes[scope as usize].ranges.push(range.clone());
         }

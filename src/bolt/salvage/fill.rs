@@ -33,9 +33,6 @@ use std::fmt;
 pub enum Rule {
     /// Rule 1: the previous state has the page at this position.
     Before,
-    /// The previous state has the page at this position, and nothing was deleted since. Keys added
-    /// since may be missing.
-    Grown,
     /// Rule 2: the other link to the page was wrong.
     Other,
     /// Rule 3: the page's first key equals the key in the parent branch page.
@@ -50,10 +47,6 @@ impl fmt::Display for Rule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Rule::Before => "the state before has it there, and it was not written to since",
-            Rule::Grown => {
-                "the state before has it there, and nothing was removed since; the last keys may \
-                 be missing"
-            }
             Rule::Other => "the other link that led there was wrong",
             Rule::FirstKey => "its first key is the one that the branch above names",
             Rule::Neighbours => "its keys lie between those of its neighbours",

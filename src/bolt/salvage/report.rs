@@ -10,9 +10,6 @@ pub(super) const LOST_AND_FOUND: &[u8] = b"lost+found";
 /// Names from the root bucket down to a bucket; none for the root bucket.
 pub type Path = Vec<Vec<u8>>;
 
-/// Two keys. A tuple, because [`Stray::keys`] was released as one.
-type FirstAndLast = (Vec<u8>, Vec<u8>);
-
 /// An unreadable part of a bucket.
 #[derive(Debug)]
 pub struct Missing {
@@ -36,7 +33,6 @@ pub struct Missing {
 
 /// The part that a backup has in a salvage.
 #[derive(Debug, Default)]
-#[cfg_attr(not(feature = "cli"), allow(dead_code))]
 pub(crate) struct BackupUse {
     /// The ranges that come from the backup.
     pub ranges: Vec<FromBackup>,
@@ -73,8 +69,10 @@ pub struct Stray {
     pub name: Vec<u8>,
     /// Its root page.
     pub page: u64,
-    /// The first and the last key in it.
-    pub keys: FirstAndLast,
+    /// Its first key.
+    pub first_key: Vec<u8>,
+    /// Its last key.
+    pub last_key: Vec<u8>,
     /// The reason why the subtree is in `lost+found`.
     pub kind: Kind,
 }
@@ -183,8 +181,9 @@ impl fmt::Display for Found {
 impl Stray {
     /// Returns the name, the range of keys, and `reason`.
     pub(crate) fn describe(&self, reason: &str) -> String {
-        let (name, (first, last)) = (String::from_utf8_lossy(&self.name), &self.keys);
-        format!("{name}: keys from {} to {}: {reason}", show_key(first), show_key(last))
+        let name = String::from_utf8_lossy(&self.name);
+        let (first, last) = (show_key(&self.first_key), show_key(&self.last_key));
+        format!("{name}: keys from {first} to {last}: {reason}")
     }
 }
 

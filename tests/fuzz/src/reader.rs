@@ -38,7 +38,7 @@ pub fn read_database(file: Vec<u8>) {
     }
     // Without a root page, this searches all states of the file.
     if let Ok(start) = Start::find(&map, salvage::Options::default()) {
-        Salvage::plan(&map, &start, None, &|| ());
+        Salvage::plan(&map, &start, &|| ());
     }
     let _ = Snapshot::open(map, OpenOptions { meta: Some(7), allow_truncated: true });
 }

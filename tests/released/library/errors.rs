@@ -3,19 +3,25 @@
 use std::collections::HashSet;
 use std::io;
 
-use boltfs::bolt::error::ErrorKind;
-use boltfs::bolt::meta::MetaError;
-use boltfs::bolt::{CommitError, Damage, EditError, Error, Limit, OpenError, Result};
+use boltfs::bolt::error::{Damage, EditError, ErrorKind, Limit, OpenError};
+use boltfs::bolt::{CommitError, Error, Result};
+
+fn zeroed_page() -> Error {
+    Error::Page { pgid: 7, damage: Damage::Zeroed }
+}
+
+fn empty_key() -> Error {
+    Error::Edit { key: Vec::new(), why: EditError::EmptyKey }
+}
 
 #[test]
 fn every_error_can_be_told_apart() {
     let look = |e: io::Error| -> Result<()> { Err(Error::io("look", e)) };
     let found = look(io::ErrorKind::NotFound.into());
     assert!(found.is_err_and(|e| error_kind(&e) == "io"));
-    assert_eq!(error_kind(&Error::lost()), "io");
     assert_eq!(error_kind(&Error::other("mine")), "other");
-    assert_eq!(error_kind(&Error::page(7, Damage::Zeroed)), "damage");
-    assert_eq!(error_kind(&Error::edit(b"k", EditError::EmptyKey)), "edit");
+    assert_eq!(error_kind(&zeroed_page()), "damage");
+    assert_eq!(error_kind(&empty_key()), "edit");
     assert_eq!(error_kind(&OpenError::Empty.into()), "open");
     let error = CommitError::from(Error::Limit(Limit::FileSize));
     assert_eq!(commit_error_kind(&error), "limit");
@@ -46,8 +52,8 @@ fn an_error_has_one_of_the_kinds_of_1_0_0() {
     ]);
     for (error, kind) in [
         (Error::other("mine"), Other),
-        (Error::page(7, Damage::Zeroed), Corrupted),
-        (Error::edit(b"k", EditError::EmptyKey), InvalidEdit),
+        (zeroed_page(), Corrupted),
+        (empty_key(), InvalidEdit),
         (Error::Limit(Limit::FileSize), LimitExceeded),
         (OpenError::Empty.into(), NotADatabase),
     ] {
@@ -129,17 +135,5 @@ fn damage_kind(damage: &Damage) -> &'static str {
         | Damage::BucketCycle
         | Damage::Unreadable
         | Damage::Gone => "damage",
-    }
-}
-
-#[test]
-fn every_fault_of_a_meta_has_a_name() {
-    let faults = [MetaError::Missing, MetaError::Magic, MetaError::Version(3), MetaError::Checksum];
-    for fault in faults {
-        match fault {
-            MetaError::Missing | MetaError::Magic | MetaError::Version(_) | MetaError::Checksum => {
-                assert!(!fault.to_string().is_empty());
-            }
-        }
     }
 }

@@ -1,12 +1,12 @@
-//! The transaction objects, and the other items that 0.6.0 and 0.8.0 added.
+//! `Db`, its transactions and their buckets.
 
 use std::borrow::Cow;
 use std::fmt::Debug;
 use std::ops::Bound;
 
 use boltfs::bolt::{
-    Bucket, BucketMut, CommitError, Cursor, Db, KeyBounds, Map, Range, ReadBucket, ReadTransaction,
-    Result, Snapshot, WriteBucket, WriteTransaction, error,
+    CommitError, Db, KeyBounds, ReadBucket, ReadTransaction, Result, WriteBucket, WriteTransaction,
+    error,
 };
 
 use super::create_database;
@@ -78,7 +78,7 @@ fn a_write_transaction_edits_several_buckets_at_once() -> Result<()> {
     tx.rollback();
 
     assert_eq!(db.begin_read()?.open_bucket("b")?.iter().count(), 1);
-    assert_eq!(db.update(|root| Ok(root.bucket(b"new")?.unwrap().range("t"..).count()))?, 2);
+    assert_eq!(db.begin_read()?.open_bucket("new")?.range("t"..).count(), 2);
     Ok(())
 }
 
@@ -108,7 +108,7 @@ fn types_keep_their_traits() {
     fn debug<T: Debug>() {}
     fn copy<T: Copy>() {}
     fn shared<T: Send + Sync>() {}
-    debug::<(Db, Map, Snapshot, Bucket<'_>, BucketMut<'_, '_>, Cursor<'_>, Range<'_>)>();
+    debug::<Db>();
     debug::<(ReadTransaction<'_>, ReadBucket<'_>, WriteTransaction<'_>, WriteBucket<'_>)>();
     debug::<error::Result<(error::Damage, error::EditError, error::Limit, error::OpenError)>>();
     copy::<(ReadBucket<'_>, WriteBucket<'_>)>();

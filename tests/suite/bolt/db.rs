@@ -6,85 +6,14 @@ use std::fs::{self, File};
 use std::path::Path;
 
 use boltfs::bolt::error::ErrorKind;
-use boltfs::bolt::{Bucket, BucketMut, CommitError, Db, Error, empty_database};
+use boltfs::bolt::{CommitError, Db, Error, empty_database};
 use rustix::process::{Resource, Rlimit, setrlimit};
 
 use crate::common::environment::new_command;
 use crate::common::process::run;
 use crate::common::rng::{Floor, Rng, assert_floor, seeded};
-use crate::common::tree::{Edit, Node, Tree};
+use crate::common::tree::{Edit, Tree};
 use crate::common::{Options, Oracle, TempDir};
-
-/// Applies one edit, or returns the error that refuses it.
-fn apply(root: &mut BucketMut<'_, '_>, edit: &Edit) -> Result<(), Error> {
-    match edit {
-        Edit::Put { path, key, value } => with_bucket_at(root, path, |b| b.put(key, value)),
-        Edit::Delete { path, key } => with_bucket_at(root, path, |b| b.delete(key)),
-        Edit::CreateBucket { path } => {
-            let (name, parent) = path.split_last().unwrap();
-            with_bucket_at(root, parent, |b| b.create_bucket(name).map(drop))
-        }
-        Edit::DeleteBucket { path } => {
-            let (name, parent) = path.split_last().unwrap();
-            with_bucket_at(root, parent, |b| b.delete_bucket(name))
-        }
-        Edit::SetSequence { path, seq } => with_bucket_at(root, path, |b| {
-            b.set_sequence(*seq);
-            Ok(())
-        }),
-    }
-}
-
-/// Calls `then` with the bucket at `path`. Fails if there is no such bucket.
-fn with_bucket_at<T>(
-    bucket: &mut BucketMut<'_, '_>,
-    path: &[Vec<u8>],
-    then: impl FnOnce(&mut BucketMut<'_, '_>) -> Result<T, Error>,
-) -> Result<T, Error> {
-    let Some((name, rest)) = path.split_first() else {
-        return then(bucket);
-    };
-    match bucket.bucket(name)? {
-        Some(mut inner) => with_bucket_at(&mut inner, rest, then),
-        None => Err(Error::other("there is no such bucket")),
-    }
-}
-
-/// Returns the content that a write transaction sees.
-fn read_uncommitted(bucket: &mut BucketMut<'_, '_>) -> Tree {
-    let mut tree = Tree { seq: bucket.sequence(), ..Tree::default() };
-    let mut names = Vec::new();
-    assert!(bucket.range(..).map(Result::unwrap).eq(bucket.iter().map(Result::unwrap)));
-    for item in bucket.iter() {
-        let (key, value) = item.expect("nothing is damaged");
-        match value {
-            Some(value) => {
-                tree.nodes.insert(key.to_vec(), Node::Value(value.to_vec()));
-            }
-            None => names.push(key.to_vec()),
-        }
-    }
-    for name in names {
-        let mut inner = bucket.bucket(&name).unwrap().unwrap();
-        let inner = read_uncommitted(&mut inner);
-        tree.nodes.insert(name, Node::Bucket(inner));
-    }
-    tree
-}
-
-/// Returns the content that a read transaction sees.
-fn read(bucket: Bucket<'_>) -> Result<Tree, Error> {
-    let mut tree = Tree { seq: bucket.sequence(), ..Tree::default() };
-    for element in bucket.iter() {
-        let e = element?;
-        let node = match bucket.bucket(e.key)? {
-            Some(inner) => Node::Bucket(read(inner)?),
-            None => Node::Value(bucket.value(e.key)?.unwrap().to_vec()),
-        };
-        tree.nodes.insert(e.key.to_vec(), node);
-    }
-    Ok(tree)
-}
 
 fn random_name(rng: &mut Rng) -> Vec<u8> {
     format!("n{:02}", rng.below(40)).into_bytes()
@@ -126,21 +55,6 @@ fn first_edits() -> Vec<Edit> {
     [bucket, put("k".into(), 8192)].into_iter().chain(short).collect()
 }
 
-/// Makes the same random edits with `Db::update` and in `model`.
-fn edit_in_closure(db: &mut Db, model: &mut Tree, rng: &mut Rng, rolls_back: bool) {
-    let result = db.update(|root| {
-        for _ in 0..rng.range(1, 60) {
-            let edit = random_edit(rng, model);
-            let ours = apply(root, &edit);
-            let expected = model.apply(&edit);
-            assert_eq!(ours.is_ok(), expected.is_ok(), "{edit:?}: {ours:?} {expected:?}");
-        }
-        model.assert_same(&read_uncommitted(root), "update");
-        if rolls_back { Err(Error::other("roll back")) } else { Ok(()) }
-    });
-    assert_eq!(result.is_err(), rolls_back, "{result:?}");
-}
-
 // Quick tier: needs bbolt.
 #[test]
 fn db_and_bbolt_edit_the_same_file_in_turn() {
@@ -167,21 +81,16 @@ fn db_and_bbolt_edit_the_same_file_in_turn() {
             for _ in 0..rng.range(1, 4) {
                 let rolls_back = rng.one_in(4);
                 let mut next = model.clone();
-                if rng.one_in(3) {
-                    edit_in_closure(&mut db, &mut next, rng, rolls_back);
+                let tx = db.begin_write().unwrap();
+                handles::edit(&tx, &mut next, rng, &mut counts);
+                if rolls_back {
+                    tx.rollback();
                 } else {
-                    let tx = db.begin_write().unwrap();
-                    handles::edit(&tx, &mut next, rng, &mut counts);
-                    if !rolls_back {
-                        tx.commit().unwrap();
-                    }
-                }
-                if !rolls_back {
+                    tx.commit().unwrap();
                     model = next;
                 }
                 let tx = db.begin_read().unwrap();
                 model.assert_same(&handles::read(tx.root()), "begin_read");
-                model.assert_same(&db.view(read).unwrap(), "view");
                 // The set of free pages is carried over from one transaction to the next.
                 let report = db.check();
                 assert!(report.is_sound(), "{:?}", report.findings);
@@ -216,28 +125,27 @@ fn impossible_edits_are_refused() {
         panic!("{busy}");
     };
     assert_eq!(source.kind(), std::io::ErrorKind::WouldBlock);
-    db.update(|root| {
-        assert!(root.put(b"k", b"v").is_err(), "the root holds buckets");
-        assert!(root.create_bucket(b"").is_err());
-        let mut bucket = root.create_bucket(b"b")?;
-        assert!(bucket.put(b"", b"v").is_err());
-        assert!(bucket.put(&[b'k'; 32769], b"v").is_err());
-        bucket.put(&[b'k'; 32768], b"v")?;
-        assert_eq!(bucket.next_sequence(), 1);
-        bucket.create_bucket(b"inner")?;
-        assert!(bucket.put(b"inner", b"v").is_err());
-        assert!(bucket.delete(b"inner").is_err());
-        assert!(root.create_bucket(b"b").is_err());
-        root.create_bucket_if_missing(b"b").map(drop)
-    })
-    .unwrap();
+    let tx = db.begin_write().unwrap();
+    assert!(tx.root().put("k", "v").is_err(), "the root holds buckets");
+    assert!(tx.create_bucket("").is_err());
+    let bucket = tx.create_bucket("b").unwrap();
+    assert!(bucket.put("", "v").is_err());
+    assert!(bucket.put([b'k'; 32769], "v").is_err());
+    bucket.put([b'k'; 32768], "v").unwrap();
+    assert_eq!(bucket.next_sequence().unwrap(), 1);
+    bucket.create_bucket("inner").unwrap();
+    assert!(bucket.put("inner", "v").is_err());
+    assert!(bucket.delete("inner").is_err());
+    assert!(tx.create_bucket("b").is_err());
+    tx.create_bucket_if_missing("b").unwrap();
+    tx.commit().unwrap();
     drop(db);
     Oracle::shared().assert_sound(&path);
     let db = Db::open_read_only(&path).unwrap();
     let second_reader = Db::open_read_only(&path).unwrap();
-    let sequence = |root: Bucket<'_>| Ok(root.bucket(b"b")?.map(|b| b.sequence()));
-    assert_eq!(db.view(sequence).unwrap(), Some(1));
-    assert_eq!(second_reader.view(sequence).unwrap(), Some(1));
+    for reader in [db, second_reader] {
+        assert_eq!(reader.begin_read().unwrap().open_bucket("b").unwrap().sequence(), 1);
+    }
 }
 
 /// A file that is truncated during a read gives an error, not zeros.
@@ -247,12 +155,12 @@ fn truncation_during_a_read_is_an_error() {
     let path = dir.join("db");
     std::fs::write(&path, boltfs::bolt::empty_database(4096)).unwrap();
     let mut db = Db::open(&path).unwrap();
-    db.update(|root| root.create_bucket(b"b")?.put(b"k", &[7; 5000])).unwrap();
-    let result = db.view(|root| {
-        let other = std::fs::File::options().write(true).open(&path).unwrap();
-        other.set_len(16384 + 8192).unwrap();
-        Ok(root.sequence())
-    });
+    let tx = db.begin_write().unwrap();
+    tx.create_bucket("b").unwrap().put("k", [7; 5000]).unwrap();
+    tx.commit().unwrap();
+    let tx = db.begin_read().unwrap();
+    File::options().write(true).open(&path).unwrap().set_len(16384 + 8192).unwrap();
+    let result = tx.finish();
     assert!(matches!(result, Err(Error::Io { .. })), "{result:?}");
 }
 
@@ -283,14 +191,14 @@ fn commit_without_address_space(path: &Path) {
     let bytes = Some(pages * 4096 + (1 << 30));
     let limit = Rlimit { current: bytes, maximum: bytes };
     setrlimit(Resource::As, limit).unwrap();
-    let e = db.update(|root| root.create_bucket(b"b").map(drop)).unwrap_err();
-    assert!(e.is_committed(), "{e}");
+    let tx = db.begin_write().unwrap();
+    tx.create_bucket("b").unwrap();
+    let e = tx.commit().unwrap_err();
     assert!(e.to_string().starts_with("transaction 2 is committed"), "{e}");
-    assert!(matches!(e, CommitError::Unknown { txid: 2, .. }));
-    assert_eq!(Error::from(e).kind(), ErrorKind::AfterCommit);
-    let e = db.update(|root| root.create_bucket(b"c").map(drop)).unwrap_err();
-    assert!(matches!(e, CommitError::NotCommitted(_)) && !e.is_committed());
-    assert_eq!(Error::from(e).kind(), ErrorKind::NeedsReopen);
+    assert_eq!(e.kind(), ErrorKind::AfterCommit);
+    let outcome = e.as_commit_error().unwrap();
+    assert!(outcome.is_committed() && matches!(outcome, CommitError::Unknown { txid: 2, .. }));
     // The snapshot lacks the bucket `b`.
-    assert!(db.begin_read().is_err() && db.begin_write().is_err());
+    assert_eq!(db.begin_write().unwrap_err().kind(), ErrorKind::NeedsReopen);
+    assert!(db.begin_read().is_err());
 }

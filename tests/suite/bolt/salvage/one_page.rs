@@ -170,7 +170,7 @@ fn salvage(file: &[u8]) -> Salvaged {
     let map = Map::from(file.to_vec());
     let start = Start::find(&map, State::default()).unwrap();
     let tick = || ();
-    let salvage = Salvage::plan(&map, &start, None, &tick);
+    let salvage = Salvage::plan(&map, &start, &tick);
     let disk = MemDisk::new(Vec::new());
     salvage.write(&disk, &mut || ()).unwrap();
     let reading = read(&disk.snapshot());
