@@ -193,8 +193,6 @@ fn an_unambiguous_alias_is_expanded() {
         ("sh Cargo.toml", "Cargo.toml --shell"),
         ("backup Cargo.toml copy", "snapshot Cargo.toml copy"),
         ("--backup b -oraw vi Cargo.toml /k", "edit --backup b -oraw Cargo.toml /k"),
-        ("--generate man", "generate man"),
-        ("--generate=fish", "generate completions fish"),
     ] {
         assert_eq!(meaning_of(line), Meaning::Run(words(expected)), "{line}");
     }

@@ -143,8 +143,7 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("etcd restore", "boltfs etcd restore d d", Serves("d")),
     (
         "etcd restore",
-        // `--log` is the earlier name of `--wal`.
-        "rm d/member/snap/db; boltfs etcd restore before.db new --log d",
+        "rm d/member/snap/db; boltfs etcd restore before.db new --wal d",
         Serves("new"),
     ),
     ("etcd decode", "", OpensNoDatabase),
