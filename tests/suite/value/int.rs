@@ -260,8 +260,8 @@ fn journals_and_exports_record_the_option() {
     assert_eq!(std::fs::read(case.join("db.boltfs-journal")).unwrap()[17], 0x10);
     case.sh_ok(
         "echo r | script -qec 'boltfs db mnt -- test -e mnt/users/1' /dev/null
-         boltfs export --int db new; jq -e '.format == 5 and .int' new/.boltfs/origin
-         boltfs export db old; jq -e '.format == 2 and (has(\"int\") | not)' old/.boltfs/origin",
+         boltfs export --int db new; jq -e '.int' new/.boltfs/origin
+         boltfs export db old; jq -e '.int | not' old/.boltfs/origin",
     );
     assert_eq!(stored(&case, "counts", "a"), Some(id(8)));
 
@@ -291,7 +291,7 @@ fn the_option_changes_nothing_in_the_database_of_etcd() {
          for command in 'ls -R db' 'ls -R db .etcd' 'ls db /n --to 8' 'cat db meta/consistent_index'; do
              boltfs $command | cmp - <(boltfs $command --int)
          done
-         boltfs export --int db out; jq -e '.format == 2' out/.boltfs/origin",
+         boltfs export --int db out; jq -e '.int | not' out/.boltfs/origin",
     );
 }
 

@@ -246,13 +246,13 @@ fn recovery_needs_the_same_values_option() {
 /// Earlier versions read an export only if its origin has `raw`.
 // Proves V22.
 #[test]
-fn only_an_export_with_the_option_has_the_new_format() {
+fn an_export_records_the_form_of_its_values() {
     Case::of_program("vault")
         .sh(r#"
             boltfs export db old
-            jq -e '.format == 2 and .raw == false' old/.boltfs/origin
+            jq -e '.format == 5 and .values == "binary"' old/.boltfs/origin
             boltfs export --values json db new
-            jq -e '.format == 3 and (has("raw") | not)' new/.boltfs/origin
+            jq -e '.format == 5 and .values == "json"' new/.boltfs/origin
         "#)
         .expect_success();
 }

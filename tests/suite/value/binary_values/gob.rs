@@ -37,7 +37,7 @@ fn every_way_to_edit_stores_gob() {
         "boltfs cat --values all db $k | sed s/failed/pending/ | boltfs put --values all db $k",
         "VISUAL='sed -i s/failed/pending/' boltfs edit --values all db $k",
         "boltfs export --values all db files
-         jq -e '.format == 4' files/.boltfs/origin
+         jq -e '.values == \"all\"' files/.boltfs/origin
          sed -i s/failed/pending/ files/$k
          boltfs apply files",
         "boltfs --values all db mnt
