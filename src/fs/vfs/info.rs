@@ -7,11 +7,8 @@ use crate::fs::program::ClusterInfo;
 
 /// The state of a mount. The names and the order of the fields are those of the JSON keys.
 ///
-/// A command may get this from the daemon of another release. A missing key then has its default,
-/// and an unknown key is ignored. `mode` and `values` are strings, so that they can hold a word of
-/// a later release.
+/// A command may get this from the daemon of an earlier release, so a key that is added needs a default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Info {
     /// The path of the database.
     pub database: String,
@@ -29,23 +26,22 @@ pub struct Info {
     pub user: u32,
     /// The release of the daemon.
     pub version: String,
-    /// The process ID of the daemon, if it has sent one.
-    pub pid: Option<u32>,
+    /// The process ID of the daemon.
+    pub pid: u32,
     /// True if edits are refused.
     pub read_only: bool,
     /// True with `--raw`.
     pub raw: bool,
-    /// The argument of `--values`. The daemon of 0.1.0 does not send it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub values: Option<String>,
+    /// The argument of `--values`.
+    pub values: String,
     /// The path of the journal, if there is one.
     pub journal: Option<String>,
     /// The number of uncommitted changes.
     pub pending: u64,
     /// The last transaction that this mount has committed.
     pub committed: Option<u64>,
-    /// The transaction that was mounted, if the daemon has sent it.
-    pub txid: Option<u64>,
+    /// The transaction that was mounted.
+    pub txid: u64,
     /// The meta page that was mounted, 0 or 1.
     pub meta: u8,
     /// The transaction of the other meta page, if that is the newer one.
@@ -65,7 +61,7 @@ pub struct Info {
     /// The cluster, if this is a database of etcd.
     pub etcd: Option<ClusterInfo>,
     /// True with `--int`. Otherwise the key is absent.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub int: bool,
 }
 
@@ -82,7 +78,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns what 0.9.0 sends for a database of etcd.
+    /// Returns what 1.3.0 sends for a database of etcd.
     fn released() -> Value {
         let etcd = json!({
             "directory": ".etcd", "revision": 9, "oldest_revision": null, "raised_by": null,
@@ -91,7 +87,7 @@ mod tests {
         });
         json!({
             "database": "/db", "mountpoint": "/mnt", "mode": "read-write", "output": null,
-            "backup": null, "started": "2026-01-02T03:04:05Z", "user": 1000, "version": "0.9.0",
+            "backup": null, "started": "2026-01-02T03:04:05Z", "user": 1000, "version": "1.3.0",
             "pid": 42, "read_only": false, "raw": false, "values": "all", "journal": null,
             "pending": 0, "committed": null, "txid": u64::MAX, "meta": 1, "newer": null,
             "page_size": 4096, "pages": 6, "file_size": 32768, "freelist_stored": true,
@@ -120,20 +116,5 @@ mod tests {
         assert!(!round_trip(&sent).int);
         sent["int"] = true.into();
         assert!(round_trip(&sent).int);
-    }
-
-    #[test]
-    fn the_first_release_sends_no_values() {
-        let mut sent = released();
-        sent.as_object_mut().unwrap().shift_remove("values");
-        assert_eq!(round_trip(&sent).values, None);
-    }
-
-    #[test]
-    fn a_later_release_may_add_keys_and_modes() {
-        let sent = json!({ "mode": "new", "added": 1, "etcd": { "revision": 9, "added": 1 } });
-        let info = Info::deserialize(sent).unwrap();
-        assert_eq!(info.mode, "new");
-        assert_eq!(info.etcd.unwrap().revision, 9);
     }
 }

@@ -12,8 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::host::text::size::size;
 
-/// A step that can take long. A mount sends only percentages to its clients, and must send none for a
-/// phase that an earlier release lacks.
+/// A step that can take long. A mount sends only percentages to its clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Phase {
@@ -39,8 +38,7 @@ pub enum Phase {
     Reviewing,
     /// Writing the readable parts of a damaged database.
     Salvaging,
-    /// Writing the undo record of a commit. A mount sends it as `Copying`, as earlier releases did.
-    #[serde(rename(serialize = "copying"), skip_deserializing)]
+    /// Writing the undo record of a commit.
     SavingUndoRecord,
     /// Searching for the readable parts of a damaged database, or for the keys to edit.
     Searching,
@@ -306,13 +304,6 @@ mod tests {
         let wanted = [0, 50, 100].map(|percent| (Phase::Checking, Completed::Percent(percent)));
         assert_eq!(*reported.lock(), wanted);
         assert_eq!(Arc::strong_count(&reported), 1);
-    }
-
-    #[test]
-    fn a_client_of_an_earlier_release_gets_a_phase_that_it_knows() {
-        let sent = serde_json::to_string(&Phase::SavingUndoRecord).unwrap();
-        assert_eq!(sent, r#""copying""#);
-        assert_eq!(serde_json::from_str::<Phase>(&sent).unwrap(), Phase::Copying);
     }
 
     #[test]

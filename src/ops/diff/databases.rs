@@ -300,7 +300,7 @@ impl Output {
         let [old_len, new_len] = values.each_ref().map(|it| Some(it.as_ref()?.len() as u64));
         let [old, new] = sequences.map(|sequence| sequence.unwrap_or(0));
         let change = ShownChange {
-            kind: kind.into(),
+            kind,
             path: line(&either(pair).map(PathEntry::display_path).unwrap_or_default()).into_owned(),
             bucket: is_bucket,
             from: None,

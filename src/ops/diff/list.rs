@@ -4,7 +4,7 @@ use similar::ChangeTag;
 
 use super::unified::{compare_lines, split_lines, text_of};
 use crate::fs::overlay::Form;
-use crate::fs::overlay::diff::pending::{ChangeValue, SequenceChange, ShownChange, ShownKind};
+use crate::fs::overlay::diff::pending::{ChangeKind, ChangeValue, SequenceChange, ShownChange};
 use crate::host::text::plural::{count, subject};
 
 /// Maximum number of changes that are listed.
@@ -36,7 +36,8 @@ pub(super) fn format_rows(changes: &[ShownChange]) -> String {
     for change in changes {
         let ShownChange { kind, path, .. } = change;
         let text = format!(
-            "  {kind:<7}  {path:<path_width$}  {:<20}  {}",
+            "  {:<7}  {path:<path_width$}  {:<20}  {}",
+            kind.name(),
             format_sizes(change),
             details(change).join(", ")
         );
@@ -144,10 +145,10 @@ impl Stat {
 fn describe_bucket(change: &ShownChange) -> String {
     match (&change.from, &change.sequence) {
         (Some(from), _) => format!("moved from {from}"),
-        (None, Some(SequenceChange { old, new })) if change.kind == ShownKind::Changed => {
+        (None, Some(SequenceChange { old, new })) if change.kind == ChangeKind::Changed => {
             format!("sequence {old} → {new}")
         }
-        _ => format!("bucket {}", change.kind),
+        _ => format!("bucket {}", change.kind.name()),
     }
 }
 
@@ -167,8 +168,8 @@ mod tests {
 
     #[test]
     fn each_change_has_a_line() {
-        let change = |kind: &str, path: &str| ShownChange {
-            kind: kind.into(),
+        let change = |kind: ChangeKind, path: &str| ShownChange {
+            kind,
             path: path.to_owned(),
             bucket: path.ends_with('/'),
             from: None,
@@ -180,14 +181,18 @@ mod tests {
         let mut stat = Stat::default();
         assert_eq!(stat.summary(), "");
         let side = |bytes: &'static [u8]| Some(ChangeValue::of(bytes));
-        stat.add(&change("changed", "b/k"), &[side(b"a\nb\n"), side(b"a\nc\nd\n")], Form::Text);
         stat.add(
-            &change("changed", "b/json"),
+            &change(ChangeKind::Changed, "b/k"),
+            &[side(b"a\nb\n"), side(b"a\nc\nd\n")],
+            Form::Text,
+        );
+        stat.add(
+            &change(ChangeKind::Changed, "b/json"),
             &[side(b"{\"a\":1}"), side(b"{\"a\":2}")],
             Form::Text,
         );
-        stat.add(&change("deleted", "b/binary"), &[side(b"\0"), None], Form::Text);
-        stat.add(&change("added", "new/"), &[None, None], Form::Text);
+        stat.add(&change(ChangeKind::Deleted, "b/binary"), &[side(b"\0"), None], Form::Text);
+        stat.add(&change(ChangeKind::Added, "new/"), &[None, None], Form::Text);
         let expected = " b/k      | +2 -1\n b/json   | +1 -1\n b/binary | 1 byte deleted\n \
                         new/     | bucket added\n \
                         4 changes, 3 lines added, 2 lines removed\n";

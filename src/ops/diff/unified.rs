@@ -10,7 +10,7 @@ use std::time::Duration;
 use similar::{ChangeTag, TextDiff};
 
 use crate::fs::overlay::Form;
-use crate::fs::overlay::diff::pending::{ChangeValue, SequenceChange, ShownChange, ShownKind};
+use crate::fs::overlay::diff::pending::{ChangeKind, ChangeValue, SequenceChange, ShownChange};
 use crate::host::text::plural::count;
 use crate::host::text::visible::{is_plain_ascii, visible};
 use crate::value::codec::hex;
@@ -104,11 +104,13 @@ impl<W: Write> Diff<W> {
     fn write_bucket(&mut self, change: &ShownChange) -> io::Result<()> {
         let path = &change.path;
         let text = match (&change.kind, &change.from) {
-            (ShownKind::Added, _) => Some(format!("Bucket b/{path} is new")),
-            (ShownKind::Deleted, _) => {
+            (ChangeKind::Added, _) => Some(format!("Bucket b/{path} is new")),
+            (ChangeKind::Deleted, _) => {
                 Some(format!("Bucket a/{path} is deleted with all that is in it"))
             }
-            (ShownKind::Moved, Some(from)) => Some(format!("Bucket a/{from} is moved to b/{path}")),
+            (ChangeKind::Moved, Some(from)) => {
+                Some(format!("Bucket a/{from} is moved to b/{path}"))
+            }
             _ => None,
         };
         if let Some(text) = text {
@@ -344,9 +346,9 @@ pub fn split_lines(text: &str) -> Vec<&str> {
 mod tests {
     use super::{COMPARE_TIMEOUT, *};
 
-    fn change(kind: &str, path: &str) -> ShownChange {
+    fn change(kind: ChangeKind, path: &str) -> ShownChange {
         ShownChange {
-            kind: kind.into(),
+            kind,
             path: path.to_owned(),
             bucket: path.ends_with('/'),
             from: None,
@@ -381,7 +383,7 @@ mod tests {
 
     fn render(path: &str, old: Option<&str>, new: Option<&str>) -> String {
         let values = [old, new].map(|value| value.map(str::as_bytes));
-        render_with(&change("", path), values, plain())
+        render_with(&change(ChangeKind::Changed, path), values, plain())
     }
 
     #[test]
@@ -410,12 +412,12 @@ mod tests {
     fn json_is_shown_indented_unless_raw() {
         let values = [Some(&br#"{"a":1,"b":2}"#[..]), Some(br#"{"a":1,"b":3}"#)];
         assert_eq!(
-            render_with(&change("", "k"), values, plain()),
+            render_with(&change(ChangeKind::Changed, "k"), values, plain()),
             "--- a/k\n+++ b/k\n@@ -1,4 +1,4 @@\n {\n   \"a\": 1,\n-  \"b\": 2\n+  \"b\": 3\n }\n"
         );
         let no_end = "\n\\ No newline at end of file\n";
         assert_eq!(
-            render_with(&change("", "k"), values, raw()),
+            render_with(&change(ChangeKind::Changed, "k"), values, raw()),
             format!(
                 "--- a/k\n+++ b/k\n@@ -1 +1 @@\n-{{\"a\":1,\"b\":2}}{no_end}\
                  +{{\"a\":1,\"b\":3}}{no_end}"
@@ -432,7 +434,7 @@ mod tests {
     #[test]
     fn short_values_that_are_binary_are_shown_in_hex() {
         let render_bytes = |old: Option<&[u8]>, new: Option<&[u8]>| {
-            render_with(&change("", "k"), [old, new], plain())
+            render_with(&change(ChangeKind::Changed, "k"), [old, new], plain())
         };
         assert_eq!(
             render("k", Some("abc"), Some("\0")),
@@ -456,14 +458,16 @@ mod tests {
             "Values a/k and b/k differ: 1 byte; empty\n\
              -00000000: fc                                       .\n"
         );
-        let coloured = render_with(&change("", "k"), [Some(b"\x1b\xff"), None], in_colour());
+        let coloured =
+            render_with(&change(ChangeKind::Changed, "k"), [Some(b"\x1b\xff"), None], in_colour());
         assert!(coloured.contains("\x1b[31m-00000000: 1bff "), "{coloured:?}");
     }
 
     #[test]
     fn long_values_that_are_binary_are_described_by_length_and_hash() {
         let long = [0; MAX_HEX + 1];
-        let found = render_with(&change("", "k"), [Some(&long), Some(b"\0")], plain());
+        let found =
+            render_with(&change(ChangeKind::Changed, "k"), [Some(&long), Some(b"\0")], plain());
         let (first, rest) = found.split_once('\n').unwrap();
         let expected = "Values a/k and b/k differ: 257 bytes, sha256 ";
         assert!(first.starts_with(expected) && first.ends_with("; 1 byte"), "{first}");
@@ -475,7 +479,7 @@ mod tests {
         let text = render("k", Some("a\r\n"), Some("\x1b[2Ja\rb\x0c\n"));
         assert_eq!(text, "--- a/k\n+++ b/k\n@@ -1 +1 @@\n-a^M\n+^[[2Ja^Mb^L\n");
         let values = [None, Some(&b"\x1b]0;x\n"[..])];
-        let coloured = render_with(&change("", "k"), values, in_colour());
+        let coloured = render_with(&change(ChangeKind::Changed, "k"), values, in_colour());
         let plain = coloured.replace("\x1b[1m", "").replace("\x1b[36m", "");
         let plain = plain.replace("\x1b[32m", "").replace("\x1b[m", "");
         assert!(!plain.contains('\x1b') && coloured.len() > plain.len(), "{coloured:?}");
@@ -484,19 +488,19 @@ mod tests {
     #[test]
     fn buckets_are_described_in_words() {
         let render = |change: &ShownChange| render_with(change, [None, None], plain());
-        assert_eq!(render(&change("added", "n/")), "Bucket b/n/ is new\n");
+        assert_eq!(render(&change(ChangeKind::Added, "n/")), "Bucket b/n/ is new\n");
         assert_eq!(
-            render(&change("deleted", "o/")),
+            render(&change(ChangeKind::Deleted, "o/")),
             "Bucket a/o/ is deleted with all that is in it\n"
         );
-        let mut moved = change("moved", "n/");
+        let mut moved = change(ChangeKind::Moved, "n/");
         moved.from = Some("o/".to_owned());
         moved.sequence = Some(SequenceChange { old: 0, new: 3 });
         assert_eq!(
             render(&moved),
             "Bucket a/o/ is moved to b/n/\nSequence of bucket b/n/ is 3, was 0\n"
         );
-        let mut changed = change("changed", "n/");
+        let mut changed = change(ChangeKind::Changed, "n/");
         changed.sequence = Some(SequenceChange { old: 4, new: 3 });
         assert_eq!(render(&changed), "Sequence of bucket b/n/ is 3, was 4\n");
     }

@@ -39,7 +39,7 @@ pub fn run_diff(path: &Path, request: &PendingRequest) -> Result<u8> {
         Failure::new(what, fallback_advice())
     };
     let info = client.status(0).map_err(to_failure)?.info;
-    let mount_values = info.values.as_deref().and_then(Values::of_name);
+    let mount_values = Values::of_name(&info.values);
     let is_etcd = info.etcd.is_some();
     let view = ViewOptions {
         raw: info.raw,

@@ -131,7 +131,7 @@ fn request_status(
 /// Returns `.boltfs/info` with the additional key `changes`.
 fn request_all_changes(mount: &Mount) -> std::result::Result<Value, NoAnswer> {
     request(mount, Some(NOTICE_DELAY), |client| {
-        let mut state = client.info_as_sent()?;
+        let mut state = serde_json::to_value(client.status(0)?.info)?;
         // The mount is alive. It streams the changes, which may be millions.
         client.give_up_after(None)?;
         let mut changes = Vec::new();
@@ -139,8 +139,8 @@ fn request_all_changes(mount: &Mount) -> std::result::Result<Value, NoAnswer> {
             changes.push(change.clone());
             Ok(())
         })?;
-        state.insert("changes".to_owned(), changes.into());
-        Ok(state.into())
+        state["changes"] = changes.into();
+        Ok(state)
     })
 }
 
@@ -220,15 +220,11 @@ fn print_mount(out: &mut dyn Write, info: &Info) -> io::Result<()> {
     if info.raw {
         parts.push("raw".to_owned());
     }
-    if let Some(txid) = info.txid {
-        parts.push(format!("transaction {txid}"));
-    }
+    parts.push(format!("transaction {}", info.txid));
     if let Some(since) = format_mount_time(&info.started) {
         parts.push(since);
     }
-    if let Some(pid) = info.pid {
-        parts.push(format!("boltfs pid {pid}"));
-    }
+    parts.push(format!("boltfs pid {}", info.pid));
     writeln!(out, "  {}", parts.join(", "))?;
     if let Some(newer) = info.newer {
         let meta = info.meta;

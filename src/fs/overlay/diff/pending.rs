@@ -39,6 +39,13 @@ impl ChangeKind {
             ChangeKind::Moved => "moved",
         }
     }
+
+    /// Returns the kind with this [`name`](Self::name).
+    fn of_name(name: &str) -> Option<ChangeKind> {
+        [ChangeKind::Added, ChangeKind::Changed, ChangeKind::Deleted, ChangeKind::Moved]
+            .into_iter()
+            .find(|kind| kind.name() == name)
+    }
 }
 
 /// One change.
@@ -272,56 +279,6 @@ fn sha256(bytes: &[u8]) -> String {
 
 // One pending change, as a mount daemon sends it to `boltfs status` and `boltfs diff`.
 
-/// The kind of a [`ShownChange`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ShownKind {
-    /// The key or bucket is new.
-    Added,
-    /// A key's value or a bucket's sequence number changes.
-    Changed,
-    /// The key or bucket is deleted.
-    Deleted,
-    /// A bucket is moved here.
-    Moved,
-    /// A kind that the daemon of another version has sent. It is shown by its name.
-    Unknown(String),
-}
-
-impl From<&str> for ShownKind {
-    fn from(name: &str) -> ShownKind {
-        match name {
-            "added" => ShownKind::Added,
-            "changed" => ShownKind::Changed,
-            "deleted" => ShownKind::Deleted,
-            "moved" => ShownKind::Moved,
-            _ => ShownKind::Unknown(name.to_owned()),
-        }
-    }
-}
-
-impl From<ChangeKind> for ShownKind {
-    fn from(kind: ChangeKind) -> ShownKind {
-        match kind {
-            ChangeKind::Added => ShownKind::Added,
-            ChangeKind::Changed => ShownKind::Changed,
-            ChangeKind::Deleted => ShownKind::Deleted,
-            ChangeKind::Moved => ShownKind::Moved,
-        }
-    }
-}
-
-impl fmt::Display for ShownKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            ShownKind::Added => "added",
-            ShownKind::Changed => "changed",
-            ShownKind::Deleted => "deleted",
-            ShownKind::Moved => "moved",
-            ShownKind::Unknown(name) => name,
-        })
-    }
-}
-
 /// A change of the sequence number of a bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SequenceChange {
@@ -335,7 +292,7 @@ pub struct SequenceChange {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShownChange {
     /// The kind of change.
-    pub kind: ShownKind,
+    pub kind: ChangeKind,
     /// The path in the mount; a bucket's path ends in `/`.
     pub path: String,
     /// A bucket, not a key.
@@ -357,7 +314,7 @@ impl From<&Pending<'_>> for ShownChange {
     fn from(pending: &Pending<'_>) -> ShownChange {
         let escape = |text: String| line(&text).into_owned();
         ShownChange {
-            kind: pending.kind.into(),
+            kind: pending.kind,
             path: escape(pending.shown_path()),
             bucket: pending.bucket,
             from: pending.shown_from().map(escape),
@@ -394,7 +351,7 @@ pub fn from_json(value: &Value) -> Option<ShownChange> {
         _ => None,
     };
     Some(ShownChange {
-        kind: text(&value["kind"])?.as_str().into(),
+        kind: ChangeKind::of_name(value["kind"].as_str()?)?,
         path: text(&value["path"])?,
         bucket: value["bucket"].as_bool()?,
         from: text(&value["from"]),
@@ -473,7 +430,7 @@ mod tests {
         };
         let parsed = from_json(&to_json(&pending)).unwrap();
         let wanted = ShownChange {
-            kind: ShownKind::Moved,
+            kind: ChangeKind::Moved,
             path: "new/0xff/".to_owned(),
             bucket: true,
             from: Some("o%2Fd/".to_owned()),
@@ -489,17 +446,17 @@ mod tests {
     #[test]
     fn untrusted_json_is_escaped_or_rejected() {
         let value = json!({
-            "kind": "added\x1b]0;", "path": "a\nb\x1b[2J", "bucket": false, "remarks": ["\r", 7]
+            "kind": "added", "path": "a\nb\x1b[2J", "bucket": false, "remarks": ["\r", 7]
         });
         let parsed = from_json(&value).unwrap();
         assert_eq!(parsed.path, "a b^[[2J");
-        assert_eq!(parsed.kind.to_string(), "added^[]0;");
         assert_eq!(parsed.warnings, ["^M"]);
         for no_change in [
             json!(null),
             json!({}),
             json!({ "kind": "added", "path": 7, "bucket": false, "remarks": [] }),
-            json!({ "kind": "x", "path": "", "bucket": true, "remarks": [], "sequence": [1] }),
+            json!({ "kind": "added\x1b]0;", "path": "", "bucket": false, "remarks": [] }),
+            json!({ "kind": "added", "path": "", "bucket": true, "remarks": [], "sequence": [1] }),
         ] {
             assert_eq!(from_json(&no_change), None);
         }
