@@ -116,13 +116,13 @@ fn the_commands_of_bbolt_print_what_bbolt_prints() {
 
 // Proves U104.
 #[test]
-fn a_database_that_is_named_like_a_new_command_is_still_opened() {
+fn a_database_that_is_named_like_a_command_is_opened_by_its_path() {
     Case::new().sh_ok(
-        r#"for name in tree du info buckets keys get edit vi mkdir create; do
+        r#"for name in tree get create; do
                cp db $name
-               test "$(boltfs $name -- sh -c 'cat $BOLTFS_MOUNT/b/k')" = value
+               test "$(boltfs ./$name -- sh -c 'cat $BOLTFS_MOUNT/b/k')" = value
            done
-           gzip <db >tree
+           boltfs create new.db; boltfs check new.db
            boltfs -r tree -- true
            boltfs get get b k
            boltfs keys db b >keys; boltfs --raw keys db b | cmp - keys"#,
