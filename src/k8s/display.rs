@@ -5,6 +5,7 @@ use super::format::{cbor, yaml_read, yaml_write};
 use super::object::{self, ENCRYPTED, MAGIC};
 use super::schema::Schema;
 pub use crate::fs::program::Saved;
+use crate::value::encoding::utf16_without_mark;
 use crate::value::object::{Node, Reason, ValidationError, json, text_encoding};
 
 /// The form in which objects are shown.
@@ -60,6 +61,10 @@ pub fn save(content: &[u8], stored: Option<&[u8]>) -> Result<Saved, ValidationEr
     let schema = Schema::get();
     let (Some(stored), Some(old_object)) = (stored, stored.and_then(object::read)) else {
         // No object is stored here. Only content with apiVersion and kind becomes one.
+        let is_object = |text: &str| read(text).is_ok_and(|node| has_kind_and_version(&node));
+        if stored.is_none() && utf16_without_mark(content).is_some_and(|text| is_object(&text)) {
+            return Err(text_encoding::missing_mark());
+        }
         let node = text_encoding::decode(content).and_then(|text| read(&text));
         return match node {
             Ok(node) if stored.is_none() && has_kind_and_version(&node) => {

@@ -1,28 +1,37 @@
 //! Detects and converts text as Notepad and PowerShell save it: UTF-16, byte order marks and CRLF
 //! line endings.
 
-/// The byte order mark in UTF-8.
-const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
+use std::borrow::Cow;
+
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
+
+/// Decodes `content` as its byte order mark says, and as UTF-8 if it has none. The result lacks the
+/// mark. Returns `None` if any byte is malformed.
+pub fn decode(content: &[u8]) -> Option<Cow<'_, str>> {
+    let (encoding, mark_len) = Encoding::for_bom(content).unwrap_or((UTF_8, 0));
+    encoding.decode_without_bom_handling_and_without_replacement(&content[mark_len..])
+}
 
 /// Converts text that starts with a byte order mark to UTF-8 without one. Returns `None` if
 /// `content` has no such mark, or is binary.
 pub fn to_plain_utf8(content: &[u8]) -> Option<Vec<u8>> {
-    let text = match content {
-        [0xff, 0xfe, units @ ..] => decode_utf16(units, u16::from_le_bytes)?,
-        [0xfe, 0xff, units @ ..] => decode_utf16(units, u16::from_be_bytes)?,
-        _ => content.strip_prefix(UTF8_BOM)?.to_vec(),
-    };
+    Encoding::for_bom(content)?;
+    let text = decode(content)?.into_owned().into_bytes();
     is_text(&text).then_some(text)
 }
 
-fn decode_utf16(units: &[u8], read_unit: fn([u8; 2]) -> u16) -> Option<Vec<u8>> {
-    let (units, rest) = units.as_chunks::<2>();
-    if !rest.is_empty() {
-        return None;
-    }
-    let text: Result<String, _> =
-        char::decode_utf16(units.iter().copied().map(read_unit)).collect();
-    text.ok().map(String::into_bytes)
+/// Returns the text of `content`, if that is UTF-16 without a byte order mark, and starts with ASCII.
+///
+/// Such content can also be binary: `41 00` is both `A` and the number 65. So the result may only decide
+/// on a refusal, and must never be stored.
+pub fn utf16_without_mark(content: &[u8]) -> Option<Cow<'_, str>> {
+    let encoding = match content {
+        [1..0x80, 0, ..] => UTF_16LE,
+        [0, 1..0x80, ..] => UTF_16BE,
+        _ => return None,
+    };
+    let text = encoding.decode_without_bom_handling_and_without_replacement(content)?;
+    is_text(text.as_bytes()).then_some(text)
 }
 
 /// Converts `content` to LF line endings, if all its lines end in CRLF and the text `previous` uses
@@ -91,7 +100,7 @@ mod tests {
         for text in ["", "a\r\n", "é😀\n", "{\"a\": 1}"] {
             let little = utf16_le(text);
             let big: Vec<u8> = little.chunks(2).flat_map(|unit| [unit[1], unit[0]]).collect();
-            for content in [little, big, [UTF8_BOM, text.as_bytes()].concat()] {
+            for content in [little, big, format!("\u{feff}{text}").into_bytes()] {
                 assert_eq!(
                     to_plain_utf8(&content).as_deref(),
                     Some(text.as_bytes()),

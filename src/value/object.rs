@@ -191,6 +191,8 @@ pub enum Reason {
     JsonSyntax(String),
     /// The content is neither UTF-8 nor UTF-16.
     NotText,
+    /// The content is UTF-16, but has no byte order mark.
+    NoByteOrderMark,
     /// A second document starts.
     SecondDocument,
     /// An unsupported YAML feature: anchors, tags, or keys that are not strings.
@@ -245,6 +247,9 @@ impl fmt::Display for Reason {
             Reason::Syntax(what) => write!(f, "this is not YAML: {what}"),
             Reason::JsonSyntax(what) => write!(f, "this is not JSON: {what}"),
             Reason::NotText => f.write_str("this is not text in UTF-8 or UTF-16"),
+            Reason::NoByteOrderMark => {
+                f.write_str("this is UTF-16 without a byte order mark: save it as UTF-8")
+            }
             Reason::SecondDocument => f.write_str(
                 "a second document starts here, but a key holds one: use `boltfs etcd put`",
             ),

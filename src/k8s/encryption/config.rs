@@ -13,6 +13,7 @@ use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use super::cipher::Provider;
 use super::keyring::{EncryptionKey, EncryptionKeys, ProviderConfig, ResourceConfig};
 use crate::k8s::display::read as read_object;
+use crate::value::encoding;
 use crate::value::object::{Node, ValidationError, Value};
 
 /// The flag of kube-apiserver that names its key file.
@@ -60,7 +61,7 @@ impl EncryptionKeys {
     /// # Errors
     /// The file is not a key file, or has an invalid entry.
     pub fn read(file: &[u8]) -> Result<EncryptionKeys> {
-        let text = decode_text(file).ok_or(KeyFileError::NotText)?;
+        let text = encoding::decode(file).ok_or(KeyFileError::NotText)?;
         let mut keys = EncryptionKeys::default();
         let mut syntax_error = None;
         let mut has_configuration = false;
@@ -103,25 +104,6 @@ fn with_file_line(e: KeyFileError, before: usize) -> KeyFileError {
             KeyFileError::Invalid { line, what }
         }
         e => e,
-    }
-}
-
-/// Decodes UTF-8, or UTF-16 with a byte order mark.
-fn decode_text(file: &[u8]) -> Option<String> {
-    let decode_utf16 = |read_unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = file
-            .get(2..)
-            .unwrap_or_default()
-            .chunks_exact(2)
-            .map(|pair| read_unit([pair[0], pair[1]]))
-            .collect();
-        String::from_utf16(&units).ok()
-    };
-    match file {
-        [0xff, 0xfe, ..] => decode_utf16(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => decode_utf16(u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8(rest.to_vec()).ok(),
-        _ => String::from_utf8(file.to_vec()).ok(),
     }
 }
 

@@ -107,3 +107,21 @@ data:
     let refusal = save(&latin, Some(stored)).unwrap_err();
     assert_eq!(refusal.to_string(), "line 6: this is not text in UTF-8 or UTF-16");
 }
+
+#[test]
+fn an_object_in_utf_16_needs_a_byte_order_mark() {
+    let text = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: a\n  namespace: b\n";
+    let Ok(Saved::Changed(stored)) = save(text.as_bytes(), None) else {
+        panic!("the text is no object");
+    };
+    for unit in [u16::to_le_bytes, u16::to_be_bytes] {
+        let wide = |text: &str| -> Vec<u8> { text.encode_utf16().flat_map(unit).collect() };
+        let marked = wide(&format!("\u{feff}{text}"));
+        assert_eq!(save(&marked, None), Ok(Saved::Changed(stored.clone())));
+        for old in [None, Some(&stored[..])] {
+            let refusal = save(&wide(text), old).unwrap_err();
+            assert!(refusal.to_string().contains("byte order mark"), "{refusal}");
+        }
+        assert_eq!(save(&wide("no object"), None), Ok(Saved::AsWritten));
+    }
+}

@@ -16,6 +16,46 @@ fn config_value(case: &Case, key: &str) -> Option<Vec<u8>> {
     value.map(<[u8]>::to_vec)
 }
 
+// Proves V19.
+#[test]
+fn utf_16_is_encoded_with_a_byte_order_mark_and_refused_without() {
+    let case = Case::of_program("vault");
+    case.sh_ok(
+        "k=config/latest_config
+         boltfs cat --values json db $k | sed s/one/vault-1/ >edited
+         cp db before
+         for order in LE BE; do
+             iconv -t UTF-16$order edited >saved
+             for key in $k config/new; do
+                 not boltfs put --values json db $key saved 2>msgs
+                 grep 'byte order mark' msgs
+             done
+         done
+         boltfs --values json db mnt; cp saved mnt/$k; not boltfs umount mnt; boltfs umount --discard mnt
+         cmp db before
+         iconv -t UTF-16 edited | boltfs put --values json db $k",
+    );
+    assert_eq!(config_value(&case, "latest_config").as_deref(), Some(NEW));
+}
+
+/// An application may store UTF-16 itself, and a small number looks like it.
+// Proves V19.
+#[test]
+fn utf_16_that_stands_for_no_binary_value_is_stored_as_written() {
+    Case::of_program("vault").sh_ok(
+        r#"store() {
+               boltfs put -p --values json db $1 saved
+               boltfs cat --raw db $1 | cmp - saved
+           }
+           for n in 1 2; do
+               printf '{"name":"%s"}' $n | iconv -t UTF-16LE >saved
+               store wide/a; store wide/$n
+           done
+           printf 'A\0' >saved; store numbers/short
+           printf '{\0\0\0\0\0\0\0' >saved; store numbers/long"#,
+    );
+}
+
 // Proves T37, V19, V22.
 #[test]
 #[ignore = "slow: scripts/test --all"]
