@@ -1,17 +1,54 @@
-//! Recognises JSON texts that differ only in the escapes in their strings.
+//! Parses the escapes of JSON, and recognises texts that differ only in them.
 //!
 //! Go writes `<`, `>` and `&` as `\u003c` and so on; `jq` writes them as they are. A program that
 //! reads the JSON sees no difference, but the bytes differ.
 
 use super::difference::common_prefix_len;
 
+/// An escape in a JSON string.
+pub struct Escape {
+    /// The code point. JSON allows a lone surrogate, which is no `char`.
+    pub code_point: u32,
+    /// The length of the escape in bytes. A surrogate pair counts as one escape.
+    pub len: usize,
+}
+
+/// Parses the escape at the start of `text`.
+pub fn parse(text: &[u8]) -> Option<Escape> {
+    let byte = match *text.strip_prefix(b"\\")?.first()? {
+        byte @ (b'"' | b'\\' | b'/') => byte,
+        b'b' => 0x08,
+        b'f' => 0x0c,
+        b'n' => b'\n',
+        b'r' => b'\r',
+        b't' => b'\t',
+        _ => return parse_unicode(text),
+    };
+    Some(Escape { code_point: byte.into(), len: 2 })
+}
+
+/// Parses `\uXXXX`, or a surrogate pair of two such escapes.
+fn parse_unicode(text: &[u8]) -> Option<Escape> {
+    const UNIT_LEN: usize = r"\u0000".len();
+    let unit_at = |at: usize| {
+        let digits = text.get(at..at + UNIT_LEN)?.strip_prefix(br"\u")?;
+        digits.iter().try_fold(0, |unit: u16, &digit| {
+            Some(unit << 4 | char::from(digit).to_digit(16)? as u16)
+        })
+    };
+    Some(match char::decode_utf16([0, UNIT_LEN].into_iter().map_while(unit_at)).next()? {
+        Ok(c) => Escape { code_point: c.into(), len: UNIT_LEN * c.len_utf16() },
+        Err(lone) => Escape { code_point: lone.unpaired_surrogate().into(), len: UNIT_LEN },
+    })
+}
+
 /// A unit of JSON text in which escapes are resolved.
 #[derive(PartialEq, Eq)]
 enum Unit {
-    /// A quote, or a byte outside of strings.
-    Outside(u8),
-    /// A UTF-16 code unit of a string, which is what an escape of JSON stands for.
-    Inside(u16),
+    /// A character, whether it was escaped or not.
+    CodePoint(u32),
+    /// The quote that starts or ends a string.
+    Quote,
 }
 
 /// Returns true if the JSON texts `a` and `b` differ, but only in the escapes in their strings.
@@ -33,36 +70,16 @@ pub fn are_only_difference(a: &[u8], b: &[u8]) -> bool {
     units(a).eq(units(b))
 }
 
-fn units(text: &str) -> impl Iterator<Item = Unit> {
-    let mut units = text.encode_utf16();
-    let mut in_string = false;
+fn units(mut text: &str) -> impl Iterator<Item = Unit> {
     std::iter::from_fn(move || {
-        let unit = units.next()?;
-        if unit == u16::from(b'"') {
-            in_string = !in_string;
-            return Some(Unit::Outside(b'"'));
-        }
-        if !in_string {
-            return Some(Unit::Outside(u8::try_from(unit).unwrap_or(u8::MAX)));
-        }
-        if unit != u16::from(b'\\') {
-            return Some(Unit::Inside(unit));
-        }
-        let escaped = match u8::try_from(units.next()?).ok()? {
-            b'b' => 0x08,
-            b'f' => 0x0c,
-            b'n' => 0x0a,
-            b'r' => 0x0d,
-            b't' => 0x09,
-            b'u' => {
-                let digits = [units.next()?, units.next()?, units.next()?, units.next()?];
-                String::from_utf16(&digits)
-                    .ok()
-                    .and_then(|digits| u16::from_str_radix(&digits, 16).ok())?
-            }
-            byte => u16::from(byte),
+        let c = text.chars().next()?;
+        let (unit, len) = match parse(text.as_bytes()) {
+            Some(escape) => (Unit::CodePoint(escape.code_point), escape.len),
+            None if c == '"' => (Unit::Quote, 1),
+            None => (Unit::CodePoint(c.into()), c.len_utf8()),
         };
-        Some(Unit::Inside(escaped))
+        text = &text[len..];
+        Some(unit)
     })
 }
 
@@ -92,6 +109,8 @@ mod tests {
         assert!(!check(r#"["\u003c"]"#, r#"["<",1]"#));
         assert!(!check(r#"["\\u003c"]"#, r#"["<"]"#));
         assert!(!check(r#"["\u0022,\u0022"]"#, r#"["",""]"#));
+        assert!(!check(r#"["\ud83d"]"#, r#"["\ud83e"]"#), "lone surrogates");
+        assert!(!check(r#"["\ud83d"]"#, r#"["\ufffd"]"#));
     }
 
     #[test]
