@@ -199,7 +199,8 @@ fn starts_with_text(key: &[u8], len: usize) -> bool {
 /// Returns true if `key` is a binary number, time or UUID, or starts with one.
 fn is_number(key: &[u8]) -> bool {
     match key.len() {
-        // A third of all bytes are text, so one of them says little.
+        // 95 of the 256 byte values are printable, so a number often starts with one. Only two in a
+        // row suggest text.
         4 | 8 => !starts_with_text(key, 2),
         _ if starts_with_text(key, 1) => false,
         1 | 2 | 16 => true,

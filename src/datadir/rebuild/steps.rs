@@ -247,7 +247,7 @@ impl<'a> Steps<'a> {
 // the WAL whose value a request repeats, if that request has failed or its own record is lost.
 // Such false anchors rarely fit the count of the steps, and come before all true ones. So the
 // first `DISTRUSTED` anchors are not used. Nor are the records that are known to be older than the
-// WAL (see `repair::age`).
+// WAL (see `datadir::age`).
 
 /// The number of anchors at the start of a WAL that may be false.
 const DISTRUSTED: usize = 2;
