@@ -5,13 +5,14 @@ use crate::common::case::Case;
 
 #[test]
 fn a_released_dump_restores_the_database_that_was_dumped() {
-    for version in ["0.3.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "1.0.0", "1.1.0", "1.2.0"]
+    for version in
+        ["0.3.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "1.0.0", "1.1.0", "1.2.0", "1.3.0"]
     {
         let directory = format!("{RELEASED}/{version}/dumped");
         let dumped = Case::copy_of(format!("{directory}/db").as_ref());
         let loaded = Case::new();
         loaded.sh_ok(&format!("rm db; boltfs load db '{directory}/dump.jsonl'"));
         dumped.content().assert_same(&loaded.content(), &format!("the dump of {version}"));
-        assert!(loaded.value("users", "alice").is_some());
+        assert!(loaded.value("users", "carol").is_some());
     }
 }

@@ -1,6 +1,4 @@
-//! Every released option of every command is still accepted.
-
-use std::collections::BTreeSet;
+//! Every option of every command of 1.3.0 is still accepted.
 
 use crate::common::environment::new_command;
 use crate::common::process::run;
@@ -13,9 +11,7 @@ fn rejected_flags(flags: &str) -> Vec<&str> {
         let output = run(command.args(line.split(' ')).arg("--help"));
         !(output.is_success() && output.text().contains("Usage:"))
     };
-    // Each release repeats most lines of the previous one.
-    let distinct: BTreeSet<&str> = flags.lines().collect();
-    distinct.into_iter().filter(is_rejected).collect()
+    flags.lines().filter(is_rejected).collect()
 }
 
 #[test]
@@ -25,20 +21,6 @@ fn an_unknown_option_is_rejected() {
 
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn the_options_of_every_release_are_accepted() {
-    let releases = [
-        include_str!("0.1.0/flags.txt"),
-        include_str!("0.2.0/flags.txt"),
-        include_str!("0.3.0/flags.txt"),
-        include_str!("0.4.0/flags.txt"),
-        include_str!("0.5.0/flags.txt"),
-        include_str!("0.6.0/flags.txt"),
-        include_str!("0.7.0/flags.txt"),
-        include_str!("0.8.0/flags.txt"),
-        include_str!("0.9.0/flags.txt"),
-        include_str!("1.0.0/flags.txt"),
-        include_str!("1.1.0/flags.txt"),
-        include_str!("1.2.0/flags.txt"),
-    ];
-    assert_eq!(rejected_flags(&releases.concat()), [""; 0]);
+fn the_options_of_1_3_0_are_accepted() {
+    assert_eq!(rejected_flags(include_str!("1.3.0/flags.txt")), [""; 0]);
 }

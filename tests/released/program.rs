@@ -1,12 +1,11 @@
-//! The options, JSON keys and files of the released programs keep working.
+//! The options and JSON keys of 1.3.0 keep working, and so do the files of every release.
 //!
 //! The directories named after a version hold files that this version wrote. Never regenerate them.
 //!
 //! | commit | version | directory |
 //! | --- | --- | --- |
-//! | 18bd872 | 0.1.0 | `0.1.0`: its flags, and format 1 of journals and exports |
-//! | f34a799 | 0.1.0 | `0.2.0`, which has its flags, and its format 2 of journals and exports |
-//! | 41eb179 | 0.2.0 | `0.2.0`: also JSON keys |
+//! | 18bd872 | 0.1.0 | `0.1.0`: format 1 of journals and exports |
+//! | f34a799 | 0.1.0 | `0.2.0`: format 2 of journals and exports |
 //! | c657931 | 0.3.0 | `0.3.0`: also a dump, and format 3 of exports |
 //! | 63d6d7b | 0.4.0 | `0.4.0`: its journal and export have `--values json` and an edited gob value |
 //! | 341d64d | 0.5.0 | `0.5.0`: also a dump; its journal and export (format 4) have `--values all` |
@@ -17,6 +16,7 @@
 //! | c079a46 | 1.0.0 | `1.0.0`: the same |
 //! | a8daf05 | 1.1.0 | `1.1.0`: the same |
 //! | f790b5a | 1.2.0 | `1.2.0`: the same, and a rescue copy |
+//! | d95ba11 | 1.3.0 | `1.3.0`: the same, and the only lists of flags and JSON keys |
 
 mod crashed_member;
 // Quick tier: needs bbolt.
