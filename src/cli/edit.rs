@@ -22,9 +22,6 @@ use crate::store::recovery::Adopts;
 use crate::value::editable::Values;
 
 /// Runs the editor. Returns its exit status.
-///
-/// # Errors
-/// The database or the key cannot be opened, or the editor cannot be started.
 pub fn run(args: EditorArgs, verbose: u8) -> Result<u8, Failed> {
     let EditorArgs { database, path, flags } = args;
     let status = if is_database(&database) { FAILURE_WITH_COMMAND } else { USAGE };

@@ -62,9 +62,6 @@ pub struct GenerateArgs {
 
 impl GenerateArgs {
     /// Writes the requested text to standard output. `command` is the command-line definition.
-    ///
-    /// # Errors
-    /// The output cannot be written, or the path of this program is unknown.
     pub fn run(self, mut command: Command) -> Result<u8> {
         if self.shell.is_some() && self.kind != OutputKind::Completions {
             let e = "SHELL is only valid with `completions`";

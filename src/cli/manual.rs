@@ -82,9 +82,6 @@ impl Subcommand {
 }
 
 /// Returns all pages. `boltfs` is the definition of the command line.
-///
-/// # Errors
-/// A page cannot be rendered.
 pub fn all_pages(mut boltfs: Command) -> io::Result<Vec<ManPage>> {
     let mut pages = vec![overview(boltfs.clone())?, semantics()?];
     let common = CommonOptions::collect();
@@ -96,9 +93,6 @@ pub fn all_pages(mut boltfs: Command) -> io::Result<Vec<ManPage>> {
 }
 
 /// Returns boltfs(1).
-///
-/// # Errors
-/// The page cannot be rendered.
 pub fn overview(boltfs: Command) -> io::Result<ManPage> {
     let boltfs = build_definition(boltfs);
     let mut page = ManPage::new("boltfs", 1, &summary(&boltfs))?;
@@ -114,9 +108,6 @@ pub fn overview(boltfs: Command) -> io::Result<ManPage> {
 }
 
 /// Returns boltfs-semantics(7).
-///
-/// # Errors
-/// The page cannot be rendered.
 pub fn semantics() -> io::Result<ManPage> {
     let summary = "the guarantees and limits of mounts and commands";
     let mut page = ManPage::new("boltfs-semantics", 7, summary)?;

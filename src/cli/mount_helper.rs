@@ -106,9 +106,6 @@ fn parse(helper: Helper, args: impl IntoIterator<Item = OsString>) -> Result<Req
 
 /// Translates the arguments of the mount helper to those of `boltfs`. Returns `None` for a fake
 /// mount (`-f`).
-///
-/// # Errors
-/// The command line is wrong.
 pub fn mount_args(
     args: impl IntoIterator<Item = OsString>,
 ) -> Result<Option<Vec<OsString>>, String> {
@@ -142,9 +139,6 @@ pub fn mount_args(
 }
 
 /// Returns the mount point and the unmount options from the unmount helper's arguments.
-///
-/// # Errors
-/// The command line is wrong.
 pub fn umount_request(
     args: impl IntoIterator<Item = OsString>,
 ) -> Result<(PathBuf, Unmount), String> {

@@ -15,9 +15,6 @@ pub fn run_special(_name: &OsStr, _args: &[OsString]) -> Option<u8> {
 }
 
 /// Runs a command without a mount, and refuses everything else.
-///
-/// # Errors
-/// There is no command.
 pub fn mount(cli: Cli, _args: &[OsString], _process: Process) -> Result<u8> {
     match request(&cli) {
         Some(request) => Ok(run(&request)),

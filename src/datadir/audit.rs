@@ -45,9 +45,6 @@ impl<'a> LiveKeys<'a> {
     }
 
     /// Reads the live keys of a database.
-    ///
-    /// # Errors
-    /// As [`Index::latest`].
     pub fn read(state: &'a Snapshot) -> Result<LiveKeys<'a>, IndexError> {
         let index = Index::latest(state)?;
         let keys = (0..index.len()).filter_map(|position| index.get(state, position));

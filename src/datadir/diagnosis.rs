@@ -80,9 +80,6 @@ pub struct Diagnosis {
 
 impl DirectoryFiles {
     /// Reads the WAL; an empty one if there is none.
-    ///
-    /// # Errors
-    /// As [`WalFiles::read`].
     pub fn read_wal(&self) -> Result<Wal<'_>> {
         let Some(wal) = &self.wal else {
             return Ok(Wal::default());

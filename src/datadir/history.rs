@@ -179,9 +179,6 @@ impl Unapplied {
     }
 
     /// Returns the writes that the entries request, in raft order.
-    ///
-    /// # Errors
-    /// The WAL cannot be read.
     pub fn writes(&self) -> Result<Vec<RequestedWrite<'_>>> {
         let wal = self.files.read()?.continuing(self.applied_index);
         if self.is_replayed {
@@ -217,9 +214,6 @@ impl WalHistory {
     }
 
     /// Rebuilds the history, once. Returns `None` if the WAL begins after the last compaction.
-    ///
-    /// # Errors
-    /// The WAL cannot be read, or there is no space for the rebuilt records.
     pub fn read(&self) -> Result<Option<RebuiltHistory>> {
         let mut cached = self.cached.lock();
         if let Some(cached) = &*cached {

@@ -19,9 +19,6 @@ const MAX_LEN: u64 = 16 << 20;
 
 /// Reads the keys in `files`, or else in the files that the [environment](VARIABLE) names. An
 /// OpenShift backup folder among `files` only adds keys: it does not override the environment.
-///
-/// # Errors
-/// A file cannot be read, or has no keys.
 pub fn read_keys(files: &[PathBuf]) -> Result<Arc<EncryptionKeys>> {
     let mut key_paths = Vec::new();
     let mut archives = Vec::new();
@@ -62,9 +59,6 @@ pub fn with_backup_folders(files: &[PathBuf], databases: &[&Path]) -> Vec<PathBu
 }
 
 /// Reads the keys in `files`, and those of `database` if that is a backup folder.
-///
-/// # Errors
-/// As [`read_keys`].
 pub fn read_keys_for(database: &Path, files: &[PathBuf]) -> Result<Arc<EncryptionKeys>> {
     read_keys(&with_backup_folders(files, &[database]))
 }

@@ -14,9 +14,6 @@ use crate::store::database::OpenDatabase;
 
 /// Commits the `edits` of `added` to a new copy-on-write layer over `base`, and returns the result.
 /// `file` is not written to.
-///
-/// # Errors
-/// As [`commit`], or there is no disk space for the layer.
 pub fn commit_to_layer<T>(
     file: &DbFile,
     base: &Snapshot,
@@ -31,9 +28,6 @@ pub fn commit_to_layer<T>(
 }
 
 /// Commits `edits` to `disk`, which has no name yet and is thrown away on failure.
-///
-/// # Errors
-/// As [`commit`].
 pub fn commit_to<'a>(
     disk: &'a dyn Disk,
     base: &'a Snapshot,
@@ -45,9 +39,6 @@ pub fn commit_to<'a>(
 }
 
 /// Reads the current state of a layer or a copy.
-///
-/// # Errors
-/// The file cannot be mapped or read.
 pub fn state_of(file: &DbFile) -> Result<Snapshot, CommitError> {
     let map = file.map().map_err(|e| Error::io("map the new database", e))?;
     Ok(Snapshot::open(map, OpenOptions::default())?)

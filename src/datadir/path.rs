@@ -16,17 +16,11 @@ use crate::store::database::file_type;
 
 /// Returns the canonical path of the database at `user_path`, or of the archive or backup folder
 /// that holds it.
-///
-/// # Errors
-/// There is no such regular file.
 pub fn find_file(user_path: &Path) -> Result<PathBuf> {
     find_with_advice(user_path, "check the path")
 }
 
 /// Like [`find_file`], for a mount that could create the database.
-///
-/// # Errors
-/// As [`find_file`]. The error for a missing file suggests `--create`.
 pub fn find_file_to_edit(user_path: &Path) -> Result<PathBuf> {
     find_with_advice(user_path, "check the path; --create creates an empty database")
 }

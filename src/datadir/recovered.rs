@@ -26,9 +26,6 @@ pub struct Recovered {
 
 /// Reads all of `written`, a database that is not yet in use, and verifies that it is sound and
 /// has the live keys with this `checksum`.
-///
-/// # Errors
-/// The database is damaged, or has other keys.
 pub fn read_back(
     written: &Snapshot,
     checksum: u64,
@@ -45,9 +42,6 @@ pub fn read_back(
 /// Copies the recovered state in `file` to the new file `target`, with the owner and the mode of
 /// `model`. The copy gets its name after it was read back. `checksum` is that of the audited keys;
 /// without it the copy is compared with `file`.
-///
-/// # Errors
-/// The copy cannot be written, or does not have the keys.
 pub fn save(
     file: &DbFile,
     checksum: Option<u64>,
@@ -71,9 +65,6 @@ pub fn save(
 }
 
 /// Returns the checksum of the live keys of `state`.
-///
-/// # Errors
-/// Bucket `key` cannot be read.
 fn checksum_of(state: &Snapshot) -> Result<u64, CommitError> {
     let live =
         LiveKeys::read(state).map_err(|e| Error::io("read the keys", std::io::Error::other(e)))?;

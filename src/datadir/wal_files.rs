@@ -54,9 +54,6 @@ struct SegmentFile {
 
 impl WalFiles {
     /// Maps the segments in `directory`.
-    ///
-    /// # Errors
-    /// The directory or a segment cannot be read.
     pub fn open(directory: &Path) -> Result<WalFiles> {
         WalFiles::map_segments(directory).map_err(|e| {
             let next = match e.kind() {

@@ -39,9 +39,6 @@ pub const ALL_BUCKETS: [&[u8]; 10] = [
 ];
 
 /// Returns the root bucket `name`; `None` if it is missing or is not a bucket.
-///
-/// # Errors
-/// A page on the path to the bucket is damaged.
 pub fn bucket<'a>(snapshot: &'a Snapshot, name: &[u8]) -> Result<Option<Bucket<'a>>> {
     let root = snapshot.root();
     match root.get(name)? {

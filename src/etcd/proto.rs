@@ -94,9 +94,6 @@ macro_rules! messages {
         #[allow(dead_code)] // Few messages need all three functions.
         impl<'a> $name $(<$a>)? {
             /// Parses the message. Like etcd, ignores unknown fields.
-            ///
-            /// # Errors
-            /// The protobuf is malformed, or a field has the wrong wire type.
             pub fn from_bytes(bytes: &'a [u8]) -> Result<Self, WireError> {
                 let mut message = Self::default();
                 for field in Fields::new(bytes) {

@@ -34,9 +34,6 @@ impl Revision {
     }
 
     /// Parses the result of [`to_bytes`](Self::to_bytes).
-    ///
-    /// # Errors
-    /// The length or the separator is wrong, or a number is negative.
     pub fn from_bytes(bytes: &[u8]) -> Result<Revision, KeyError> {
         let (main, rest) = bytes.split_first_chunk().ok_or(KeyError::Length(bytes.len()))?;
         let (&[separator], rest) = rest.split_first_chunk().ok_or(KeyError::Length(bytes.len()))?;

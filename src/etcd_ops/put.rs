@@ -36,9 +36,6 @@ pub struct Manifest {
 
 impl Manifest {
     /// Parses the objects in `content`. `file` names its file in messages.
-    ///
-    /// # Errors
-    /// The file has no object, or something that kube-apiserver could not decode.
     pub fn parse_all(file: &str, content: &[u8]) -> Result<Vec<Manifest>> {
         let to_failure = |why: &dyn std::fmt::Display| {
             let what = line(&format!("{file}: {why}")).into_owned();
@@ -98,10 +95,6 @@ pub struct KeyOptions<'a> {
 }
 
 /// Stages `manifests` as if each were copied to its file in a mount. `keys` decrypt the CRDs.
-///
-/// # Errors
-/// The database is not etcd's, the key of an object cannot be derived, or two objects have the same
-/// key.
 pub fn put_objects(
     store: &Store,
     manifests: Vec<Manifest>,

@@ -27,9 +27,6 @@ pub fn read(stored: &[u8]) -> Option<Node> {
 
 /// Encodes an object as CBOR if the `previous` value is CBOR, and otherwise as JSON. Members
 /// keep the order that they have in `previous`, or are sorted as Kubernetes sorts them.
-///
-/// # Errors
-/// kube-apiserver could not decode the object.
 pub fn encode(
     schema: &Schema,
     node: &Node,

@@ -50,9 +50,6 @@ pub fn write(node: &Node, form: ObjectForm) -> Vec<u8> {
 }
 
 /// Interprets `content` that was saved over `stored`, which is `None` for a new key.
-///
-/// # Errors
-/// kube-apiserver could not decode the written object.
 pub fn save(content: &[u8], stored: Option<&[u8]>) -> Result<Saved, ValidationError> {
     let prefixes = [MAGIC, ENCRYPTED, cbor::MAGIC];
     if prefixes.iter().any(|prefix| content.starts_with(prefix)) {
@@ -99,9 +96,6 @@ fn has_kind_and_version(node: &Node) -> bool {
 }
 
 /// Reads an object that is written as YAML or JSON.
-///
-/// # Errors
-/// The text is neither YAML nor JSON, or uses unsupported YAML features.
 pub fn read(text: &str) -> Result<Node, ValidationError> {
     // JSON is almost a subset of YAML, but its escapes differ, so it has its own reader.
     if !is_json(text) {

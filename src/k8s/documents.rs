@@ -5,9 +5,6 @@ use crate::value::object::{Node, Reason, ValidationError, Value, json, text_enco
 
 /// Returns the objects of YAML documents or of a sequence of JSON values. A list is replaced by its
 /// items.
-///
-/// # Errors
-/// The content is not text, or not valid YAML or JSON.
 pub fn read(content: &[u8]) -> Result<Vec<Node>, ValidationError> {
     let text = text_encoding::decode(content)?;
     let mut objects = Vec::new();

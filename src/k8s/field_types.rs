@@ -89,9 +89,6 @@ fn unless_inherited(
 }
 
 /// Checks an object that is already stored as JSON or CBOR.
-///
-/// # Errors
-/// kube-apiserver cannot decode a field.
 pub fn check_stored(schema: &Schema, object: &Node) -> Result<()> {
     check_fields(schema, Encoder::lenient(schema), object)
 }
@@ -139,9 +136,6 @@ pub fn has_checked_annotation(kind: &str, metadata: &[u8]) -> bool {
 }
 
 /// Checks the annotations of a built-in object that kube-apiserver converts to fields.
-///
-/// # Errors
-/// Such an annotation is not an integer.
 pub fn check_annotations(object: &Node) -> Result<()> {
     let kind = object.text_at(&["kind"]);
     for annotation in INTEGER_ANNOTATIONS.iter().filter(|annotation| annotation.kind == kind) {

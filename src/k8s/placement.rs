@@ -183,9 +183,6 @@ impl fmt::Display for Misplaced {
 
 /// Checks that `key` is the key of an object in the cluster with the key prefix `root`. Without the
 /// `location` of the resource, only the end of the key is checked.
-///
-/// # Errors
-/// kube-apiserver would not find the object at `key`.
 pub fn check(
     key: &str,
     root: &str,

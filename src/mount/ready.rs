@@ -42,9 +42,6 @@ const SPARE_FILES: usize = 8;
 pub const ASK: &str = "--ask";
 
 /// Reserves the file descriptors that a mount needs to shut down.
-///
-/// # Errors
-/// The limit on open files is too low.
 pub fn reserve_descriptors() -> io::Result<Vec<File>> {
     (0..SPARE_FILES).map(|_| File::open("/dev/null")).collect()
 }
@@ -53,9 +50,6 @@ pub fn reserve_descriptors() -> io::Result<Vec<File>> {
 ///
 /// The requests come from a child process. If the mount daemon sent them and then ran out of
 /// memory, it could not exit: the kernel would make it wait for its own reply.
-///
-/// # Errors
-/// The probe cannot be started, the session has ended, or a thread does not reply in time.
 pub fn probe_threads(
     barrier: &ReadyBarrier,
     mount: &Mount,

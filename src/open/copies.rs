@@ -23,9 +23,6 @@ use crate::store::copy::in_use::{self, VerifiedCopy, Writers};
 use crate::store::copy::salvaged::{self, SalvageLosses, Salvaged};
 
 /// Opens a temporary database with all that can be salvaged of the one at `path`.
-///
-/// # Errors
-/// Nothing can be salvaged.
 pub fn salvaged(path: &Path, options: &Options) -> Result<(Opened, SalvageLosses)> {
     let state = SalvageOptions { meta: options.state.meta, ..SalvageOptions::default() };
     let place = copy::temporary();
@@ -40,9 +37,6 @@ pub fn salvaged(path: &Path, options: &Options) -> Result<(Opened, SalvageLosses
 
 /// Copies the database at `path`, which may be in use, to a file that will be named `place`, with
 /// the writes of its WAL. Returns a note on these, too.
-///
-/// # Errors
-/// No consistent copy can be made, or the WAL cannot be replayed.
 pub fn snapshot(
     path: &Path,
     place: &Path,
@@ -71,9 +65,6 @@ pub fn snapshot(
 
 /// Salvages the database at `path` into a file that will be named `place`. The writes of its WAL
 /// are included if nothing else is missing, and otherwise counted as missing.
-///
-/// # Errors
-/// Nothing can be salvaged.
 pub fn salvage(
     path: &Path,
     place: &Path,

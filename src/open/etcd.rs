@@ -15,9 +15,6 @@ use crate::host::terminal::message::{Message, Note};
 use crate::host::text::quote::Quotable;
 
 /// Refuses a database that is not etcd's.
-///
-/// # Errors
-/// The database belongs to another application, or is too damaged to identify.
 pub fn verify_etcd(path: &Path, snapshot: &Snapshot) -> Result<()> {
     if is_etcd(snapshot) {
         return Ok(());
@@ -68,9 +65,6 @@ pub(super) fn warn_if_untested(database: &Snapshot) {
 }
 
 /// Refuses to write `database`, which was read from `path`, if it is of an untested release.
-///
-/// # Errors
-/// The release is untested.
 pub fn refuse_untested(path: &Path, database: &Snapshot) -> Result<()> {
     let Some(version) = untested_version(database) else {
         return Ok(());
@@ -88,9 +82,6 @@ pub fn refuse_untested(path: &Path, database: &Snapshot) -> Result<()> {
 // The index of etcd's keys, with failures that say what to do.
 
 /// Builds the index of the keys at `revision`, or at the latest revision.
-///
-/// # Errors
-/// The revision is compacted or in the future, or the records are damaged.
 pub fn build_index(snapshot: &Snapshot, revision: Option<i64>) -> Result<Index> {
     let index = match revision {
         Some(revision) => Index::at(snapshot, revision),

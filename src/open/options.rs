@@ -128,9 +128,6 @@ impl Options {
 
     /// Verifies that a new database `output` leaves its reserve to the application that has the
     /// database or data directory `user_path` open.
-    ///
-    /// # Errors
-    /// The file might take a part of the reserve.
     pub fn verify_room_for_output(&self, user_path: &Path, output: &Path) -> Result<()> {
         // The command itself reports a database that is missing, or is locked.
         match self.snapshot.as_ref().and_then(|_| find_file(user_path).ok()) {

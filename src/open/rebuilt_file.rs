@@ -53,9 +53,6 @@ pub fn directory_with_wal(file: &Path, options: &Options) -> Option<PathBuf> {
 /// Salvages the `state` of the database at `path` into an unnamed file for `place`. An etcd
 /// database that has lost records and has no WAL is rebuilt from its records. Any other database is
 /// salvaged page by page.
-///
-/// # Errors
-/// As [`salvaged::salvage`].
 pub(super) fn salvage(
     path: &Path,
     place: &Path,

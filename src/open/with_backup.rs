@@ -25,9 +25,6 @@ use crate::store::database::advice::{salvage_command, unusable};
 use crate::store::database::{self, OpenMode};
 
 /// Refuses to salvage `database` with `backup` if it is a data directory of etcd, or the file in one.
-///
-/// # Errors
-/// The refusal, which advises the repair of the directory.
 pub fn refuse_backup_for_directory(
     database: &Path,
     backup: &Path,
@@ -50,9 +47,6 @@ pub fn refuse_backup_for_directory(
 
 /// Salvages the `state` of the database at `path` into an unnamed file for `place`, and fills its holes
 /// from `backup`.
-///
-/// # Errors
-/// One of the files is etcd's, or as [`BackupFile::check`] and [`salvaged::salvage`].
 pub fn salvage_with_backup(
     path: &Path,
     place: &Path,

@@ -128,9 +128,6 @@ impl Printer {
     }
 
     /// Prints the remaining rows and the summary, if any, and flushes. Returns the exit status.
-    ///
-    /// # Errors
-    /// A write to standard output has failed.
     pub fn finish(mut self) -> Result<u8> {
         self.write_rows();
         self.write(&self.stat.summary());

@@ -68,9 +68,6 @@ pub struct RepairCommit {
 
 /// Starts the job of a repair. A journal blocks every repair but a rollback: no commit of its edits
 /// is accepted before the rollback, so they have to follow it.
-///
-/// # Errors
-/// As [`Job::start`].
 pub fn start(path: &Path, source: LockedDatabase, destination: Destination) -> Result<Job> {
     if destination.writes_database() && partial_recovery(path).is_some() {
         let progress = ProgressReporter::default();
@@ -87,9 +84,6 @@ pub fn start(path: &Path, source: LockedDatabase, destination: Destination) -> R
 
 /// Repairs the database file of `job`. For a refusal, `salvage_command` returns the command that
 /// saves the most.
-///
-/// # Errors
-/// The repair was refused or failed.
 pub fn repair(
     job: Job,
     request: &TransactionRequest,

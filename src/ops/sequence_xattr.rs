@@ -20,9 +20,6 @@ pub const SEQUENCE: &str = "user.bbolt.sequence";
 
 /// Sets the attribute. On a file system without extended attributes this does nothing; the sequence
 /// then survives a move of the directory, but not a copy.
-///
-/// # Errors
-/// `fsetxattr` fails for another reason than missing support or permission.
 pub fn write_sequence(directory: &File, number: u64) -> io::Result<()> {
     let digits = number.to_string();
     match fsetxattr(directory, SEQUENCE, digits.as_bytes(), XattrFlags::empty()) {
@@ -32,17 +29,11 @@ pub fn write_sequence(directory: &File, number: u64) -> io::Result<()> {
 }
 
 /// Sets the attribute on behalf of the user, who must learn of any failure.
-///
-/// # Errors
-/// `setxattr` fails.
 pub fn set_sequence(directory: &Path, number: u64) -> io::Result<()> {
     Ok(setxattr(directory, SEQUENCE, number.to_string().as_bytes(), XattrFlags::empty())?)
 }
 
 /// Returns the highest ID among `entries` that a bucket at `sequence` would still assign, or 0.
-///
-/// # Errors
-/// The directory cannot be read.
 pub fn highest_id_above(sequence: u64, entries: ReadDir) -> io::Result<u64> {
     let mut highest_id = 0;
     for entry in entries {
@@ -57,9 +48,6 @@ pub fn highest_id_above(sequence: u64, entries: ReadDir) -> io::Result<u64> {
 }
 
 /// Replaces the attribute, if `directory` has it.
-///
-/// # Errors
-/// `lsetxattr` fails for another reason.
 pub fn update_sequence(directory: &Path, number: u64) -> io::Result<()> {
     match lsetxattr(directory, SEQUENCE, number.to_string().as_bytes(), XattrFlags::REPLACE) {
         Ok(()) | Err(Errno::NODATA | Errno::OPNOTSUPP) => Ok(()),
@@ -68,9 +56,6 @@ pub fn update_sequence(directory: &Path, number: u64) -> io::Result<()> {
 }
 
 /// Returns the sequence of a directory, if it has the attribute.
-///
-/// # Errors
-/// The attribute cannot be read, or is not a number.
 pub fn read_sequence(directory: &Path) -> Result<Option<u64>> {
     // The longest number has 20 digits.
     let mut digits = [0; 32];

@@ -37,9 +37,6 @@ pub struct CommittedCopy {
 
 impl Output {
     /// Claims the new file `output` for a copy of the file `database`.
-    ///
-    /// # Errors
-    /// The file exists, or another command has claimed it.
     pub fn claim(output: &Path, option: NewFileOption, database: &Path) -> Result<Output> {
         let path = resolve_new(output, option, database, None)?;
         let claim = output_lock::claim(&path)?;
@@ -48,9 +45,6 @@ impl Output {
     }
 
     /// Gives the copy of `database` its name.
-    ///
-    /// # Errors
-    /// The new file cannot be written.
     pub fn publish(&self, database: &Path, verified: VerifiedCopy) -> Result<CommittedCopy> {
         let VerifiedCopy { source, new, meta, how, trailer, .. } = verified;
         let progress = ProgressReporter::shown(database);

@@ -28,9 +28,6 @@ pub struct Undone {
 }
 
 /// Returns the state before transaction `txid`. `current` is the state of the database at `path`.
-///
-/// # Errors
-/// `txid` is not the last transaction, or the file does not have an earlier state.
 pub fn state_before(path: &Path, current: &Snapshot, txid: u64) -> Result<Snapshot> {
     let shown = path.maybe_quote();
     let last = current.meta().txid;

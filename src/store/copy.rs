@@ -110,9 +110,6 @@ pub fn hash_left_out() -> [Note; 2] {
 }
 
 /// Creates a locked, empty file that [`write`](super::write::write) will name `path`.
-///
-/// # Errors
-/// The file cannot be created or locked.
 pub fn start_empty(path: &Path) -> Result<NewDatabase, CommitError> {
     locked(NewFile::start(path).map_err(cannot_create(path))?, path)
 }
@@ -136,9 +133,6 @@ fn locked(unnamed: NewFile, path: &Path) -> Result<NewDatabase, CommitError> {
 
 /// Creates a locked copy of `source`, at least `min_len` bytes long, that [`write`](super::write::write)
 /// will name `path`.
-///
-/// # Errors
-/// The copy cannot be created or locked.
 pub fn start(
     source: &DbFile,
     path: &Path,
@@ -149,9 +143,6 @@ pub fn start(
 }
 
 /// Like [`start`], but continues the `early` copy of `source` if that is usable.
-///
-/// # Errors
-/// As [`start`].
 pub fn resume(
     early: Option<EarlyCopy>,
     source: &DbFile,
@@ -276,9 +267,6 @@ impl NewDatabase {
 
     /// Turns the file into a stand-in for `source`, with its path (for messages), owner,
     /// permissions and modification time. The file never gets a name.
-    ///
-    /// # Errors
-    /// The attributes cannot be read or set.
     pub fn stand_in_for(self, source: &DbFile) -> Result<DbFile, Error> {
         let failed = |e| Error::io("give the copy the database's owner and time", e);
         self.unnamed.copy_permissions_from(source.file()).map_err(failed)?;
@@ -303,17 +291,11 @@ pub fn note_other_names(old: &File, path: &Path) -> Option<Note> {
 
 /// Creates a copy-on-write layer over the state `base` of `source`. Writes go to an unnamed file
 /// next to `source` or in the temporary directory.
-///
-/// # Errors
-/// The file cannot be created in either place.
 pub fn layer(source: &DbFile, base: &Snapshot) -> Result<Layered, CommitError> {
     in_scratch_file(source, base, |file| Layered::new(source, base, file))
 }
 
 /// Creates an unnamed file in the place that a [`layer`] over `source` would get.
-///
-/// # Errors
-/// As [`layer`].
 pub fn scratch_file(source: &DbFile, base: &Snapshot) -> Result<File, CommitError> {
     in_scratch_file(source, base, Ok)
 }
@@ -402,9 +384,6 @@ fn renew_trailer(
 }
 
 /// Copies the database in `source` to the new file `path`. Returns a note on the copy.
-///
-/// # Errors
-/// As [`unchanged`].
 pub fn back_up(source: &DbFile, path: &Path, progress: &ProgressReporter) -> failure::Result<Note> {
     unchanged(source, path, NewFileOption::Backup, progress)?;
     let shown = path.maybe_quote();
@@ -412,9 +391,6 @@ pub fn back_up(source: &DbFile, path: &Path, progress: &ProgressReporter) -> fai
 }
 
 /// Creates the file that `option` names: an unedited copy of the database in `source`.
-///
-/// # Errors
-/// The file cannot be created, or exists already.
 pub fn unchanged(
     source: &DbFile,
     path: &Path,

@@ -60,9 +60,6 @@ pub enum OpenMode {
 
 impl OpenMode {
     /// Opens the file at `path` as it is, even if it is an archive. Takes no lock.
-    ///
-    /// # Errors
-    /// Any error from `open(2)`.
     pub(super) fn open(self, path: &Path) -> io::Result<DbFile> {
         DbFile::open(path, self == OpenMode::Write)
     }
@@ -132,9 +129,6 @@ fn deleted_failure(path: &Path) -> Failure {
 
 /// Opens the database, takes its lock, and reads the state that `options` ask for. Waits at most
 /// `patience` for the lock.
-///
-/// # Errors
-/// The database cannot be opened, locked or read.
 pub fn open(
     path: &Path,
     mode: OpenMode,
@@ -147,9 +141,6 @@ pub fn open(
 }
 
 /// Opens the file and takes its lock. Waits at most `patience`.
-///
-/// # Errors
-/// The file cannot be opened or locked, or was deleted.
 pub fn lock(path: &Path, mode: OpenMode, patience: Duration) -> Result<DbFile, LockError> {
     if is_deleted(path) {
         return Err(deleted_failure(path).into());
@@ -166,9 +157,6 @@ pub fn lock(path: &Path, mode: OpenMode, patience: Duration) -> Result<DbFile, L
 }
 
 /// Like [`lock`](fn@lock) for a write, and also waits for an application whose lock is invisible.
-///
-/// # Errors
-/// The file cannot be opened or locked; or as [`openers::refuse_writer`].
 pub fn lock_unused(path: &Path, patience: Duration) -> Result<DbFile, LockError> {
     let started = Instant::now();
     loop {
@@ -183,9 +171,6 @@ pub fn lock_unused(path: &Path, patience: Duration) -> Result<DbFile, LockError>
 }
 
 /// Maps the file into memory.
-///
-/// # Errors
-/// The file system does not support `mmap`.
 pub fn map(file: &DbFile) -> Result<Map> {
     file.map().map_err(|e| {
         let what = format!("cannot map {}: {e}", file.path().maybe_quote());
@@ -214,9 +199,6 @@ pub fn read(file: &DbFile, options: OpenOptions) -> Result<Snapshot> {
 
 /// Opens the file without taking its lock. For an archive or a backup folder, opens the database
 /// that it holds.
-///
-/// # Errors
-/// The file cannot be opened; or it is an archive that cannot be unpacked, or is to be written.
 pub fn open_file(path: &Path, mode: OpenMode) -> Result<DbFile> {
     refuse_link_to_host(path)?;
     let backup = openshift::backup_in(path)?;
@@ -313,9 +295,6 @@ pub struct CreatedDatabase(DbFile);
 
 impl CreatedDatabase {
     /// Opens the database under its canonical `path`. The lock stays held.
-    ///
-    /// # Errors
-    /// The descriptor cannot be duplicated, or the file cannot be read.
     pub fn open(&self, path: &Path, options: OpenOptions) -> Result<OpenDatabase> {
         let file = self.0.file().try_clone().map_err(|e| {
             let what = format!("cannot open {}: {e}", path.maybe_quote());
@@ -335,9 +314,6 @@ impl CreatedDatabase {
 }
 
 /// Creates an empty database. After a crash the file is either complete or absent.
-///
-/// # Errors
-/// The file exists, or cannot be created.
 pub fn create(path: &Path) -> Result<CreatedDatabase> {
     let shown = path.maybe_quote();
     let cannot_create = |e: io::Error| match e.kind() {

@@ -30,9 +30,6 @@ struct State {
 
 impl<'a> DryRunDisk<'a> {
     /// Starts with the content of `file`.
-    ///
-    /// # Errors
-    /// The size of the file cannot be read.
     pub fn new(file: &'a DbFile) -> io::Result<DryRunDisk<'a>> {
         let len = file.size()?;
         let blocks = BTreeMap::new();

@@ -42,9 +42,6 @@ pub fn accept_all(_now: &Snapshot, _report: &Report) -> Result<(), String> {
 }
 
 /// Checks all of `now`, and returns the report.
-///
-/// # Errors
-/// The state is damaged, or `extra_check` rejects it.
 pub fn prove(
     now: &Snapshot,
     extra_check: &ExtraCheck<'_>,
@@ -60,9 +57,6 @@ pub fn prove(
 }
 
 /// Fails with the worst error in `report`, the check of a new state.
-///
-/// # Errors
-/// The state is damaged.
 pub fn require_sound(report: &Report) -> Result<(), Error> {
     let worst = report.findings.iter().next();
     match worst.filter(|found| found.severity() == Severity::Error) {
@@ -231,9 +225,6 @@ impl<'a> VerifyingDisk<'a> {
     }
 
     /// Verifies the state of `meta`, which is about to become visible.
-    ///
-    /// # Errors
-    /// The new state is damaged or cannot be read.
     pub fn verify(&self, meta: &Meta) -> Result<(), Error> {
         // Transactions alternate between the two meta pages.
         let slot = (meta.txid % 2) as u8;
@@ -243,9 +234,6 @@ impl<'a> VerifyingDisk<'a> {
     /// Returns the offset and [`journal::mark`] of each piece in which the state of `meta`, about
     /// to become visible, differs from the mounted one. Returns none if damage hides which pages
     /// are new.
-    ///
-    /// # Errors
-    /// The new state is damaged or cannot be read.
     pub fn new_bytes(&self, meta: &Meta) -> Result<Vec<(u64, u64)>, Error> {
         self.verify(meta)?;
         let state = self.state.lock();
@@ -299,9 +287,6 @@ impl<'a> VerifyingDisk<'a> {
 
 impl Mounted<'_> {
     /// Verifies the pages in which `now` differs from this state, after writing `written_bytes`.
-    ///
-    /// # Errors
-    /// A changed page is damaged.
     fn verify_changes(self, now: &Snapshot, written_bytes: u64) -> Result<ProtectedState, Error> {
         let Mounted { base, report } = self;
         let meta = *now.meta();

@@ -72,9 +72,6 @@ pub fn in_place<T>(
 }
 
 /// Runs `step`. Returns the description of its panic as an error, so that the user gets an outcome.
-///
-/// # Errors
-/// `step` has panicked.
 pub fn catch_panic<T>(step: impl FnOnce() -> T) -> Result<T, String> {
     catch_unwind(AssertUnwindSafe(step)).map_err(|panic| {
         let message = panic_message::of(&*panic);

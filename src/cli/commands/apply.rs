@@ -42,9 +42,6 @@ pub struct ApplyArgs {
 
 impl ApplyArgs {
     /// Commits the changes and prints the report. Returns the exit status.
-    ///
-    /// # Errors
-    /// As [`run_apply`].
     pub fn run(self) -> Result<u8> {
         let request = ApplyRequest {
             destination: self.edit.destination(),

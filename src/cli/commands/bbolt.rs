@@ -58,9 +58,6 @@ pub struct KeysArgs {
 
 impl KeysArgs {
     /// Prints the keys of the bucket. Returns the exit status.
-    ///
-    /// # Errors
-    /// The bucket does not exist or is damaged, or a write to standard output fails.
     pub fn run(self) -> Result<u8> {
         let store = self.snapshot.source(&self.source).open_to_read()?;
         let vfs = store.vfs();
@@ -115,9 +112,6 @@ const OPERANDS_HELP: &str =
 
 impl GetArgs {
     /// Prints the value. Returns the exit status.
-    ///
-    /// # Errors
-    /// The key does not exist or is damaged, or a write to standard output fails.
     pub fn run(self) -> Result<u8, Failed> {
         if self.cat.paths.len() == 1 && self.format.is_none() && self.parse_format.is_none() {
             return Ok(self.cat.run()?);

@@ -93,9 +93,6 @@ impl ReadArgs {
     }
 
     /// Opens `source`. Also returns the root of the tree with the selected form of values.
-    ///
-    /// # Errors
-    /// The database cannot be opened.
     pub fn open(&self, source: &DatabaseSource) -> Result<(Store, PathEntry)> {
         let store = source.open_to_read()?;
         let root = if self.decoded { decoded_root(&store)? } else { root(&store)? };
@@ -110,9 +107,6 @@ impl CatArgs {
     }
 
     /// Prints the values in order. Returns the exit status: 1 if any could not be printed.
-    ///
-    /// # Errors
-    /// The database cannot be opened, or a write to standard output fails.
     pub fn run(self) -> Result<u8> {
         let source = self.read.source(&self.paths, Below::Nothing, self.force);
         let (store, root) = self.read.open(&source)?;
@@ -310,9 +304,6 @@ impl Cat<'_> {
     }
 
     /// Returns the entry that shows the binary value of `entry` as text.
-    ///
-    /// # Errors
-    /// The value cannot be read or decoded, or the user has asked for raw values.
     fn decode_for_terminal(&self, entry: &PathEntry) -> Result<PathEntry> {
         let (store, vfs) = (self.store, self.vfs);
         let to_failure = |e| vfs_failure(store, &entry.display_path(), &e);

@@ -29,9 +29,6 @@ pub struct CommitArgs {
 
 impl CommitArgs {
     /// Asks the mount daemon to commit, and prints its report. Returns the exit status.
-    ///
-    /// # Errors
-    /// No database is mounted there, or the mount daemon cannot be reached.
     pub fn run(self) -> Result<u8> {
         let request = ControlRequest::Commit(self.policy.policy());
         mounted::send_request(&self.point, request).map(reported)

@@ -26,9 +26,6 @@ pub struct CreateArgs {
 
 impl CreateArgs {
     /// Creates the database.
-    ///
-    /// # Errors
-    /// The file exists or cannot be created, or a journal has edits for an earlier file of its name.
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
         let shown = self.file.maybe_quote();

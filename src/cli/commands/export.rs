@@ -46,9 +46,6 @@ pub struct ExportArgs {
 
 impl ExportArgs {
     /// Exports the database and prints a summary. Returns the exit status.
-    ///
-    /// # Errors
-    /// As [`export_to`].
     pub fn run(self) -> Result<u8> {
         let mut source = self.snapshot.source(&self.source);
         source.view.keys_only = self.etcd;

@@ -72,10 +72,6 @@ pub struct RedactArgs {
 
 impl RedactArgs {
     /// Creates the copy, and prints how many values were replaced.
-    ///
-    /// # Errors
-    /// The database cannot be read, a path matches nothing, there is nothing to redact, or the copy
-    /// cannot be written.
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
         let request = RedactRequest {

@@ -24,9 +24,6 @@ pub struct StatusArgs {
 
 impl StatusArgs {
     /// Prints the status. Returns the exit status.
-    ///
-    /// # Errors
-    /// No database is mounted there, or the mount daemon cannot be reached.
     pub fn run(self) -> Result<u8> {
         match &self.point {
             Some(point) if status::is_exported(point) => {

@@ -14,9 +14,6 @@ macro_rules! commands {
 
         impl $name {
             /// Runs the command. Returns its exit status.
-            ///
-            /// # Errors
-            /// The command failed or was incomplete.
             pub fn run(self) -> Result<u8, crate::cli::exit::Failed> {
                 use crate::cli::exit::Failed;
                 match self {

@@ -46,9 +46,6 @@ pub struct TreeArgs {
 
 impl TreeArgs {
     /// Draws or lists each operand. Returns the exit status.
-    ///
-    /// # Errors
-    /// The database cannot be opened, or a write to standard output fails.
     pub fn run(self) -> Result<u8> {
         if !io::stdout().is_terminal() || self.list.shapes_lines() {
             return LsArgs::recursive(self.list).run();

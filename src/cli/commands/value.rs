@@ -38,9 +38,6 @@ pub struct ValueArgs {
 
 impl ValueArgs {
     /// Prints the bytes. Returns the exit status.
-    ///
-    /// # Errors
-    /// The number does not fit, or standard output is a terminal.
     pub fn run(self) -> Result<u8> {
         let bits = match self.int {
             Some(number) => self.bits_of(number)?,

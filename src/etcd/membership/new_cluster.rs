@@ -58,10 +58,6 @@ pub enum ClusterError {
 impl NewCluster {
     /// Creates a cluster from member names and peer URLs. `own_name` names the local member. Member
     /// IDs derive from the peer URLs and the cluster `token`.
-    ///
-    /// # Errors
-    /// `own_name` is not a member, a member has no peer URL, or two members have the same peer
-    /// URLs.
     pub fn new(
         members: Vec<(String, Vec<String>)>,
         own_name: &str,

@@ -60,9 +60,6 @@ pub enum CompactError {
 }
 
 /// Plans a compaction at `revision`, by default the current one.
-///
-/// # Errors
-/// Bucket `key` is missing or damaged, or the revision is compacted or in the future.
 pub fn plan(snapshot: &Snapshot, revision: Option<i64>) -> Result<CompactionPlan, CompactError> {
     let current_revision = last_revision(snapshot).map_err(CompactError::Edit)?;
     let revision = revision.unwrap_or(current_revision);

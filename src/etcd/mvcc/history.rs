@@ -127,9 +127,6 @@ struct Link {
 
 impl<'a> ChangeList<'a> {
     /// Reads bucket `key`.
-    ///
-    /// # Errors
-    /// The bucket cannot be reached.
     pub fn read(
         snapshot: &'a Snapshot,
         keys: &'a EncryptionKeys,

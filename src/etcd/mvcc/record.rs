@@ -82,9 +82,6 @@ pub enum RecordError {
 
 impl<'a> Record<'a> {
     /// Parses an element of bucket `key`.
-    ///
-    /// # Errors
-    /// The element is a bucket, or its key or value is malformed.
     pub fn read(element: &crate::bolt::Element<'a>) -> Result<Record<'a>, RecordError> {
         if element.is_bucket() {
             return Err(RecordError::Bucket);

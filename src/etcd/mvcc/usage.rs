@@ -89,9 +89,6 @@ struct Records {
 }
 
 /// Counts the records of the keys that start with `prefix`. Each list has at most `limit` keys.
-///
-/// # Errors
-/// Bucket `key` cannot be reached.
 pub fn usage(snapshot: &Snapshot, prefix: &[u8], limit: usize) -> Result<Usage> {
     let mut usage = Usage::default();
     // Keys are identified by a hash, because they are scattered over the file.

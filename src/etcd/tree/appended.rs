@@ -128,9 +128,6 @@ impl Appended for AppendedRecords {
 /// key. Values are encrypted where kube-apiserver would encrypt them. `earlier` is the result of
 /// the mount's previous commit. With `bump`, the first commit skips that many revisions and
 /// schedules a compaction.
-///
-/// # Errors
-/// A value cannot be encrypted, the end of bucket `key` is damaged, or the revision would overflow.
 pub fn append<'a>(
     snapshot: &'a Snapshot,
     index: &Index,
@@ -172,9 +169,6 @@ pub fn append<'a>(
 
 /// Returns the bytes to store for `text` at `key`. The stored ciphertext is reused if it has the
 /// same plaintext.
-///
-/// # Errors
-/// The value cannot be encrypted as kube-apiserver would encrypt it.
 fn value_to_store<'a>(
     snapshot: &'a Snapshot,
     index: &Index,

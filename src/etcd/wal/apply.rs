@@ -102,9 +102,6 @@ impl<'a> Applier<'a> {
 
     /// Executes the request of the entry `index`, without checking permissions. Changes of the
     /// auth store are left to [`apply`](Self::apply).
-    ///
-    /// # Errors
-    /// The request is not supported.
     fn perform(&mut self, index: u64, request: Request<'a>) -> Result<(), ReplayError> {
         if self.alarms.refuses(&request) {
             self.refused += 1;
@@ -305,9 +302,6 @@ pub enum ReplayError {
 
 impl<'a> Applier<'a> {
     /// Applies an entry, unless etcd refuses it.
-    ///
-    /// # Errors
-    /// The entry cannot be parsed or is not supported.
     pub fn apply(&mut self, entry: &RaftEntry<'a>) -> Result<(), ReplayError> {
         let data = match entry.content {
             EntryData::Request(data) => data,

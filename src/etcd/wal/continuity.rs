@@ -98,9 +98,6 @@ impl fmt::Display for Mismatch {
 
 /// Checks that `wal` continues `base`. `index` is the latest index of `base`. A gap between the two
 /// is left to the replay, which reports it.
-///
-/// # Errors
-/// The WAL belongs to another history.
 pub fn check(base: &Snapshot, index: &Index, wal: &Wal<'_>) -> Result<Continuity, Mismatch> {
     let cluster = Cluster::read(base);
     let applied = cluster.consistent_index.unwrap_or(0);

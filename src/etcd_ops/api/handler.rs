@@ -343,9 +343,6 @@ struct Table {
 impl ListResponse {
     /// Prepares the response for the objects at `positions`, in `version` of their resource.
     /// `table_version` is the apiVersion of the `Table`, if the client asks for one.
-    ///
-    /// # Errors
-    /// A parameter of `query` is invalid.
     pub fn new(
         objects: &Arc<Objects>,
         entry: &Arc<ServedResource>,

@@ -44,9 +44,6 @@ pub struct HttpServer {
 
 impl HttpServer {
     /// Listens on a port that the kernel chooses.
-    ///
-    /// # Errors
-    /// There is no loopback interface, or no free port.
     pub fn bind() -> io::Result<HttpServer> {
         let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
         let listener = runtime.block_on(TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))?;
@@ -54,9 +51,6 @@ impl HttpServer {
     }
 
     /// Returns the address of the socket.
-    ///
-    /// # Errors
-    /// getsockname(2) failed.
     pub fn address(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
     }

@@ -29,9 +29,6 @@ pub struct Password(String);
 
 impl Password {
     /// Creates a secret from the kernel's random source.
-    ///
-    /// # Errors
-    /// `/dev/urandom` cannot be read.
     pub fn new() -> io::Result<Password> {
         let mut bytes = [0; 32];
         File::open("/dev/urandom")?.read_exact(&mut bytes)?;
@@ -59,9 +56,6 @@ pub struct PrivateDirectory(PathBuf);
 
 impl PrivateDirectory {
     /// Creates the directory in `parent`, under a random name.
-    ///
-    /// # Errors
-    /// Any I/O error.
     pub fn create(parent: &Path) -> io::Result<PrivateDirectory> {
         private_dir::create(parent, "boltfs-shell-").map(PrivateDirectory)
     }
@@ -72,9 +66,6 @@ impl PrivateDirectory {
     }
 
     /// Creates a file with mode 0600, and returns its path.
-    ///
-    /// # Errors
-    /// Any I/O error.
     pub fn write(&self, name: &str, content: &str) -> io::Result<PathBuf> {
         let path = self.0.join(name);
         let mut options = OpenOptions::new();

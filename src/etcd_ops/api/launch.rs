@@ -71,9 +71,6 @@ pub struct Launch {
 impl Launch {
     /// Prepares `command`, or the user's shell if it is empty. `directory` has the kubeconfig, and
     /// gets the startup files.
-    ///
-    /// # Errors
-    /// A file cannot be written.
     pub fn prepare(command: &[OsString], directory: &PrivateDirectory) -> io::Result<Launch> {
         let shell = env::var_os("SHELL")
             .filter(|shell| !shell.is_empty())

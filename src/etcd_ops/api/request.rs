@@ -68,9 +68,6 @@ impl Query {
     }
 
     /// Returns a numeric parameter, or `None` if it is absent.
-    ///
-    /// # Errors
-    /// The parameter is not a number of this type.
     pub fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, Status> {
         let text = self.text(name);
         if text.is_empty() {
@@ -82,9 +79,6 @@ impl Query {
 }
 
 /// Returns the apiVersion of the `Table` that the client prefers, or `None` for plain objects.
-///
-/// # Errors
-/// The client accepts neither in JSON.
 pub fn table_version(accept: &str) -> Result<Option<&'static str>, Status> {
     for media_range in accept.split(',') {
         let mut parts = media_range.split(';').map(str::trim);

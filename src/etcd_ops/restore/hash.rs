@@ -30,9 +30,6 @@ pub(super) struct HashCheck<'a> {
 
 impl HashCheck<'_> {
     /// Waits for the verdict.
-    ///
-    /// # Errors
-    /// The hash is wrong.
     pub fn wait(&self, progress: &ProgressReporter) -> Result<()> {
         self.own_progress.shown_in(progress, || self.verdict().clone())
     }

@@ -19,9 +19,6 @@ pub(super) struct CreatedDirectory(Vec<PathBuf>);
 
 impl CreatedDirectory {
     /// Creates the directory around `member` if there is none, with the owner of `source`.
-    ///
-    /// # Errors
-    /// The directory cannot be created.
     pub fn for_member(member: &Path, source: &RestoreSource) -> Result<CreatedDirectory> {
         let Some(directory) = member.parent().filter(|directory| !directory.exists()) else {
             return Ok(CreatedDirectory(Vec::new()));

@@ -29,9 +29,6 @@ pub struct SalvagedDirectory {
 
 /// Saves the recovered state. Returns `None` unless the database of `request` is that of a damaged
 /// data directory, and the request selects no state of the file.
-///
-/// # Errors
-/// The directory cannot be read, or the new file or the report cannot be written.
 pub fn salvage_directory(
     request: &SalvageRequest,
     options: &open::Options,
@@ -100,9 +97,6 @@ fn report_on(recovered: &Recovered, database: &Path, output: &Path) -> Value {
 }
 
 /// Saves the recovered state that a reader was given as the new file `target`.
-///
-/// # Errors
-/// The copy cannot be written, or differs from the state.
 pub fn save_opened(opened: &Opened, target: &Path) -> Result<()> {
     let model = opened.original.as_ref().unwrap_or(&opened.file);
     save(&opened.file, None, model, target, &ProgressReporter::shown(target))

@@ -7,9 +7,6 @@ use super::target::Target;
 use crate::etcd::cluster::selector::ResourceSelector;
 
 /// Resolves `name`, which is a key, `KIND/NAME`, or a directory of keys, in this order.
-///
-/// # Errors
-/// The history has no such key, or `name` does not identify one object.
 pub fn resolve(
     history: &History<'_>,
     deletions: &Deletions<'_>,

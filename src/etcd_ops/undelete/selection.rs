@@ -24,9 +24,6 @@ struct Step {
 
 impl<'a> Planner<'_, 'a> {
     /// Undoes the incident in which a deletion began at `revision`.
-    ///
-    /// # Errors
-    /// There is no such incident, or a value cannot be decrypted.
     pub fn add_incident(&mut self, revision: i64) -> Result<(), PlanError> {
         let incidents = self.incidents;
         let deletions = &incidents.deletions.all;
@@ -64,9 +61,6 @@ impl<'a> Planner<'_, 'a> {
     }
 
     /// Undoes the last deletion of `target`, or brings it back as it was at `revision`.
-    ///
-    /// # Errors
-    /// There is nothing to undo, or a value cannot be decrypted.
     pub fn add_target(&mut self, target: Target, revision: Option<i64>) -> Result<(), PlanError> {
         if let Some(revision) = revision {
             return self.add_target_at(target, &DeletionStart::after(revision));

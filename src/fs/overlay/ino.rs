@@ -53,9 +53,6 @@ impl TooManyDirectories {
 }
 
 /// Returns the next slot of a table with `len` slots.
-///
-/// # Errors
-/// [`TooManyDirectories`].
 pub fn next_slot(len: usize) -> bolt::Result<u32> {
     let slot = u32::try_from(len).ok().filter(|&slot| slot < MAX_SLOTS);
     slot.ok_or_else(|| bolt::Error::other(TooManyDirectories))

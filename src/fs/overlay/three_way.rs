@@ -69,9 +69,6 @@ pub enum MergeOutcome {
 }
 
 /// Merges one change. `holds` is called only for the comparisons that the decision needs.
-///
-/// # Errors
-/// The error of `holds`.
 pub fn decide<E>(
     change: MergeChange,
     mut holds: impl FnMut(MergeFact) -> Result<bool, E>,

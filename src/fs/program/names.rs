@@ -96,9 +96,6 @@ pub enum KeySegment {
 }
 
 /// Decodes a file name. `is_first` is true for the first segment of a path, also below `%noslash`.
-///
-/// # Errors
-/// The name is too long, or is not the canonical name of a segment.
 pub fn decode(name: &[u8], is_first: bool, style: NameStyle) -> Result<Name, NameError> {
     if name.len() > MAX_NAME {
         return Err(NameError::TooLong);
@@ -156,9 +153,6 @@ pub fn path(key: &[u8], kind: KeyKind) -> Vec<u8> {
 }
 
 /// Returns the key of a file path in the default style.
-///
-/// # Errors
-/// No key has this path.
 pub fn key(path: &[u8]) -> Result<Vec<u8>, NameError> {
     let mut key = vec![b'/'];
     let mut is_first = true;

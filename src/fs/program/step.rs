@@ -134,9 +134,6 @@ pub fn whole_name_into(out: &mut Vec<u8>, step: &[u8], level: TreeLevel, style: 
 /// Returns the steps that `name` can stand for in a directory at `level`: at most one to a
 /// directory and one to a key. A truncated name yields no step: only a search of the entries finds
 /// it.
-///
-/// # Errors
-/// The name is not a valid file name at this level.
 pub fn of_name(name: &[u8], level: TreeLevel, style: NameStyle) -> Result<Vec<Vec<u8>>, NameError> {
     let decoded = names::decode(name, level.is_first(), style).or_else(|e| {
         match escape_temporary_name(name) {

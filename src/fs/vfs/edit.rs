@@ -217,9 +217,6 @@ pub(super) fn is_displaced(e: &bolt::Error) -> bool {
 impl Vfs {
     /// Verifies that an edit at `key` of `dir` can be committed. Returns true if the base has the
     /// key.
-    ///
-    /// # Errors
-    /// Damage that would prevent the commit.
     pub(super) fn verify_edit(&self, staged: &Staged, dir: Ino, key: &[u8]) -> Result<bool> {
         match self.element_for_edit(staged, dir, key)? {
             // The root of a key tree, whose offset is its inode number, is not a stored bucket.
@@ -251,9 +248,6 @@ impl Vfs {
     /// Like [`verify_edit`](Self::verify_edit), where `ino` is the base node at `key`. Damage can
     /// put a node where a lookup finds nothing, or another node. An edit would then go to another
     /// page and leave the listed node unchanged.
-    ///
-    /// # Errors
-    /// See [`verify_edit`](Self::verify_edit).
     fn verify_edit_of(&self, staged: &Staged, dir: Ino, key: &[u8], ino: Ino) -> Result<bool> {
         let found = self.element_for_edit(staged, dir, key)?;
         match ino.element() {
@@ -266,9 +260,6 @@ impl Vfs {
     }
 
     /// Returns the nodes to copy up, from the root down, before anything changes in `dir`.
-    ///
-    /// # Errors
-    /// Damage that would prevent the commit.
     pub(super) fn copy_ups_for_dir(&self, staged: &Staged, dir: Ino) -> Result<Vec<CopyUp>> {
         let mut copy_ups = Vec::new();
         let mut at = dir;
@@ -286,9 +277,6 @@ impl Vfs {
 
     /// Like [`copy_ups_for_dir`](Self::copy_ups_for_dir), including the node `ino` itself. An
     /// unlinked node needs no copy-up, since writes to it are not stored.
-    ///
-    /// # Errors
-    /// See [`copy_ups_for_dir`](Self::copy_ups_for_dir).
     pub(super) fn copy_ups_for_node(&self, staged: &Staged, ino: Ino) -> Result<Vec<CopyUp>> {
         let tree = self.merged(staged);
         let Some((dir, key)) = tree.place(ino) else {

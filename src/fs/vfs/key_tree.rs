@@ -124,9 +124,6 @@ impl Vfs {
     }
 
     /// Opens the key tree in the mount and in `.boltfs/base`, if necessary. Can take a second.
-    ///
-    /// # Errors
-    /// The database has no key tree, or the tree cannot be opened.
     pub fn open_keys(&self) -> std::result::Result<(), OpenTreeError> {
         self.program().ok_or(OpenTreeError::NoSuchTree)?;
         let tree = TREE.as_bytes();
@@ -257,9 +254,6 @@ pub(super) struct Alias {
 
 impl Vfs {
     /// Returns the file that a new file at `key` of `dir` would replace.
-    ///
-    /// # Errors
-    /// Damage that would prevent its removal.
     pub(super) fn alias(&self, staged: &Staged, dir: Ino, key: &[u8]) -> Result<Option<Alias>> {
         if !dir.is_in_key_tree() {
             return Ok(None);

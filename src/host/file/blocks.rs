@@ -9,9 +9,6 @@ use rustix::fs::SeekFrom;
 use rustix::io::Errno;
 
 /// Returns the next range of `file` in `offset..limit` that is not a hole (`SEEK_DATA`).
-///
-/// # Errors
-/// Any I/O error.
 pub fn next_data(file: &File, offset: u64, limit: u64) -> io::Result<Option<Range<u64>>> {
     if offset >= limit {
         return Ok(None);
@@ -37,9 +34,6 @@ pub(super) fn copy_range(mut from: &File, mut to: &File, start: u64, end: u64) -
 }
 
 /// Opens `file` again, for reads that bypass the page cache. They must be aligned to 4 KiB.
-///
-/// # Errors
-/// The file cannot be opened.
 #[cfg(target_os = "linux")]
 pub fn open_uncached(file: &File) -> io::Result<File> {
     use rustix::fs::{Advice, OFlags, fadvise, fcntl_getfl, fcntl_setfl};
@@ -52,9 +46,6 @@ pub fn open_uncached(file: &File) -> io::Result<File> {
 }
 
 /// Only Linux has `O_DIRECT`.
-///
-/// # Errors
-/// The file cannot be opened.
 #[cfg(not(target_os = "linux"))]
 pub fn open_uncached(file: &File) -> io::Result<File> {
     reopen(file)

@@ -31,9 +31,6 @@ pub trait Lockable {
     /// Returns the open file.
     fn file(&self) -> &File;
     /// Takes the lock if it is free, exclusive or shared as the file was opened.
-    ///
-    /// # Errors
-    /// Any I/O error.
     fn try_lock(&self) -> io::Result<bool>;
 }
 

@@ -61,9 +61,6 @@ pub struct OwnerLost {
 
 impl NewFile {
     /// Creates a file, with mode 0600, that will be named `destination`.
-    ///
-    /// # Errors
-    /// Any I/O error.
     pub fn start(destination: &Path) -> io::Result<NewFile> {
         let (file, hidden) = match create_unnamed(parent_directory(destination))? {
             Some(file) => (file, None),
@@ -77,9 +74,6 @@ impl NewFile {
 
     /// Creates an unnamed file in `directory`, for a destination that [`for_path`](Self::for_path)
     /// sets later. Returns `None` if the file system has no unnamed files.
-    ///
-    /// # Errors
-    /// Any I/O error.
     pub fn start_unnamed(directory: &Path) -> io::Result<Option<NewFile>> {
         Ok(create_unnamed(directory)?.map(|file| NewFile {
             file,
@@ -102,9 +96,6 @@ impl NewFile {
 
     /// Copies the content of `source`, by reflink where possible. Holes stay holes. `on_progress`
     /// gets the number of bytes copied, and the total.
-    ///
-    /// # Errors
-    /// Any I/O error.
     pub fn fill(&self, source: &File, on_progress: &mut dyn FnMut(u64, u64)) -> io::Result<()> {
         if share_blocks(&self.file, source) {
             return Ok(());
@@ -116,9 +107,6 @@ impl NewFile {
 
     /// Runs `write`, which writes about `len` bytes to the file and reports its progress. The disk
     /// writes one part while the next is copied, so the last sync has little to do.
-    ///
-    /// # Errors
-    /// A sync has failed.
     pub fn while_syncing<T>(
         &self,
         len: u64,
@@ -151,9 +139,6 @@ impl NewFile {
     }
 
     /// As [`fill`](Self::fill), for one range of bytes.
-    ///
-    /// # Errors
-    /// Any I/O error.
     pub fn take(
         &self,
         source: &File,
@@ -172,9 +157,6 @@ impl NewFile {
 
     /// Copies owner, group, mode and ACL from `model`, as far as this user may. The file never
     /// becomes readable for more users than `model` is.
-    ///
-    /// # Errors
-    /// Any I/O error.
     pub fn copy_permissions_from(&self, model: &File) -> io::Result<()> {
         let model_stat = model.metadata()?;
         let mut mode = model_stat.mode() & 0o777;

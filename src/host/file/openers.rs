@@ -65,9 +65,6 @@ pub fn find_writer(file: &File, path: &Path) -> Option<u32> {
 
 /// Returns true if `link`, a path in `/proc`, leads to the file or directory at `path`, through any
 /// file system. The caller has compared their names.
-///
-/// # Errors
-/// One of the two cannot be examined.
 pub fn leads_to(link: &Path, path: &Path) -> io::Result<bool> {
     let (before, theirs, after) = (fs::metadata(path)?, fs::metadata(link)?, fs::metadata(path)?);
     if theirs.dev() != before.dev() && space::is_on_overlay(link) {
@@ -91,9 +88,6 @@ fn leads_through_fuse(link: &Path, path: &Path) -> bool {
 
 /// Refuses a write to the locked `file`, at `path`, if an application uses it all the same.
 /// <!-- R181 -->
-///
-/// # Errors
-/// [`find_writer`] finds a process.
 pub fn refuse_writer(file: &File, path: &Path) -> Result<()> {
     let Some(pid) = find_writer(file, path) else {
         return Ok(());

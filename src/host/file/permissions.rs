@@ -21,9 +21,6 @@ const GROUP: u16 = 0x04;
 const NAMED_GROUP: u16 = 0x08;
 
 /// Returns the mode of `file`, without the permissions that its ACL denies.
-///
-/// # Errors
-/// Any I/O error.
 pub fn mode(file: &File) -> io::Result<u32> {
     let mode = file.metadata()?.mode();
     match xattr::read(file, POSIX_ACL) {

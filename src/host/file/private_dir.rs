@@ -12,9 +12,6 @@ use super::resolve;
 ///
 /// The caller removes the directory. A [`tempfile::TempDir`] would delete recursively, also after
 /// a panic: the keys below a mount point, or edits that are not committed.
-///
-/// # Errors
-/// As `mkdir(2)`.
 pub fn create(parent: &Path, prefix: &str) -> io::Result<PathBuf> {
     // An empty TMPDIR means the working directory.
     let parent = resolve::absolute(&parent.join("."))?;

@@ -44,17 +44,11 @@ fn over_placeholder(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 /// Exchanges two entries in one step. Returns `false` if the file system cannot do that.
-///
-/// # Errors
-/// Any I/O error.
 pub fn try_exchange(one: &Path, other: &Path) -> io::Result<bool> {
     try_rename(one, other, RenameFlags::EXCHANGE)
 }
 
 /// Tests whether the file system could exchange `directory` for another one.
-///
-/// # Errors
-/// No directory can be created next to `directory`; any I/O error.
 pub fn can_exchange(directory: &Path) -> io::Result<bool> {
     if space::is_native(directory) {
         // Only a sandbox can be in the way. This call changes nothing, and asks no file system.

@@ -57,9 +57,6 @@ pub fn write(file: &File, name: &str, value: &[u8]) -> Result<(), Errno> {
 }
 
 /// Removes an attribute, if it is there.
-///
-/// # Errors
-/// Any I/O error.
 pub fn remove(file: &File, name: &str) -> Result<(), Errno> {
     match rustix::fs::fremovexattr(file, name) {
         Err(e) if e == ABSENT || is_unsupported(e) => Ok(()),

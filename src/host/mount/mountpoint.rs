@@ -105,9 +105,6 @@ impl MountPoint {
 
     /// Locks the directory against other boltfs processes until the result is dropped. Two
     /// concurrent mounts would cover each other.
-    ///
-    /// # Errors
-    /// Another process has just mounted here.
     pub fn lock_for_mounting(&self) -> Result<Option<File>> {
         // A user who may not read the directory goes without the lock.
         let directory = File::open(self.handle()).ok();
@@ -123,9 +120,6 @@ impl MountPoint {
     }
 
     /// Returns the current path, which differs if the directory was moved.
-    ///
-    /// # Errors
-    /// `/proc` cannot be read.
     pub fn path_now(&self) -> io::Result<PathBuf> {
         fs::read_link(self.handle())
     }
@@ -158,9 +152,6 @@ pub struct TempMountPoint(PathBuf);
 
 impl TempMountPoint {
     /// Creates an empty directory with mode 0700.
-    ///
-    /// # Errors
-    /// The directory cannot be created.
     pub fn new() -> Result<TempMountPoint> {
         let parent = std::env::temp_dir();
         private_dir::create(&parent, "boltfs-").map(TempMountPoint).map_err(|e| {

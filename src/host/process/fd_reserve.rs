@@ -31,9 +31,6 @@ pub struct Lent<'a> {
 
 impl Reserve {
     /// Reserves the descriptors, and verifies that a few more can be opened.
-    ///
-    /// # Errors
-    /// The limit of open files is too low.
     pub fn new() -> io::Result<Reserve> {
         let mut state = State::default();
         state.fill(UNMOUNT_FDS + EDIT_FDS)?;

@@ -8,9 +8,6 @@ pub enum Frozen {}
 
 impl Frozen {
     /// Fails.
-    ///
-    /// # Errors
-    /// Always.
     pub fn new(_pids: &[u32], _limit: Duration) -> io::Result<Frozen> {
         Err(io::Error::other("boltfs can do that only on Linux"))
     }

@@ -77,9 +77,6 @@ pub fn survive_limits() {
 
 impl Blocked {
     /// Calls `on_signal` for each signal, on a thread of its own.
-    ///
-    /// # Errors
-    /// No thread can be started.
     pub fn wait_each(self, on_signal: impl Fn(Signal) + Send + 'static) -> io::Result<()> {
         std::thread::Builder::new().name(WAITING_THREAD.to_owned()).spawn(move || {
             while let Ok(signal) = self.0.wait() {
@@ -101,9 +98,6 @@ pub struct Arrivals {
 #[cfg(mounts)]
 impl Arrivals {
     /// Starts to watch the `blocked` signals.
-    ///
-    /// # Errors
-    /// No file descriptor is left.
     pub fn of(blocked: Blocked) -> io::Result<Arc<Arrivals>> {
         let pending = SignalFd::with_flags(&blocked.0, SfdFlags::SFD_CLOEXEC)?;
         Ok(Arc::new(Arrivals { pending, has_any: AtomicBool::new(false) }))
@@ -119,9 +113,6 @@ impl Arrivals {
     }
 
     /// Calls `on_signal` for each signal, on a thread of its own.
-    ///
-    /// # Errors
-    /// No thread can be started.
     pub fn wait_each(
         self: Arc<Self>,
         on_signal: impl Fn(Signal) + Send + 'static,
@@ -158,9 +149,6 @@ struct Listener {
 
 impl Interrupt {
     /// Blocks the terminating signals as [`block`] does, and records them from now on.
-    ///
-    /// # Errors
-    /// No thread can be started.
     pub fn listen() -> io::Result<Interrupt> {
         let interrupt = Interrupt::default();
         let shared = interrupt.clone();

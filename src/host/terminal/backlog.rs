@@ -118,9 +118,6 @@ impl Write for QueuedStdout {
 }
 
 /// Waits until the queued output is written.
-///
-/// # Errors
-/// A write has failed.
 pub fn finish() -> io::Result<()> {
     drain_to(0).check()
 }

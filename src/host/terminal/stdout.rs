@@ -9,18 +9,12 @@ use crate::host::failure::{Failure, Result};
 use crate::host::text::visible::visible;
 
 /// Prints `text`, made safe for a terminal.
-///
-/// # Errors
-/// As [`printed`].
 pub fn print(text: &str) -> Result<()> {
     write(&visible(text))
 }
 
 /// Prints a message that is the answer of a command, such as the verdict of `check`. The outcome has
 /// no prefix and no label.
-///
-/// # Errors
-/// As [`printed`].
 pub fn print_report(message: &Message) -> Result<()> {
     write(&Style::of(&io::stdout()).render(None, message))
 }
@@ -34,18 +28,12 @@ fn write(text: &str) -> Result<()> {
 }
 
 /// Waits until the consumer has taken the [queued output](backlog).
-///
-/// # Errors
-/// As [`printed`].
 pub fn finish() -> Result<()> {
     printed(backlog::finish())
 }
 
 /// Converts the result of writing to standard output, up to the last flush. A closed pipe, as after
 /// `head`, is not an error.
-///
-/// # Errors
-/// The output is incomplete, as on a full disk.
 pub fn printed(written: io::Result<()>) -> Result<()> {
     match written {
         Err(e) if e.kind() != io::ErrorKind::BrokenPipe => Err(Failure::new(

@@ -41,9 +41,6 @@ pub enum FieldSelectorError {
 
 impl FieldSelector {
     /// Parses a selector for objects of this kind. An empty one matches every object.
-    ///
-    /// # Errors
-    /// The text is not a field selector, or names a field that a built-in kind does not have.
     pub fn parse(
         text: &str,
         api_version: &str,
@@ -203,9 +200,6 @@ pub struct LabelSelectorError {
 
 impl LabelSelector {
     /// Parses a selector. An empty one matches every object.
-    ///
-    /// # Errors
-    /// The text is not a label selector.
     pub fn parse(text: &str) -> Result<LabelSelector, LabelSelectorError> {
         let mut parser = Parser { rest: text.trim() };
         let mut requirements = Vec::new();

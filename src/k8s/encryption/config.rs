@@ -57,9 +57,6 @@ fn invalid<T>(node: &Node, what: impl Into<String>) -> Result<T> {
 
 impl EncryptionKeys {
     /// Reads the keys from a key file.
-    ///
-    /// # Errors
-    /// The file is not a key file, or has an invalid entry.
     pub fn read(file: &[u8]) -> Result<EncryptionKeys> {
         let text = encoding::decode(file).ok_or(KeyFileError::NotText)?;
         let mut keys = EncryptionKeys::default();

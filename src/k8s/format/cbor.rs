@@ -24,9 +24,6 @@ pub enum CborError {
 }
 
 /// Decodes a stored value. Map members are sorted by name.
-///
-/// # Errors
-/// The value is not CBOR as kube-apiserver writes it.
 pub fn read(stored: &[u8]) -> Result<Node, CborError> {
     let rest = stored.strip_prefix(MAGIC).ok_or(CborError::Broken)?;
     let mut reader = CborReader { rest, is_representable: true };
@@ -153,9 +150,6 @@ fn format_float(number: f64) -> String {
 }
 
 /// Encodes an object for storage.
-///
-/// # Errors
-/// A number does not fit into 64 bits.
 pub fn write(node: &Node) -> Result<Vec<u8>, ValidationError> {
     let mut out = MAGIC.to_vec();
     put_node(&mut out, node, &FieldPath::Object)?;

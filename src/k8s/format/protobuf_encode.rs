@@ -57,9 +57,6 @@ impl<'t> Encoder<'t> {
     }
 
     /// Encodes a message. `ignored` names members that do not belong to the message.
-    ///
-    /// # Errors
-    /// A field is unknown, or its value is invalid for its type.
     pub fn encode_message(
         &self,
         id: MessageId,

@@ -16,9 +16,6 @@ const MERGE_KEY: &str = "<<";
 /// Parses a single YAML document.
 ///
 /// Typographic quotes are refused, and so is a merge that repeats an earlier key. <!-- K28 -->
-///
-/// # Errors
-/// The text is not valid YAML, has several documents, or uses an unsupported feature.
 pub fn read(text: &str) -> Result<Node, ValidationError> {
     let mut reader = YamlReader::new(text);
     loop {
@@ -38,9 +35,6 @@ pub fn read(text: &str) -> Result<Node, ValidationError> {
 }
 
 /// Parses a stream of YAML documents, and omits the empty ones.
-///
-/// # Errors
-/// The text is not valid YAML, or uses an unsupported feature.
 pub fn read_all(text: &str) -> Result<Vec<Node>, ValidationError> {
     let mut reader = YamlReader::new(text);
     let mut documents = Vec::new();

@@ -53,9 +53,6 @@ const NAME_HASH_LEN: usize = 16;
 pub type Nonce = [u8; SECRET_LEN];
 
 /// Returns a nonce from the kernel's random source.
-///
-/// # Errors
-/// getrandom(2) failed.
 pub fn nonce() -> io::Result<Nonce> {
     let mut bytes = [0; SECRET_LEN];
     match getrandom(&mut bytes, GetRandomFlags::empty())? {
@@ -84,9 +81,6 @@ pub struct Secret([u8; SECRET_LEN]);
 
 impl Secret {
     /// Generates the secret of a new mount.
-    ///
-    /// # Errors
-    /// The kernel has no random numbers.
     pub fn new() -> io::Result<Secret> {
         nonce().map(Secret)
     }
@@ -97,9 +91,6 @@ impl Secret {
     }
 
     /// Returns the address of the daemon's socket.
-    ///
-    /// # Errors
-    /// The name is too long, which it never is.
     pub fn address(&self) -> io::Result<SocketAddr> {
         let hash = self.mac(&[b"boltfs name"]);
         let name = hex::encode(hash.get(..NAME_HASH_LEN).unwrap_or_default());
@@ -161,9 +152,6 @@ pub enum Unreachable {
 ///
 /// A helper process sends the request: if the daemon is stopped, the requester cannot even be
 /// killed until the daemon resumes.
-///
-/// # Errors
-/// The mount does not answer, or not with a secret.
 pub fn learn(mount: &Mount, timeout: Option<Duration>) -> Result<Secret, Unreachable> {
     // In a process group of its own: a Ctrl-Z must not stop it while it has the mount open.
     let mut child = Command::new("/proc/self/exe")

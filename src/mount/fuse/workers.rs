@@ -57,9 +57,6 @@ enum Notice {
 
 impl Workers {
     /// Starts the threads.
-    ///
-    /// # Errors
-    /// A thread cannot be started.
     pub fn start(vfs: &Arc<Vfs>, device: Arc<OwnedFd>) -> io::Result<Workers> {
         let stale_files = Arc::<Mutex<Vec<Ino>>>::default();
         let run_job = |vfs: &Vfs, job: Job, _: &Receiver<Job>| guarded(vfs, || job(vfs));

@@ -29,9 +29,6 @@ use crate::store::Store;
 /// Prints the `selected` differences between the old and the new store, which were opened with
 /// [`stored_view`]. If both have a key tree, its keys and objects are compared in place of its
 /// records. Returns the exit status.
-///
-/// # Errors
-/// A database cannot be read.
 pub fn print_differences(
     stores: [&Store; 2],
     view: &ViewOptions,

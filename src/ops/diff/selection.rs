@@ -39,9 +39,6 @@ impl SelectedPaths {
     }
 
     /// Resolves `operands` in the old and in the new database, as any command does.
-    ///
-    /// # Errors
-    /// An operand selects nothing in either database, or a bucket on its path is damaged.
     pub fn in_databases(stores: [&Store; 2], operands: &[OsString]) -> Result<SelectedPaths> {
         if operands.is_empty() {
             return Ok(SelectedPaths::everything());
@@ -68,9 +65,6 @@ impl SelectedPaths {
 
     /// Resolves `operands` in the `staged` tree of `store`, and in its last commit. Wildcards are
     /// ordinary characters.
-    ///
-    /// # Errors
-    /// Neither tree has an operand, or a bucket on its path is damaged.
     pub fn in_pending(
         store: &Store,
         staged: &StagedSnapshot,

@@ -65,9 +65,6 @@ pub struct Diff<W> {
 
 impl<W: Write> Diff<W> {
     /// Writes a change with its old and its new value.
-    ///
-    /// # Errors
-    /// A write to `out` fails.
     pub fn write_change(
         &mut self,
         change: &ShownChange,

@@ -95,9 +95,6 @@ pub fn report_text_among_numbers(operand: &Operand<'_>, reading: &Reading) {
 
 /// Refuses to take a whole bucket for an operand that also spells one entry of it, as `comments//`
 /// spells the bucket `/`.
-///
-/// # Errors
-/// The operand has both meanings.
 pub fn refuse_parent_of_twin(operand: &Operand<'_>) -> Result<()> {
     let Some(path) = reading_in_buckets(operand).filter(|it| it.missing().is_empty()) else {
         return Ok(());

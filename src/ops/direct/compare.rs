@@ -100,9 +100,6 @@ pub fn for_each_candidate(
 
 /// Pairs the old and the new entries of one bucket, and calls `each` in the order of `ls`. A key
 /// and a bucket of the same name are not a pair; the old one comes first.
-///
-/// # Errors
-/// `each` fails.
 pub fn for_each_pair(
     [old, new]: [&Vfs; 2],
     [olds, news]: [Vec<PathEntry>; 2],

@@ -16,9 +16,6 @@ use crate::store::Store;
 use crate::value::name::{NameStyle, Parent};
 
 /// Returns the last bucket on the way to `typed` that exists, and the rest of `typed` after it.
-///
-/// # Errors
-/// The root bucket is damaged.
 pub fn nearest_bucket(store: &Store, typed: &OsStr) -> Result<(PathEntry, Vec<u8>)> {
     let mut bucket = root(store)?;
     let path = resolve_etcd_key(store, typed);

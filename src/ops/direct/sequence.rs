@@ -11,9 +11,6 @@ use crate::store::Store;
 use crate::value::ids;
 
 /// Returns the sequence of `bucket`.
-///
-/// # Errors
-/// The entry is a key, the root, or damaged.
 pub fn get(store: &Store, bucket: &PathEntry) -> Result<u64> {
     let path = bucket.display_path();
     let sequence = store.vfs().sequence(bucket.attr.ino);
@@ -61,9 +58,6 @@ fn refuse_reuse(store: &Store, bucket: &PathEntry, old_sequence: u64, number: u6
 }
 
 /// Refuses a new sequence `number` for the bucket at `path`, which has used IDs up to `highest_id`.
-///
-/// # Errors
-/// `number` is below `highest_id`.
 pub fn refuse_below(path: &str, highest_id: u64, number: u64) -> Result<()> {
     if highest_id <= number {
         return Ok(());

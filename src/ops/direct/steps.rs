@@ -27,18 +27,12 @@ use crate::ops::sequence_xattr::SEQUENCE;
 use crate::store::Store;
 
 /// Creates the bucket at `path`.
-///
-/// # Errors
-/// The VFS refuses the edit.
 pub fn make_bucket_at(store: &Store, path: &Path) -> Result<()> {
     let (dir, name) = parent_and_name(store, path)?;
     make_bucket(&store.vfs(), dir, name).map(drop).map_err(|e| edit_failure(store, path, &e))
 }
 
 /// Sets the sequence of the bucket at `path`.
-///
-/// # Errors
-/// The VFS refuses the edit.
 pub fn set_sequence_at(store: &Store, path: &Path, number: u64) -> Result<()> {
     let ino = find_existing(store, path)?.attr.ino;
     let digits = number.to_string();
@@ -47,9 +41,6 @@ pub fn set_sequence_at(store: &Store, path: &Path, number: u64) -> Result<()> {
 }
 
 /// Moves a bucket to the unused path `to`.
-///
-/// # Errors
-/// The VFS refuses the edit.
 pub fn move_bucket(store: &Store, from: &Path, to: &Path) -> Result<()> {
     let entry = find_existing(store, from)?;
     let (dir, name) = parent_and_name(store, to)?;
@@ -59,9 +50,6 @@ pub fn move_bucket(store: &Store, from: &Path, to: &Path) -> Result<()> {
 
 /// Moves a bucket to a temporary name in the root, and returns that name. The search for an unused
 /// name starts at `number`.
-///
-/// # Errors
-/// The VFS refuses the edit.
 pub fn set_aside(store: &Store, bucket: &Path, mut number: usize) -> Result<String> {
     loop {
         let name = format!("boltfs-moved-{number}");
@@ -77,17 +65,11 @@ fn find_existing(store: &Store, path: &Path) -> Result<PathEntry> {
 }
 
 /// Reads a file of an exported directory, and stages its content at `path`.
-///
-/// # Errors
-/// The file cannot be read, or the VFS refuses the edit.
 pub fn store_file(store: &Store, path: &Path, file: &Path) -> Result<()> {
     store_at(store, path, Arc::new(read_file(file)?.into()))
 }
 
 /// Stages `value` as the content of the file at `path`.
-///
-/// # Errors
-/// The VFS refuses the edit.
 pub fn store_at(store: &Store, path: &Path, value: Arc<Content>) -> Result<()> {
     let (dir, name) = parent_and_name(store, path)?;
     store_value(&store.vfs(), dir, name, value).map_err(|e| edit_failure(store, path, &e))
@@ -109,9 +91,6 @@ fn parent_and_name<'p>(store: &Store, path: &'p Path) -> Result<(Ino, &'p [u8])>
 }
 
 /// Creates a bucket as a mount would.
-///
-/// # Errors
-/// As [`Vfs::mkdir`].
 pub fn make_bucket(vfs: &Vfs, dir: Ino, name: &[u8]) -> vfs::Result<vfs::Attr> {
     let options = vfs.options();
     vfs.mkdir(dir, name, options.dir_mode.into(), options.uid, options.gid)
@@ -119,9 +98,6 @@ pub fn make_bucket(vfs: &Vfs, dir: Ino, name: &[u8]) -> vfs::Result<vfs::Attr> {
 
 /// Stores a value as a mount would, in a new or an existing key. The bytes are shared with every
 /// other store that has staged them.
-///
-/// # Errors
-/// As [`Vfs::create`] and [`Vfs::fill`].
 pub fn store_value(vfs: &Vfs, dir: Ino, name: &[u8], value: Arc<Content>) -> vfs::Result<()> {
     let ino = match vfs.lookup(dir, name) {
         Ok(attr) => {
@@ -202,9 +178,6 @@ pub fn remove_all(store: &Store, entry: PathEntry) -> vfs::Result<()> {
 
 /// Opens a file of an exported directory by its canonical path. Symbolic links are not followed:
 /// root may apply a directory in which another user can replace a subdirectory by a link.
-///
-/// # Errors
-/// The file cannot be opened, or its path contains a link.
 pub fn open_without_symlinks(path: &Path) -> Result<File> {
     let flags = OFlags::NOFOLLOW | OFlags::CLOEXEC;
     #[cfg(target_os = "linux")]
@@ -234,9 +207,6 @@ fn read_file(path: &Path) -> Result<Vec<u8>> {
 }
 
 /// Reads a value into a buffer of the exact size. Of a pipe, reads at most one byte more than the limit.
-///
-/// # Errors
-/// The file is longer than the limit, or the read or the allocation fails.
 pub fn read_all(file: File) -> io::Result<Vec<u8>> {
     let mut len = file.metadata()?.len();
     // Standard input may be a file that was read in part.

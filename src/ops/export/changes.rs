@@ -75,9 +75,6 @@ impl ExportChange {
     }
 
     /// Returns the entry that `vfs` has at the place of this change.
-    ///
-    /// # Errors
-    /// A bucket on the path is damaged.
     pub fn entry_in(&self, vfs: &Vfs) -> vfs::Result<Option<PathEntry>> {
         match &self.etcd_key {
             Some(key) => Ok(etcd_key::find_live(vfs, key)),
@@ -107,9 +104,6 @@ impl ExportChange {
 
 /// Lists the changes that `scan` has staged in the base copy. A bucket precedes its entries, and a
 /// deletion precedes the entry that takes its place.
-///
-/// # Errors
-/// The base copy is damaged.
 pub fn list(exported: &ExportedDir, scan: &ScanResult) -> Result<Vec<ExportChange>> {
     let mut changes = Vec::new();
     let mut add = |change: Change<'_>| changes.push(ExportChange::new(&change, scan));
@@ -119,9 +113,6 @@ pub fn list(exported: &ExportedDir, scan: &ScanResult) -> Result<Vec<ExportChang
 }
 
 /// Stages the `changes` of `exported` in `store`, and nothing else.
-///
-/// # Errors
-/// The VFS refuses an edit.
 pub fn stage(
     changes: &[ExportChange],
     exported: &ExportedDir,

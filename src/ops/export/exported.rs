@@ -36,9 +36,6 @@ pub struct ExportedDir {
 
 impl ExportedDir {
     /// Opens `directory` to show its changes.
-    ///
-    /// # Errors
-    /// `boltfs export` has not created the directory.
     pub fn open(directory: &Path, opener: Opener) -> Result<ExportedDir> {
         let exported = ExportedDir::open_with(
             directory,
@@ -62,9 +59,6 @@ impl ExportedDir {
 
     /// Opens `directory` to apply it. `mode` is that of the base copy. Waits at most `wait` for a
     /// concurrent apply.
-    ///
-    /// # Errors
-    /// As [`ExportedDir::open`], or another user has exported the directory.
     pub fn open_to_apply(
         directory: &Path,
         opener: Opener,
@@ -119,9 +113,6 @@ impl ExportedDir {
     }
 
     /// Stages the changes of the directory in the base copy.
-    ///
-    /// # Errors
-    /// The directory cannot be read, or contains something that a database cannot hold.
     pub fn stage(&self) -> Result<ScanResult> {
         let txid = self.base.vfs().snapshot().meta().txid;
         let stamps = StatCache::read(&self.metadata_dir, txid);
@@ -131,17 +122,11 @@ impl ExportedDir {
     }
 
     /// Returns the exported content, without the staged changes.
-    ///
-    /// # Errors
-    /// etcd's keys cannot be read.
     pub fn exported_view(&self) -> Result<Vfs> {
         self.view_of(self.base.vfs().snapshot().clone())
     }
 
     /// Returns a `state` of the base copy, with the view options of the export.
-    ///
-    /// # Errors
-    /// etcd's keys cannot be read.
     pub fn view_of(&self, state: Snapshot) -> Result<Vfs> {
         let vfs = Vfs::new(state, self.base.vfs().options().clone());
         if self.origin.view.keys_only {

@@ -19,9 +19,6 @@ use crate::host::text::quote::Quotable;
 use crate::ops::direct::path::path_components;
 
 /// Returns a warning for each empty bucket that `changes` delete, if Git manages the directory.
-///
-/// # Errors
-/// The exported content cannot be read.
 pub fn lost_bucket_warnings(
     exported: &ExportedDir,
     changes: &[ExportChange],

@@ -107,9 +107,6 @@ impl<'a> Merge<'a> {
     }
 
     /// Lists the changes inside the exported buckets in the database.
-    ///
-    /// # Errors
-    /// The database or the base copy is damaged.
     pub fn changed_in_database(&self) -> Result<Vec<TheirChange>> {
         let mut changed = Vec::new();
         let buckets = &self.exported.origin.buckets;
@@ -134,9 +131,6 @@ impl<'a> Merge<'a> {
 
     /// Returns the database's changes that the files lack, and so will still lack after the commit.
     /// `changed` is the result of [`changed_in_database`](Self::changed_in_database).
-    ///
-    /// # Errors
-    /// The database or the base copy is damaged.
     pub fn missing_in_files(&self, mut changed: Vec<TheirChange>) -> Result<Vec<TheirChange>> {
         let to_failure = |e| vfs_failure(self.store, "the changes", &e);
         if !self.exported.origin.buckets.is_empty() {
@@ -187,9 +181,6 @@ impl<'a> Merge<'a> {
     }
 
     /// Returns true if the database already has all changes of the directory.
-    ///
-    /// # Errors
-    /// The database or the base copy is damaged.
     pub fn is_already_applied(&self) -> Result<bool> {
         let (ours, theirs) = (self.exported.base.vfs(), self.store.vfs());
         let agree = |pair: [Option<PathEntry>; 2]| {
@@ -213,9 +204,6 @@ impl<'a> Merge<'a> {
 
     /// Returns the paths that were changed in the directory, and where the database matches neither
     /// the export nor the directory.
-    ///
-    /// # Errors
-    /// The database or the base copy is damaged.
     pub fn conflicts(&self, policy: CommitPolicy) -> Result<Vec<PathConflict>> {
         let ours = self.exported.base.vfs();
         let changes = self.changes;
@@ -289,9 +277,6 @@ impl<'a> Merge<'a> {
 
     /// Returns the paths where the database differs from the directory, and either an interrupted
     /// apply or another program may have changed it.
-    ///
-    /// # Errors
-    /// The database or the base copy is damaged.
     pub fn doubtful_paths(&self) -> Result<Vec<String>> {
         let mut doubtful = Vec::new();
         for path in &self.exported.doubtful_paths {

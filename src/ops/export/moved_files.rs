@@ -40,9 +40,6 @@ impl MovedFiles {
     }
 
     /// Stages the stored bytes for each moved file in `store`.
-    ///
-    /// # Errors
-    /// The VFS refuses the edit.
     pub fn restore_values(&self, store: &Store) -> Result<()> {
         if self.targets.is_empty() {
             return Ok(());

@@ -35,9 +35,6 @@ pub struct ScanResult {
 }
 
 /// Stages the changes of `directory` in `store`, which is its base copy.
-///
-/// # Errors
-/// The directory cannot be read, or contains something that a database cannot hold.
 pub fn stage(store: &Store, directory: &Path, stamps: &StatCache) -> Result<ScanResult> {
     let mut scanner = Scanner {
         store,

@@ -103,9 +103,6 @@ impl StatCache {
 
     /// Writes the cache for transaction `txid` of the base copy. Waits until a later change of any
     /// file is certain to get a newer ctime.
-    ///
-    /// # Errors
-    /// The cache cannot be written.
     pub fn write(&self, metadata_dir: &MetadataDir, txid: u64) -> io::Result<()> {
         write_buckets(&self.buckets, metadata_dir, txid, txid)?;
         let mut out = BufWriter::new(metadata_dir.create(FILES)?);
@@ -175,9 +172,6 @@ fn buckets_at(file: &Value, txid: u64) -> Option<&Value> {
 
 /// Atomically records [`StatCache::buckets`] for transaction `new_txid` of the base copy. The
 /// record for transaction `old_txid` is kept.
-///
-/// # Errors
-/// The file cannot be written.
 pub fn write_buckets(
     buckets: &Buckets,
     metadata_dir: &MetadataDir,

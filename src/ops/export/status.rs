@@ -43,9 +43,6 @@ pub fn export_advice(directory: &Path) -> Option<Vec<Note>> {
 }
 
 /// Prints the changes in an exported `directory`, as text or as JSON. Returns the exit status.
-///
-/// # Errors
-/// As [`run_apply`](super::apply::run_apply).
 pub fn run_status(directory: &Path, opener: Opener, as_json: bool) -> Result<u8> {
     let exported = ExportedDir::open(directory, opener)?;
     exported.stage()?;
@@ -90,9 +87,6 @@ pub fn run_status(directory: &Path, opener: Opener, as_json: bool) -> Result<u8>
 }
 
 /// Prints the changes in an exported `directory` for `boltfs diff`. Returns the exit status.
-///
-/// # Errors
-/// As [`run_status`], or a path of `request` does not exist.
 pub fn run_diff(directory: &Path, opener: Opener, request: &PendingRequest) -> Result<u8> {
     let exported = ExportedDir::open(directory, opener)?;
     exported.stage()?;

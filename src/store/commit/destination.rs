@@ -44,9 +44,6 @@ impl Destination {
 
     /// Returns the same destination with canonical paths. `point` is the mount point, if the
     /// database will be mounted.
-    ///
-    /// # Errors
-    /// A file cannot be created at its path; see [`resolve_new`].
     pub fn resolve(&self, database: &Path, point: Option<&Path>) -> Result<Destination> {
         let resolve_backup = |backup: &Option<PathBuf>| match backup {
             Some(path) => resolve_new(path, NewFileOption::Backup, database, point).map(Some),
@@ -90,10 +87,6 @@ impl Destination {
 
 /// Returns the canonical path of the new file that `option` names. `point` is the mount point, if
 /// the database will be mounted.
-///
-/// # Errors
-/// The file exists already or would be inside the mount, or its directory is missing or not
-/// writable.
 pub fn resolve_new(
     user_path: &Path,
     option: NewFileOption,

@@ -43,9 +43,6 @@ pub fn set_holder_lookup(lookup: HolderLookup) {
 
 /// Claims `path`, whose directory must exist. Returns `None` if abstract sockets are unavailable;
 /// the mount then continues without a claim.
-///
-/// # Errors
-/// Another mount has claimed the path.
 pub fn claim(path: &Path) -> Result<Option<OutputLock>> {
     for _ in 0..ATTEMPTS {
         match socket_name(path).and_then(|name| UnixListener::bind_addr(&name)) {

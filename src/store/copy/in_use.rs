@@ -163,9 +163,6 @@ fn verify(
 }
 
 /// Makes a temporary copy of the database at `path` that has at least the `selection`.
-///
-/// # Errors
-/// The database is unreadable, commits come too fast, or the copy does not fit or cannot be written.
 pub fn open_copy(path: &Path, selection: &Selection, limits: &CopyLimits) -> Result<TemporaryCopy> {
     let place = copy::temporary();
     let everything = Selection::everything();

@@ -36,9 +36,6 @@ impl CopyLimits {
 
     /// Verifies that the new file `output` fits beside the reserve and the temporary copy, if it
     /// gets as large as the database at `path`.
-    ///
-    /// # Errors
-    /// The file might take a part of the reserve.
     pub fn verify_room_for_output(&self, path: &Path, output: &Path) -> Result<()> {
         let room = self.reserve(path).room_for(output);
         if !room.has_reserve() {

@@ -538,10 +538,6 @@ static LAST_UNPACKED: Mutex<Option<(LastWrite, File)>> = Mutex::new(None);
 
 /// Unpacks the database in `archive`, which was opened at `path`, to an unnamed file with mode
 /// 0600. The member is recognized by its content, whatever its name.
-///
-/// # Errors
-/// The archive is truncated or corrupted, has no database or several, has a data directory, or
-/// exceeds the size limit or the space of the temporary directory.
 pub fn unpack(archive: &File, format: ArchiveFormat, path: &Path) -> Result<File> {
     let stamp = LastWrite::of(archive);
     let cached =

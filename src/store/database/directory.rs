@@ -8,9 +8,6 @@ use crate::host::failure::{Failure, FailureKind};
 use crate::host::text::quote::Quotable;
 
 /// Verifies that the user may create files in `directory`.
-///
-/// # Errors
-/// As [`verify_access`].
 pub fn verify_writable(directory: &Path) -> Result<(), &'static str> {
     verify_access(directory, Access::WRITE_OK | Access::EXEC_OK)
 }

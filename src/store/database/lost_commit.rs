@@ -21,9 +21,6 @@ const CHECKSUM_OFFSET: usize = 56;
 /// Refuses to write to the database at `path` if that could destroy a commit newer than `base`.
 /// `crate::open` calls this for every command that rewrites a file, and `Store` before its first
 /// commit.
-///
-/// # Errors
-/// The other meta page is damaged, and may have been the newer one.
 pub fn refuse_overwriting(path: &Path, base: &Snapshot) -> Result<()> {
     let salvage = CommandLine::on("salvage", path).placeholder("OUT");
     let give_up = Note::step("give up that commit by adding --force");
@@ -32,9 +29,6 @@ pub fn refuse_overwriting(path: &Path, base: &Snapshot) -> Result<()> {
 
 /// Like [`refuse_overwriting`], for a mount. The mount holds the lock that `salvage` needs, so the
 /// advice is to salvage a copy.
-///
-/// # Errors
-/// The other meta page is damaged, and may have been the newer one.
 pub fn refuse_overwriting_mounted(path: &Path, base: &Snapshot, point: &str) -> Result<()> {
     let salvage = CommandLine::new("salvage").placeholder("COPY").placeholder("OUT");
     let save = Note::step(SAVE_FIRST).run(format!("cp {} COPY && {salvage}", path.maybe_quote()));

@@ -32,9 +32,6 @@ pub fn watch(file: &File, path: &Path) {
 }
 
 /// Runs `read` on the file at `path`, and records its read error.
-///
-/// # Errors
-/// The file cannot be opened, or `read` fails.
 pub fn read_with<T>(path: &Path, read: impl FnOnce(&File) -> io::Result<T>) -> io::Result<T> {
     let file = File::open(path)?;
     read(&file).inspect_err(|e| {
@@ -44,9 +41,6 @@ pub fn read_with<T>(path: &Path, read: impl FnOnce(&File) -> io::Result<T>) -> i
 }
 
 /// Reads the whole file at `path`, and records its read error.
-///
-/// # Errors
-/// Any I/O error.
 pub fn read_file(path: &Path) -> io::Result<Vec<u8>> {
     read_with(path, |mut file| {
         let mut bytes = Vec::new();
@@ -89,9 +83,6 @@ pub fn take() -> Vec<PathBuf> {
 
 /// Refuses the backup at `path` if the disk has failed to read a part of its `state`. Call this after
 /// the check of the backup, and after its last use. The command then ends with the next step.
-///
-/// # Errors
-/// The backup has had a read error.
 pub fn verify_backup(path: &Path, state: &Snapshot) -> Result<()> {
     if !state.map().has_read_error() {
         return Ok(());

@@ -44,9 +44,6 @@ type Files<'a> = HashMap<(u64, Vec<u8>), Edits<'a>>;
 
 /// Writes the last content of each file that `journal` has edited into the new directory `to`,
 /// under its path in the mount. `keyring` decrypts the content written to a tree of keys.
-///
-/// # Errors
-/// `to` exists, a file cannot be written, or the keys do not decrypt its content.
 pub fn save(
     journal: JournalReader<'_>,
     keyring: Option<&dyn Keyring>,

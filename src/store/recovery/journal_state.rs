@@ -167,9 +167,6 @@ fn has_state(metas: &Metas, txid: u64, checksum: u64) -> bool {
 }
 
 /// Opens a file with the name of a journal for reading, whoever owns it.
-///
-/// # Errors
-/// The file cannot be opened, or is not a regular file.
 pub fn open_to_read(path: &Path) -> io::Result<File> {
     let file = fs::OpenOptions::new()
         .read(true)

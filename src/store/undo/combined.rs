@@ -77,9 +77,6 @@ pub struct CombinedUndo<'a> {
 
 impl<'a> CombinedUndo<'a> {
     /// Starts from the state `base` of `file`, which is never written.
-    ///
-    /// # Errors
-    /// The layer cannot be created.
     pub fn start(file: &'a DbFile, base: &'a Snapshot) -> Result<CombinedUndo<'a>> {
         let layer = Unsynced(copy::layer(file, base)?);
         let state = last_state(&layer)?;
@@ -96,9 +93,6 @@ impl<'a> CombinedUndo<'a> {
     }
 
     /// Applies `plan`, which was made for [`state`](Self::state).
-    ///
-    /// # Errors
-    /// The layer cannot be written, or the record or the database cannot be read.
     pub fn apply(&mut self, plan: &UndoPlan) -> Result<()> {
         let options = CommitOptions { abandon_freelist: true, ..CommitOptions::default() };
         writer::commit(&self.layer, &self.state, None, plan.changes(), &options)?;
@@ -109,9 +103,6 @@ impl<'a> CombinedUndo<'a> {
 
     /// Returns the plan that leads from the database to the last state, as the undo of
     /// `transactions`.
-    ///
-    /// # Errors
-    /// The differences cannot be read, or cannot be stored in a temporary record.
     pub fn finish(self, transactions: RangeInclusive<u64>) -> Result<UndoPlan> {
         let mut file = copy::scratch_file(self.file, self.base)?;
         let mut writer =

@@ -265,9 +265,6 @@ impl UndoPlan {
     }
 
     /// Calls `each` with the changes that the undo makes, as a mount lists its pending changes.
-    ///
-    /// # Errors
-    /// The database or the record can no longer be read.
     pub fn for_each_change(
         &self,
         view: &ViewOptions,

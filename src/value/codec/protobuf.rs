@@ -139,9 +139,6 @@ impl<'a> Iterator for Fields<'a> {
 
 impl<'a> Field<'a> {
     /// Returns the content of a field of type int, uint, bool or enum.
-    ///
-    /// # Errors
-    /// The field has another wire type.
     pub fn varint(&self) -> Result<u64, WireError> {
         match self.payload {
             Payload::Varint(number) => Ok(number),
@@ -150,17 +147,11 @@ impl<'a> Field<'a> {
     }
 
     /// Returns the content of an int64 field, which protobuf stores as its two's complement.
-    ///
-    /// # Errors
-    /// The field has another wire type.
     pub fn signed(&self) -> Result<i64, WireError> {
         self.varint().map(u64::cast_signed)
     }
 
     /// Returns the content of a field of type string, bytes or message.
-    ///
-    /// # Errors
-    /// The field has another wire type.
     pub fn bytes(&self) -> Result<&'a [u8], WireError> {
         match self.payload {
             Payload::Bytes(bytes) => Ok(bytes),

@@ -44,18 +44,12 @@ pub struct Encoded {
 }
 
 /// Encodes `node` over the stored value `template`.
-///
-/// # Errors
-/// A field has a value that its encoding cannot hold, or a new field has no obvious encoding.
 pub fn value(template: &Part<'_>, node: &Node) -> Result<Encoded> {
     encode_root(template, None, node)
 }
 
 /// Like [`value`]. Where the template's MessagePack has nil or no field, a time or bytes are encoded
 /// as in the same field of the value `example`.
-///
-/// # Errors
-/// As [`value`].
 pub fn with_example(template: &Part<'_>, example: &Part<'_>, node: &Node) -> Result<Encoded> {
     encode_root(template, Some(example), node)
 }

@@ -56,9 +56,6 @@ impl<'a> GobTemplate<'a> {
     }
 
     /// Encodes `node`. The stored bytes stay if the result would be shown as they are.
-    ///
-    /// # Errors
-    /// A field does not fit its type, or the result is past a limit.
     pub fn encode(&self, node: &Node, purpose: TemplateRelation) -> Result<Encoded> {
         let unchanged = || Ok(Encoded { bytes: self.raw.to_vec(), doubt: None });
         if is_same_json(&self.node, node) {

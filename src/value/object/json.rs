@@ -16,9 +16,6 @@ use crate::value::encoding::needs_no_escape;
 pub const MAX_DEPTH: usize = 100;
 
 /// Parses one JSON value.
-///
-/// # Errors
-/// The text is not valid JSON, is nested too deeply, or has a duplicate key.
 pub fn read(text: &str) -> Result<Node, ValidationError> {
     let mut reader = JsonReader::new(text);
     let node = reader.read_value(&FieldPath::Object)?;
@@ -30,9 +27,6 @@ pub fn read(text: &str) -> Result<Node, ValidationError> {
 }
 
 /// Parses a sequence of JSON values, as `jq` prints them.
-///
-/// # Errors
-/// As [`read`].
 pub fn read_all(text: &str) -> Result<Vec<Node>, ValidationError> {
     let mut reader = JsonReader::new(text);
     let mut values = Vec::new();

@@ -37,9 +37,6 @@ const LINK_WALS: &str = "make member/wal in each directory a link to that member
 
 /// Checks and compares the data directories `paths`, and prints the member to continue with.
 /// Returns the exit status.
-///
-/// # Errors
-/// The paths are not the data directories of different members.
 pub fn run(
     paths: &[PathBuf],
     options: &open::Options,

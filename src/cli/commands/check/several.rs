@@ -52,9 +52,6 @@ struct Row {
 
 /// Checks each of `databases`. Returns the exit status: 1 if a file is damaged, otherwise 2 if one
 /// could not be checked. Returns `None` if all were archives without a database.
-///
-/// # Errors
-/// The output cannot be written.
 pub(super) fn run(
     databases: &[Discovered],
     options: &Options,

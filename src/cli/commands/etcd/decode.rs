@@ -59,9 +59,6 @@ pub struct DecodeArgs {
 
 impl DecodeArgs {
     /// Prints the values. Returns the exit status.
-    ///
-    /// # Errors
-    /// The input or a key file cannot be read, or the input has no value.
     pub fn run(self) -> Result<u8> {
         let keys = read_keys(&self.encryption.key_files)?;
         let input = read_input(&self)?;

@@ -47,9 +47,6 @@ pub struct DuArgs {
 
 impl DuArgs {
     /// Prints the space usage. Returns the exit status.
-    ///
-    /// # Errors
-    /// The database cannot be read, or no key has the prefix.
     pub fn run(self) -> Result<u8> {
         let opened = open_with_wal(&self.file)?;
         let prefix = self.prefix.as_ref().map_or(&b""[..], |prefix| prefix.as_bytes());

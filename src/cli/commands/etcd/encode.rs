@@ -53,9 +53,6 @@ pub struct EncodeArgs {
 
 impl EncodeArgs {
     /// Prints the bytes to be stored. Returns the exit status.
-    ///
-    /// # Errors
-    /// The object is invalid, does not match its key, or cannot be encrypted.
     pub fn run(self) -> Result<u8> {
         let shown = self.file.maybe_quote();
         if io::stdout().is_terminal() {

@@ -42,10 +42,6 @@ use values::{describe_binary, print_all};
 
 impl GetArgs {
     /// Prints keys and values. Returns the exit status: 1 if a key is missing.
-    ///
-    /// # Errors
-    /// The file is not a readable etcd database or does not have that revision, or the request
-    /// needs kubectl.
     pub fn run(self) -> Result<u8> {
         let output = match self.output {
             Some(Format::Own(output)) => output,

@@ -99,9 +99,6 @@ fn parse_since(text: &str) -> std::result::Result<Timestamp, String> {
 
 impl LogArgs {
     /// Prints the changes. Returns the exit status: 1 if damage hides changes.
-    ///
-    /// # Errors
-    /// The database cannot be read.
     pub fn run(self) -> Result<u8> {
         let keys = read_keys_for(&self.file.target.database, &self.encryption.key_files)?;
         let opened = open_as_recorded(&self.file)?;

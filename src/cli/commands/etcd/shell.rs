@@ -65,9 +65,6 @@ pub struct ShellArgs {
 
 impl ShellArgs {
     /// Serves the database while the command runs. Returns the command's exit status.
-    ///
-    /// # Errors
-    /// The database cannot be opened or served.
     pub fn run(self) -> Result<u8> {
         self.serve(self.open()?)
     }

@@ -16,10 +16,6 @@ use crate::ops::diff::{Layout, PendingRequest, Printer};
 use crate::value::name::NameStyle;
 
 /// Prints the pending changes of the mount at `path`. Returns the exit status.
-///
-/// # Errors
-/// No database is mounted there, the mount daemon does not answer, or a path of `request` does not
-/// exist.
 pub fn run_diff(path: &Path, request: &PendingRequest) -> Result<u8> {
     let PendingRequest { layout, values, int, .. } = *request;
     let mount = connect::mount_at(path, "diff")?;

@@ -79,9 +79,6 @@ fn run_json(mounts: &[Mount]) -> Result<u8> {
 
 /// Prints the state of the mount at `path`, or of all boltfs mounts. Returns the exit status: 1 if
 /// a mount does not answer.
-///
-/// # Errors
-/// No database is mounted at `path`, or its daemon cannot be reached.
 pub fn run_status(path: Option<&Path>, as_json: bool) -> Result<u8> {
     let mounts = select_mounts(path)?;
     if as_json {

@@ -20,9 +20,6 @@ use crate::value::warning::Warning;
 /// generated lazily as the writer requests them.
 ///
 /// `appended` has the records for the edits in a key tree.
-///
-/// # Errors
-/// Damage in an edited part of the base.
 pub fn changes<'a>(
     tree: Merged<'a>,
     rules: StoreRules<'a>,
@@ -80,9 +77,6 @@ enum EntryEffect<'a> {
 }
 
 /// Determines the effect of the staged `entry` at `key` of `dir`.
-///
-/// # Errors
-/// Damage of the base at this key.
 fn classify_entry<'a>(dir: &StagedDir<'a>, key: &[u8], entry: Entry) -> Result<EntryEffect<'a>> {
     let Entry::Node { ino, .. } = entry else {
         // There is a whiteout only where the base has the key.

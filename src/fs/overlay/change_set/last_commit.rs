@@ -82,9 +82,6 @@ enum State {
 
 impl LastCommit {
     /// Opens the state `committed`, which a commit of `staged` has just written to `disk`.
-    ///
-    /// # Errors
-    /// The committed state cannot be mapped or read back.
     pub fn new<D: Disk + ?Sized>(
         staged: Arc<Staged>,
         appended: Option<Box<dyn Appended>>,
@@ -184,9 +181,6 @@ impl LastCommit {
     }
 
     /// Returns the committed state of `key` in `dir`.
-    ///
-    /// # Errors
-    /// The value cannot be read.
     pub fn value_at(&self, base: &Base, dir: Ino, key: &[u8]) -> Result<CommittedValue> {
         let ino = match self.staged.entry(dir, key) {
             None => return Ok(CommittedValue::SameAsBase),
@@ -201,9 +195,6 @@ impl LastCommit {
     }
 
     /// Returns the committed value of the file `ino`, if its content was staged.
-    ///
-    /// # Errors
-    /// The value cannot be read.
     pub fn value_of(&self, base: &Base, ino: Ino) -> Result<Option<Vec<u8>>> {
         if self.content(ino).is_none() || !self.tree(base).is_linked(ino) {
             return Ok(None);

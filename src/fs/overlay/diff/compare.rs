@@ -27,9 +27,6 @@ pub(super) trait Review<'a> {
     fn can_skip(&self, facts: &Self::Facts, dir: Ino, path: &[Vec<u8>], entry: Entry) -> bool;
 
     /// Adds the warnings on `change`. Returns the facts about a new bucket.
-    ///
-    /// # Errors
-    /// Damage in an edited part of the database.
     fn review(
         &self,
         facts: &Self::Facts,
@@ -55,9 +52,6 @@ impl<'a> Review<'a> for NoReview {
 
 /// Passes the differences between `old` and `new`, which share a base, to `each` in tree order,
 /// until it returns `ControlFlow::Break`. Changes in buckets have no warnings.
-///
-/// # Errors
-/// Damage in an edited part of the database.
 pub fn compare(
     old: Merged<'_>,
     new: Merged<'_>,

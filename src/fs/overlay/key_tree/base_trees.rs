@@ -37,9 +37,6 @@ impl Base {
 
     /// Opens the key tree `name` in the directory `dir`, if there is one and it is not open yet.
     /// Lookups find only open trees. Can take a second: see [`Trees::open`].
-    ///
-    /// # Errors
-    /// `name` names a key tree that cannot be opened.
     pub fn open_tree(&self, dir: Ino, name: &[u8]) -> Result<(), OpenTreeError> {
         if !dir.is_root() {
             return Ok(());

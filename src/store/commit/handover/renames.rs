@@ -33,9 +33,6 @@ impl Renames {
     }
 
     /// Returns true if `file` is at its path, or at the one that it was renamed to after the unmount.
-    ///
-    /// # Errors
-    /// The file cannot be examined.
     pub fn find(&self, file: &DbFile) -> io::Result<bool> {
         Ok(self.is_in_place(file)? || self.follow(file))
     }

@@ -46,9 +46,6 @@ pub struct BackupOutcome {
 
 impl BackupFile {
     /// Checks `state`, the content of the locked `file` that the user has named as `path`.
-    ///
-    /// # Errors
-    /// The tree is damaged, has the mark of a rescue copy, or a part of the file cannot be read.
     pub fn check(
         path: &Path,
         file: DbFile,

@@ -24,9 +24,6 @@ pub struct OpenShiftBackup {
 }
 
 /// Finds the backup in `folder`. Returns `None` if that is no backup folder.
-///
-/// # Errors
-/// The folder holds several backups.
 pub fn backup_in(folder: &Path) -> Result<Option<OpenShiftBackup>> {
     let mut names: Vec<String> = fs::read_dir(folder)
         .into_iter()
@@ -65,9 +62,6 @@ pub fn backup_in(folder: &Path) -> Result<Option<OpenShiftBackup>> {
 
 /// Returns the key files in `archive`, which was opened at `path`, the newest revision of the
 /// static pod first. A cluster without encryption has none.
-///
-/// # Errors
-/// The archive is truncated, corrupted or too large.
 pub fn key_files(archive: &File, format: ArchiveFormat, path: &Path) -> Result<Vec<Vec<u8>>> {
     let mut files = Vec::new();
     let mut bytes_left = MAX_LEN;
