@@ -173,13 +173,15 @@ fn the_newest_built_in_kinds_have_their_keys_and_hide_no_custom_resource() {
 #[test]
 fn a_manifest_keeps_the_owners_of_the_replaced_object() {
     let case = Case::cluster();
-    let owner = "ownerReferences: [{apiVersion: v1, kind: Namespace, name: shop, uid: u}]";
+    let uid = &get_object(&case, "/registry/namespaces/shop")["metadata"]["uid"];
+    let owner =
+        format!("ownerReferences: [{{apiVersion: v1, kind: Namespace, name: shop, uid: {uid}}}]");
     let owned = manifest("v1 ConfigMap", &format!("shop/owned, {owner}"), "");
     put_manifest(&case, &owned);
     put_manifest(&case, &manifest("v1 ConfigMap", "shop/owned", "data: {a: b}"));
     let stored = get_object(&case, "/registry/configmaps/shop/owned");
     assert_eq!(stored["data"]["a"], "b");
-    assert_eq!(stored["metadata"]["ownerReferences"][0]["uid"], "u");
+    assert_eq!(stored["metadata"]["ownerReferences"][0]["uid"], *uid);
 }
 
 // Proves K154, K163.

@@ -214,12 +214,12 @@ fn each_unsafe_edit_among_many_is_found() {
         lines
     };
     let case = Case::new();
-    load(&case, &["db"], &lines(&|_| "[1]")).expect_success();
+    load(&case, &["db"], lines(&|_| "[1]")).expect_success();
     let unsafe_keys = [0, 255, 256, 1699, 1700, 3000, KEYS - 1];
     let spoiled = lines(&|n| if unsafe_keys.contains(&n) { "[2" } else { "[2]" });
     let refusal = load(&case, &["--strict", "db"], &spoiled);
     assert_failed(&refusal, 1, "7 unsafe edits");
     assert!(refusal.stderr.contains("b0/k0000"), "{refusal}");
-    load(&case, &["--strict", "db"], &lines(&|_| "[2]")).expect_success();
+    load(&case, &["--strict", "db"], lines(&|_| "[2]")).expect_success();
     assert_eq!(case.value("b2", "k4999").as_deref(), Some("[2]"));
 }
