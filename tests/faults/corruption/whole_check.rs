@@ -12,18 +12,20 @@ use crate::common::{Bulk, Edit, Options, Oracle};
 
 const PAGE: usize = 4096;
 const DATA: &str = "bucket-000000";
-const OTHER: &str = "bucket-000001";
+/// An inline bucket, so that its edits free no page of an earlier state but the root.
+const OTHER: &str = "small";
 
 /// Creates a file of more than 64 MiB. bbolt takes the lowest free pages first, and the file has
 /// enough of them for all later transactions.
 fn large_case() -> Case {
     let case = Case::with(|db| {
-        let bulk = Bulk { buckets: 2, keys: 18_000, value: 1000, ..Bulk::default() };
+        let bulk = Bulk { buckets: 1, keys: 60_000, value: 1000, ..Bulk::default() };
         Oracle::shared().create_bulk(db, &bulk, Options::default()).unwrap();
     });
     assert!(fs::metadata(case.db()).unwrap().len() > 64 << 20);
     let delete = |n| Edit::Delete { path: vec![DATA.into()], key: format!("key-{n:08}").into() };
-    write_with_bbolt(&case, (0..100).map(delete).collect());
+    let other = Edit::CreateBucket { path: vec![OTHER.into()] };
+    write_with_bbolt(&case, (0..100).map(delete).chain([other]).collect());
     case
 }
 
@@ -67,7 +69,7 @@ fn a_commit_that_the_rollback_of_an_earlier_lost_write_would_discard_is_refused(
     write_elsewhere(&case);
     overwrite(&case, lost, &before[lost..lost + PAGE]);
 
-    let refusal = case.refuses(&["set", "db", "bucket-000001/new", "edited"]);
+    let refusal = case.refuses(&["set", "db", "small/new", "edited"]);
     assert!(refusal.stderr.contains("repair"), "{refusal}");
     case.boltfs(&["repair", "db"]);
     Oracle::shared().assert_sound(&case.db());
@@ -90,7 +92,7 @@ fn a_commit_replaces_a_freelist_that_has_long_listed_a_live_leaf() {
     write_elsewhere(&case);
     assert!(!Oracle::shared().check(&case.db()).unwrap().is_empty());
 
-    case.boltfs(&["set", "db", "bucket-000001/counter", "3"]).expect_success();
+    case.boltfs(&["set", "db", "small/counter", "3"]).expect_success();
     Oracle::shared().assert_sound(&case.db());
 }
 
@@ -100,6 +102,6 @@ fn a_commit_warns_of_a_bad_block_in_another_bucket() {
     let case = large_case();
     write_elsewhere(&case);
     overwrite(&case, old_leaf(&case) * PAGE, &[0; PAGE]);
-    let report = case.boltfs(&["set", "db", "bucket-000001/counter", "3"]).expect_success();
+    let report = case.boltfs(&["set", "db", "small/counter", "3"]).expect_success();
     assert!(report.stderr.contains("warning") && report.stderr.contains("damage"), "{report}");
 }
