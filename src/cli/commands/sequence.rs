@@ -26,10 +26,10 @@ const REUSE: &str = "- the application would assign IDs twice\n";
 
 /// Print or set the sequence of a bucket
 ///
-/// The sequence is the last ID that bbolt's NextSequence has assigned. After you add a record with
-/// a new ID, raise the sequence to that ID, or the application assigns it again. In a mount or an
-/// export, give the bucket's directory in place of DB and BUCKET; the new sequence is committed with
-/// the other edits. Exit status: 0 done; 1 nothing was changed.
+/// The sequence is the last ID that bbolt's NextSequence has assigned. A commit raises it over new
+/// IDs that leave no gap. For any other new ID, raise it yourself, or the application assigns that
+/// ID again. In a mount or an export, give the bucket's directory in place of DB and BUCKET; the new
+/// sequence is committed with the other edits. Exit status: 0 done; 1 nothing was changed.
 #[derive(Debug, Args)]
 #[command(override_usage = "boltfs sequence [OPTIONS] <DB> <BUCKET> [NUMBER]\n       \
     boltfs sequence [--force] <DIR/BUCKET> [NUMBER]")]
