@@ -354,6 +354,16 @@ mod tests {
         assert_eq!(shown, expected);
     }
 
+    /// Copies `given` into `whole`, which keeps the members that `given` lacks.
+    fn set_members(whole: &mut Value, given: &Value) {
+        match given.as_object() {
+            Some(members) => {
+                members.iter().for_each(|(name, it)| set_members(&mut whole[name], it))
+            }
+            None => *whole = given.clone(),
+        }
+    }
+
     fn render(status: &Value) -> String {
         let mount = Mount {
             id: 0,
@@ -365,7 +375,9 @@ mod tests {
             super_options: String::new(),
         };
         let mut out = Vec::new();
-        let status = serde_json::from_value(status.clone()).unwrap();
+        let mut whole = json!(MountStatus::default());
+        set_members(&mut whole, status);
+        let status = serde_json::from_value(whole).unwrap();
         print_status(&mut out, Style::PLAIN, &mount, &status).unwrap();
         String::from_utf8(out).unwrap()
     }
