@@ -173,6 +173,26 @@ fn compact_json_matches_although_it_is_shown_indented() {
 
 // Proves U344.
 #[test]
+fn several_patterns_select_only_what_one_of_them_selects() {
+    Case::new().sh_ok(
+        r#"add() { printf '{"mail":"%s","on":%s,"tags":[1],"host":"b@old"}' $2 $3 | boltfs put -p db u/$1; }
+           add keep a@new true; add old b@old true; add off c@new false
+           check() {
+               test "$(boltfs grep -l db "$@" u | xargs)" = 'u/off u/old'
+               test "$(boltfs grep -L db "$@" u)" = u/keep
+           }
+           for mail in '"mail": ".*@old"' 'mail":.*@old'; do
+               for off in '"on":false' 'false,"tags' '"on": false, "tags'; do
+                   check -e "$mail" -e "$off"
+                   check -e "$mail\|$off"
+                   check -E -e "(none|never)|$off|$mail"
+               done
+           done"#,
+    );
+}
+
+// Proves U344.
+#[test]
 fn every_document_of_a_value_matches_in_another_spacing() {
     Case::new().sh_ok(
         r#"printf '{"id": %s, "on": %s}\n' 1 true 2 false 3 true | boltfs put -p db log/a
