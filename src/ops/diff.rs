@@ -45,6 +45,16 @@ pub enum Layout {
     },
 }
 
+impl Layout {
+    /// Returns this layout for a view with the option `values`.
+    pub fn with_values(self, values: Values) -> Layout {
+        match self {
+            Layout::Json { .. } => Layout::Json { shows_fields: values == Values::All },
+            other => other,
+        }
+    }
+}
+
 /// The options for showing the pending changes of a mount or an export.
 pub struct PendingRequest {
     /// The buckets and keys to show; none for all.

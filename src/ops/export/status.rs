@@ -101,7 +101,7 @@ pub fn run_diff(directory: &Path, opener: Opener, request: &PendingRequest) -> R
     let mut view = exported.origin.view.clone();
     view.values = request.values.unwrap_or(view.values);
     view.names.int |= request.int && vfs.program().is_none();
-    let mut printer = Printer::new(view.form_in_buckets(), request.layout);
+    let mut printer = Printer::new(view.form_in_buckets(), request.layout.with_values(view.values));
     let listed = vfs.pending_at(&staged, ChangeFilter::ForDiff, &mut |change| {
         if selected.includes(&change.pending) {
             printer.print_staged(&change);

@@ -43,6 +43,7 @@ pub fn run_diff(path: &Path, request: &PendingRequest) -> Result<u8> {
         names: NameStyle { int: info.int || (int && !is_etcd), ..NameStyle::default() },
         ..ViewOptions::default()
     };
+    let layout = layout.with_values(view.values);
     let mut printer = Printer::new(view.form_in_buckets(), layout);
     let query = ChangesQuery { paths: request.paths.clone(), layout: Some(layout) };
     let received = client.changes(query, &mut |value, sides| {

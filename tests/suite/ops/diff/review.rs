@@ -100,6 +100,20 @@ fn json_of_a_mount_has_moves_and_whole_names_and_values() {
     assert!(json_lines(&output.text()) == expected, "{:.900}", output.text());
 }
 
+// Proves U1631.
+#[test]
+fn json_has_the_fields_that_a_mount_or_an_export_shows() {
+    for start in ["boltfs --values all db mnt", "rmdir mnt; boltfs export --values all db mnt"] {
+        let output = Case::new().sh_ok(&format!(
+            r#"echo '{{"path":"b/packed","base64":"gaFrAQ=="}}' | boltfs load db
+               {start}; sed -i s/1/2/ mnt/b/packed; not boltfs diff --json mnt"#
+        ));
+        let change = &json_lines(&output.text())[0];
+        assert_eq!(change["old"]["shown"], json!({"k": 1}), "{start}");
+        assert_eq!(change["new"]["shown"], json!({"k": 2}), "{start}");
+    }
+}
+
 // Proves U1630.
 #[test]
 fn two_dashes_start_the_paths_only_after_all_sides() {
