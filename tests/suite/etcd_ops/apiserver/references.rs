@@ -51,7 +51,8 @@ owner recreated; owner stable; owner parent
 secret stale old recreated; secret login old recreated; secret one-of-two old recreated stable
 volume released Delete; volume retained Retain; volume pv-old Retain; volume first Retain
 claim released released; claim retained retained; claim data pv-old; claim swapped first
-bound released retained data swapped
+volume awaited Retain; claim pending awaited
+bound released retained data swapped pending
 etcdctl snapshot save backup.db
 
 retain released
@@ -63,7 +64,7 @@ owner recreated; owner parent
 secret stale new recreated; secret login new recreated; secret one-of-two new recreated stable
 secret child new parent
 volume pv-new Delete; volume second Delete
-claim data pv-new; claim swapped second
+claim data pv-new; claim swapped second; claim pending '""'
 bound data swapped
 "#;
 
@@ -105,6 +106,7 @@ fn the_controllers_destroy_what_is_refused_and_keep_what_is_accepted() {
         offline(&format!("{command} --force")).expect_success();
     }
     offline("old secret/one-of-two pv/retained | boltfs etcd put db -").expect_success();
+    offline("old pvc/pending pv/awaited | boltfs etcd put db -").expect_success();
     for start in [
         "boltfs etcd get backup.db secret/login",
         "boltfs etcd get db pv/pv-new",
@@ -131,6 +133,16 @@ fn the_controllers_destroy_what_is_refused_and_keep_what_is_accepted() {
     await_field(&server, "pv --field-selector=metadata.name=retained", "status.phase", "Released");
     await_field(&server, "pv --field-selector=metadata.name=pv-old", "status.phase", "Bound");
     await_field(&server, "pvc --field-selector=metadata.name=data", "spec.volumeName", "pv-old");
+    let field = |kind, name, path| {
+        let get = format!("kubectl -n shop get {kind} {name} -o 'jsonpath={{.{path}}}'");
+        server.bash(dir.path(), &get).expect_success().text()
+    };
+    assert_eq!(
+        field("pv", "awaited", "spec.claimRef.uid"),
+        field("pvc", "pending", "metadata.uid")
+    );
+    await_field(&server, "pv --field-selector=metadata.name=awaited", "status.phase", "Bound");
+    await_field(&server, "pvc --field-selector=metadata.name=pending", "status.phase", "Bound");
     // Both Secrets have the value `old`.
     await_field(&server, "secrets --field-selector=type=Opaque", "data.v", "b2xk b2xk");
     assert!(["retained", "pv-old", "pv-new", "first"].into_iter().all(has_data));
