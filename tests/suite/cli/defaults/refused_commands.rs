@@ -106,6 +106,16 @@ fn a_recovered_journal_stays_in_place() {
 
 // Proves T1582.
 #[test]
+fn a_refusal_after_a_plain_unmount_keeps_a_new_database_for_its_journal() {
+    let case = Case::with(|_| {});
+    case.sh_ok("boltfs --create db mnt; mkdir mnt/a; printf x >mnt/a/k.bak; fusermount3 -u mnt");
+    case.await_end();
+    case.sh_ok("boltfs --recover db mnt; mv mnt/a/k.bak mnt/a/k; boltfs umount mnt");
+    assert_eq!(case.value("a", "k").as_deref(), Some("x"));
+}
+
+// Proves T1582.
+#[test]
 fn a_failed_create_removes_the_database_unless_it_has_committed() {
     let case = Case::with(|_| {});
     case.sh_ok("not 3 boltfs --create db mnt -- sh -c 'mkdir mnt/a; exit 3'; test ! -e db");
