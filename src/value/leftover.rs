@@ -43,6 +43,12 @@ pub fn check(key: &[u8], names: NameStyle) -> Option<Warning> {
     is_editor_file(key, names).then_some(Warning::Leftover)
 }
 
+/// Like [`check`], for a bucket. No tool gives a directory such a name as `users.bak`, but people do.
+pub fn check_bucket(key: &[u8], names: NameStyle) -> Option<Warning> {
+    let suffixes = [".bak", ".old", ".orig", ".save"].map(str::as_bytes);
+    check(key, names).filter(|_| !suffixes.iter().any(|suffix| key.ends_with(suffix)))
+}
+
 /// Returns true if a leftover can have the name of `key` in the style `names`.
 pub fn is_leftover(key: &[u8], names: NameStyle) -> bool {
     check(key, names).is_some() || key == VIM_PROBE
