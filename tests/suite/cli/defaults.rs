@@ -104,6 +104,53 @@ fn the_hint_of_a_refused_unmount_keeps_the_edits() {
     assert_eq!(case.value("b", "k").as_deref(), Some(""));
 }
 
+// Proves V1640.
+#[test]
+fn the_cleanup_of_a_script_after_a_failed_unmount_is_not_committed() {
+    for failure in [": >mnt/b/text; not boltfs umount mnt", "not boltfs umount mnt 3<mnt/b/text"] {
+        for next_run in ["", "mkdir -p mnt/b; printf new >mnt/b/text"] {
+            let case = Case::rich();
+            let before = case.content();
+            case.sh_ok(&format!("boltfs db mnt; {failure}; not rm -rf mnt; {next_run}"));
+            case.sh_ok("not boltfs umount mnt; not boltfs commit mnt; not boltfs umount mnt");
+            case.sh_ok("fusermount3 -u mnt");
+            case.await_end();
+            before.assert_same(&case.content(), failure);
+        }
+    }
+}
+
+// Proves V1640.
+#[test]
+fn other_deletions_of_buckets_are_committed() {
+    const FAILURE: &str = ": >mnt/b/k; not boltfs umount mnt";
+    for (edits, buckets) in [
+        ("rm -r mnt/*".to_owned(), ""),
+        (format!("{FAILURE}; rm -r mnt/b"), "c/"),
+        (format!("{FAILURE}; boltfs discard mnt; mv mnt/b mnt/d; mv mnt/c mnt/e"), "d/ e/"),
+        (format!("{FAILURE}; rm -r mnt/*; boltfs discard mnt; mkdir mnt/d"), "b/ c/ d/"),
+        (format!("{FAILURE}; rm -r mnt/*; boltfs commit --no-strict mnt; mkdir mnt/d"), "d/"),
+        ("rm -r mnt/*; mkdir mnt/d mnt/.git; not boltfs umount mnt; rmdir mnt/.git".into(), "d/"),
+    ] {
+        Case::new().sh_ok(&format!(
+            "boltfs mkdir db c; boltfs db mnt; {edits}; boltfs umount mnt
+             test \"$(boltfs ls db | xargs)\" = '{buckets}'"
+        ));
+    }
+}
+
+#[test]
+fn a_bucket_can_be_kept_under_the_name_of_a_backup() {
+    let case = Case::new();
+    case.sh_ok(
+        "boltfs sequence db b 7; boltfs mv db b b.old
+         boltfs db mnt -- sh -c 'printf 1 | tee mnt/b.old/l >mnt/b.old/m'
+         boltfs db mnt -- cp -r mnt/b.old mnt/b.bak
+         test \"$(boltfs sequence db b.bak)\" = 7",
+    );
+    assert_eq!(case.value("b.bak", "k").as_deref(), Some("value"));
+}
+
 // Proves T34.
 #[test]
 fn no_strict_beats_the_variable_but_not_the_option_of_a_mount() {
