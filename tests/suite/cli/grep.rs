@@ -186,6 +186,8 @@ fn several_patterns_select_only_what_one_of_them_selects() {
                    check -e "$mail" -e "$off"
                    check -e "$mail\|$off"
                    check -E -e "(none|never)|$off|$mail"
+                   check -E -e "^.*($mail|$off)"
+                   check -e "\\($off\\|$mail\\)"
                done
            done"#,
     );
