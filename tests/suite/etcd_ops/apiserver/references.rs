@@ -51,8 +51,9 @@ owner recreated; owner stable; owner parent
 secret stale old recreated; secret login old recreated; secret one-of-two old recreated stable
 volume released Delete; volume retained Retain; volume pv-old Retain; volume first Retain
 claim released released; claim retained retained; claim data pv-old; claim swapped first
-volume awaited Retain; claim pending awaited
-bound released retained data swapped pending
+volume awaited Retain; claim pending awaited; volume named Retain; claim static named
+volume reused Retain; claim former reused
+bound released retained data swapped pending static former
 etcdctl snapshot save backup.db
 
 retain released
@@ -64,14 +65,16 @@ owner recreated; owner parent
 secret stale new recreated; secret login new recreated; secret one-of-two new recreated stable
 secret child new parent
 volume pv-new Delete; volume second Delete
-claim data pv-new; claim swapped second; claim pending '""'
-bound data swapped
+claim data pv-new; claim swapped second; claim pending '""'; claim static named
+k patch pv reused -p '{"spec":{"claimRef":null}}'; claim later reused
+bound data swapped later
 "#;
 
 /// The commands that boltfs must refuse. `old` prints objects of the backup.
-const HARMFUL: [&str; 4] = [
+const HARMFUL: [&str; 5] = [
     "old secret/stale | boltfs etcd put db -",
     "old pv/released | boltfs etcd put db -",
+    "old pvc/former pv/reused | boltfs etcd put db -",
     "boltfs etcd undelete db pvc/swapped -n shop --revision $revision --overwrite",
     "boltfs etcd undelete db cm/parent -n shop --revision $revision --overwrite",
 ];
@@ -106,7 +109,8 @@ fn the_controllers_destroy_what_is_refused_and_keep_what_is_accepted() {
         offline(&format!("{command} --force")).expect_success();
     }
     offline("old secret/one-of-two pv/retained | boltfs etcd put db -").expect_success();
-    offline("old pvc/pending pv/awaited | boltfs etcd put db -").expect_success();
+    offline("old pvc/pending pv/awaited pvc/static pv/named | boltfs etcd put db -")
+        .expect_success();
     for start in [
         "boltfs etcd get backup.db secret/login",
         "boltfs etcd get db pv/pv-new",
@@ -137,12 +141,14 @@ fn the_controllers_destroy_what_is_refused_and_keep_what_is_accepted() {
         let get = format!("kubectl -n shop get {kind} {name} -o 'jsonpath={{.{path}}}'");
         server.bash(dir.path(), &get).expect_success().text()
     };
-    assert_eq!(
-        field("pv", "awaited", "spec.claimRef.uid"),
-        field("pvc", "pending", "metadata.uid")
-    );
-    await_field(&server, "pv --field-selector=metadata.name=awaited", "status.phase", "Bound");
-    await_field(&server, "pvc --field-selector=metadata.name=pending", "status.phase", "Bound");
+    for (claim, volume) in [("pending", "awaited"), ("static", "named")] {
+        assert_eq!(field("pv", volume, "spec.claimRef.uid"), field("pvc", claim, "metadata.uid"));
+        for (kind, name) in [("pv", volume), ("pvc", claim)] {
+            let object = format!("{kind} --field-selector=metadata.name={name}");
+            await_field(&server, &object, "status.phase", "Bound");
+        }
+    }
+    await_field(&server, "pvc --field-selector=metadata.name=later", "status.phase", "Lost");
     // Both Secrets have the value `old`.
     await_field(&server, "secrets --field-selector=type=Opaque", "data.v", "b2xk b2xk");
     assert!(["retained", "pv-old", "pv-new", "first"].into_iter().all(has_data));
