@@ -107,7 +107,11 @@ fn the_hint_of_a_refused_unmount_keeps_the_edits() {
 // Proves V1640.
 #[test]
 fn the_cleanup_of_a_script_after_a_failed_unmount_is_not_committed() {
-    for failure in [": >mnt/b/text; not boltfs umount mnt", "not boltfs umount mnt 3<mnt/b/text"] {
+    for failure in [
+        ": >mnt/b/text; not boltfs umount mnt",
+        "not boltfs umount mnt 3<mnt/b/text",
+        "cp -a mnt/b mnt/new; rm -r mnt/[!n]*; mv mnt/new mnt/b; : >mnt/b/x~; not boltfs umount mnt",
+    ] {
         for next_run in ["", "mkdir -p mnt/b; printf new >mnt/b/text"] {
             let case = Case::rich();
             let before = case.content();
@@ -122,13 +126,41 @@ fn the_cleanup_of_a_script_after_a_failed_unmount_is_not_committed() {
 
 // Proves V1640.
 #[test]
+fn the_cleanup_of_a_mount_of_etcd_keys_is_not_committed() {
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
+    Case::with(|_| {}).sh_ok(&format!(
+        "cp '{sample}' db; boltfs --etcd db mnt
+         sed -i 's/replicas: 2/replicas: two/' mnt/registry/deployments/shop/web
+         not boltfs umount mnt; not rm -rf mnt; not boltfs umount mnt
+         boltfs umount --discard mnt; cmp db '{sample}'"
+    ));
+}
+
+// Proves V1641.
+#[test]
+fn a_mount_does_not_empty_a_database_of_several_buckets() {
+    let case = Case::new();
+    case.sh_ok("boltfs mkdir db c");
+    let before = case.content();
+    case.sh_ok(
+        r#"not 125 boltfs db mnt -- sh -c 'rm -r "mnt/$unset"*'
+           boltfs db mnt; not fusermount3 -u mnt 3<mnt/b/k; not rm -rf mnt; fusermount3 -u mnt"#,
+    );
+    case.await_end();
+    case.sh_ok("boltfs --recover db mnt; not boltfs umount mnt; boltfs umount --discard mnt");
+    before.assert_same(&case.content(), "after the refusals");
+    case.sh_ok("boltfs rm -r db c; boltfs db mnt -- rm -r mnt/b; test -z \"$(boltfs ls db)\"");
+}
+
+// Proves V1640, V1641.
+#[test]
 fn other_deletions_of_buckets_are_committed() {
     const FAILURE: &str = ": >mnt/b/k; not boltfs umount mnt";
     for (edits, buckets) in [
-        ("rm -r mnt/*".to_owned(), ""),
+        ("rm -r mnt/*; mkdir mnt/b".to_owned(), "b/"),
         (format!("{FAILURE}; rm -r mnt/b"), "c/"),
         (format!("{FAILURE}; boltfs discard mnt; mv mnt/b mnt/d; mv mnt/c mnt/e"), "d/ e/"),
-        (format!("{FAILURE}; rm -r mnt/*; boltfs discard mnt; mkdir mnt/d"), "b/ c/ d/"),
+        (format!("{FAILURE}; boltfs discard mnt; rm -r mnt/*; mkdir mnt/d"), "d/"),
         (format!("{FAILURE}; rm -r mnt/*; boltfs commit --no-strict mnt; mkdir mnt/d"), "d/"),
         ("rm -r mnt/*; mkdir mnt/d mnt/.git; not boltfs umount mnt; rmdir mnt/.git".into(), "d/"),
     ] {
