@@ -419,22 +419,23 @@ mod tests {
 
     #[test]
     fn damage_and_an_older_state_are_reported() {
-        let info = json!({ "mode": "output", "txid": 2, "meta": 0, "newer": 3, "pending": 0 });
+        let info = json!({ "mode": "output", "txid": 2, "pid": 42, "meta": 0, "newer": 3 });
         let text = render(&json!({ "info": info, "damage": ["bucket b: page 9 is\u{1b} lost"] }));
-        let expected = "/db is mounted on /mnt\n  output, transaction 2\n  the older state, of \
-                        meta page 0; transaction 3 is newer: a commit gives it up\n  damage: \
-                        bucket b: page 9 is^[ lost\n  full list: \
+        let expected = "/db is mounted on /mnt\n  output, transaction 2, boltfs pid 42\n  the \
+                        older state, of meta page 0; transaction 3 is newer: a commit gives it \
+                        up\n  damage: bucket b: page 9 is^[ lost\n  full list: \
                         /mnt/.boltfs/damage\nNothing is pending.\n";
         assert_eq!(text, expected);
     }
 
     #[test]
     fn lost_journal_content_is_reported_with_advice() {
-        let info = json!({ "mode": "read-write", "txid": 2, "pending": 0, "journal": "/j" });
+        let info = json!({ "mode": "read-write", "txid": 2, "pid": 42, "journal": "/j" });
         let text = render(&json!({ "info": info, "damage": [], "lost": ["b/long\u{1b}"] }));
-        let expected = "/db is mounted on /mnt\n  read-write, transaction 2\n  lost: what was \
-                        written to b/long^[ cannot be read back from the journal\n  commits are \
-                        refused until that is written again or removed\nNothing is pending.\n";
+        let expected = "/db is mounted on /mnt\n  read-write, transaction 2, boltfs pid 42\n  \
+                        lost: what was written to b/long^[ cannot be read back from the \
+                        journal\n  commits are refused until that is written again or \
+                        removed\nNothing is pending.\n";
         assert_eq!(text, expected);
     }
 
