@@ -139,7 +139,7 @@ fn no_name_leads_out_of_the_mount() {
         output.expect_success().text(),
         "mine\nmine\ndb\ndb.boltfs-journal\netc\nmnt\nout\npasswd\nt\n"
     );
-    case.boltfs(&["umount", "mnt"]).expect_success();
+    case.boltfs(&["umount", "--no-strict", "mnt"]).expect_success();
     assert!(case.content().nodes.is_empty());
 }
 

@@ -67,7 +67,7 @@ fn each_commit_reports_only_its_own_changes() {
 #[test]
 fn emptying_a_database_can_be_undone() {
     let case = Case::rich();
-    let output = case.sh("boltfs db mnt; not rm -rf mnt; boltfs umount mnt");
+    let output = case.sh("boltfs db mnt; not rm -rf mnt; boltfs umount --no-strict mnt");
     let command = output.advice("before anything else is committed");
     case.sh_ok(&format!("{command}; boltfs cat db b/text | grep -q text"));
 }

@@ -236,6 +236,7 @@ as_everybody! {
     /// An empty database is valid, and can be filled again.
     // Proves B2, T2.
     fn rm_of_everything(user) {
+        commit_unsafe_edits();
         let mut mount = TestMount::new(user);
         mount.sh("rm -rf -- *");
         assert_eq!(mount.sh("ls -A"), "");
