@@ -291,12 +291,18 @@ fn assert_check_agrees(server: &ApiServer, originals: &[Original]) {
         let kind = if field.original.extends_the_api() { field.original.kind() } else { "" };
         format!("{kind} {:?}", field.names.iter().rfind(|&&name| name != "[]"))
     });
-    // `check` finds a changed kind or name by comparing it with the key.
-    fields.retain(|field| !matches!(field.names[..], ["apiVersion" | "kind" | "metadata"]));
+    // `check` finds a changed kind or name by comparing it with the key. The server can decode an
+    // APIService without a dot in its name, but then crashes.
+    fields.retain(|field| {
+        !matches!(field.names[..], ["apiVersion" | "kind" | "metadata"] | ["metadata", "name"])
+    });
     let mut variants = Vec::new();
     for (field, value) in cases(&fields) {
         let mut text = String::new();
         json::write(&mut text, &field.with(value));
+        // The server builds the OpenAPI document of an established CRD in the background, and crashes
+        // if `spec.names.kind` is empty. This comparison is only about decoding.
+        let text = text.replace(r#""Established""#, r#""Pending""#);
         let variant = field.variant(value, text.into_bytes());
         if value == "8e54000" && field.is_raw_json() {
             // The server passes this number on to its clients, which cannot read it.
