@@ -177,6 +177,7 @@ fn unmet_conditions(object: &Node) -> Vec<Unmet> {
     let is_missing = |path| nonempty_at(object, path).is_none();
     let unassigned = |field: &str| Unmet::Unassigned(field.to_owned());
     match kind {
+        "APIService" => check_api_service(object, &mut unmet),
         "CertificateSigningRequest" if is_missing("spec.username") && is_missing("spec.groups") => {
             unmet.push(unassigned("spec.username"));
         }
@@ -408,5 +409,13 @@ fn check_definition(object: &Node, unmet: &mut Vec<Unmet>) {
         && !is_true(object, "spec.preserveUnknownFields")
     {
         require(object, "spec.versions[].schema.openAPIV3Schema", unmet);
+    }
+}
+
+/// kube-apiserver splits the name of an APIService at its first dot, and crashes if there is none.
+fn check_api_service(object: &Node, unmet: &mut Vec<Unmet>) {
+    let [version, group] = ["version", "group"].map(|field| object.text_at(&["spec", field]));
+    if object.text_at(&["metadata", "name"]) != format!("{version}.{group}") {
+        unmet.push(invalid("metadata.name", "must be VERSION.GROUP"));
     }
 }

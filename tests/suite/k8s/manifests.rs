@@ -214,6 +214,22 @@ fn objects_that_need_a_server_or_break_a_controller_are_refused() {
     assert_refused(&case, write, "a second document");
 }
 
+// Proves K37.
+#[test]
+fn an_api_service_is_named_after_its_version_and_group() {
+    let case = Case::cluster();
+    let api_service = |name, group| {
+        let spec = format!("spec: {{version: v2, group: '{group}', versionPriority: 1}}");
+        manifest("apiregistration.k8s.io/v1 APIService", name, &spec)
+    };
+    for name in ["metrics", "v1.example.org"] {
+        fs::write(case.join("f"), api_service(name, "example.org")).unwrap();
+        assert_refused(&case, "boltfs etcd put db f", "must be VERSION.GROUP");
+    }
+    put_manifest(&case, &api_service("v2.example.org", "example.org"));
+    put_manifest(&case, &api_service("v2.", ""));
+}
+
 // Proves K161.
 #[test]
 fn a_new_cluster_ip_must_be_in_a_service_cidr_if_there_are_any() {
