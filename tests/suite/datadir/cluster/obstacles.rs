@@ -35,12 +35,6 @@ fn stop_level(members: [Etcd; 3]) {
     members.into_iter().for_each(Etcd::stop);
 }
 
-/// Cuts the free space from the finding of a full disk, because it can differ between two commands:
-/// tmpfs allocates a page for a mapped hole, and the kernel can reclaim that page at any time.
-fn without_free_space(finding: &str) -> String {
-    finding.split_inclusive(" is full: ").next().unwrap().to_owned()
-}
-
 /// The reports on copies of the members.
 struct Reports {
     /// The findings of `check` in the chosen member alone, and its alarms.
@@ -60,6 +54,8 @@ impl Reports {
             mkdir -p copies
             mount -t tmpfs -o size=600m tmpfs copies
             cp -a --sparse=always {members} copies
+            # On tmpfs, a mapped hole takes a page until the kernel reclaims it. The free space would vary.
+            for m in {members}; do cp --sparse=never $m/member/snap/db copies/$m/member/snap; done
             cd copies
             edit() {{ mv $m/member/snap/db db; "$@"; mv db $m/member/snap/db; }}
             for m in {members}; do {accident}; done
@@ -75,7 +71,7 @@ impl Reports {
         cluster.case.sh_in_namespace(&script).expect_success();
         let read = |name| fs::read_to_string(cluster.case.join(name)).unwrap();
         Reports {
-            findings: read("findings").lines().map(without_free_space).collect(),
+            findings: read("findings").lines().map(str::to_owned).collect(),
             comparison: read("comparison"),
             comparison_json: serde_json::from_str(&read("comparison.json")).unwrap(),
             repair: read("repair"),
