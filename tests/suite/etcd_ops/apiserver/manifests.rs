@@ -250,3 +250,27 @@ fn ordinary_manifests_are_refused_or_work_with_the_controllers() {
     server.ask(&["delete", "-f", file.to_str().unwrap(), "--dry-run=server"]);
     controllers.wait_until("no controller has panicked", || true);
 }
+
+// Proves K37.
+#[test]
+#[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
+fn the_name_of_an_api_service_is_refused_if_the_server_refuses_it() {
+    let manifest = |name| {
+        format!(
+            "apiVersion: apiregistration.k8s.io/v1\nkind: APIService\nmetadata: {{name: {name}}}\n\
+             spec: {{version: v2, group: example.org, groupPriorityMinimum: 1, versionPriority: 1}}"
+        )
+    };
+    let names = ["v2.example.org", "metrics", "v1.example.org", "v2.example", "example.org.v2"];
+    let dir = TempDir::new("apiserver-api-services");
+    let server = start_new(&dir, "server");
+    let accepted_by_server = names.map(|name| {
+        server.kubectl_with_manifests(&["create", "--dry-run=server"], &manifest(name)).is_success()
+    });
+    assert!(accepted_by_server.contains(&true) && accepted_by_server.contains(&false));
+
+    let file = dir.join("snapshot.db");
+    server.save_and_stop(&file);
+    let accepted = names.map(|name| put_manifests(&file, &manifest(name)).is_success());
+    assert_eq!(accepted, accepted_by_server, "{names:?}");
+}
