@@ -152,12 +152,42 @@ fn a_mount_does_not_empty_a_database_of_several_buckets() {
     case.sh_ok("boltfs rm -r db c; boltfs db mnt -- rm -r mnt/b; test -z \"$(boltfs ls db)\"");
 }
 
+// Proves V1641.
+#[test]
+fn a_mount_does_not_delete_all_keys_of_etcd() {
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
+    Case::with(|_| {}).sh_ok(&format!(
+        "cp '{sample}' db; boltfs --etcd db mnt
+         not fusermount3 -u mnt 3<mnt; not rm -rf mnt; not boltfs umount mnt
+         boltfs umount --discard mnt; cmp db '{sample}'
+         boltfs --etcd db mnt -- sh -c 'rm -r mnt/*; printf 1 >mnt/flag'
+         boltfs --etcd db mnt -- sed -i s/1/2/ mnt/flag
+         not 125 boltfs --etcd db mnt -- rm mnt/flag
+         boltfs --no-strict --etcd db mnt -- rm mnt/flag
+         boltfs --etcd db mnt -- sh -c 'printf 1 >mnt/flag; rm mnt/flag'"
+    ));
+}
+
+// Proves V1641.
+#[test]
+fn a_recovered_cleanup_does_not_delete_the_only_bucket() {
+    let case = Case::new();
+    let before = case.content();
+    case.sh_ok(
+        "boltfs db mnt; : >mnt/b/k; not boltfs umount mnt; not rm -rf mnt; fusermount3 -u mnt",
+    );
+    case.await_end();
+    case.sh_ok("boltfs --recover db mnt; not boltfs umount mnt; boltfs umount --discard mnt");
+    before.assert_same(&case.content(), "after the recovery");
+}
+
 // Proves V1640, V1641.
 #[test]
 fn other_deletions_of_buckets_are_committed() {
     const FAILURE: &str = ": >mnt/b/k; not boltfs umount mnt";
     for (edits, buckets) in [
         ("rm -r mnt/*; mkdir mnt/b".to_owned(), "b/"),
+        ("rm -r mnt/b; boltfs commit mnt; rm -r mnt/c".to_owned(), ""),
         (format!("{FAILURE}; rm -r mnt/b"), "c/"),
         (format!("{FAILURE}; boltfs discard mnt; mv mnt/b mnt/d; mv mnt/c mnt/e"), "d/ e/"),
         (format!("{FAILURE}; boltfs discard mnt; rm -r mnt/*; mkdir mnt/d"), "d/"),
