@@ -134,6 +134,27 @@ fn an_old_uid_does_not_abandon_live_dependents() {
     assert_stored(&mut cluster, &format!("{undelete} sa/app --force"));
 }
 
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_manifest_without_uids_does_not_take_a_volume_from_its_live_claim() {
+    let mut cluster = cluster_after(
+        "claim former old-claim reused; volume reused Retain former old-claim
+         save old.db
+         del persistentvolumeclaims/shop/former
+         claim later live-claim reused; volume reused Retain later live-claim
+         save new.db",
+    );
+    for objects in ["pv/reused", "pv/reused pvc/former"] {
+        let put =
+            format!("boltfs etcd get old.db -n shop --apply {objects} | boltfs etcd put db -");
+        assert_refused(&mut cluster, &put, &["shop/later"]);
+        let delete = "boltfs rm db .etcd/registry/persistentvolumeclaims/shop/later";
+        assert_stored(&mut cluster, &format!("{delete}; {put}"));
+    }
+    let edit = "boltfs etcd get db pv/reused --apply | sed s,/data,/other, | boltfs etcd put db -";
+    assert_stored(&mut cluster, edit);
+}
+
 // Proves K1611, K1614.
 #[test]
 #[ignore = "slow: scripts/test --all"]
