@@ -63,13 +63,18 @@ fn is_compact_json(regex: &str) -> bool {
         let rest = rest.trim_start_matches(['[', '(', '\\']);
         rest.starts_with(|c: char| c.is_ascii_digit() || "\"{-tfn".contains(c))
     };
+    // A group may end first, as in `("admin"|"root"):true`.
+    let ends_name = |before: &str| before.trim_end_matches([')', '\\']).ends_with('"');
+    let has_member = regex
+        .match_indices(':')
+        .any(|(colon, _)| ends_name(&regex[..colon]) && starts_value(&regex[colon + 1..]));
     // Python puts a space after each comma and colon. A comma and a quote also occur in prose.
     let has_spaced_tokens = regex.contains("\", \"")
         || (regex.contains("\": ")
             && [", \"", ": [\"", ": \\["].iter().any(|it| regex.contains(it)));
     ["{\"", ",\"", "\"}", "\":[\"", "\":[]", "\":\\["].iter().any(|tokens| regex.contains(tokens))
         || has_spaced_tokens
-        || regex.split("\":").skip(1).any(starts_value)
+        || has_member
 }
 
 #[cfg(test)]
@@ -85,6 +90,8 @@ mod tests {
             r#"1,"b""#,
             r#"ids":[1,2]"#,
             r#"on":(true|null)"#,
+            r#"("on"|"off"):true"#,
+            r#"\("on"\|"off"\):1"#,
             r#""age": 30, "on"#,
             r#""tags": ["a"#,
         ] {
