@@ -291,6 +291,9 @@ fn an_alarm_that_the_wal_must_keep_stays_until_the_printed_command_ends_it() {
         send_refused_puts(&etcd, "/still-refused");
         let command = printed_after(&report, "start etcd, and run");
         etcd.ask(&command.split(' ').skip(1).collect::<Vec<_>>());
+        // etcd 3.4 stores its consistent index only with a write. Without one, its next start would
+        // replay the refused puts, and accept them.
+        put(&Gateway::new(&etcd), "/retried", "v");
         etcd.stop();
         let truth = keep_writing(&dirs);
 
