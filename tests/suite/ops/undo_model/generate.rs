@@ -188,8 +188,14 @@ fn edit_mount(rng: &mut Rng, change: &mut Change) -> Option<String> {
     let operands = if rng.one_in(2) { move_bucket(rng, change) } else { None };
     let first = operands.map(|operands| format!("mv {operands}; ")).unwrap_or_default();
     let rest = edit_files(rng, &mut change.after);
-    if let Some(Move { to, .. }) = &change.moved {
+    if let Some(Move { from, to }) = &change.moved {
         change.after.bucket(to)?;
+        // A bucket that is created again gets the sequence of the one that has moved away.
+        for path in change.before.bucket_paths().iter().filter(|path| path.starts_with(from)) {
+            if let Some(created) = change.after.bucket_mut(path) {
+                created.seq = change.before.bucket(path)?.seq;
+            }
+        }
     }
     (!rest.is_empty()).then(|| first + &rest)
 }

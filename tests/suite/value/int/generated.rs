@@ -10,6 +10,9 @@ use crate::common::tree::{Node, Tree};
 
 const LIMIT: u64 = 1 << 56;
 
+/// The sequence of each bucket. No generated ID follows it, so no commit may raise it.
+const SEQUENCE: u64 = 1000;
+
 type Bucket = BTreeMap<Vec<u8>, Vec<u8>>;
 
 fn random_number(rng: &mut Rng) -> u64 {
@@ -64,7 +67,7 @@ fn random_bucket(rng: &mut Rng) -> Bucket {
 fn tree_of(buckets: &[Bucket]) -> Tree {
     let node = |bucket: &Bucket| {
         let nodes = bucket.iter().map(|(key, value)| (key.clone(), Node::Value(value.clone())));
-        Node::Bucket(Tree { seq: 0, nodes: nodes.collect() })
+        Node::Bucket(Tree { seq: SEQUENCE, nodes: nodes.collect() })
     };
     Tree { seq: 0, nodes: (0..).zip(buckets).map(|(n, bucket)| (id(n), node(bucket))).collect() }
 }
