@@ -38,6 +38,13 @@ const DIFFERENCES: &[Difference] = &[
     ("rm accepts operands that overlap", |t| {
         t.line.command == "rm" && t.selects_twice && t.succeeds_with_same_result()
     }),
+    ("rm -f refuses a pattern that matches only if its class contains a slash", |t| {
+        t.line.form.boltfs.ends_with('f')
+            && t.is_refused()
+            && t.ours.printed.is_empty()
+            && t.our_output.stderr.contains("%2F")
+            && t.has_operand(Operand::has_slash_in_class)
+    }),
     ("a move of an entry to its own place succeeds", |t| {
         t.gnu_says_only("are the same file") && t.succeeds_with_same_result()
     }),

@@ -226,6 +226,12 @@ impl Operand {
         self.typed.contains("/..") || self.typed.contains("[:")
     }
 
+    /// Returns true if one component opens a bracket, and a later one closes it.
+    pub fn has_slash_in_class(&self) -> bool {
+        let is_open = |component: &&str| component.contains('[') && !component.contains(']');
+        self.typed.split('/').skip_while(|name| !is_open(name)).any(|name| name.contains(']'))
+    }
+
     /// Walks down the content from its root.
     fn random(rng: &mut Rng, content: &Content, habits: Habits) -> Operand {
         let Habits { has_mistakes, stop, .. } = habits;
