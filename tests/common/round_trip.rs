@@ -46,6 +46,8 @@ pub struct RoundTrip<'r> {
     /// The old paths of buckets that were moved in the directory. An external change at such a path
     /// belongs to the moved bucket, even if a new one has taken its place.
     moved: BTreeSet<Path>,
+    /// The paths of the directories that were copied since the last complete apply.
+    copied: BTreeSet<Path>,
     /// The sequences that new directories inherited without an attribute. A copy of such a
     /// directory gets 0.
     inherited: BTreeSet<u64>,
@@ -68,6 +70,7 @@ pub fn round_trip(rng: &mut Rng, rounds: usize) -> [usize; 2] {
         stored,
         doubtful: BTreeSet::new(),
         moved: BTreeSet::new(),
+        copied: BTreeSet::new(),
         inherited: BTreeSet::new(),
         count: 0,
         history: Vec::new(),
@@ -95,6 +98,7 @@ impl RoundTrip<'_> {
         self.synced = self.stored.clone();
         self.doubtful.clear();
         self.moved.clear();
+        self.copied.clear();
     }
 
     fn edit_both_sides(&mut self) {
@@ -233,6 +237,8 @@ impl RoundTrip<'_> {
                 self.moved.insert(path.clone());
             }
             remove(&mut self.files, &path);
+        } else {
+            self.copied.insert(path);
         }
         put(&mut self.files, &to, Node::Bucket(bucket));
     }
@@ -298,6 +304,7 @@ impl RoundTrip<'_> {
         self.record_apply(&found);
         self.doubtful.clear();
         self.moved.clear();
+        self.copied.clear();
         let again = self.case.boltfs(&["apply", "--merge", "out"]);
         if !again.stderr.contains("nothing to commit") {
             self.fail(&format!("a second apply found changes: {again}"));
@@ -376,9 +383,21 @@ impl RoundTrip<'_> {
                 && found_seq == Some(0)
             {
                 bucket.seq = 0;
+            } else if bucket.seq == 0 && self.synced.bucket(&path).is_none() {
+                // A copy gets the sequence that another program has given to its original.
+                bucket.seq =
+                    found_seq.filter(|&seq| self.is_sequence_of_original(seq)).unwrap_or(0);
             }
         }
         expected.difference(found).map_or(Ok(()), Err)
+    }
+
+    /// Returns true if the database has the sequence `seq` for a directory that was copied.
+    fn is_sequence_of_original(&self, seq: u64) -> bool {
+        self.stored.bucket_paths().iter().any(|path| {
+            self.copied.iter().any(|original| path.starts_with(original))
+                && self.stored.bucket(path).is_some_and(|bucket| bucket.seq == seq)
+        })
     }
 
     fn fail(&self, why: &str) -> ! {
