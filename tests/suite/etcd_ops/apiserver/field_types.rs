@@ -276,7 +276,9 @@ fn assert_commits_are_readable(server: &ApiServer, snapshot: &Snapshot, original
         }
     }
     assert_floor("edits", cases.len(), Floor { quick: 1000, full: 10_000 });
-    assert_floor("accepted edits", accepted.len(), Floor { quick: 300, full: 3000 });
+    // Older servers have fewer fields.
+    let full = if server.minor >= 34 { 3000 } else { 2000 };
+    assert_floor("accepted edits", accepted.len(), Floor { quick: full / 10, full });
 
     let is_readable = judge(server, &accepted);
     let unreadable = accepted.iter().zip(is_readable).filter(|(_, is_readable)| !is_readable);
@@ -335,7 +337,10 @@ fn the_server_reads_whatever_is_committed_and_passes_check() {
     let server = start_from_snapshot(&dir, &file);
     // Older servers leave out the fields that they do not know.
     let validate = format!("--validate={}", server.minor >= 34);
-    server.kubectl_with_manifests(&["create", &validate], MORE_OBJECTS).expect_success();
+    // Kubernetes 1.17 refuses a CRD that has null in an enum.
+    let colors = if server.minor > 17 { "[red, null]" } else { "[red]" };
+    let objects = MORE_OBJECTS.replace("[red, null]", colors);
+    server.kubectl_with_manifests(&["create", &validate], &objects).expect_success();
     let file = dir.join("complete.db");
     server.etcd.ask(&["snapshot", "save", file.to_str().unwrap()]);
     let snapshot = open(&file);

@@ -264,9 +264,10 @@ fn the_name_of_an_api_service_is_refused_if_the_server_refuses_it() {
     let names = ["v2.example.org", "metrics", "v1.example.org", "v2.example", "example.org.v2"];
     let dir = TempDir::new("apiserver-api-services");
     let server = start_new(&dir, "server");
-    let accepted_by_server = names.map(|name| {
-        server.kubectl_with_manifests(&["create", "--dry-run=server"], &manifest(name)).is_success()
-    });
+    // With the schema of Kubernetes 1.17, kubectl would demand a field that the server does not need.
+    let create = ["create", "--dry-run=server", "--validate=false"];
+    let accepted_by_server =
+        names.map(|name| server.kubectl_with_manifests(&create, &manifest(name)).is_success());
     assert!(accepted_by_server.contains(&true) && accepted_by_server.contains(&false));
 
     let file = dir.join("snapshot.db");
