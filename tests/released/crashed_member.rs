@@ -5,7 +5,6 @@
 
 use super::RELEASED;
 use crate::common::case::Case;
-use crate::etcd::support::assert_contains;
 
 /// Returns the data directory `d`, the `journal` of a killed mount of it, and its export `out`.
 fn crashed_member() -> Case {
@@ -34,7 +33,7 @@ fn the_refusal_of_the_journal_names_the_option_that_recovers_it_whole() {
     let case = crashed_member();
     case.sh_ok("cp journal d/member/snap/db.boltfs-journal");
     let refusal = case.sh("boltfs --recover d mnt -- true").expect_failure();
-    assert_contains(&refusal.stderr, "--committed-only");
+    assert!(refusal.stderr.contains("--committed-only"), "{refusal}");
     case.sh_ok("boltfs --recover --committed-only d mnt -- true");
     assert_has_the_edits(&case);
 }
@@ -47,7 +46,7 @@ fn the_refusal_of_the_export_has_the_command_that_applies_it_whole() {
         let refusal = case.sh(&format!("boltfs apply out {option}")).expect_failure();
         let (_, rest) = refusal.stderr.split_once("last requests of the WAL: ").unwrap();
         let command = rest.lines().next().unwrap();
-        assert_contains(command, "--committed-only");
+        assert!(command.contains("--committed-only"), "{refusal}");
         case.sh_ok(command);
         assert_has_the_edits(&case);
     }

@@ -2,6 +2,7 @@
 //! that no test of their own subject runs; `etcd_ops::repair::accidents::hints` has those for etcd.
 
 use crate::common::case::Case;
+#[cfg(feature = "mount")]
 use crate::common::environment::commit_unsafe_edits;
 use crate::common::oracle::Oracle;
 
