@@ -282,7 +282,9 @@ fn assert_commits_are_readable(server: &ApiServer, snapshot: &Snapshot, original
 
     let is_readable = judge(server, &accepted);
     let unreadable = accepted.iter().zip(is_readable).filter(|(_, is_readable)| !is_readable);
-    let unreadable: Vec<_> = unreadable.map(|(variant, _)| &variant.what).collect();
+    let mut unreadable: Vec<_> = unreadable.map(|(variant, _)| &variant.what).collect();
+    // A documented limit: later servers accept null in the enum of a CRD, so boltfs does too.
+    unreadable.retain(|what| server.minor > 17 || !what.ends_with(".enum.[] = null"));
     assert!(unreadable.is_empty(), "committed, but unreadable: {unreadable:#?}");
 }
 
