@@ -28,9 +28,10 @@ END
     paths() { not boltfs diff -q "$@" | awk '{ print $2 }' | xargs; }"#;
 
 /// Makes the edits in each place. `$sides` are then the operands before the paths.
-const PLACES: [&str; 3] = [
+const PLACES: &[&str] = &[
     "boltfs export db out; edit out; boltfs apply --output new out; sides='db new'",
     "boltfs export db out; edit out; sides='out --'",
+    #[cfg(feature = "mount")]
     "boltfs db mnt; edit mnt; sides='mnt --'",
 ];
 
@@ -80,6 +81,7 @@ fn json_has_both_sides_with_the_members_of_a_dump() {
 }
 
 // Proves U1631.
+#[cfg(feature = "mount")]
 #[test]
 fn json_of_a_mount_has_moves_and_whole_names_and_values() {
     let long = "n".repeat(300);
@@ -101,6 +103,7 @@ fn json_of_a_mount_has_moves_and_whole_names_and_values() {
 }
 
 // Proves U1631.
+#[cfg(feature = "mount")]
 #[test]
 fn json_has_the_fields_that_a_mount_or_an_export_shows() {
     for start in ["boltfs --values all db mnt", "rmdir mnt; boltfs export --values all db mnt"] {
@@ -115,6 +118,7 @@ fn json_has_the_fields_that_a_mount_or_an_export_shows() {
 }
 
 // Proves U1630.
+#[cfg(feature = "mount")]
 #[test]
 fn two_dashes_start_the_paths_only_after_all_sides() {
     Case::new().sh_ok(&format!(
@@ -134,6 +138,7 @@ fn two_dashes_start_the_paths_only_after_all_sides() {
 }
 
 // Proves U1630, U1631.
+#[cfg(feature = "mount")]
 #[test]
 fn etcd_keys_are_selected_and_ordered_alike_in_a_mount_and_in_files() {
     Case::cluster().sh_ok(
@@ -176,6 +181,7 @@ fn many_changes_are_all_listed_once() {
 }
 
 // Proves U1632.
+#[cfg(feature = "mount")]
 #[test]
 fn the_dry_run_of_a_mount_lists_its_changes_as_rm_does() {
     Case::new().sh_ok(&format!(

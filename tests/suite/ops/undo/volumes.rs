@@ -130,6 +130,7 @@ fn without_a_place_the_report_names_the_way_to_get_records_as_root() {
         // A container often gets only the file.
         ("touch single; mount --bind $db single; db=single", "boltfs"),
         ("chown 65534 . $db", "$user ./boltfs"),
+        #[cfg(feature = "mount")]
         ("boltfs put --raw db b/inner $db; boltfs db mnt; db=mnt/b/inner", "boltfs"),
     ] {
         on_volume(
@@ -291,6 +292,7 @@ fn wipe_removes_the_records_of_a_database_that_is_gone_as_root() {
 }
 
 // Proves U924.
+#[cfg(feature = "mount")]
 #[test]
 fn wipe_removes_the_kept_journals_of_a_database_that_is_gone() {
     Case::rich().sh_ok(
@@ -302,6 +304,7 @@ fn wipe_removes_the_kept_journals_of_a_database_that_is_gone() {
 }
 
 // Proves U924.
+#[cfg(feature = "mount")]
 #[test]
 fn wipe_refuses_a_database_that_is_gone_until_its_journal_is_discarded() {
     Case::rich().with_undo_records().sh_ok(
@@ -350,6 +353,7 @@ fn a_script_is_refused_if_only_the_state_directory_has_room_as_root() {
 }
 
 // Proves U923.
+#[cfg(feature = "mount")]
 #[test]
 fn a_plain_unmount_commits_without_room_unless_the_refusal_was_reported_as_root() {
     needs_root!();
