@@ -106,6 +106,11 @@ impl<'a> Field<'a> {
             || (self.original.kind() == "ControllerRevision" && self.names[0] == "data")
     }
 
+    /// Returns true for the `items` of a CRD's schema, where the server skips any scalar unparsed.
+    fn skips_scalars(&self) -> bool {
+        self.names.contains(&"openAPIV3Schema") && self.names.ends_with(&["items"])
+    }
+
     /// Returns the object with `value` in this field.
     fn with(&self, value: &str) -> Node {
         let mut object = self.original.node.clone();
@@ -308,8 +313,8 @@ fn assert_check_agrees(server: &ApiServer, originals: &[Original]) {
         // if `spec.names.kind` is empty. This comparison is only about decoding.
         let text = text.replace(r#""Established""#, r#""Pending""#);
         let variant = field.variant(value, text.into_bytes());
-        if value == "8e54000" && field.is_raw_json() {
-            // The server passes this number on to its clients, which cannot read it.
+        if value == "8e54000" && (field.is_raw_json() || field.skips_scalars()) {
+            // kubectl cannot read this number, so boltfs refuses it even where the server does not parse it.
             assert!(verify(Schema::get(), &variant.stored).is_err(), "{}", variant.what);
         } else {
             variants.push(variant);
