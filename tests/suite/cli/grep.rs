@@ -195,6 +195,46 @@ fn several_patterns_select_only_what_one_of_them_selects() {
 
 // Proves U344.
 #[test]
+fn a_group_at_any_token_of_compact_json_changes_no_match() {
+    let case = Case::new();
+    case.sh_ok(
+        r#"printf '{"id":1,"tags":["a","b"],"role":"x"}' | boltfs put -p db u/hit
+           printf '{"no":1,"list":["c","d"],"role":"y"}' | boltfs put db u/other"#,
+    );
+    for tokens in [
+        &["{", r#""id""#][..],
+        &[r#""id""#, ":", "1"],
+        &["1", ",", r#""tags""#],
+        &[r#""tags""#, ":", r"\[", r#""a""#],
+        &[r#""a""#, ",", r#""b""#],
+        &[r#""x""#, "}"],
+    ] {
+        for (syntax, open, bar, close) in [("", r"\(", r"\|", r"\)"), ("-E", "(", "|", ")")] {
+            // Each bit of `groups` puts one token into a group.
+            for groups in 0..1 << tokens.len() {
+                let spell = |(index, token): (usize, &&str)| {
+                    let needs_escape = syntax == "-E" && matches!(*token, "{" | "}");
+                    let token = format!("{}{token}", if needs_escape { r"\" } else { "" });
+                    let is_grouped = groups >> index & 1 == 1;
+                    if is_grouped { format!("{open}{token}{close}") } else { token }
+                };
+                let pattern: String = tokens.iter().enumerate().map(spell).collect();
+                let with_alternatives = pattern
+                    .replace(&format!("{open}\""), &format!("{open}\"none\"{bar}\""))
+                    .replace(&format!("\"{close}"), &format!("\"{bar}\"never\"{close}"));
+                case.sh_ok(&format!(
+                    "for pattern in '{pattern}' '{with_alternatives}'; do
+                         test \"$(boltfs grep -l {syntax} db \"$pattern\" u)\" = u/hit
+                         test \"$(boltfs grep -L {syntax} db \"$pattern\" u)\" = u/other
+                     done"
+                ));
+            }
+        }
+    }
+}
+
+// Proves U344.
+#[test]
 fn every_document_of_a_value_matches_in_another_spacing() {
     Case::new().sh_ok(
         r#"printf '{"id": %s, "on": %s}\n' 1 true 2 false 3 true | boltfs put -p db log/a

@@ -58,23 +58,21 @@ fn narrowed(pattern: &str, options: RegexOptions) -> String {
 
 /// Returns true if `regex` has two tokens of JSON that indentation would separate.
 fn is_compact_json(regex: &str) -> bool {
-    // A bracket or a group may come first, as in `"id":[0-9]` and `"on":\(true\|null\)`.
+    // A group does not separate two tokens, as in `("a"|"c"),("b"|"d")`.
+    let regex = regex.replace(r"\(", "").replace(r"\)", "").replace(['(', ')'], "");
+    // A bracket may come first, as in `"id":[0-9]`.
     let starts_value = |rest: &str| {
-        let rest = rest.trim_start_matches(['[', '(', '\\']);
+        let rest = rest.trim_start_matches(['[', '\\']);
         rest.starts_with(|c: char| c.is_ascii_digit() || "\"{-tfn".contains(c))
     };
-    // A group may end first, as in `("admin"|"root"):true`.
-    let ends_name = |before: &str| before.trim_end_matches([')', '\\']).ends_with('"');
-    let has_member = regex
-        .match_indices(':')
-        .any(|(colon, _)| ends_name(&regex[..colon]) && starts_value(&regex[colon + 1..]));
     // Python puts a space after each comma and colon. A comma and a quote also occur in prose.
     let has_spaced_tokens = regex.contains("\", \"")
         || (regex.contains("\": ")
             && [", \"", ": [\"", ": \\["].iter().any(|it| regex.contains(it)));
-    ["{\"", ",\"", "\"}", "\":[\"", "\":[]", "\":\\["].iter().any(|tokens| regex.contains(tokens))
+    let compact_tokens = ["{\"", ",\"", "\"}", "\"\\}", "\":[\"", "\":[]", "\":\\["];
+    compact_tokens.iter().any(|tokens| regex.contains(tokens))
         || has_spaced_tokens
-        || has_member
+        || regex.split("\":").skip(1).any(starts_value)
 }
 
 #[cfg(test)]
