@@ -170,6 +170,40 @@ fn a_mount_does_not_delete_all_keys_of_etcd() {
 
 // Proves V1641.
 #[test]
+fn an_emptied_export_does_not_empty_the_database() {
+    let case = Case::new();
+    case.sh_ok("boltfs mkdir db c; boltfs export db files");
+    let before = case.content();
+    case.sh_ok("rm -r files/*; not boltfs apply files; not boltfs apply --merge files");
+    before.assert_same(&case.content(), "after the refusals");
+    case.sh_ok("boltfs apply --no-strict files");
+    assert!(case.content().nodes.is_empty());
+
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
+    Case::with(|_| {}).sh_ok(&format!(
+        "cp '{sample}' db; boltfs export --etcd db files; rm -r files/*
+         not boltfs apply files; cmp db '{sample}'
+         printf 1 >files/flag; boltfs apply files; test \"$(boltfs ls db .etcd)\" = .etcd/flag"
+    ));
+}
+
+// Proves V1641.
+#[test]
+fn other_deletions_in_an_export_are_applied() {
+    for (steps, buckets) in [
+        ("boltfs export db e; rm -r e/*; mkdir e/d", "d/"),
+        ("boltfs export db e; rm -r e/b; boltfs apply e; rm -r e/c", ""),
+        ("boltfs mkdir db d; boltfs export db e b c; rm -r e/*", "d/"),
+    ] {
+        Case::new().sh_ok(&format!(
+            "boltfs mkdir db c; {steps}; boltfs apply e
+             test \"$(boltfs ls db | xargs)\" = '{buckets}'"
+        ));
+    }
+}
+
+// Proves V1641.
+#[test]
 fn a_recovered_cleanup_does_not_delete_the_only_bucket() {
     let case = Case::new();
     let before = case.content();

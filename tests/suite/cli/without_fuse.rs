@@ -47,6 +47,20 @@ fn a_failed_command_a_dry_run_and_a_reader_change_nothing() {
     assert!(fs::read(case.db()).unwrap() == before);
 }
 
+// Proves V1641.
+#[test]
+fn a_command_does_not_empty_a_database_of_several_buckets() {
+    let case = Case::new();
+    case.sh_ok("boltfs mkdir db c");
+    let before = case.content();
+    let refused = run_unmounted(&case, "", r#"rm -r "./$unset"*"#);
+    assert_failed(&refused, 125, "everything was deleted");
+    before.assert_same(&case.content(), "after the refusal");
+
+    run_unmounted(&case, "--no-strict", "rm -r ./*").expect_success();
+    assert!(case.content().nodes.is_empty());
+}
+
 // Proves T29.
 #[test]
 fn a_terminal_is_asked_about_the_edits_of_a_failed_command() {
