@@ -17,6 +17,7 @@ use super::rebuild::report::{Cut, KeyDoubt, RebuildReport, Unproved};
 use crate::datadir::broken_segment::Discarded;
 use crate::datadir::startup::Fault;
 use crate::datadir::unproved_end::UnprovedEnd;
+use crate::etcd::cluster::endangered::EndangeredVolumes;
 use crate::etcd::meta::Member;
 use crate::etcd::wal::continuity::Mismatch;
 use crate::host::text::visible::key;
@@ -156,8 +157,8 @@ pub struct Plan {
     pub report: RebuildReport,
     /// The losses that the inputs prove.
     pub audit: Audit,
-    /// The names of the PersistentVolumes whose claim a mixture lacks.
-    pub unclaimed_volumes: Vec<String>,
+    /// The PersistentVolumes that Kubernetes would erase.
+    pub volumes: EndangeredVolumes,
     /// The last requests of the WAL, if they are not known to be committed.
     pub unproved_end: Option<UnprovedEnd>,
     /// The writes that `etcd --force-new-cluster` has dropped, each as "put /key".
@@ -375,7 +376,7 @@ impl Plan {
             "later_writes": self.report.cut.as_ref().map(later_writes),
             "doubtful_keys": doubtful.collect::<Vec<_>>(),
             "only_in_inputs": self.offered_keys().into_iter().map(key).collect::<Vec<_>>(),
-            "volumes_without_claim": self.unclaimed_volumes,
+            "volumes_without_claim": Vec::from_iter(self.volumes.names()),
             "unproved_end": self.unproved_end.iter().flat_map(UnprovedEnd::lines).collect::<Vec<_>>(),
             "dropped_writes": self.dropped_writes,
             "doubts": self.doubts(),

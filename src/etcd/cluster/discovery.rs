@@ -12,7 +12,7 @@ use crate::value::object::{Node, Value};
 /// The directory of the APIServices, below `/registry/`.
 const SERVICES: &str = "apiregistration.k8s.io/apiservices/";
 /// The directory of the CRDs.
-const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions/";
+pub(super) const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions/";
 
 /// The API versions and custom resources that a cluster knows.
 #[derive(Debug, Clone, Default)]

@@ -3,6 +3,7 @@
 //! These tests need the server's binary: `scripts/test-kubernetes` fetches several versions, and
 //! runs the tests with each.
 
+mod fates;
 mod field_types;
 mod manifests;
 mod next_deployment;

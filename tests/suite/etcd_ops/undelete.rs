@@ -9,6 +9,7 @@ mod neighbours;
 mod objects;
 mod references;
 mod revisions;
+mod volumes;
 
 use std::collections::BTreeMap;
 

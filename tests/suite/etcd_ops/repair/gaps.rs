@@ -93,9 +93,9 @@ fn after_a_gap_each_key_has_its_last_write_that_did_not_conflict() {
     assert_eq!(wrong_values(&truth, &dirs.keys_served("d")), [""; 0]);
 }
 
-// Proves K311.
+// Proves K311, K1720.
 #[test]
-fn a_mixture_names_the_volumes_without_their_claim() {
+fn a_mixture_retains_the_volumes_without_their_claim() {
     let dirs = DataDirs::new();
     let etcd = dirs.start("d");
     let gateway = Gateway::new(&etcd);
@@ -115,15 +115,22 @@ fn a_mixture_names_the_volumes_without_their_claim() {
     for name in ["kept", "replaced", "lost"] {
         let volume = json!({"apiVersion": "v1", "kind": "PersistentVolume",
             "metadata": {"name": name},
-            "spec": {"claimRef": {"namespace": "n", "name": name, "uid": "current"}}});
+            "spec": {"persistentVolumeReclaimPolicy": "Delete",
+                "claimRef": {"namespace": "n", "name": name, "uid": "current"}}});
         put(&gateway, &format!("/registry/persistentvolumes/{name}"), volume.to_string());
     }
     etcd.stop();
     lose_database_and_wal_start(&dirs);
 
-    let report = dirs.exits(1, "repair d --from nightly.db");
-    let (before_start, _) = report.split_once("start etcd").expect(&report);
-    assert_contains(before_start, "claim: lost, replaced\n");
+    for command in ["repair d --from nightly.db --dry-run", "repair d --from nightly.db"] {
+        let report = dirs.exits(1, command);
+        let named = ["kept", "lost", "replaced"]
+            .map(|name| report.matches(&format!("volume {name},")).count());
+        assert_eq!(named, [0, 1, 1], "{report}");
+    }
+    let policies =
+        "boltfs etcd get d pv -o json | jq -r '.items[].spec.persistentVolumeReclaimPolicy'";
+    assert_eq!(dirs.case.sh_ok(policies).text(), "Delete\nRetain\nRetain\n");
 }
 
 /// Creates `d` and `nightly.db`, in which user guest may write only `/app/`. `in_gap` runs as root.

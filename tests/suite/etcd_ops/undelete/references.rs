@@ -3,8 +3,8 @@
 
 use super::{Cluster, assert_contains_all, keys_after};
 
-/// `owner NAME UID`, `owned KIND NAME UID OWNER OWNER_UID`, `claim NAME UID VOLUME`,
-/// `volume NAME POLICY CLAIM CLAIM_UID`, and `save FILE`, which also writes the revision to
+/// `owner NAME UID`, `owned KIND NAME UID OWNER OWNER_UID`, `claim NAME UID VOLUME [PHASE]`,
+/// `volume NAME POLICY CLAIM CLAIM_UID [PHASE]`, and `save FILE`, which also writes the revision to
 /// FILE.revision.
 const OBJECTS: &str = r#"
 owner() {
@@ -17,7 +17,8 @@ owned() {
 claim() {
     object persistentvolumeclaims/shop/$1 v1 PersistentVolumeClaim \
         "name: $1, namespace: shop, uid: $2" \
-        "spec: {volumeName: $3, accessModes: [ReadWriteOnce], resources: {requests: {storage: 1}}}"
+        "spec: {volumeName: $3, accessModes: [ReadWriteOnce], resources: {requests: {storage: 1}}}
+${4+status: {phase: $4\}}"
 }
 volume() {
     object persistentvolumes/$1 v1 PersistentVolume "name: $1, uid: pv-$1" "
@@ -26,7 +27,8 @@ spec:
   persistentVolumeReclaimPolicy: $2
   accessModes: [ReadWriteOnce]
   capacity: {storage: 1}
-  hostPath: {path: /data}"
+  hostPath: {path: /data}
+${5+status: {phase: $5\}}"
 }
 save() {
     etcdctl snapshot save $1
@@ -37,7 +39,7 @@ ns shop
 "#;
 
 /// Runs `lines`, which must save `new.db`, after [`OBJECTS`].
-fn cluster_after(lines: &str) -> Cluster {
+pub(super) fn cluster_after(lines: &str) -> Cluster {
     let mut cluster = Cluster::new();
     cluster.run_online(&format!("{OBJECTS}{lines}"));
     cluster
@@ -53,14 +55,14 @@ fn attempt(cluster: &mut Cluster, command: &str) -> (i32, String, bool) {
 }
 
 #[track_caller]
-fn assert_refused(cluster: &mut Cluster, command: &str, words: &[&str]) {
+pub(super) fn assert_refused(cluster: &mut Cluster, command: &str, words: &[&str]) {
     let (status, report, is_changed) = attempt(cluster, command);
     assert!(status != 0 && !is_changed, "{command}: {report}");
     assert_contains_all(&report, words);
 }
 
 #[track_caller]
-fn assert_stored(cluster: &mut Cluster, command: &str) {
+pub(super) fn assert_stored(cluster: &mut Cluster, command: &str) {
     let (status, report, is_changed) = attempt(cluster, command);
     assert!(status == 0 && is_changed, "{command}: {report}");
 }
@@ -183,7 +185,7 @@ fn an_undelete_leaves_out_only_the_volumes_that_would_be_erased() {
     assert!(has("persistentvolumes/kept") && !has("persistentvolumes/erased"));
 }
 
-// Proves K1610, K1611, K1612.
+// Proves K1610, K1611, K1612, K1722.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn harmless_references_and_old_harm_pass() {
@@ -224,13 +226,14 @@ fn harmless_references_and_old_harm_pass() {
         edit("pv/doomed", "s/Policy: Delete/Policy: Retain/"),
         edit("pv/bound", "s/Policy: Retain/Policy: Delete/"),
         "boltfs rm db .etcd/registry/serviceaccounts/shop/app".to_owned(),
-        "boltfs db -- sh -c 'cd $BOLTFS_MOUNT/.etcd/registry; rm persistentvolumeclaims/shop/data
-            sed -i s/Retain/Delete/ persistentvolumes/bound'"
-            .to_owned(),
     ] {
         assert_stored(&mut cluster, &command);
     }
-    assert_refused(&mut cluster, &edit("pv/bound", "s/uid: d$/uid: e/"), &["would release"]);
+    assert_refused(
+        &mut cluster,
+        &edit("pv/bound", "s/uid: d$/uid: e/"),
+        &["would lose this volume"],
+    );
 }
 
 // Proves K1613.
