@@ -1,7 +1,7 @@
 //! Edits after which Kubernetes may erase a volume. The real controllers judge them: they must erase
 //! the storage after each edit that boltfs refuses, and keep it after a restore.
 
-use std::fs;
+use std::{fs, thread};
 
 use super::server::ApiServer;
 use super::undelete::ControllerManager;
@@ -129,10 +129,14 @@ fn the_controllers_erase_what_is_refused_and_nothing_that_a_restore_protects() {
     if server.minor >= 27 {
         operations.extend(&ON_STATEFUL_SETS);
     }
-    for Operation { name, set_up, .. } in &operations {
-        let script = format!("{functions}\nn={name}; kubectl create namespace $n; {set_up}");
-        server.bash(dir.path(), &script).expect_success();
-    }
+    // Most of the time of a set-up is spent waiting for a controller.
+    thread::scope(|scope| {
+        for Operation { name, set_up, .. } in &operations {
+            let script = format!("{functions}\nn={name}; kubectl create namespace $n; {set_up}");
+            let (server, dir) = (&server, dir.path());
+            scope.spawn(move || server.bash(dir, &script).expect_success());
+        }
+    });
     let peer = server.etcd.peer().to_owned();
     drop(controllers);
     server.save_and_stop(&case.join("db"));
@@ -176,7 +180,7 @@ fn commit_with_the_least_consent(case: &Case, operation: &Operation) {
         |options| case.sh(&format!("mkdir -p m; boltfs {options} db m -- bash edit m/.etcd"));
     let apply = case
         .sh("rm -rf files; cp db copy; boltfs export --etcd copy files; bash edit files
-         boltfs apply copy files");
+         boltfs apply files");
     let commit = mount("");
     for output in [apply, commit] {
         if *storage == Storage::Erased {

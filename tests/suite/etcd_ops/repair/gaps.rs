@@ -128,8 +128,7 @@ fn a_mixture_retains_the_volumes_without_their_claim() {
             .map(|name| report.matches(&format!("volume {name},")).count());
         assert_eq!(named, [0, 1, 1], "{report}");
     }
-    let policies =
-        "boltfs etcd get d pv -o json | jq -r '.items[].spec.persistentVolumeReclaimPolicy'";
+    let policies = "boltfs etcd get d pv -o json | jq -r '.spec.persistentVolumeReclaimPolicy'";
     assert_eq!(dirs.case.sh_ok(policies).text(), "Delete\nRetain\nRetain\n");
 }
 

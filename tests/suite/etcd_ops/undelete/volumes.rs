@@ -27,7 +27,7 @@ fn no_route_deletes_the_claim_of_a_volume_that_would_be_erased() {
         format!("boltfs rm db {CLAIMS}/data"),
         format!("boltfs rm -r --no-strict db {CLAIMS}"),
         in_mount("rm -r persistentvolumeclaims"),
-        in_mount("cd */shop; mv data b; sed -i \"s/ name: data/ name: b/\" b"),
+        in_mount("cd persistentvolumeclaims/shop; mv data b; sed -i \"s/ name: data/ name: b/\" b"),
         in_mount(
             "sed -i \"/^metadata:/a\\  deletionTimestamp: 2026-01-01T00:00:00Z\" namespaces/shop",
         ),
@@ -37,8 +37,10 @@ fn no_route_deletes_the_claim_of_a_volume_that_would_be_erased() {
     for route in [
         format!("boltfs rm db {CLAIMS}/safe"),
         format!("boltfs rm --force db {CLAIMS}/data"),
-        in_mount("rm */shop/data persistentvolumes/disk"),
-        in_mount("rm */shop/data; sed -i s/Recycle/Retain/ persistentvolumes/disk"),
+        in_mount("rm persistentvolumeclaims/shop/data persistentvolumes/disk"),
+        in_mount(
+            "rm persistentvolumeclaims/shop/data; sed -i s/Recycle/Retain/ persistentvolumes/disk",
+        ),
     ] {
         assert_stored(&mut cluster, &route);
     }
@@ -71,7 +73,7 @@ fn an_object_is_not_put_back_where_kubernetes_deletes_it_again() {
                 'type: kubernetes.io/service-account-token'
         }
         account() { object serviceaccounts/shop/$1 v1 ServiceAccount "name: $1, namespace: shop, uid: $1$2"; }
-        owner ci old; token old; ns ending; cm ending a 1
+        owner ci old; token old; ns ending; cm ending a v
         for name in leaving orphaning; do owned ConfigMap $name c-$name $name $name; done
         save old.db
         del configmaps/{ending/a,shop/leaving,shop/orphaning}
@@ -145,13 +147,16 @@ fn an_older_copy_revives_a_terminating_object() {
 /// Returns a cluster whose snapshot `new.db` endangers the volumes `orphan` and `unclaimed`.
 fn cluster_with_endangered_volumes() -> Cluster {
     cluster_after(
-        r#"claim data c healthy; volume healthy Delete data c
+        r#"spec='spec: {storageClassName: a, accessModes: [ReadWriteOnce], resources: {requests: {storage: 1}}}'
+        claim data c healthy; volume healthy Delete data c
         save healthy.db
         volume unclaimed Recycle gone g
-        owned PersistentVolumeClaim owned o gone g; volume orphan Delete owned o
+        object persistentvolumeclaims/shop/owned v1 PersistentVolumeClaim "name: owned, namespace: shop,
+            uid: o, ownerReferences: [{apiVersion: v1, kind: Secret, name: gone, uid: g}]" "$spec"
+        volume orphan Delete owned o
         volume released Delete gone g Released
         object persistentvolumeclaims/shop/ending v1 PersistentVolumeClaim \
-            "name: ending, namespace: shop, uid: e$marked"
+            "name: ending, namespace: shop, uid: e$marked" "$spec"
         volume terminating Delete ending e
         save new.db"#,
     )
