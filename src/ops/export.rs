@@ -19,3 +19,4 @@ pub mod sequence;
 mod stat_cache;
 pub mod status;
 pub mod write;
+mod written;

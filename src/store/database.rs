@@ -172,7 +172,7 @@ pub fn lock_unused(path: &Path, patience: Duration) -> Result<DbFile, LockError>
 
 /// Maps the file into memory.
 pub fn map(file: &DbFile) -> Result<Map> {
-    file.map().map_err(|e| {
+    file.map().map(Map::without_holes).map_err(|e| {
         let what = format!("cannot map {}: {e}", file.path().maybe_quote());
         Failure::new(what, "copy it to a local disk and try there")
     })

@@ -9,7 +9,7 @@ use super::index::Index;
 use super::place::give_record;
 use crate::host::file::open_dir::OpenDir;
 
-/// A record or a spare copy under a temporary name. Dropping it removes that name.
+/// A record, a spare copy or a journal under a temporary name. Dropping it removes that name.
 pub(super) struct Draft {
     pub directory: Arc<OpenDir>,
     name: RecordName,
