@@ -25,6 +25,11 @@ pub fn hours_later(hours: u32) -> String {
     format!("{TIME_VARIABLE}={}", TIME.parse::<u32>().unwrap() + hours * 3600)
 }
 
+/// Returns the assignment with which a shell command runs `hours` before the time of the tests.
+pub fn hours_earlier(hours: u32) -> String {
+    format!("{TIME_VARIABLE}={}", TIME.parse::<u32>().unwrap() - hours * 3600)
+}
+
 /// The variables that every child has, besides `HOME` and `PATH`.
 const FIXED: [(&str, &str); 8] = [
     // Makes boltfs pass each command that it advises to its own argument parser.

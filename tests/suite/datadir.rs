@@ -13,6 +13,7 @@ mod overlay;
 mod refusals;
 mod releases;
 mod revisions;
+mod undo;
 
 use crate::common::Etcd;
 use crate::etcd::support::data_dirs::{DataDirs, RARE_COMMITS};

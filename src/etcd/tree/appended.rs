@@ -88,9 +88,11 @@ impl Appended for AppendedRecords {
         let new_records = self.records().get(earlier_count..)?;
         let revision = |record: &append::NewRecord| record.record.revision.main;
         let compacts = self.records.compact_at.is_some();
+        // The record of a bump counts only if no key is written.
+        let first = new_records.iter().find(|record| !record.key.is_empty());
         let mut stats = KeyStats {
             program: "etcd",
-            first_revision: revision(new_records.first()?),
+            first_revision: revision(first.or(new_records.first())?),
             last_revision: revision(new_records.last()?),
             compacts,
             elements_added: new_records.len() as u64,

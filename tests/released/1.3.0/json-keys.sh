@@ -54,8 +54,8 @@ boltfs dump app.db | keys dump
 allow_1 boltfs ls --json -R damaged.db | keys "ls, damaged"
 allow_1 boltfs check --json db damaged.db | keys "check, several files"
 cluster=a=http://127.0.0.1:2380,b=http://127.0.0.1:2381
-boltfs etcd restore db member-a --name a --initial-cluster $cluster
-boltfs etcd restore db member-b --name b --initial-cluster $cluster
+boltfs etcd restore db member-a --name a --initial-cluster $cluster --bump-revision 1000000000
+boltfs etcd restore db member-b --name b --initial-cluster $cluster --bump-revision 1000000000
 allow_1 boltfs check --json member-a member-b | keys "check, members"
 boltfs repair --json db | keys "repair, sound file"
 cp "$root/tests/fixtures/freelist-zeroed.db" freelist.db

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::time::Duration;
 
 use super::{ALL_KEYS, key_names, killed_etcd};
@@ -11,7 +12,7 @@ use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;
 
 /// Starts etcd, and waits until it has opened the database, whose lock it cannot get.
-fn start_blocked_etcd(dirs: &DataDirs) -> Etcd {
+pub(super) fn start_blocked_etcd(dirs: &DataDirs) -> Etcd {
     let etcd = dirs.launch("d");
     let database = dirs.case.join("d/member/snap/db");
     wait_until("etcd opens its database", Duration::from_secs(60), || {
@@ -22,6 +23,14 @@ fn start_blocked_etcd(dirs: &DataDirs) -> Etcd {
             .any(|path| path == database)
     });
     etcd
+}
+
+/// Waits until a process has locked `database`.
+pub(super) fn wait_for_lock_on(database: &Path) {
+    let inode = format!(":{} ", fs::metadata(database).unwrap().ino());
+    wait_until("boltfs has the lock", Duration::from_secs(60), || {
+        fs::read_to_string("/proc/locks").unwrap().contains(&inode)
+    });
 }
 
 fn assert_backup_is_whole(dirs: &DataDirs) {
@@ -57,11 +66,7 @@ fn an_etcd_that_waits_for_a_restore_exits_and_then_gets_the_snapshot() {
     let source = fs::File::open(dirs.case.join("before.db")).unwrap();
     source.lock().unwrap();
     let restore = dirs.case.start("boltfs etcd restore before.db d --wait 600");
-    let database = dirs.case.join("d/member/snap/db");
-    let inode = format!(":{} ", fs::metadata(database).unwrap().ino());
-    wait_until("the restore has the lock", Duration::from_secs(60), || {
-        fs::read_to_string("/proc/locks").unwrap().contains(&inode)
-    });
+    wait_for_lock_on(&dirs.case.join("d/member/snap/db"));
     let first = start_blocked_etcd(&dirs);
     source.unlock().unwrap();
     assert_contains(&first.wait_for_exit(), "invalid database");

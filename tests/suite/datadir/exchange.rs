@@ -1,6 +1,7 @@
 //! Data directories on a file system that rejects the flags of `renameat2`, as NFS does.
 
 use super::{ALL_KEYS, key_names, killed_etcd};
+use crate::common::environment::hours_earlier;
 use crate::common::process::needs_root;
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;
@@ -84,7 +85,8 @@ fn the_steps_of_a_second_restore_keep_the_owner_and_reuse_no_revision_as_root() 
     needs_root!();
     let dirs = killed_etcd(&[]);
     let restore = "etcd restore before.db d";
-    dirs.sh(&format!("boltfs {restore}"));
+    // The steps write a new directory, so only the clock can pass the first restore.
+    dirs.sh(&format!("{} boltfs {restore}", hours_earlier(1)));
     let etcd = dirs.start("d");
     let served = served_revision(&etcd);
     assert_contains(&dirs.sh(&format!("{WITHOUT_FLAGS}; not boltfs {restore}")), "in use");

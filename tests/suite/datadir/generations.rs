@@ -4,8 +4,9 @@ use std::collections::HashSet;
 
 use serde_json::Value;
 
-use super::{killed_etcd, put_keys};
+use super::{advised_command, killed_etcd, put_keys};
 use crate::common::Etcd;
+use crate::common::environment::hours_later;
 use crate::common::process::free_url;
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::keys::served_revision;
@@ -49,32 +50,30 @@ fn ids_are_new_and_revisions_rise_in_every_generation() {
     assert_contains(&report, "the revision goes back");
 }
 
-// Proves K20.
+// Proves K20, K1730.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn members_restored_one_by_one_agree_and_differ_from_the_last_restore() {
     let dirs = killed_etcd(&[]);
     let urls = [(); 2].map(|()| free_url());
     let cluster = format!("a={},b={}", urls[0], urls[1]);
-    let restore = |name: &str, more: &str| {
-        let options = format!("--name {name} --initial-cluster {cluster} {more}");
-        dirs.sh(&format!("boltfs etcd restore before.db {name} {options}"))
+    let restore = |name: &str| {
+        format!("boltfs etcd restore before.db {name} --name {name} --initial-cluster {cluster}")
     };
     let mut used_ids = HashSet::new();
     let mut last_revision = 0;
     for generation in 0..3 {
-        let report = restore("a", "");
-        // A repeated restore changes nothing.
-        restore("a", "");
-        if generation < 2 {
-            restore("b", "");
-        } else {
-            // An empty directory knows no revision: the first member's report has the option.
-            dirs.sh("rm -r b");
-            let option = "--bump-revision 3000000000";
-            assert_contains(&report, option);
-            restore("b", option);
+        if generation == 2 {
+            // The machine that prints the number is new, and has no file with a revision.
+            dirs.sh("rm -r a");
         }
+        let refusal = dirs.refused(&format!("{} {}", hours_later(2 * generation), restore("a")));
+        let printed = advised_command(&refusal, "with this number: ");
+        // A repeated restore changes nothing.
+        dirs.sh(&format!("{printed}; {printed}"));
+        let (_, number) = printed.rsplit_once(' ').expect(&refusal);
+        let later = hours_later(2 * generation + 1);
+        dirs.sh(&format!("{later} {} --bump-revision {number}", restore("b")));
         let members = [("a", &urls[0]), ("b", &urls[1])]
             .map(|(name, url)| Etcd::launch(&dirs.case.join(name), name, url, &[]));
         members.iter().for_each(Etcd::wait_until_healthy);
@@ -99,4 +98,21 @@ fn a_token_that_brings_back_an_old_id_needs_force() {
     assert_contains(&dirs.refused(line), "again");
     dirs.sh(&format!("test ! -e new; {line} --force"));
     assert_eq!(ids(&dirs.start("new")), old);
+}
+
+// Proves K1731.
+#[test]
+fn one_token_gives_the_same_ids_at_any_time_until_etcd_has_run_with_them() {
+    let dirs = killed_etcd(&[]);
+    let restore = |hours, directory| {
+        let time = hours_later(hours);
+        let report =
+            dirs.sh(&format!("{time} boltfs etcd restore before.db {directory} --token t"));
+        advised_command(&report, "member ID ").to_owned()
+    };
+    let first = restore(0, "new");
+    assert_eq!(restore(1, "d"), first);
+    assert_eq!(restore(2, "d"), first);
+    dirs.start("d").stop();
+    assert_ne!(restore(3, "d"), first);
 }

@@ -2,6 +2,7 @@
 
 use super::{ALL_KEYS, advised_command, key_names, killed_etcd, put_keys};
 use crate::common::Etcd;
+use crate::common::environment::hours_later;
 use crate::common::process::needs_root;
 use crate::etcd::support::assert_contains;
 
@@ -150,11 +151,11 @@ fn a_mount_point_is_refused_before_any_edit_as_root() {
         assert_eq!(report.matches("is a mount point").count(), 2, "{report}");
 
         assert_contains(&report, &format!("d/{part} and take it out of fstab"));
-        let bump = advised_command(&report, "restore into a new data directory instead, with ");
+        assert_contains(&report, "restore into a new data directory instead");
         let replay = advised_command(&report, "after the source was saved, add ");
         let script = format!(
             "rm -rf new; mount --bind d/{part} d/{part}
-             boltfs etcd restore before.db new {bump} {replay}"
+             boltfs etcd restore before.db new {replay}"
         );
         dirs.case.sh_in_namespace(&script).expect_success();
         assert_eq!(key_names(&dirs.start("new")), ALL_KEYS);
@@ -162,7 +163,7 @@ fn a_mount_point_is_refused_before_any_edit_as_root() {
     assert!(dirs.backups().is_empty());
 }
 
-/// The cluster was restored before, so a restore that ignores `d` would reuse its revisions.
+/// The cluster was restored before, and no file of the new directory shows its revisions.
 // Proves K224.
 #[test]
 #[ignore = "slow: scripts/test --all"]
@@ -195,12 +196,12 @@ fn the_advice_for_a_wal_on_a_mount_point_leads_to_all_keys_and_new_revisions_as_
 
     let report = refused("etcd restore s.db d");
     assert_contains(&report, "remove --wal-dir from this command, and from etcd's flags");
-    let bump = advised_command(&report, "restore into a new data directory instead, with ");
+    assert_contains(&report, "restore into a new data directory instead");
     let replay = advised_command(&report, "after the source was saved, add ");
     for (target, source, options, keys) in
         [("older", "before.db", "", &ALL_KEYS[3..]), ("whole", "s.db", replay, &ALL_KEYS[..])]
     {
-        dirs.sh(&format!("boltfs etcd restore {source} {target} {bump} {options}"));
+        dirs.sh(&format!("{} boltfs etcd restore {source} {target} {options}", hours_later(1)));
         let etcd = dirs.start(target);
         assert_eq!(key_names(&etcd), keys);
         assert!(revision(&etcd) > served, "{target}");
@@ -313,7 +314,9 @@ fn going_back_to_a_database_whose_wal_was_lost_takes_the_new_wal_away() {
         etcd.ask(&["del", "--prefix", "/"]);
         etcd.stop();
 
-        dirs.sh(advised_command(&report, "to go back, stop etcd and run: "));
+        // Without its WAL, the kept member cannot be recovered exactly.
+        let refusal = dirs.refused(advised_command(&report, "to go back, stop etcd and run: "));
+        dirs.sh(advised_command(&refusal, "with its lower revision: "));
         assert_eq!(dirs.sh("find wal -name '*.wal'"), "");
         dirs.sh("boltfs repair d --force || test $? = 1");
         assert_eq!(key_names(&dirs.start("d")), ALL_KEYS);

@@ -40,6 +40,13 @@ transcripts! {
     a_member_is_deleted_in_a_mount: "10. A member was added by mistake",
     #[test]
     #[ignore = "slow: scripts/test --all"]
+    a_restore_is_undone: "Go back",
+    // Proves K1734.
+    #[test]
+    #[ignore = "slow: scripts/test --all"]
+    revisions_fit_into_32_bits: "On 32-bit ARM",
+    #[test]
+    #[ignore = "slow: scripts/test --all"]
     a_repaired_copy_replaces_a_separate_wal: "Work on a copy",
     #[test]
     #[ignore = "slow: scripts/test --all"]

@@ -5,7 +5,7 @@ use crate::common::Etcd;
 use crate::common::process::wait_until;
 use crate::etcd::support::assert_contains;
 
-const RAISED: &str = "revision 10000000";
+const RAISED: &str = "revision 13046400000";
 
 /// Starts `m0`, where `/k` is `old` at revision 2 and `new` at 3, and adds `m1` with `options`.
 /// Returns the running `m0`, and the ID of `m1`.

@@ -398,7 +398,8 @@ fn the_steps_of_a_renamed_member_lead_to_a_cluster_of_three() {
 fn a_renamed_member_with_new_peers_lists_those_and_not_the_members_of_the_backup() {
     let case = grown_cluster("3-whole");
     let members = "new=http://new:1,peer=http://peer:1";
-    case.sh_ok(&format!("boltfs etcd restore fresh.db m0 --name new --initial-cluster {members}"));
+    let options = format!("--name new --initial-cluster {members} --bump-revision 1000");
+    case.sh_ok(&format!("boltfs etcd restore fresh.db m0 {options}"));
     let report = case.sh_ok("boltfs etcd restore fresh.db m0").stderr;
     assert_eq!(recorded_urls(&report), ["http://new:1", "http://peer:1"], "{report}");
 }

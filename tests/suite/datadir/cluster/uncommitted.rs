@@ -179,7 +179,7 @@ fn the_repair_of_an_unused_result_names_the_member_that_has_its_skipped_writes()
 // Proves K326.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn a_new_cluster_names_the_keys_of_the_unproved_end_and_asks_at_a_terminal() {
+fn a_new_cluster_names_the_keys_of_the_unproved_end_and_asks_nothing() {
     let cluster = Cluster::new(RARE_COMMITS);
     let [first, second, third] = cluster.grow(cluster.start(0));
     for key in ["/a/1", "/a/2", "/b", "/c"] {
@@ -204,17 +204,12 @@ fn a_new_cluster_names_the_keys_of_the_unproved_end_and_asks_at_a_terminal() {
             let command = command.replacen("m0", &format!("m0 {flag}"), 1);
             let script = format!("boltfs {command}\n");
             std::fs::write(cluster.case.join("command"), script).unwrap();
-            // A mount repeats its question until the answer is to discard or to commit.
-            for (answers, is_yes) in [("n d", false), ("y c", true)] {
-                let shown = cluster.sh(&format!(
-                    "rm -rf m0; cp -a --sparse=always killed m0
-                     printf '%s\\n' {answers} | script -qc 'sh command' /dev/null"
-                ));
-                let (before, _) = shown.split_once("]? ").expect(&shown);
-                assert_contains(before, "delete: /a/1, /a/2");
-                let is_written = cluster.sh("ls m0").contains("member.old");
-                assert_eq!(is_written, is_yes, "{shown}");
-            }
+            // Any question would get the answer no, and then the one to discard the edits.
+            let shown = cluster.sh("rm -rf m0; cp -a --sparse=always killed m0
+                 printf '%s\\n' n d | script -qc 'sh command' /dev/null");
+            assert_contains(&shown, "delete: /a/1, /a/2");
+            assert!(!shown.contains("]? "), "{shown}");
+            assert!(cluster.sh("ls m0").contains("member.old"), "{shown}");
             // The old member supplies history, but its end is no longer in question.
             let listed = cluster.sh("boltfs etcd undelete m0 2>&1 || true");
             assert!(!listed.contains("at the end of the WAL"), "{command}: {listed}");

@@ -20,7 +20,8 @@ const SPLITS: [&str; 8] = [
     "rm d/member/snap/db; not boltfs etcd restore d d --wal d",
     "boltfs etcd restore before.db new --wal d --revision 4",
     "boltfs etcd restore before.db d --name m0",
-    "boltfs etcd restore d new --name a --initial-cluster a=http://127.0.0.1:1,b=http://127.0.0.1:2",
+    "boltfs etcd restore d new --name a --bump-revision 9 \
+     --initial-cluster a=http://127.0.0.1:1,b=http://127.0.0.1:2",
 ];
 
 /// Returns the last command in `report` that compares the members.

@@ -183,7 +183,7 @@ fn a_revision_bump_marks_older_revisions_as_compacted() {
     {
         let none = MvccAdditions::default();
         let appended = append(&snapshot, &index, &to_changes(&edits), options, &none).unwrap();
-        assert_eq!(appended.revisions(), Some((last, last)));
+        assert_eq!(appended.revisions(), Some((revision + by, last)));
         let file = dir.join(&format!("{name}.db"));
         std::fs::copy(dir.join("snapshot.db"), &file).unwrap();
         commit_to(&open_writable(&file), &open(&file), appended.edits());

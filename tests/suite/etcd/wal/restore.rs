@@ -82,7 +82,8 @@ fn several_members_start_from_one_snapshot() {
     );
     assert!(!dir.join("x").exists());
     for (name, _) in &members {
-        let options = ["--initial-cluster", &cluster, "--name", name, "--token", "new"];
+        let options =
+            ["--initial-cluster", &cluster, "--name", name, "--token", "new", "--bump-revision=9"];
         restore(&options, &file, &dir.join(name)).expect_success();
     }
     // One member alone has no quorum, so both start before either is asked.

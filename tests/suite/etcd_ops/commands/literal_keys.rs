@@ -320,3 +320,22 @@ fn a_move_onto_a_key_with_another_lease_is_unsafe() {
          boltfs ls --json db /c | grep lease",
     );
 }
+
+// Proves K1735.
+#[test]
+fn a_move_onto_another_lease_is_unsafe_in_a_mount_but_a_saved_file_is_not() {
+    let case = Case::cluster();
+    case.sh_ok(
+        r#"lease=$(boltfs keys --format hex db lease)
+           printf '{"path":"/%s","text":"%s","lease":"%s"}\n' leased old $lease lasting v 0 equal old 0 |
+               boltfs load db"#,
+    );
+    let in_mount = |line: &str| case.sh(&format!("boltfs db mnt -- sh -c 'cd mnt/.etcd; {line}'"));
+    for line in ["mv lasting leased", "mv leased lasting", "mv equal leased"] {
+        let refused = in_mount(line);
+        assert!(!refused.is_success() && refused.stderr.contains("its own expiry"), "{refused}");
+        case.sh_ok("boltfs discard db");
+    }
+    in_mount("sed -i s/old/new/ leased; mv lasting equal").expect_success();
+    case.sh_ok("boltfs ls --json db /leased | grep lease; test $(boltfs cat db /leased) = new");
+}

@@ -165,3 +165,24 @@ fn writes_behind_a_gap_in_the_wal_are_listed_as_uncertain() {
     purge_wal_before(&cluster.case.join("d"), index.trim().parse::<u64>().unwrap() + 1);
     assert_eq!(unapplied_writes(&mut cluster), expected);
 }
+
+// Proves K187.
+#[test]
+fn an_undelete_reaches_across_the_raise_of_this_and_of_earlier_releases() {
+    // A commit of boltfs 2.0 has skipped 10^9 revisions, and has written no record without a key.
+    let remove_record = "cp d/member/snap/db db
+        boltfs rm --force db $(boltfs ls db key | tail -n 2 | head -n 1)
+        cp db d/member/snap/db";
+    for (skipped, afterwards) in [(1_304_640_777_777_i64, "true"), (1_000_000_000, remove_record)] {
+        let mut cluster = Cluster::new();
+        cluster.run_online("put /app/a value; put /other 1; etcdctl del /app/a; put /late 1");
+        cluster.run_offline(&format!(
+            "boltfs --bump-revision {skipped} --mark-compacted d mnt -- sh -c 'echo 2 >mnt/.etcd/other'
+             {afterwards}"
+        ));
+        cluster.run_online("put /next 1");
+        let report = cluster.undelete(0, "/app/");
+        assert!(!report.contains("warning"), "{report}");
+        assert_eq!(cluster.values()["/app/a"], b"value");
+    }
+}

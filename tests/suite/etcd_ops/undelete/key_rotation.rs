@@ -21,7 +21,7 @@ fn undelete(
     (report, value.unwrap_or_default())
 }
 
-// Proves K442, K501.
+// Proves K442, K501, K1737.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_value_under_a_retired_key_is_encrypted_again_or_refused() {
@@ -39,7 +39,9 @@ fn a_value_under_a_retired_key_is_encrypted_again_or_refused() {
          compact
          etcdctl snapshot save compacted.db
          del secrets/shop/{kept,new}; compact
-         etcdctl snapshot save empty.db",
+         etcdctl snapshot save empty.db
+         cp enc.yaml new.yaml; cp old.yaml enc.yaml; secret shop recreated ZA==; cp new.yaml enc.yaml
+         etcdctl snapshot save same-name.db",
     );
     let old = live_values(&cluster.case.join("backup.db")).remove(LOST).unwrap();
 
@@ -62,6 +64,10 @@ fn a_value_under_a_retired_key_is_encrypted_again_or_refused() {
     // A live value proves that the key is still in the key file.
     let (report, value) = undelete(&mut cluster, 0, "mixed.db", "");
     assert!(value == old && !report.contains(UNPROVED), "{report}");
+
+    // A newer value may be under another secret of the same name.
+    let (report, value) = undelete(&mut cluster, 0, "same-name.db", "--from backup.db");
+    assert!(value == old && report.contains(UNPROVED), "{report}");
 
     let (report, value) = undelete(&mut cluster, 0, "empty.db", "--from backup.db");
     assert!(value == old && report.contains(UNPROVED), "{report}");

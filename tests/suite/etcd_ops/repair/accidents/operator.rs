@@ -357,6 +357,8 @@ impl<'a> Operator<'a> {
                 if let (Some(name), Some(cluster)) = (added.take(), &mut cluster) {
                     cluster.launch(&self.place.join(name), name, step.text);
                 }
+            } else if step.text.contains("follow \"Add the other members\"") {
+                self.add_as_in_runbook(&mut waiting, cluster.as_mut());
             } else if step.text.starts_with("repeat the last two steps") {
                 if !waiting.is_empty() {
                     next -= 3;
@@ -374,6 +376,23 @@ impl<'a> Operator<'a> {
         let state = self.recovery.state.as_ref();
         let state = state.unwrap_or_else(|| panic!("etcd is not started:\n{report}"));
         self.recovery.running_members = cluster.map_or(0, |cluster| cluster.verify(state));
+    }
+
+    /// Adds the `waiting` machines one by one, as the runbook says.
+    fn add_as_in_runbook(
+        &mut self,
+        waiting: &mut Vec<&str>,
+        mut cluster: Option<&mut RunningCluster>,
+    ) {
+        let flags =
+            "--initial-cluster-state existing, and the --initial-cluster that etcdctl has printed";
+        while let Some(name) = waiting.pop() {
+            self.recovery.added.push(name.to_owned());
+            if let Some(cluster) = &mut cluster {
+                cluster.add(name);
+                cluster.launch(&self.place.join(name), name, flags);
+            }
+        }
     }
 
     /// Runs every `boltfs` command that `report` advises.

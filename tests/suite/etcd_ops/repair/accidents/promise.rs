@@ -1,4 +1,6 @@
-//! Generated sequences of a crash, a recovery and two restores, with a real etcd after each step.
+//! Generated sequences of a crash, a recovery, restores, ways back and second attempts, with a real
+//! etcd after each step. Some sequences end with the restore of three members.
+//!
 //! The model is etcd's promise to its clients: no acknowledged write is lost, and no revision is
 //! served twice. A request that has timed out may take effect or not.
 
@@ -6,6 +8,7 @@ use std::collections::BTreeSet;
 
 use crate::common::Etcd;
 use crate::common::environment::hours_later;
+use crate::common::etcd::QUICK_ELECTION;
 use crate::common::rng::{Floor, Rng, assert_floor, seeded};
 use crate::datadir::cluster::Cluster;
 use crate::datadir::cluster::compare::write_without_quorum;
@@ -13,9 +16,6 @@ use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::RARE_COMMITS;
 use crate::etcd::support::gateway::Gateway;
 use crate::etcd_ops::repair::{printed_command, put, read_keys, save};
-
-/// The hours between two steps. Within four hours, three restores can still reuse revisions.
-const HOURS_PER_STEP: u32 = 5;
 
 /// The answers that clients have had.
 #[derive(Clone, Default)]
@@ -96,22 +96,27 @@ struct Machine<'a> {
 }
 
 impl Machine<'_> {
-    /// Runs boltfs on `d`. The exit status may be 1, because other members may have later writes.
-    fn boltfs(&mut self, arguments: &str) -> String {
-        let time = hours_later(self.step * HOURS_PER_STEP);
-        let option = if self.has_wal_dir { "--wal-dir wal" } else { "" };
-        let line = format!("{time} boltfs {arguments} {option}");
+    /// Runs `command`, an hour after the step before. The exit status may be 1, because other members
+    /// may have later writes.
+    fn run(&mut self, command: &str) -> String {
+        let line = format!("{} {command}", hours_later(self.step));
         let report = self.cluster.sh(&format!("{line} || test $? = 1"));
         print!("$ {line}\n{report}");
-        self.transcript += &report;
+        self.transcript += &format!("$ {command}\n{report}");
         report
+    }
+
+    /// Runs boltfs on `d`.
+    fn boltfs(&mut self, arguments: &str) -> String {
+        let option = if self.has_wal_dir { "--wal-dir wal" } else { "" };
+        self.run(&format!("boltfs {arguments} {option}"))
     }
 
     /// Makes a new cluster of the member, in one of the documented ways.
     fn recover(&mut self, rng: &mut Rng) {
         let (crash, own) = (self.crash, self.number);
         self.cluster.sh(&format!(
-            "rm -rf d m? wal wal.old-* away*; cp -a --sparse=always {crash:?}/* .; mv m{own} d"
+            "rm -rf d m? wal wal.old-* away* peer?; cp -a --sparse=always {crash:?}/* .; mv m{own} d"
         ));
         if self.has_wal_dir {
             self.cluster.sh("mv d/member/wal wal");
@@ -137,21 +142,22 @@ impl Machine<'_> {
         self.boltfs(&repair);
     }
 
-    /// Starts etcd, and compares it with the model. Then saves `latest.db` between two writes.
-    fn serve(&mut self) {
+    /// Starts etcd on `d`, without waiting.
+    fn launch(&self) -> Etcd {
         let (name, peer) = (format!("m{}", self.number), &self.cluster.peers[self.number]);
         let wal_dir = format!("--wal-dir={}", self.cluster.case.join("wal").display());
-        let flags = if self.has_wal_dir { vec![&*wal_dir] } else { Vec::new() };
-        let etcd = Etcd::start_existing_with(&self.cluster.case.join("d"), &name, peer, &flags);
-        assert_contains(&etcd.ask(&["member", "list"]), &format!(", {name}, {peer}, "));
+        let mut flags = QUICK_ELECTION.to_vec();
+        flags.extend(self.has_wal_dir.then_some(&*wal_dir));
+        Etcd::launch(&self.cluster.case.join("d"), &name, peer, &flags)
+    }
 
-        let keys = read_keys(&Gateway::new(&etcd)).into_keys();
-        let mut keys: BTreeSet<_> = keys.map(|key| String::from_utf8(key).unwrap()).collect();
-        // After a new leader has overwritten them, these requests can no longer take effect.
-        if self.crash == Crash::CutOffLeader {
-            keys.retain(|key| !key.starts_with("/unanswered/"));
-        }
-        assert_eq!(keys, self.clients.acknowledged);
+    /// Starts etcd, and compares it with the model. Then saves `latest.db` between two writes.
+    fn serve(&mut self) {
+        let etcd = self.launch();
+        etcd.wait_until_healthy();
+        let (name, peer) = (format!("m{}", self.number), &self.cluster.peers[self.number]);
+        assert_contains(&etcd.ask(&["member", "list"]), &format!(", {name}, {peer}, "));
+        self.assert_serves_acknowledged_keys(&etcd);
 
         self.clients.put(&etcd, &format!("/saved/{}", self.step));
         save(&etcd, "latest.db");
@@ -179,20 +185,87 @@ impl Machine<'_> {
         if rng.one_in(2) {
             self.boltfs(&format!("etcd restore latest.db d --wal {old_wal}"));
         } else {
-            self.boltfs("etcd restore latest.db d");
-            self.clients.acknowledged.remove(&format!("/later/{}", self.step - 1));
+            self.restore_without_wal();
         }
+    }
+
+    /// Restores `latest.db`, and so gives up the write that followed it. Returns the report.
+    fn restore_without_wal(&mut self) -> String {
+        self.clients.acknowledged.remove(&format!("/later/{}", self.step - 1));
+        self.boltfs("etcd restore latest.db d")
+    }
+
+    /// Restores `latest.db`, and takes the printed way back, before or after etcd has run.
+    fn restore_and_go_back(&mut self, rng: &mut Rng) {
+        let kept = self.clients.acknowledged.clone();
+        let report = self.restore_without_wal();
+        if rng.one_in(2) {
+            self.serve();
+        }
+        self.run(printed_command(&report, "boltfs undo "));
+        self.clients.acknowledged = kept;
+    }
+
+    /// Restores `latest.db` and lets etcd run. Then repeats the restore on a copy from before, in which
+    /// no file shows the first attempt.
+    fn restore_twice_on_copies(&mut self) {
+        let files = if self.has_wal_dir { "d wal latest.db" } else { "d latest.db" };
+        self.cluster.sh(&format!("mkdir copy; cp -a --sparse=always {files} copy"));
+        self.restore_without_wal();
+        let restored = self.clients.acknowledged.clone();
+        self.serve();
+        self.cluster.sh("rm -rf d wal wal.old-*; mv copy/* .; rmdir copy");
+        self.boltfs("etcd restore latest.db d");
+        self.clients.acknowledged = restored;
+    }
+
+    /// Restores `latest.db` here and on two new machines, with the number that the first refusal
+    /// prints. Then compares the cluster with the model.
+    fn restore_and_serve_three_members(&mut self) {
+        let (own, peers) = (self.number, &self.cluster.peers);
+        let members = [0, 1, 2].map(|n| format!("m{n}={}", peers[n])).join(",");
+        let restore = |directory: &str, n: usize| {
+            format!("etcd restore latest.db {directory} --name m{n} --initial-cluster {members}")
+        };
+        self.clients.acknowledged.remove(&format!("/later/{}", self.step - 1));
+        let refusal = self.boltfs(&restore("d", own));
+        let printed = printed_command(&refusal, "boltfs etcd restore ");
+        self.run(printed);
+        let (_, number) = printed.rsplit_once(' ').expect(&refusal);
+        let mut running = vec![self.launch()];
+        for n in (0..3).filter(|&n| n != own) {
+            self.step += 1;
+            let directory = format!("peer{n}");
+            self.run(&format!("boltfs {} --bump-revision {number}", restore(&directory, n)));
+            let data = self.cluster.case.join(&directory);
+            running.push(Etcd::launch(&data, &format!("m{n}"), &peers[n], &[]));
+        }
+        running.iter().for_each(Etcd::wait_until_healthy);
+        for (n, etcd) in running.iter().enumerate() {
+            self.assert_serves_acknowledged_keys(etcd);
+            self.clients.put(etcd, &format!("/member/{n}"));
+        }
+    }
+
+    fn assert_serves_acknowledged_keys(&self, etcd: &Etcd) {
+        let keys = read_keys(&Gateway::new(etcd)).into_keys();
+        let mut keys: BTreeSet<_> = keys.map(|key| String::from_utf8(key).unwrap()).collect();
+        // After a new leader has overwritten them, these requests can no longer take effect.
+        if self.crash == Crash::CutOffLeader {
+            keys.retain(|key| !key.starts_with("/unanswered/"));
+        }
+        assert_eq!(keys, self.clients.acknowledged);
     }
 }
 
-// Proves K20, K326, K1600, K1601.
+// Proves K20, K326, K1600, K1601, K1730, K1732.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn generated_recoveries_lose_no_acknowledged_write_and_serve_no_revision_twice() {
     let cluster = Cluster::new(RARE_COMMITS);
     let recordings = record(&cluster);
-    let (mut unproved_ends, mut lone_wals) = (0, 0);
-    seeded(1, 72, |seed, rng| {
+    let (mut unproved_ends, mut lone_wals, mut exchanges, mut raised_ways_back) = (0, 0, 0, 0);
+    seeded(1, 60, |seed, rng| {
         let (crash, clients) = recordings[seed as usize % recordings.len()].clone();
         let mut machine = Machine {
             cluster: &cluster,
@@ -207,12 +280,24 @@ fn generated_recoveries_lose_no_acknowledged_write_and_serve_no_revision_twice()
         machine.recover(rng);
         machine.serve();
         for _ in 0..2 {
-            machine.restore(rng);
+            match rng.below(6) {
+                0 | 1 => machine.restore_and_go_back(rng),
+                2 => machine.restore_twice_on_copies(),
+                _ => machine.restore(rng),
+            }
             machine.serve();
         }
-        unproved_ends += usize::from(machine.transcript.contains("applied without proof"));
-        lone_wals += usize::from(machine.transcript.contains("whose member is not in"));
+        if seed % 5 == 1 {
+            machine.restore_and_serve_three_members();
+        }
+        let count = |words| usize::from(machine.transcript.contains(words));
+        unproved_ends += count("applied without proof");
+        lone_wals += count("whose member is not in");
+        exchanges += count(" back as ");
+        raised_ways_back += count("$ boltfs undo") - count(" back as ");
     });
     assert_floor("recoveries with an unproved end", unproved_ends, Floor { quick: 0, full: 8 });
-    assert_floor("restores beside a lone WAL", lone_wals, Floor { quick: 0, full: 8 });
+    assert_floor("restores beside a lone WAL", lone_wals, Floor { quick: 0, full: 4 });
+    assert_floor("ways back by an exchange", exchanges, Floor { quick: 0, full: 4 });
+    assert_floor("ways back by a restore", raised_ways_back, Floor { quick: 0, full: 4 });
 }

@@ -139,23 +139,30 @@ fn check_chooses_no_member_while_one_is_in_use() {
 }
 
 #[test]
-fn the_way_back_also_takes_back_the_move_into_place() {
+fn the_way_back_of_a_displaced_member_follows_it_into_place() {
     let judge = Judge::new();
     let accident = stopped_cluster(1, true);
     let ledger = accident.ledger(judge.recordings.path());
     for takes_steps in [false, true] {
         let mut operator =
             Operator::new(&accident, &ledger, judge.recordings.path(), Ending::Files);
-        operator.run("mkdir m0/member; echo other >m0/member/file").expect_success();
-        let files = "cat m0/member/file; cksum <m0/member.bak/snap/db";
-        let before = operator.run(files).expect_success().text();
+        let before = operator.run("cksum <m0/member.bak/snap/db").expect_success().text();
         let (command, _) = Task::Edit.plan(&ledger, "m0/member.bak", "m0");
         let report = operator.run(&command).expect_success().text();
+        let mut way_back = printed_after(&report, "to go back, stop etcd and run").to_owned();
+        let mut place = "m0/member.bak";
         if takes_steps {
-            operator.follow_steps(&report, "m0");
+            operator.run(printed_after(&report, "put it in place")).expect_success();
+            let refusal = operator.run(&way_back).text();
+            way_back = printed_after(&refusal, "was moved into place, run").to_owned();
+            place = "m0/member";
         }
-        let way_back = printed_after(&report, "to go back, stop etcd and run");
-        assert_eq!(operator.run(&format!("{way_back}; {files}")).text(), before, "{report}");
+        operator.run(&way_back).expect_success();
+        assert_eq!(
+            operator.run(&format!("cat {place}/snap/db | cksum")).text(),
+            before,
+            "{report}"
+        );
     }
 }
 
@@ -177,7 +184,8 @@ fn the_way_back_of_a_repeated_restore_leads_to_the_member_on_which_etcd_ran() {
         let report = operator.run(again.expect(&report).1).expect_success().text();
         assert!(operator.read_state("m0") == ledger.state_at(i64::MAX), "{report}");
         let way_back = printed_after(&report, "to go back, stop etcd and run");
-        assert_eq!(operator.run(&format!("{way_back}; {files}")).text(), before, "{report}");
+        operator.run(way_back).expect_success();
+        assert_eq!(operator.run(&files).text(), before, "{report}");
     }
 }
 

@@ -79,6 +79,24 @@ fn no_task_on_a_one_member_cluster_has_steps_for_other_members() {
     assert_eq!(dirs.keys_served("new").len(), 2);
 }
 
+// Proves K1736.
+#[test]
+fn a_restored_state_of_one_member_leaves_adding_members_to_the_runbook() {
+    let dirs = single_member();
+    let members = format!("one={},two=http://127.0.0.1:1", dirs.peer);
+    let report = dirs.sh(&format!(
+        "cp d/member/snap/db alone.db
+         boltfs etcd restore d d --name one --initial-cluster {members} --keep-revisions 2>/dev/null
+         boltfs etcd restore alone.db d"
+    ));
+    assert!(report.contains("on each other member, stop etcd"), "{report}");
+    assert!(!report.contains("etcdctl member"), "{report}");
+    let (_, rest) = report.split_once("follow \"").expect(&report);
+    let (heading, _) = rest.split_once("\" in docs/etcd-recovery.md").expect(&report);
+    let runbook = include_str!("../../../../../docs/etcd-recovery.md");
+    assert!(runbook.contains(&format!("\n## {heading}\n")), "{heading}");
+}
+
 /// Returns the arguments of the etcdctl command in `report` that starts with `words`.
 #[track_caller]
 fn printed_etcdctl<'a>(report: &'a str, words: &str) -> Vec<&'a str> {

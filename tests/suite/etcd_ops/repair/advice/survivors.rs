@@ -40,6 +40,7 @@ fn a_repair_offers_the_member_that_a_commit_has_replaced() {
         dirs.copy("lost", "d");
         let report = dirs.exits(1, &format!("repair d {options}"));
         assert_contains(&report, "lacks the edits");
+        assert_contains(&report, "note: with ");
         dirs.sh("not boltfs cat d /app/k007");
         dirs.refused(printed_after(&report, "a repair gives 13 keys"));
         assert_eq!(wrong_values(&truth, &dirs.keys_served(result)), ["/app/k000"]);
@@ -90,7 +91,12 @@ fn a_repair_after_a_lost_data_disk_offers_the_wal_that_a_commit_has_replaced() {
     let truth = read_keys(&Gateway::new(&etcd));
     etcd.stop();
     dirs.sh("rm -r d/*");
+    let check = dirs.exits(1, "check d --wal-dir wal");
     let report = dirs.exits(1, "repair d --wal-dir wal");
+    for text in [&check, &report] {
+        let first_hint = text.lines().find(|line| line.starts_with("hint: ")).expect(text);
+        assert_contains(first_hint, "a repair gives 13 keys");
+    }
     dirs.refused(printed_after(&report, "a repair gives 13 keys"));
     assert_eq!(wrong_values(&truth, &read_keys(&Gateway::new(&dirs.start("d")))), ["/app/k000"]);
 }
