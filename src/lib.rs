@@ -23,6 +23,10 @@ mod host;
 
 #[cfg(feature = "cli")]
 #[doc(hidden)]
+pub mod guard;
+
+#[cfg(feature = "cli")]
+#[doc(hidden)]
 pub mod value;
 
 #[cfg(feature = "cli")]

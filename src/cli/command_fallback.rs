@@ -2,7 +2,7 @@
 
 use super::commands::args::destination;
 use super::exit::FAILURE_WITH_COMMAND;
-use super::mount_settings::{commit_policy, source};
+use super::mount_settings::{commit_consent, source};
 use super::programs::open_store;
 use crate::cli::args::Cli;
 use crate::cli::mount_flags::MountOnlyArgs;
@@ -40,7 +40,7 @@ pub fn request(cli: &Cli) -> Option<CommandRequest> {
                 cli.flags.backup.clone(),
                 cli.flags.dry_run,
             ),
-            policy: commit_policy(cli),
+            consent: commit_consent(cli),
             merge: false,
             database: None,
             wal: cli.flags.view.wal.options(),

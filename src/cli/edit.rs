@@ -9,7 +9,7 @@ use super::args::{Cli, EditorArgs};
 use super::commands::args::destination;
 use super::exit::{FAILURE_WITH_COMMAND, Failed, USAGE};
 use super::mount_flags::MountFlags;
-use super::mount_settings::{Process, commit_policy, earlier_edits, source};
+use super::mount_settings::{Process, commit_consent, earlier_edits, source};
 use super::mounted;
 use crate::fs::program::TREE;
 use crate::host::command_line::CommandLine;
@@ -86,7 +86,7 @@ fn edit_value(cli: &Cli, path: &OsStr, command_line: CommandLine) -> Result<Edit
     let adopts = if chooses_form { Adopts::IntAndValues } else { Adopts::Int };
     let mut store =
         source(cli).open_with_journal(&destination, cli.flags.meta, earlier_edits(cli), adopts)?;
-    store.set_policy(commit_policy(cli));
+    store.set_consent(commit_consent(cli));
     let is_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
     let prefers_text = is_terminal && chooses_form;
     editor::edit(&store, &EditRequest { path, force: cli.flags.force, prefers_text, command_line })

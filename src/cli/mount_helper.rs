@@ -18,8 +18,8 @@ use std::path::{Path, PathBuf};
 use super::{exit, mount_options};
 use crate::cli::generate::HELPERS;
 use crate::cli::help::definition;
+use crate::guard::Consent;
 use crate::mount::control::client::Unmount;
-use crate::store::commit::request::CommitPolicy;
 
 /// Success.
 pub const SUCCESS: u8 = 0;
@@ -148,7 +148,7 @@ pub fn umount_request(
     };
     let how = Unmount {
         discard: false,
-        policy: CommitPolicy::default(),
+        consent: Consent::default(),
         lazy: request.lazy,
         force: request.force,
     };
@@ -200,7 +200,7 @@ mod tests {
         let (point, how) = umount_request(words("/mnt -lf -n -t fuse.boltfs")).unwrap();
         assert_eq!(point, Path::new("/mnt"));
         let expected =
-            Unmount { discard: false, policy: CommitPolicy::default(), lazy: true, force: true };
+            Unmount { discard: false, consent: Consent::default(), lazy: true, force: true };
         assert_eq!(how, expected);
         assert!(umount_request(words("/a /b")).is_err());
     }

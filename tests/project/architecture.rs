@@ -16,9 +16,9 @@ use syn::visit::{self, Visit};
 
 /// The top-level modules, from the lowest to the highest. So nothing below `k8s` knows Kubernetes
 /// or etcd.
-const LAYERS: [&str; 13] = [
-    "bolt", "host", "value", "fs", "store", "ops", "mount", "k8s", "etcd", "datadir", "open",
-    "etcd_ops", "cli",
+const LAYERS: [&str; 14] = [
+    "bolt", "host", "guard", "value", "fs", "store", "ops", "mount", "k8s", "etcd", "datadir",
+    "open", "etcd_ops", "cli",
 ];
 
 /// Segments of a path, from the root of the crate.

@@ -45,7 +45,7 @@ impl ApplyArgs {
     pub fn run(self) -> Result<u8> {
         let request = ApplyRequest {
             destination: self.edit.destination(),
-            policy: self.edit.policy(),
+            consent: self.edit.consent(),
             merge: self.merge,
             database: self.database.as_deref().map(find_file).transpose()?,
             opener: open_store,

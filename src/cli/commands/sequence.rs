@@ -11,6 +11,7 @@ use crate::bolt::live::Below;
 use crate::cli::aliases::{is_certainly_database, see_help};
 use crate::cli::exit::{SUCCESS, USAGE};
 use crate::cli::programs::open_store;
+use crate::guard::rules;
 use crate::host::failure::Result;
 use crate::host::terminal::message::Message;
 use crate::host::terminal::printer::say;
@@ -22,8 +23,6 @@ use crate::ops::export;
 use crate::store::commit::destination::Destination;
 
 /// The refusal that only this command has, for the help of `--force`.
-const REUSE: &str = "- the application would assign IDs twice\n";
-
 /// Print or set the sequence of a bucket
 ///
 /// The sequence is the last ID that bbolt's NextSequence has assigned. A commit raises it over new
@@ -34,7 +33,7 @@ const REUSE: &str = "- the application would assign IDs twice\n";
 #[command(override_usage = "boltfs sequence [OPTIONS] <DB> <BUCKET> [NUMBER]\n       \
     boltfs sequence [--force] <DIR/BUCKET> [NUMBER]")]
 #[command(after_help = "Example: boltfs sequence db posts 14")]
-#[command(mut_arg("force", |force| force.long_help(force_long_help(REUSE))))]
+#[command(mut_arg("force", |force| force.long_help(force_long_help(&[rules::REUSED_IDS]))))]
 #[command(mut_arg("snapshot", |arg| arg.conflicts_with_all(["number"])))]
 pub struct SequenceArgs {
     #[command(flatten)]

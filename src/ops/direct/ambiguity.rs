@@ -12,6 +12,7 @@ use super::spelling::{DroppedSlash, Reading, SpelledAs, from_first_name};
 use crate::bolt::text::is_text;
 use crate::fs::program::is_tree;
 use crate::fs::vfs::seek::Share;
+use crate::guard::rules;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
@@ -69,9 +70,12 @@ fn report_dropped_slash(operand: &Operand<'_>, reading: &Reading, slash: Dropped
         }
         // The wildcard matches the slash of each key.
         Share::All if from_first_name(after).starts_with(b"*") && !has_twins => {}
-        Share::All => operand.store.add_unsafe(vec![format!(
-            "{typed} loses a slash, but all keys of that bucket start with one; {advice}"
-        )]),
+        Share::All => operand.store.add_unsafe(
+            rules::DOUBTFUL_INPUT,
+            [format!(
+                "{typed} loses a slash, but all keys of that bucket start with one; {advice}"
+            )],
+        ),
     }
 }
 
@@ -84,7 +88,7 @@ pub fn report_text_among_numbers(operand: &Operand<'_>, reading: &Reading) {
             && vfs.share_of_prefix(&reading.keys(depth), &[0]) == Share::Some
         {
             let digits = String::from_utf8_lossy(&segment.key);
-            operand.store.add_unsafe(vec![format!(
+            operand.store.add_unsafe(rules::DOUBTFUL_INPUT, [format!(
                 "{} reaches the text key %3{digits} among numbers; for the number, first rename \
                  %3{digits} to {digits} with `boltfs mv --int`",
                 operand.typed.maybe_quote()
@@ -126,12 +130,15 @@ pub fn report_respelled_move(from: &OsStr, source: &PathEntry, to: &Operand<'_>)
         && new_key.is_some_and(|key| Some(key) != vfs.key_of(source.attr.ino))
         && vfs.share_of_prefix(&reading.keys(usize::MAX), b"") == Share::OfNoKeys
     {
-        to.store.add_unsafe(vec![format!(
-            "{} has other bytes than the key {}; to keep them, give the destination {}",
-            to.typed.maybe_quote(),
-            source.path.maybe_quote(),
-            OsStr::from_bytes(reading.existing()).maybe_quote()
-        )]);
+        to.store.add_unsafe(
+            rules::DOUBTFUL_INPUT,
+            [format!(
+                "{} has other bytes than the key {}; to keep them, give the destination {}",
+                to.typed.maybe_quote(),
+                source.path.maybe_quote(),
+                OsStr::from_bytes(reading.existing()).maybe_quote()
+            )],
+        );
     }
 }
 

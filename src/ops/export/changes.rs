@@ -14,6 +14,7 @@ use super::scan::ScanResult;
 use crate::fs::overlay::{Change, ChangeFilter, ChangeKind, Content, naming};
 use crate::fs::program::step;
 use crate::fs::vfs::{self, Vfs};
+use crate::guard::rules;
 use crate::host::failure::Result;
 use crate::ops::direct::compare::sequence;
 use crate::ops::direct::path::{PathEntry, lookup};
@@ -139,7 +140,10 @@ pub fn stage(
         // The commit gets the encoded bytes, which no longer show that they are a guess.
         if change.is_like_other_bucket && change.encoded_for(templates).is_some() {
             let problem = Warning::LikeOtherBucket.problem();
-            store.add_unsafe(vec![format!("{}: {problem}; it is encoded like that", change.path)]);
+            store.add_unsafe(
+                rules::DOUBTFUL_INPUT,
+                [format!("{}: {problem}; it is encoded like that", change.path)],
+            );
         }
         match (change.content(&ours, templates).map_err(to_failure)?, &change.etcd_key) {
             (Some(content), Some(key)) => {

@@ -12,6 +12,7 @@ use super::exported::ExportedDir;
 use crate::fs::overlay::ChangeKind;
 use crate::fs::overlay::three_way::{self, MergeFact, MergeOutcome, UserEdit};
 use crate::fs::vfs::{self, Vfs};
+use crate::guard::Consent;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
@@ -23,7 +24,6 @@ use crate::ops::direct::path::{PathEntry, for_each_child, lookup, tree_name};
 use crate::ops::direct::value::read_value;
 use crate::ops::direct::vfs_failure;
 use crate::store::Store;
-use crate::store::commit::request::CommitPolicy;
 
 /// A key or bucket that differs between the base copy and the database.
 pub struct TheirChange {
@@ -204,7 +204,7 @@ impl<'a> Merge<'a> {
 
     /// Returns the paths that were changed in the directory, and where the database matches neither
     /// the export nor the directory.
-    pub fn conflicts(&self, policy: CommitPolicy) -> Result<Vec<PathConflict>> {
+    pub fn conflicts(&self, consent: Consent) -> Result<Vec<PathConflict>> {
         let ours = self.exported.base.vfs();
         let changes = self.changes;
         let is_new = |change: &&ExportChange| {
@@ -214,7 +214,7 @@ impl<'a> Merge<'a> {
         let new_buckets: HashSet<&str> =
             changes.iter().filter(is_new).map(|change| change.path.trim_end_matches('/')).collect();
         // Two unrelated keys with one value look like a move, so the user can overrule that.
-        let deleted = if policy.force {
+        let deleted = if consent.force {
             KeysByValue::new()
         } else {
             self.deleted_on_both_sides().map_err(|e| vfs_failure(self.store, "the changes", &e))?

@@ -8,6 +8,7 @@ use super::spool::{EtcdKey, Spool, SpoolKind, SpoolRecord, bad_line, spool_failu
 use super::value::put;
 use crate::fs::program::TREE;
 use crate::fs::vfs::{self, Vfs};
+use crate::guard::rules;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging;
 use crate::host::terminal::message::{Message, Note};
@@ -120,7 +121,7 @@ pub(super) fn stage(store: &Store, spool: &mut Spool, listing: Listing) -> Resul
                 0 => first.clone(),
                 more => format!("{first} and {}", count(more, "other key")),
             };
-            store.add_unsafe(vec![format!("{keys} {problem}")]);
+            store.add_unsafe(rules::DOUBTFUL_INPUT, [format!("{keys} {problem}")]);
         }
     }
     Ok(ignored_edit)

@@ -14,6 +14,7 @@ use crate::fs::overlay::merged::Merged;
 use crate::fs::overlay::staged::{Entry, NodeKind};
 use crate::fs::program::Program;
 use crate::fs::program::tree::Appended;
+use crate::guard::rules;
 use crate::value::warning::Warning;
 
 /// Returns all staged edits as one change set against the base. Nothing is copied: the edits are
@@ -226,7 +227,10 @@ pub(in crate::fs::overlay) fn startup_refusal(
     };
     let why = program.refusal(bucket, &element)?;
     let title = program.title();
-    Some(Warning::Refused(format!("{title} does not start with it: {why}")))
+    Some(Warning::Refused(
+        rules::UNREADABLE_BY_CLUSTER,
+        format!("{title} does not start with it: {why}"),
+    ))
 }
 
 /// Returns the reason why `program` would not start without the entry at `path`.
@@ -237,6 +241,9 @@ pub(in crate::fs::overlay) fn refusal_of_deletion(
     let is_needed = matches!(path, [bucket] if program.needs_bucket(bucket));
     is_needed.then(|| {
         let title = program.title();
-        Warning::Refused(format!("{title} does not start without this bucket"))
+        Warning::Refused(
+            rules::UNREADABLE_BY_CLUSTER,
+            format!("{title} does not start without this bucket"),
+        )
     })
 }

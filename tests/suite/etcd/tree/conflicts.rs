@@ -60,7 +60,7 @@ fn an_object_under_another_name_or_without_a_uid_has_a_warning() {
     };
     let found = concerns(&snapshot, "/registry/configmaps/default/new", &new);
     assert_eq!(found, [Concern::NoUid]);
-    assert!(!found[0].is_fatal());
+    assert!(!found[0].rule().is_some_and(|rule| rule.needs_force()));
 }
 
 // Proves K10.
@@ -147,7 +147,7 @@ fn values_that_kube_apiserver_could_not_read_are_fatal() {
     let key = |kv: &[u8]| String::from_utf8(kv.to_vec()).unwrap();
     let found = concerns(&snapshot, &key(first.key), second.value);
     assert_eq!(found, [Concern::EncryptedElsewhere]);
-    assert!(found[0].is_fatal());
+    assert!(found[0].rule().is_some_and(|rule| rule.needs_force()));
     // The key's own ciphertext can be restored.
     assert_eq!(concerns(&snapshot, &key(first.key), first.value), []);
     let found = concerns(&snapshot, &key(first.key), b"plain");

@@ -212,7 +212,9 @@ fn commit(snapshot: &Snapshot, index: &Index, old: &Original, content: Vec<u8>) 
     };
     let changes = BTreeMap::from([(old.key.clone().into_bytes(), KeyChange::Put(&value))]);
     let warnings = review(snapshot, index, None, EditSource::default(), &changes);
-    let is_refused = warnings.iter().any(|warning| warning.concern.is_fatal());
+    let is_refused = warnings
+        .iter()
+        .any(|warning| warning.concern.rule().is_some_and(|rule| rule.needs_force()));
     (!is_refused).then_some(value)
 }
 
