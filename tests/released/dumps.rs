@@ -5,9 +5,10 @@ use crate::common::case::Case;
 
 #[test]
 fn a_released_dump_restores_the_database_that_was_dumped() {
-    for version in
-        ["0.3.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "1.0.0", "1.1.0", "1.2.0", "1.3.0"]
-    {
+    for version in [
+        "0.3.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "1.0.0", "1.1.0", "1.2.0", "1.3.0",
+        "2.0.0", "2.1.0",
+    ] {
         let directory = format!("{RELEASED}/{version}/dumped");
         let dumped = Case::copy_of(format!("{directory}/db").as_ref());
         let loaded = Case::new();

@@ -17,6 +17,8 @@
 //! | a8daf05 | 1.1.0 | `1.1.0`: the same |
 //! | f790b5a | 1.2.0 | `1.2.0`: the same, and a rescue copy |
 //! | d95ba11 | 1.3.0 | `1.3.0`: the same, and the only lists of flags and JSON keys |
+//! | 2c45672 | 2.0.0 | `2.0.0`: a dump of format 1 with an integer that no double holds |
+//! | | 2.1.0 | `2.1.0`: the same dump in format 2 |
 
 mod crashed_member;
 // Quick tier: needs bbolt.

@@ -5,6 +5,7 @@ mod fixtures;
 mod lines;
 mod load;
 mod refusals;
+mod rounding;
 
 use std::fs;
 

@@ -30,7 +30,7 @@ const BAD: &[(&[u8], &str)] = &[
     (br#"{"path":"x/a","text":"a",}"#, "invalid JSON at byte 26"),
     (br#"{"path":"x/a","text":"a"} {}"#, "text follows"),
     (br#"{"path":"x/a","text":"a"#, "truncated"),
-    (br#"{"path":"","format":2}"#, "newer boltfs"),
+    (br#"{"path":"","format":3}"#, "newer boltfs"),
     (b"{", "jq -c"),
     (b"[{}]", "jq -c '.[]'"),
     (b"key=value", "not a JSON object"),
