@@ -8,3 +8,4 @@ mod numeric_keys;
 mod risky_edits;
 mod spoiled;
 mod stored_word;
+mod verbatim;
