@@ -14,7 +14,8 @@ use crate::ops::export::apply::{ApplyRequest, run_apply};
 ///
 /// Uses one transaction. Refuses if the database was changed since the export, unless --merge is
 /// given. Stores only the changes that `boltfs status` lists, and warns of keys that still differ
-/// from their files. Exit status: 0 done, or nothing to do; 1 nothing was changed.
+/// from their files. If Git manages the directory, deleting a bucket is an unsafe edit. Exit status:
+/// 0 done, or nothing to do; 1 nothing was changed.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs apply files")]
 pub struct ApplyArgs {

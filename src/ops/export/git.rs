@@ -1,87 +1,47 @@
-//! Detects the empty buckets that Git has dropped from an exported directory.
+//! Guards the buckets of an exported directory that Git manages.
 //!
-//! Git stores no empty directories, so `git clone` leaves them out and `git clean -d` removes them.
-//! The result looks the same as that of `rmdir`.
+//! Git stores no empty directories. `git clone` leaves them out, `git clean -d` removes them, and
+//! `git rm`, `git pull` and `git switch` remove a directory with its last file. The result looks the
+//! same as that of `rm -r`, although the user may have meant to delete only keys, or nothing.
 
-use std::ffi::OsStr;
 use std::fs;
-use std::ops::ControlFlow;
 use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+
+use memchr::{memchr, memmem};
 
 use super::changes::ExportChange;
 use super::exported::ExportedDir;
-use crate::fs::overlay::{ChangeKind, Ino, NodeKind};
-use crate::fs::vfs::Vfs;
-use crate::host::failure::Result;
+use crate::fs::overlay::ChangeKind;
 use crate::host::file::resolve;
 use crate::host::text::quote::Quotable;
-use crate::ops::direct::path::path_components;
 
-/// Returns a warning for each empty bucket that `changes` delete, if Git manages the directory.
-pub fn lost_bucket_warnings(
-    exported: &ExportedDir,
-    changes: &[ExportChange],
-) -> Result<Vec<String>> {
-    let removed_paths: Vec<_> = changes
+/// Returns a warning for each bucket that `changes` delete, if Git manages the directory.
+pub fn deleted_bucket_warnings(exported: &ExportedDir, changes: &[ExportChange]) -> Vec<String> {
+    // A directory of etcd's keys is only their prefix.
+    if exported.origin.view.keys_only {
+        return Vec::new();
+    }
+    let deleted: Vec<_> = changes
         .iter()
         .filter(|change| change.is_bucket && change.kind == ChangeKind::Deleted)
-        .map(|change| Path::new(change.path.trim_end_matches('/')))
         .collect();
-    if removed_paths.is_empty() || !is_managed(&exported.directory) {
-        return Ok(Vec::new());
+    if deleted.is_empty() || !is_managed(&exported.directory) {
+        return Vec::new();
     }
-    let exported_view = exported.exported_view()?;
-    let mut warnings = Vec::new();
-    for path in removed_paths {
-        if exported.directory.join(path).symlink_metadata().is_ok() {
-            continue;
-        }
-        for bucket in innermost_empty_buckets(&exported_view, path).unwrap_or_default() {
-            warnings.push(format!(
-                "{}/: this empty bucket is missing (Git drops empty directories); to keep it: \
-                 mkdir -p {}",
-                bucket.display(),
-                exported.directory.join(&bucket).maybe_quote()
-            ));
-        }
-    }
-    Ok(warnings)
+    deleted.iter().map(|change| describe_deletion(&exported.directory, &change.path)).collect()
 }
 
-/// Returns the innermost buckets at `path`, if it is a bucket without a key at any depth.
-fn innermost_empty_buckets(vfs: &Vfs, path: &Path) -> Option<Vec<PathBuf>> {
-    let mut ino = Ino::ROOT;
-    for name in path_components(path.as_os_str()) {
-        let attr = vfs.lookup(ino, name).ok()?;
-        if attr.kind != NodeKind::Directory {
-            return None;
-        }
-        ino = attr.ino;
+/// Returns the warning about the deleted `bucket` of the export in `directory`.
+fn describe_deletion(directory: &Path, bucket: &str) -> String {
+    let path = directory.join(bucket.trim_end_matches('/'));
+    if path.symlink_metadata().is_ok() {
+        return format!("{bucket}: this bucket is deleted, and another entry takes its name");
     }
-    let mut innermost = Vec::new();
-    let mut stack = vec![(ino, path.to_owned())];
-    while let Some((ino, path)) = stack.pop() {
-        let len_before = stack.len();
-        let mut has_key = false;
-        let listed = vfs.readdir(ino, 0, &mut |entry| {
-            if entry.attr.kind == NodeKind::File {
-                has_key = true;
-                return ControlFlow::Break(());
-            }
-            if entry.name != b"." && entry.name != b".." {
-                stack.push((entry.attr.ino, path.join(OsStr::from_bytes(entry.name))));
-            }
-            ControlFlow::Continue(())
-        });
-        if has_key || listed.is_err() {
-            return None;
-        }
-        if stack.len() == len_before {
-            innermost.push(path);
-        }
-    }
-    Some(innermost)
+    format!(
+        "{bucket}: this bucket is deleted (Git drops empty directories); to keep it: mkdir -p {}",
+        path.maybe_quote()
+    )
 }
 
 /// Returns true if `directory` is the root of a Git work tree, or has files that Git tracks.
@@ -102,6 +62,20 @@ fn is_tracked(root: &Path, directory: &Path) -> Option<bool> {
     }
     let index = fs::read(git_dir.join("index")).ok()?;
     let prefix = directory.strip_prefix(root).ok()?.join("");
-    let prefix = prefix.as_os_str().as_bytes();
-    Some(index.windows(prefix.len()).any(|bytes| bytes == prefix))
+    let mut matches = memmem::find_iter(&index, prefix.as_os_str().as_bytes());
+    Some(matches.any(|at| may_start_path(&index, at)))
+}
+
+/// Returns false if the offset `at` of Git's `index` lies inside a path, as `files/` does in
+/// `src/files/a`. This is known only for version 2, Git's default: there the length of a path is in
+/// the last 12 bits before it.
+fn may_start_path(index: &[u8], at: usize) -> bool {
+    const VERSION_2: &[u8] = b"DIRC\0\0\0\x02";
+    const MAX_LEN: u16 = 0xfff;
+    if !index.starts_with(VERSION_2) {
+        return true;
+    }
+    let (before, path) = index.split_at(at);
+    let stated_len = before.last_chunk().map(|flags| u16::from_be_bytes(*flags) & MAX_LEN);
+    stated_len.map(usize::from) == memchr(0, path).map(|len| len.min(MAX_LEN.into()))
 }

@@ -300,59 +300,6 @@ fn the_bucket_decides_how_new_json_is_stored() {
     );
 }
 
-// Proves U39.
-#[test]
-#[ignore = "slow: scripts/test --all"]
-fn empty_buckets_that_git_drops_are_unsafe_edits() {
-    commit_unsafe_edits();
-    let case = application();
-    case.sh_ok(
-        "
-        boltfs db mnt
-        mkdir -p mnt/hollow/inside
-        boltfs umount mnt
-        cp db start
-    ",
-    );
-    let commit = "git init -q; git add -A; git -c user.name=a -c user.email=a@b commit -qm all";
-    for (export, then, files) in [
-        ("g", "git clone -q g clone", "clone"),
-        ("g", "git -C g clean -qfd", "g"),
-        ("g/sub", "git -C g clean -qfd", "g/sub"),
-    ] {
-        let output = case.sh(&format!(
-            "rm -rf g clone
-             mkdir -p $(dirname {export})
-             boltfs export db {export}
-             (cd g; {commit})
-             {then}
-             boltfs apply --strict {files}"
-        ));
-        assert_eq!(output.code(), Some(1), "{output}");
-        let advice: Vec<_> =
-            output.stderr.lines().filter_map(|line| line.split_once("to keep it: ")).collect();
-        assert_eq!(advice.len(), 2, "{output}");
-        for (_, command) in advice {
-            case.sh_ok(command);
-        }
-        case.sh_ok(&format!("boltfs apply --strict {files}; cmp db start"));
-    }
-    // Deleting a bucket with keys is deliberate, and so is deleting any bucket outside of Git.
-    case.sh_ok(
-        "
-        rm -r g/sub/log
-        boltfs apply --strict g/sub
-        boltfs export db g/untracked
-        rm -r g/untracked/hollow
-        boltfs apply --strict g/untracked
-    ",
-    );
-    let output = case.sh("rmdir g/sub/empty; boltfs apply --merge g/sub");
-    let stderr = output.expect_success().stderr;
-    assert!(stderr.contains("warning: empty/: "), "{stderr}");
-    assert!(stderr.contains("to undo this"), "{stderr}");
-}
-
 // Proves V17.
 #[test]
 fn advice_does_not_refer_to_a_mount_that_has_ended() {

@@ -6,6 +6,7 @@ mod directory_replacement;
 mod durability;
 mod foreign_files;
 mod full_disk;
+mod git;
 mod interruption;
 mod listed_changes;
 // Quick tier: needs bbolt.
