@@ -205,6 +205,22 @@ impl Oracle {
         Ok(times.iter().map(|t| Duration::from_nanos(t.as_u64().unwrap_or(0))).collect())
     }
 
+    /// Commits `edits` in one transaction. Unlike [`edit`](Self::edit), does not work around the leak
+    /// in bbolt's `DeleteBucket`.
+    pub fn edit_leakily(
+        &self,
+        file: &Path,
+        edits: &[Edit],
+        options: Options,
+    ) -> Result<(), Failure> {
+        let edits: Vec<Value> = edits.iter().map(edit_json).collect();
+        let request = json!({
+            "op": "edit", "file": path_text(file), "script": [edits], "options": options.json(),
+            "leaky": true,
+        });
+        self.request(request).map(|_| ())
+    }
+
     /// Creates a database with this content.
     pub fn create(&self, file: &Path, content: &Tree, options: Options) -> Result<(), Failure> {
         assert!(!file.exists(), "{} already exists", file.display());

@@ -56,6 +56,7 @@ type request struct {
 	Copy      string     `json:"copy"`      // compact: the new file
 	Mode      string     `json:"mode"`      // check: "ro" (default) or "rw-copy"
 	Script    [][]edit   `json:"script"`    // edit, bench-commit: transactions
+	Leaky     bool       `json:"leaky"`     // edit: call DeleteBucket as an application does
 	Bulk      *bulk      `json:"bulk"`      // create
 	Benchmark *benchmark `json:"benchmark"` // bench-update
 	Range     *keyRange  `json:"range"`     // range

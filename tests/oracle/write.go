@@ -48,7 +48,7 @@ func runScript(req request) (interface{}, error) {
 		started := time.Now()
 		if err := db.Update(func(tx *bolt.Tx) error {
 			for i, s := range steps {
-				if err := s.apply(tx, req.Options.FillPercent); err != nil {
+				if err := s.apply(tx, req.Options.FillPercent, req.Leaky); err != nil {
 					return fmt.Errorf("transaction %d, edit %d (%s): %w", n, i, s.do, err)
 				}
 			}
@@ -93,7 +93,7 @@ type parent interface {
 	DeleteBucket(name []byte) error
 }
 
-func (s step) apply(tx *bolt.Tx, fill float64) error {
+func (s step) apply(tx *bolt.Tx, fill float64, leaky bool) error {
 	open := func(path [][]byte) (parent, *bolt.Bucket, error) {
 		var p parent = tx
 		var b *bolt.Bucket
@@ -118,6 +118,9 @@ func (s step) apply(tx *bolt.Tx, fill float64) error {
 			return err
 		}
 		name := s.path[len(s.path)-1]
+		if s.do == "delete-bucket" && leaky {
+			return p.DeleteBucket(name)
+		}
 		if s.do == "delete-bucket" {
 			return deleteBucket(p, name)
 		}

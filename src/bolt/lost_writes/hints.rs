@@ -22,7 +22,8 @@ const MAX_COMPARED: usize = 50_000;
 /// The kind of a [`Hint`]. Each kind has an innocent explanation of its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HintKind {
-    /// The transaction IDs of the meta pages are not consecutive.
+    /// The previous transaction is missing: the IDs of the meta pages are not consecutive, or its
+    /// root page was never written.
     Gap,
     /// Keys have disappeared in bulk, as they also do when the application deletes them.
     Vanished,

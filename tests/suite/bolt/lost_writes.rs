@@ -7,6 +7,7 @@ mod detection;
 mod fill;
 mod first_hint;
 mod from_backup;
+mod leaks;
 mod library;
 mod mixtures;
 mod multiple_files;
