@@ -348,3 +348,21 @@ fn a_read_only_directory_is_a_warning_as_root() {
     assert!(output.stderr.contains("no journal can be kept"), "{output}");
     assert!(output.stderr.contains("1 key added"), "{output}");
 }
+
+/// Before a commit, the daemon sends a request to its own mount. strace holds back the reply.
+#[test]
+fn a_daemon_that_is_killed_while_it_waits_for_itself_frees_the_database_as_root() {
+    needs_root!();
+    Case::new().sh_ok(
+        r#"boltfs db mnt; printf new >mnt/b/k; daemon=$(jq .pid mnt/.boltfs/info)
+           strace -f -o trace -p $daemon -P /dev/fuse -e trace=write,writev \
+               -e inject=write,writev:delay_enter=2s 2>attached & tracer=$!
+           until grep -q attached attached; do sleep 0.05; done
+           boltfs commit "$PWD/mnt" & client=$!
+           until grep -qs request_wait_answer /proc/$daemon/task/*/wchan; do sleep 0.05; done
+           # A request that no thread has read yet would end with the signal.
+           until [ "$(tail -c 1 trace)" ]; do sleep 0.05; done; sleep 0.1
+           kill -9 $daemon $tracer
+           flock db true; not wait $client; fusermount3 -uz mnt"#,
+    );
+}

@@ -1,9 +1,11 @@
-//! Commands that create a file on a full disk report ENOSPC and leave nothing behind.
+//! Commands that create a file on a full disk report ENOSPC and leave nothing behind. Readers take no
+//! space.
 
 use std::fs;
 
 use super::wipe::with_deleted_secret;
 use crate::common::case::{Case, assert_failed};
+use crate::common::process::needs_root;
 use crate::common::read::read_all;
 
 #[test]
@@ -32,4 +34,21 @@ fn nothing_is_left_on_a_full_disk_as_root() {
         $as_root umount full";
     case.sh_ok(lines);
     content.assert_same(&read_all(&case.join("wiped")), "wiped");
+}
+
+#[test]
+fn no_command_fills_the_holes_of_a_database_on_a_tmpfs_as_root() {
+    needs_root!();
+    Case::rich()
+        .sh_in_namespace(
+            r#"mkdir vol; mount -t tmpfs -o size=32M none vol; cp db vol; truncate -s 16M vol/db
+               for command in 'check vol/db' 'ls vol/db' 'dump vol/db' 'compact vol/db copy' \
+                       'rm vol/db b/text' 'undo vol/db 3' 'wipe vol/db'; do
+                   boltfs $command >out; (($(du -k vol/db | cut -f1) < 256))
+               done
+               # Data between the holes is still seen.
+               printf stray | dd of=vol/db bs=1M seek=8 conv=notrunc
+               boltfs check vol/db 2>&1 | grep 'data after the pages in use'"#,
+        )
+        .expect_success();
 }

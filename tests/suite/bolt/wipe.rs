@@ -8,6 +8,7 @@ use boltfs::bolt::check::check;
 use boltfs::bolt::wipe::{overwrite, renew};
 
 use crate::bolt::assertions::{assert_holds, assert_stderr};
+use crate::common::case::Case;
 use crate::common::case::while_in_use;
 use crate::common::disk::{MemDisk, Op, apply};
 use crate::common::environment::new_command;
@@ -279,4 +280,25 @@ fn corrupted_fixtures_are_refused_and_unchanged() {
         refused += 1;
     }
     assert!(refused > 40, "{refused}");
+}
+
+// Proves U1713.
+#[test]
+fn a_wipe_removes_the_kept_journals_and_names_the_whole_copies() {
+    Case::rich().sh_ok(
+        r#"printf hunter2 | boltfs put db b/secret
+           copies='db.old-2026-12-31T23-59-59 db.old-2026-12-31T23-59-59.2 db.rescued-42'
+           others='db.old-2 db.rescued-mine db2.rescued-42 db.boltfs-journal.kept-mine db2.boltfs-journal.kept'
+           for file in $copies; do cp db $file; done; touch $others
+           for end in committed refused{,-10} kept{,.txt,-2.txt} damaged{,-2}; do
+               echo hunter2 >db.boltfs-journal.$end
+           done
+           boltfs rm db b/secret
+
+           not boltfs wipe db 2>out; ls $copies $others
+           for file in $copies; do grep -x "  $file" out; done
+           for file in $others; do not grep -E "$file(\$| )" out; done
+           mv db away; not boltfs wipe db 2>out; grep db.rescued-42 out; mv away db
+           rm $copies; not grep -r hunter2 .; boltfs wipe db"#,
+    );
 }

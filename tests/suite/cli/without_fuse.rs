@@ -47,6 +47,45 @@ fn a_failed_command_a_dry_run_and_a_reader_change_nothing() {
     assert!(fs::read(case.db()).unwrap() == before);
 }
 
+// Proves T1714.
+#[test]
+fn a_failed_command_and_a_dry_run_keep_the_files_that_were_moved_in() {
+    let moved = "mv $OLDPWD/inbox/* b; mkdir new; echo hex >new/0x00ff; mv b/top .";
+    for (options, command, status) in
+        [("", format!("{moved}; exit 3"), 3), ("--dry-run", format!("{moved}; mv top b"), 0)]
+    {
+        let case = Case::rich().with_undo_records();
+        let run = || {
+            case.sh_ok("mkdir -p inbox; seq 300000 >inbox/large; echo top >inbox/top");
+            if status != 0 {
+                case.sh_ok("echo invalid >'inbox/50% off'");
+            }
+            run_unmounted(&case, options, &command)
+        };
+        run();
+        let output = run();
+        assert_eq!(output.code(), Some(status), "{output}");
+        assert_eq!(count_leftovers(&case), 0);
+        case.sh_ok(output.advice("to get them back"));
+        case.sh_ok(&format!(
+            "seq 300000 | cmp - DIR/b/large; grep hex DIR/new/0x00ff; test ! -e DIR/b/text
+             if (({status})); then grep top DIR/top; grep invalid DIR/b/50*; else grep top DIR/b/top; fi
+             [ $(ls .local/state/boltfs | wc -l) = 1 ]; boltfs wipe db; rmdir .local/state/boltfs"
+        ));
+    }
+}
+
+// Proves T1714.
+#[test]
+fn a_failed_command_leaves_nothing_without_written_files_or_undo_records() {
+    let case = Case::rich().with_undo_records();
+    run_unmounted(&case, "", "rm b/text; exit 3").expect_failure();
+    case.sh_ok("test ! -e .local");
+    let case = Case::rich();
+    run_unmounted(&case, "", "echo hunter2 >b/text; exit 3").expect_failure();
+    case.sh_ok("not grep -r hunter2 .");
+}
+
 // Proves V1641.
 #[test]
 fn a_command_does_not_empty_a_database_of_several_buckets() {

@@ -242,6 +242,7 @@ fn a_damaged_or_ignored_wal_is_named_and_the_revision_is_raised() {
 }
 
 // Proves K33.
+// Proves U1713.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn wipe_and_compact_name_the_files_that_still_hold_a_deleted_value() {
@@ -252,15 +253,15 @@ fn wipe_and_compact_name_the_files_that_still_hold_a_deleted_value() {
     });
     dirs.sh("boltfs rm d .etcd/a");
     let backup = dirs.backups().remove(0);
-    for command in ["etcd compact", "wipe", "compact --in-place"] {
-        let report = dirs.sh(&format!("boltfs {command} d"));
+    for command in ["boltfs etcd compact", "not boltfs wipe", "boltfs compact --in-place"] {
+        let report = dirs.sh(&format!("{command} d"));
         assert_contains(&report, "d/member/wal");
         assert_contains(&report, &format!("d/{}", backup.file_name().unwrap().display()));
     }
     // The printed command removes the value.
-    let report = dirs.sh("grep -rq hunter2 d; boltfs wipe d");
+    let report = dirs.sh("grep -rq hunter2 d; not boltfs wipe d");
     dirs.sh(advised_command(&report, "directories: "));
-    dirs.sh("rm -r d/*.old-*; not grep -r hunter2 d");
+    dirs.sh("rm -r d/*.old-*; boltfs wipe d; not grep -r hunter2 d");
     assert!(key_names(&dirs.start("d")).is_empty());
 }
 

@@ -3,7 +3,9 @@
 
 mod failed_command;
 mod recovered_edits;
+mod set_aside;
 mod shell;
+mod small_volume;
 
 use std::path::Path;
 

@@ -27,14 +27,14 @@ fn journals(case: &Case) -> Vec<String> {
 
 // Proves T1581, T1582.
 #[test]
-fn both_hints_give_the_refused_edits_back() {
+fn the_hint_gives_the_refused_edits_back() {
     for (case, options) in
         [(Case::new(), ""), (Case::new(), "--strict"), (Case::with(|_| {}), "--create")]
     {
         let refusal = refused_run(&case, options);
         assert_eq!(journals(&case), ["journal.refused"]);
         assert_eq!(case.db().exists(), options != "--create", "{refusal}");
-        case.sh_ok(refusal.advice("to save the edited files"));
+        case.sh_ok("boltfs journal db.boltfs-journal.refused --save DIR");
         assert_eq!(fs::read(case.join("DIR/files/file")).unwrap(), b"only-copy");
         case.sh_ok(refusal.advice("to get the edits back, mount again"));
         case.sh_ok("rm mnt/files/.x.swp; boltfs umount mnt");
@@ -58,21 +58,17 @@ fn a_corrected_command_runs_and_leaves_the_refused_journals() {
 
 // Proves T1581.
 #[test]
-fn the_eleventh_journal_blocks_and_discard_removes_it_first() {
+fn no_number_of_refusals_blocks_a_later_run() {
     let case = Case::new();
-    for _ in 0..10 {
-        refused_run(&case, "");
-    }
-    let refusal = refused_run(&case, "");
-    assert!(refusal.stderr.contains("blocks later runs"), "{refusal}");
-    assert_eq!(journals(&case).len(), 11);
-    case.sh_ok("not 125 boltfs db mnt -- true");
+    case.sh_ok("touch db.boltfs-journal.refused{,-{2..1000}}");
+    // The second run has the same operations, and replaces the journal of the first.
+    refused_run(&case, "");
+    refused_run(&case, "");
+    assert_eq!(journals(&case).len(), 1001);
+    case.sh_ok("boltfs db mnt -- rm mnt/b/k; rm db.boltfs-journal.refused-{3..1000}");
 
-    case.sh_ok(refusal.advice("to drop the edits"));
-    assert_eq!(journals(&case).len(), 10);
-    assert!(!case.join("db.boltfs-journal").exists());
-    let second = case.sh_ok("boltfs discard db");
-    assert_eq!(second.stderr.matches("files/file").count(), 10, "{second}");
+    let discarded = case.sh_ok("boltfs discard db");
+    assert!(discarded.stderr.contains("files/file"), "{discarded}");
     assert!(journals(&case).is_empty());
 }
 

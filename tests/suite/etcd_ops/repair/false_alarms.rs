@@ -294,7 +294,8 @@ fn a_restored_or_edited_directory_is_healthy_before_and_after_its_first_start() 
          boltfs etcd restore early.snapshot d --wal d",
         "echo edited | boltfs put d .etcd/app/k001; boltfs rm d .etcd/app/k002",
         "boltfs etcd compact d",
-        "boltfs compact --in-place d; boltfs wipe d",
+        // The earlier changes have left `member.old-DATE`, which a wipe names.
+        "boltfs compact --in-place d; not boltfs wipe d",
     ];
     dirs.restore("d.snapshot", "d");
     for change in changes {

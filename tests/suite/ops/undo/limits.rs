@@ -44,7 +44,7 @@ fn a_commit_whose_record_has_no_place_is_announced_as_root() {
         "mkdir -p .local/state; chown 0 .local/state; chmod 755 .local/state",
         "mkdir -p .local/state other; ln -s ../../other .local/state/boltfs",
         "mkdir .local; mount -t tmpfs -o ro none .local",
-        "mkdir .local; mount -t tmpfs -o size=1M none .local; head -c 900K /dev/zero >.local/full",
+        "mkdir .local; mount -t tmpfs -o size=1M none .local; head -c 1020K /dev/zero >.local/full",
     ] {
         let case = Case::new().with_undo_records();
         case.sh_in_namespace(&format!(
@@ -115,7 +115,7 @@ fn a_commit_that_is_too_large_for_a_record_is_announced_as_root() {
 #[ignore = "slow: scripts/test --all"]
 fn a_large_record_is_named_and_undoes_a_purge_after_the_application_has_run_as_root() {
     needs_root!();
-    // The room is the free space of about 480 MiB, less 64 MiB.
+    // The room is the free space of about 480 MiB.
     Case::new().with_undo_records().sh_in_namespace(
         r#"truncate -s 512M image; /sbin/mkfs.ext4 -q -m0 -N 64 -O ^has_journal image
            mkdir .local; mount -o loop image .local; export BOLTFS_UNDO=anywhere
@@ -126,12 +126,12 @@ fn a_large_record_is_named_and_undoes_a_purge_after_the_application_has_run_as_r
            BOLTFS_UNDO=0 boltfs mkdir db later; boltfs undo db 5; boltfs rm -r db later; boltfs diff db full
 
            # Half of the room is too little, although the record would fit.
-           rm -r .local/state; fallocate -l 300M .local/other
+           rm -r .local/state; fallocate -l 360M .local/other
            boltfs rm -r db big 2>out; grep 'no undo record was saved: it needs more than' out
 
            # The same room would do, if a compaction did not need a copy of the database there.
            truncate -s 140M .local/other; cp full db; boltfs rm -rn db big 2>out; not grep 'too large' out
-           rm .local/other; cp --sparse=never full .local/db; truncate -s 290M .local/db
+           rm .local/other; cp --sparse=never full .local/db; truncate -s 320M .local/db
            boltfs rm -rn .local/db big 2>out; grep 'too large' out"#,
     ).expect_success();
 }

@@ -39,7 +39,6 @@ fn a_record_goes_to_the_top_of_the_volume_and_is_used_from_there_as_root() {
         r#"git init -q vol; git -C vol add -A
            boltfs rm $db b/secret 2>out; grep 'deleted data in vol/.boltfs-undo-0 ' out
            test ! -e .local; [ "$(ls -A vol/lib/app)" = db ]
-           [ $(stat -c %a vol/.boltfs-undo-0) = 700 ]
            git -C vol status --porcelain | not grep undo
            tar cf archive --exclude-caches vol; tar tf archive | not grep '\.undo$'
            printf x | BOLTFS_UNDO=0 boltfs put $db b/later
@@ -319,55 +318,126 @@ fn wipe_refuses_a_database_that_is_gone_until_its_journal_is_discarded() {
     );
 }
 
-/// A volume with a place for records, and with room for commits but not for a record.
-const NEARLY_FULL: &str = "mount -t tmpfs -o size=4M,mode=755 none vol; fallocate -l 3M vol/other";
+const SMALL: &str = "mount -t tmpfs -o size=4M,mode=755 none vol";
+/// Leaves room for commits, but not for the record of `b/large`.
+const FILL: &str = "head -c 1M /dev/urandom | BOLTFS_UNDO=0 boltfs put $db b/large; cp $db original
+    fallocate -l $(($(df -k --output=avail vol | tail -n 1) - 1536))K vol/other
+    has_large() { boltfs ls $db b | grep -x large; }";
 
-// Proves U923.
+// Proves U1712.
 #[test]
-fn a_script_is_refused_if_only_the_state_directory_has_room_as_root() {
+fn a_commit_without_room_for_its_record_is_not_refused_as_root() {
     needs_root!();
     on_volume(
         &case(),
-        NEARLY_FULL,
-        r#"cp $db original
-           for options in '' --strict --dry-run; do
-               not boltfs rm $db b/secret $options 2>out; cmp $db original
-           done
-           printf value | boltfs put $db b/k; test ! -e vol/.boltfs-undo-0
-           echo n | not script -qec "boltfs rm $db b/secret" /dev/null | grep y/N; cmp $db original
+        SMALL,
+        &format!(
+            r#"{FILL}
+               boltfs rm -n $db b/large 2>out; grep 'too large for an undo record' out
+               echo n | not script -qec "boltfs rm $db b/large" /dev/null | grep y/N; cmp $db original
+               for options in '' --strict; do
+                   boltfs rm $db b/large $options 2>out; grep 'warning: no undo record' out
+                   not has_large; cp original $db
+               done
+               test ! -e .local
 
-           commits() { "$@"; not has_secret; cp original $db; }
-           echo y | commits script -qec "boltfs rm $db b/secret" /dev/null
-           for options in "$(grep -o -e --no-strict out)" --force '--strict --force' '--backup copy'; do
-               commits boltfs rm $db b/secret $options
-           done
-           commits env BOLTFS_UNDO=0 boltfs rm $db b/secret
-           boltfs rm $db b/secret --output result; test ! -e .local
-
-           env "$(grep -o 'BOLTFS_UNDO=[a-z]*' out)" boltfs rm $db b/secret
-           printf x | BOLTFS_UNDO=0 boltfs put $db b/later; boltfs undo $db 4; has_secret
-
-           # No directory has room, so the commit loses nothing that it could have had.
-           rm -r .local; touch .local; boltfs rm $db b/secret"#,
+               env "$(grep -o 'BOLTFS_UNDO=[a-z]*' out)" boltfs rm $db b/large
+               printf x | BOLTFS_UNDO=0 boltfs put $db b/later; boltfs undo $db 5; has_large"#
+        ),
     );
 }
 
-// Proves U923.
+// Proves U1712.
 #[cfg(feature = "mount")]
 #[test]
-fn a_plain_unmount_commits_without_room_unless_the_refusal_was_reported_as_root() {
+fn every_end_of_a_mount_commits_without_room_for_the_record_as_root() {
     needs_root!();
     on_volume(
         &case(),
-        NEARLY_FULL,
-        r#"cp $db original
-           edit() { cp original $db; boltfs $db mnt; rm mnt/b/secret; }
-           unmount() { fusermount3 -u mnt; flock $db true; }
-           edit; unmount; not has_secret
-           edit; not boltfs umount mnt; boltfs umount --no-strict mnt; not has_secret
-           for command in umount commit; do
-               edit; not boltfs $command mnt; unmount; cmp $db original
-               boltfs --recover $db mnt; boltfs umount --no-strict mnt; not has_secret
-           done"#,
+        SMALL,
+        &format!(
+            r#"{FILL}
+               for end in 'fusermount3 -u' 'boltfs umount'; do
+                   cp original $db; boltfs $db mnt; rm mnt/b/large; $end mnt; flock $db true
+                   not has_large; test ! -e $db.boltfs-journal
+               done"#
+        ),
+    );
+}
+
+// Proves U1711.
+#[test]
+fn records_keep_to_their_share_and_spare_that_of_a_mass_deletion_as_root() {
+    needs_root!();
+    on_volume(
+        &case(),
+        "mount -t tmpfs -o size=12M,mode=755 none vol",
+        r#"records() { cat vol/.boltfs-undo-0/*.undo | wc -c; }
+           room() { echo $(($(df -B1 --output=avail vol | tail -n 1) + $(records))); }
+           cp db vol/noisy; head -c 3300K /dev/urandom >photo; boltfs put $db b/photo photo
+           for run in {1..9}; do head -c 300K /dev/urandom | boltfs put --no-strict vol/noisy b/k; done
+           (($(records) > 1500000 && $(records) <= $(room) / 4 + 310000))
+
+           boltfs rm $db b/photo
+           for run in 1 2; do head -c 300K /dev/urandom | boltfs put --no-strict vol/noisy b/k; done
+           (($(records) <= $(room) / 2)); largest=$(find vol/.boltfs-undo-0 -size +3M)
+           boltfs journal $largest --save saved; cmp saved/b/photo photo
+
+           # The application fills the volume. A commit then gets its space from the records.
+           not dd if=/dev/zero bs=4K of=vol/other; before=$(ls vol/.boltfs-undo-0)
+           boltfs rm -n $db b/secret; [ "$(ls vol/.boltfs-undo-0)" = "$before" ]
+           head -c 900K /dev/urandom | boltfs put vol/noisy b/new"#,
+    );
+}
+
+// Proves U1711.
+#[test]
+fn an_index_hides_no_large_record_from_the_share_as_root() {
+    needs_root!();
+    on_volume(
+        &case(),
+        "mount -t tmpfs -o size=200M,mode=755 none vol",
+        r#"boltfs rm $db b/secret; records=vol/.boltfs-undo-0
+           truncate -s 65M $records/9-0-0-0-0-0.undo; touch -d yesterday $records/9-*
+           touch $records/{10..200}-0-0-0-0-0.undo
+           boltfs mkdir $db one; ls $records/.index $records/9-*
+           mount -o remount,size=40M vol; boltfs mkdir $db two
+           not 2 ls $records/9-*; ls $records/10-* $records/4-*"#,
+    );
+}
+
+// Proves U1710.
+#[test]
+fn another_user_can_archive_the_volume_but_read_no_record_as_root() {
+    needs_root!();
+    on_volume(
+        &case(),
+        TMPFS,
+        r#"chown -R 65534 vol/lib; umask 077; records=vol/.boltfs-undo-0
+           verify() {
+               $user tar cf - --exclude-caches vol | wc -c
+               grep -rq hunter2 $records; $user grep -rls hunter2 $records >found || true; test ! -s found
+           }
+           boltfs rm $db b/secret; verify
+           # These are the modes of release 2.0.
+           chmod -R go= $records; boltfs mkdir $db one; verify
+           chmod -R go+rw $records; boltfs mkdir $db two; [ $(stat -c %a $records) = 700 ]"#,
+    );
+}
+
+// Proves U1713.
+#[test]
+fn wipe_names_the_records_of_another_user_as_root() {
+    needs_root!();
+    on_volume(
+        &case(),
+        TMPFS,
+        r#"chown -R 65534 vol; cp -p db vol/other; chown 65534 vol/other
+           $user ./boltfs rm $db b/secret; $user ./boltfs rm vol/other b/k
+           not boltfs wipe $db 2>out; grep vol/.boltfs-undo-65534 out; not grep hunter2 $db
+           $user ./boltfs wipe $db; boltfs wipe $db; not grep -r hunter2 vol
+
+           mkdir -m 700 vol/.boltfs-undo-7
+           $user ./boltfs wipe $db 2>out; grep 'cannot read .*vol/.boltfs-undo-7' out"#,
     );
 }
