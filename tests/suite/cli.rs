@@ -4,6 +4,7 @@ mod advice;
 #[cfg(feature = "mount")]
 mod aliases;
 mod check_json;
+mod consent;
 #[cfg(feature = "mount")]
 mod containers;
 #[cfg(feature = "mount")]

@@ -13,6 +13,7 @@ mod scripts;
 mod scripts_keys;
 mod transcript;
 mod troubleshooting;
+mod values;
 
 use std::fs;
 use std::path::Path;

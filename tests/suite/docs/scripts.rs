@@ -10,6 +10,9 @@ transcripts! {
     // Quick tier: needs bbolt, fuse, jq.
     #[test]
     keys_from_variables: "Keys from variables",
+    // Proves V1752.
+    #[test]
+    let_the_application_check_the_edits: "Let the application check the edits",
     #[test]
     binary_keys: "Binary keys",
     // Quick tier: needs bbolt, fuse, jq.
