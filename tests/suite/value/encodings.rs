@@ -5,7 +5,7 @@ use crate::common::environment::commit_unsafe_edits;
 
 /// Ways to store the file `saved` at `b/KEY`.
 const WAYS: [&str; 3] = [
-    "boltfs put db b/KEY saved",
+    "boltfs put db b/KEY <saved",
     "boltfs db mnt; cp saved mnt/b/KEY; boltfs umount mnt",
     "boltfs export db out; cp saved out/b/KEY; boltfs apply out",
 ];
