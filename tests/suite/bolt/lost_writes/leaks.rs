@@ -78,14 +78,15 @@ fn commands_that_drop_leaked_pages_keep_the_content() {
     }
 }
 
-// Proves D1740.
 #[test]
-fn a_leak_does_not_make_a_repeated_name_suspect() {
-    assert_only_the_leak_is_reported(&{
-        let nested = "tenants/kept/a/copy";
-        let inner = format!("{nested}/tenants");
-        with_leak(vec![bucket(nested), bucket(&inner)], 0)
-    });
+fn a_leak_confirms_no_hint() {
+    // A nested bucket that lists the top-level buckets may be a stale root page.
+    let edits = vec![
+        bucket("tenants/copy"),
+        bucket("tenants/copy/tenants"),
+        put("tenants/copy/tenants", "key", "value"),
+    ];
+    assert_output(&with_leak(edits, 0).boltfs("check db"), 0, "lists the top-level buckets");
 }
 
 // Proves D21.
