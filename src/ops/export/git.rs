@@ -67,7 +67,7 @@ fn is_tracked(root: &Path, directory: &Path) -> Option<bool> {
 }
 
 /// Returns false if the offset `at` of Git's `index` lies inside a path, as `files/` does in
-/// `src/files/a`. This is known only for version 2, Git's default: there the length of a path is in
+/// `old/files/a`. This is known only for version 2, Git's default: there the length of a path is in
 /// the last 12 bits before it.
 fn may_start_path(index: &[u8], at: usize) -> bool {
     const VERSION_2: &[u8] = b"DIRC\0\0\0\x02";
