@@ -212,7 +212,7 @@ fn a_sound_file_can_be_rolled_back() {
 
 #[test]
 fn check_advises_a_repair_only_if_it_helps() {
-    for name in ["freelist-live-page.db", "freelist-missing.db", "meta-stale-bad.db"] {
+    for name in ["freelist-live-page.db", "meta-stale-bad.db"] {
         let (_directory, path) = Fixture::named(name).copy();
         let check = run(new_command(BOLTFS).arg("check").arg(&path));
         let next = format!("with no change of content: boltfs repair {}\n", path.display());

@@ -328,7 +328,7 @@ fn the_rest_of_a_truncated_file_is_salvaged() {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_interrupted_salvage_leaves_no_partial_file() {
-    let (directory, path) = Fixture::named("freelist-missing.db").copy();
+    let (directory, path) = Fixture::named("freelist-long-form-short.db").copy();
     let out = directory.join("made");
     let command = [BOLTFS, "salvage", path.to_str().unwrap(), out.to_str().unwrap()];
     let steps = at_each_step(&command, |step| {
