@@ -270,7 +270,12 @@ impl<'a> VerifyingDisk<'a> {
         if state.next.as_ref().is_some_and(|next| next.meta == *meta) {
             return Ok(());
         }
-        let new_state = Snapshot::as_if(self.disk.map()?, *meta, slot);
+        let mut map = self.disk.map()?;
+        if self.mounted.is_none() {
+            // The check of a whole state also reads the end of the file.
+            map = map.without_holes();
+        }
+        let new_state = Snapshot::as_if(map, *meta, slot);
         let verified = new_state.and_then(|new_state| match self.mounted {
             Some(mounted) => mounted.verify_changes(&new_state, state.written_bytes),
             None => {

@@ -49,11 +49,12 @@ fn a_nearly_full_disk_gets_neither_a_record_nor_a_copy_as_root() {
         r#"mkdir full; $as_root mount -t tmpfs -o size=1m,mode=777 tmpfs full
            trap '$as_root umount full' EXIT
            export XDG_STATE_HOME=$PWD/full
-           cp db full; head -c 600K /dev/urandom | boltfs put full/db b/k
-           not boltfs undo full/db 3; boltfs undo full/db 3 --force; cp full/db db"#,
+           cp db full; printf %0307200d 0 | BOLTFS_UNDO=0 boltfs put full/db b/k
+           fallocate -l 450K full/other; printf 1 | boltfs put --no-strict full/db b/k
+           not boltfs undo full/db 4; boltfs undo full/db 4 --force; cp full/db db"#,
     );
     assert!(output.stderr.contains(NO_RECORD), "{output}");
-    assert_eq!(case.value("b", "k").as_deref(), Some("value"));
+    assert_eq!(case.value("b", "k").map(|value| value.len()), Some(300 << 10));
 }
 
 // Proves U80.

@@ -172,7 +172,7 @@ fn a_partial_recovery_keeps_a_large_value_that_was_changed_in_the_middle() {
 /// Up to 2.0, a refusal renamed the journal to one of ten names, and stored no reason.
 #[test]
 fn the_refused_journals_of_earlier_releases_stay_readable_until_a_wipe() {
-    killed_mount("1.3.0").with_undo_records().sh_ok(
+    killed_mount("0.2.0").with_undo_records().sh_ok(
         r#"for end in refused{,-2,-10}; do cp db.boltfs-journal db.boltfs-journal.$end; done
            rm db.boltfs-journal; touch -d '1 year ago' db.boltfs-journal.*
            not boltfs db mnt -- sh -c 'echo new >mnt/b/new; false'; boltfs rm db b/committed

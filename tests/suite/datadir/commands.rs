@@ -241,8 +241,7 @@ fn a_damaged_or_ignored_wal_is_named_and_the_revision_is_raised() {
     assert!(served_revision(&etcd) > 1_000_000_000);
 }
 
-// Proves K33.
-// Proves U1713.
+// Proves K33, U1713.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn wipe_and_compact_name_the_files_that_still_hold_a_deleted_value() {

@@ -322,7 +322,7 @@ const SMALL: &str = "mount -t tmpfs -o size=4M,mode=755 none vol";
 /// Leaves room for commits, but not for the record of `b/large`.
 const FILL: &str = "head -c 1M /dev/urandom | BOLTFS_UNDO=0 boltfs put $db b/large; cp $db original
     fallocate -l $(($(df -k --output=avail vol | tail -n 1) - 1536))K vol/other
-    has_large() { boltfs ls $db b | grep -x large; }";
+    has_large() { boltfs cat $db b/large >/dev/null; }";
 
 // Proves U1712.
 #[test]
