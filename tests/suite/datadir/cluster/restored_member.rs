@@ -11,6 +11,12 @@ use crate::etcd::support::grown::{
 const ADD_STEP: &str = "member add NAME --peer-urls=URL";
 const STOP_STEP: &str = "on each other member, stop etcd";
 
+/// Returns true if `report` says in one way how to add members. If the restored state lists one
+/// member, it names the runbook.
+fn says_how_to_add_members(report: &str) -> bool {
+    report.contains(ADD_STEP) != report.contains("Add the other members")
+}
+
 // Proves K722.
 #[test]
 #[ignore = "slow: scripts/test --all"]
@@ -182,7 +188,7 @@ fn after_any_two_backups_a_member_keeps_its_identity_and_lists_only_its_cluster(
                 let context = format!("m{number}, {first}, {second}: {report}");
                 assert_eq!(only_member(&case, "d"), identity(number), "{context}");
                 assert!(report.contains(STOP_STEP), "{context}");
-                assert!(report.contains(ADD_STEP), "{context}");
+                assert!(says_how_to_add_members(&report), "{context}");
                 // After the first restore, only the backup lists other members.
                 let mut expected = Vec::from([0, 1, 2].map(peer_url));
                 if round > 0 && backup == "replaced" {
@@ -234,7 +240,7 @@ fn a_renamed_member_still_lists_its_former_cluster() {
             assert_eq!(output.code(), Some(0), "{context}");
             let members: Vec<_> = (0..size).map(peer_url).collect();
             assert_eq!(recorded_urls(&output.stderr), members, "{context}");
-            assert!(output.stderr.contains(ADD_STEP), "{context}");
+            assert!(says_how_to_add_members(&output.stderr), "{context}");
         }
     }
 }
