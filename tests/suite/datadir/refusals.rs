@@ -225,7 +225,7 @@ fn a_rollback_to_a_state_of_another_wal_needs_force() {
 
     for database in ["d", "d/member/snap/db", "d --ignore-wal"] {
         let refusal = dirs.refused(&format!("boltfs repair {database} --meta {older_meta}"));
-        assert_contains(&refusal, "put member.old-DATE back with the `mv`");
+        assert_contains(&refusal, "boltfs undo DIR member.old-DATE");
     }
     dirs.sh("cmp d/member/snap/db committed.db");
 
