@@ -6,6 +6,7 @@ use std::io::ErrorKind;
 use boltfs::etcd::mvcc::index::Index;
 
 use super::edit::CONFIG;
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::environment::new_command;
 use crate::common::mount::boltfs;
 use crate::common::process::run;
@@ -118,6 +119,7 @@ fn moved_and_restored_keys_keep_their_bytes() {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_moved_key_keeps_its_lease_if_that_still_exists() {
+    commit_unsafe_edits();
     let dir = TempDir::new("etcd-mount-leases");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     let grant = || {
@@ -152,7 +154,11 @@ fn a_moved_key_keeps_its_lease_if_that_still_exists() {
     mount.sh(&format!("cp .etcd@{revision}/gone gone"));
     mount.sh(&format!("cp -a .etcd@{revision}/old old"));
     let report = mount.umount();
-    for warning in ["gone: is stored without its lease", "old: had a lease that no longer exists"] {
+    for warning in [
+        "live: keeps its own expiry",
+        "gone: is stored without its lease",
+        "old: had a lease that no longer exists",
+    ] {
         assert!(report.contains(warning), "{warning} in {report}");
     }
     let etcd = start_restored(&dir, "restored", &file);

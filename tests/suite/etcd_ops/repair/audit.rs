@@ -10,6 +10,7 @@ use super::{
     wrong_values,
 };
 use crate::common::case::Case;
+use crate::common::environment::hours_later;
 use crate::datadir::cluster::Cluster;
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;
@@ -177,7 +178,8 @@ fn a_second_repair_exceeds_the_revisions_served_after_the_first() {
     dirs.copy("d", "lost");
     for command in ["repair d --force", "etcd restore early.snapshot d"] {
         dirs.copy("lost", "d");
-        boltfs(&dirs.case, command);
+        // No file has the raised revision any more.
+        dirs.sh(&format!("{} boltfs {command} || test $? = 1", hours_later(1)));
         assert!(dirs.revision_served("d") > seen, "{command}");
     }
 }
