@@ -41,7 +41,6 @@ transcripts! {
     #[test]
     #[ignore = "slow: scripts/test --all"]
     a_restore_is_undone: "Go back",
-    // Proves K1734.
     #[test]
     #[ignore = "slow: scripts/test --all"]
     revisions_fit_into_32_bits: "On 32-bit ARM",
