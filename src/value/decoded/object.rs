@@ -8,6 +8,7 @@ pub struct DecodedObject {
     /// What `cat --decoded` prints.
     pub text: Vec<u8>,
     unshown: Vec<u8>,
+    originals: Vec<u8>,
     is_cut: bool,
 }
 
@@ -16,7 +17,8 @@ impl DecodedObject {
     pub fn new(text: Vec<u8>, fields: &[Base64Field<'_>]) -> DecodedObject {
         // Each of many small fields can decompress to megabytes.
         let limit = text.len() + MAX_OUTPUT;
-        let mut object = DecodedObject { text, unshown: Vec::new(), is_cut: false };
+        let mut object =
+            DecodedObject { text, unshown: Vec::new(), originals: Vec::new(), is_cut: false };
         for field in fields {
             if object.text.len() + object.unshown.len() > limit {
                 let limit = MAX_OUTPUT >> 20;
@@ -31,6 +33,7 @@ impl DecodedObject {
             object.push_line(format!("--- {}, decoded:", field.path.escape_debug()).as_bytes());
             object.push_line(parts.text);
             object.unshown.extend_from_slice(parts.unshown);
+            object.originals.extend_from_slice(parts.originals);
             object.is_cut |= parts.is_cut;
         }
         object
@@ -45,7 +48,7 @@ impl DecodedObject {
 
     /// Prepares the object for [`Searched::split`].
     pub fn searched(&self) -> Vec<u8> {
-        Searched { unshown: &self.unshown, is_cut: self.is_cut, ..Searched::plain(&self.text) }
-            .joined()
+        let DecodedObject { text, unshown, originals, is_cut } = self;
+        Searched { unshown, originals, is_cut: *is_cut, ..Searched::plain(text) }.joined()
     }
 }
