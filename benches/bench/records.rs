@@ -18,20 +18,27 @@ enum Shape {
     Json,
     SmallBuckets,
     Gob,
+    Gzip,
     Kubernetes,
 }
 
 /// The data, the name and the arguments of each row. `user471` is in one order of 900.
-const ROWS: [(Shape, &str, &str); 12] = [
+const ROWS: [(Shape, &str, &str); 18] = [
     (Shape::Json, "grep", "grep DB user471"),
     (Shape::Json, "grep -E", r#"grep -E DB '"count": [0-9]{2}|user47[0-9]+@'"#),
+    (Shape::Json, "grep -i", "grep -i DB USER471"),
+    (Shape::Json, "grep for a member", r#"grep DB '"mail": "user471'"#),
     (Shape::Json, "grep --decoded", "grep --decoded DB user471"),
     (Shape::SmallBuckets, "grep", "grep DB user471"),
     (Shape::SmallBuckets, "grep --decoded", "grep --decoded DB user471"),
     (Shape::SmallBuckets, "ls -R", "ls -R DB"),
+    (Shape::Gob, "grep", "grep -l DB user471"),
+    (Shape::Gob, "grep -i", "grep -il DB USER471"),
+    (Shape::Gob, "grep for a member", r#"grep -l DB '"Mail": "user471'"#),
     (Shape::Gob, "grep --decoded", "grep --decoded DB user471"),
     (Shape::Gob, "grep --values all", "grep --values all DB user471"),
     (Shape::Gob, "cat --values all", "cat --values all DB '*/*'"),
+    (Shape::Gzip, "grep", "grep -l DB user471"),
     (Shape::Kubernetes, "grep", "grep -l DB image: .etcd"),
     (Shape::Kubernetes, "grep for a UID", "grep -l DB c8e691e5-008e-44c6 .etcd"),
     (Shape::Kubernetes, "etcd get", "etcd get DB /registry --prefix"),
@@ -44,6 +51,7 @@ pub fn searching(place: &Place, runner: &mut Runner<'_>) {
             Shape::Json => (2 * place.keys, "JSON orders"),
             Shape::SmallBuckets => (2 * place.keys, "small buckets"),
             Shape::Gob => (2 * place.keys, "gob orders"),
+            Shape::Gzip => (2 * place.keys, "gzip orders"),
             Shape::Kubernetes => (place.keys / 5, "Pods and ConfigMaps"),
         };
         let name = format!("records: boltfs {command} of {} {records}", thousand(count));
@@ -54,14 +62,21 @@ pub fn searching(place: &Place, runner: &mut Runner<'_>) {
             Shape::Json => place.orders("json-orders", count),
             Shape::SmallBuckets => place.orders("bucket-orders", count),
             Shape::Gob => place.orders("gob-orders", count),
+            Shape::Gzip => place.orders("gzip-orders", count),
             Shape::Kubernetes => objects(place, count),
         });
         let ours = format!("{BOLTFS} {} || exit 2", arguments.replace("DB", &database));
-        let rg = format!("rg --no-config -ac user471 {database}");
+        let (baseline, rg) = if let Shape::Gzip = shape {
+            let members = text(&place.disk(&format!("orders-{count}.gz")));
+            sh(&format!("{BOLTFS} cat --raw {database} '*/*' >{members} || exit 2"));
+            ("rg -z of the values", format!("rg --no-config -zc user471 {members}"))
+        } else {
+            ("rg -a of the file", format!("rg --no-config -ac user471 {database}"))
+        };
         runner.row(
             &name,
             &mut || time(None, || sh(&ours)),
-            Some(("rg -a of the file", &mut || time(None, || sh(&rg)))),
+            Some((baseline, &mut || time(None, || sh(&rg)))),
         );
     }
 }

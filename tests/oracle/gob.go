@@ -267,6 +267,7 @@ var applicationTypes = map[string]any{
 	"int": 0, "float": 0.0, "string": "", "strings": []string{}, "uints": []uint64{},
 	"counts": map[string]int{}, "ratios": map[string]float64{},
 	"task": Task{}, "score": Score{}, "settings": Settings{}, "grown": grownTask(),
+	"ticket": Ticket{}, "ledger": Ledger{},
 }
 
 // grownTask returns a Task as a later release of the application declares it.
@@ -278,6 +279,25 @@ func grownTask() any {
 		Tries int
 	}
 	return Task{}
+}
+
+// Ticket is a record for the tests of searches.
+type Ticket struct {
+	Geo               struct{ Lat, Lon int }
+	ID                int
+	Image, Name, Note string
+	On                bool
+	Ports             []int
+	Role              string
+	Tags              []string
+	URL               string
+}
+
+// Ledger has bytes, and a map whose keys cannot be the names of JSON's members.
+type Ledger struct {
+	Notes map[time.Time]string
+	Note  string
+	Sum   []byte
 }
 
 // convert encodes each request {"type", "value"} as gob in hex, and decodes each {"type", "hex"}.

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bytes"
+	"compress/gzip"
 	"encoding/json"
 	"fmt"
 	"math/rand"
@@ -46,13 +48,19 @@ func randomOrder(id int, random *rand.Rand) Order {
 	}
 }
 
-// putRecord stores the record number i of a generated bucket. The kinds "json-orders" and "gob-orders" store an Order
-// as one value, and "bucket-orders" as a bucket of three keys.
+// putRecord stores the record number i of a generated bucket. The kinds "json-orders", "gzip-orders" and "gob-orders"
+// store an Order as one value, and "bucket-orders" as a bucket of three keys.
 func putRecord(b *bolt.Bucket, spec bulk, i int, random *rand.Rand) error {
 	key := bulkKey(spec, i, random)
 	switch spec.Kind {
 	case "json-orders":
 		value, err := json.Marshal(randomOrder(i, random))
+		if err != nil {
+			return err
+		}
+		return b.Put(key, value)
+	case "gzip-orders":
+		value, err := gzippedJSON(randomOrder(i, random))
 		if err != nil {
 			return err
 		}
@@ -64,6 +72,19 @@ func putRecord(b *bolt.Bucket, spec bulk, i int, random *rand.Rand) error {
 	default:
 		return b.Put(key, bulkValue(spec, i, random))
 	}
+}
+
+// compressor is reused, because a new one allocates about a megabyte.
+var compressor = gzip.NewWriter(nil)
+
+func gzippedJSON(order Order) ([]byte, error) {
+	var value bytes.Buffer
+	compressor.Reset(&value)
+	if err := json.NewEncoder(compressor).Encode(order); err != nil {
+		return nil, err
+	}
+	err := compressor.Close()
+	return value.Bytes(), err
 }
 
 func putOrderBucket(parent *bolt.Bucket, key []byte, order Order) error {

@@ -2,6 +2,7 @@
 
 mod compressed;
 mod escapes;
+mod forms;
 mod objects;
 mod planted;
 mod records;
@@ -264,89 +265,38 @@ fn json_matches_in_the_spacing_of_python() {
 
 // Proves U344, U503.
 #[test]
-fn no_key_is_listed_that_only_an_escape_of_go_keeps_from_matching() {
+fn json_matches_without_its_escapes() {
     Case::new().sh_ok(
-        r#"seq -f '{"path":"users/%g","text":"{\"team\":\"Q\\u0026A \\u003cb\\u003e\"}"}' 3000 | boltfs load db
+        r#"seq -f '{"path":"users/%g","text":"{\"team\":\"Q\\u0026A \\u003cb\\u003e\"}"}' 300 | boltfs load db
            printf %s '{"team":"R\u0026D"}' | boltfs put db users/bob
-           for pattern in 'Q&A' '<b>' '"team": "Q&A' '"team":"Q&A'; do
-               not 2 boltfs grep -L db "$pattern" users >listed
-               test "$(cat listed)" = users/bob
-               not boltfs grep -q db "$pattern" users 2>msgs
-               grep u00 msgs
+           for pattern in 'Q&A' '<' '"team": "Q&A' '"team":"Q&A' 'Q\\u0026A'; do
+               test "$(boltfs grep -L db "$pattern" users 2>&1)" = users/bob
+               boltfs grep -q db "$pattern" users
            done
-           for arguments in '--force Q&A' '--raw Q&A' '<'; do
-               not boltfs grep -L db $arguments users >listed
-               test "$(wc -l <listed)" = 3001
-           done
-           boltfs grep -L db 'Q\\u0026A' users >listed
-           test "$(cat listed)" = users/bob
+           test "$(boltfs grep db 'R&D' 2>&1)" = 'users/bob:  "team": "R&D"'
+           test "$(boltfs grep db '"team":"R&D' 2>&1)" = 'users/bob:{"team":"R&D"}'
+           test "$(boltfs grep db '"R')" = 'users/bob:  "team": "R\u0026D"'
+           not boltfs grep -L --raw db 'Q&A' users >listed; test "$(wc -l <listed)" = 301
            for json in %s '%s\n' '[%s]' '{%s:1}' '{"n":NaN,"a":%s}' '\1{"a":%s}'; do
                printf "$json" '"Q\u0026A"' | boltfs put -p --raw --force db teams/a
-               not 2 boltfs grep -L db 'Q&A' teams >listed
-               test ! -s listed
+               test "$(boltfs grep -l db 'Q&A' teams)" = teams/a
            done
            printf %s 's/a\/b/c/' | boltfs put -p db scripts/sed
-           not boltfs grep -L db a/b scripts >listed
-           test -s listed"#,
+           not boltfs grep db a/b scripts"#,
     );
 }
 
+// Proves U1760.
 #[test]
-fn a_match_that_an_escape_of_go_hides_gets_a_hint() {
-    Case::new().sh_ok(
-        r#"printf %s '{"team":"R\u0026D","tag":"\u003cb\u003e"}' | boltfs put -p --raw db users/go
-           printf 'R&D' | boltfs put db users/text
-           for options in -l '-L --force' -v '-F --raw'; do
-               boltfs grep $options db 'R&D' 2>msgs >/dev/null
-               grep -F '\u0026 for &' msgs
-           done
-           boltfs grep -l db 'R\\u0026D' | grep users/go
-           not boltfs grep db '<b>' 2>msgs
-           grep 'has an escape' msgs
-           not boltfs grep db 'Q&A' 2>msgs
-           boltfs grep -q db 'R&D' 2>>msgs
-           boltfs grep db '\<team\>' 2>>msgs
-           test ! -s msgs"#,
-    );
-}
-
-#[test]
-fn a_match_in_a_binary_number_gets_a_hint() {
-    Case::new().sh_ok(
-        "boltfs value --int 7 | boltfs put -p db counters/a
-         not boltfs grep -Lx db 7 counters 2>msgs
-         boltfs grep -lx $(sed 's/.*, add //' msgs) db 7 counters | grep counters/a",
-    );
-}
-
-#[test]
-fn a_match_in_a_value_that_was_not_decoded_gets_a_hint() {
+fn the_fields_of_gob_match_as_either_option_shows_them() {
     Case::copy_of(&std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/app.db")).sh_ok(
-        r#"for pattern in 'Status: "failed"' '"Status": "failed"'; do
-               not boltfs grep -L db "$pattern" jobs 2>msgs >listed
-               grep jobs/0x0000000000000002 listed
-               not boltfs grep db "$pattern" jobs 2>again
-               cmp msgs again
-               boltfs grep -l $(sed 's/.*, add //' msgs) db "$pattern" jobs | grep 0002
-           done
-           not boltfs grep -L db 'Status: "unknown"' jobs 2>msgs
-           not boltfs grep -L --raw db 'Status: "failed"' jobs 2>>msgs
-           boltfs grep -L --decoded db 'Status: "failed"' jobs 2>>msgs
-           test ! -s msgs
-           # The only match lies beyond the values that are decoded on trial.
-           seq -f '{"path":"many/%g","base64":"AwQAAg=="}' 2000 | boltfs load db
-           boltfs cat --raw db jobs/0x0000000000000002 | boltfs put db many/last --force
-           not boltfs grep -L db 'Status: "failed"' many 2>msgs >/dev/null
-           grep 'add --decoded' msgs"#,
+        r#"boltfs grep -l db failed jobs >failed; test -s failed
+           for pattern in 'Status: "failed"' '"Status": "failed"' '"Status":"failed"'; do
+               for options in -s --decoded '--values all'; do
+                   boltfs grep -l $options db "$pattern" jobs 2>&1 | cmp - failed
+                   boltfs grep -L $options db "$pattern" jobs | sort - failed | cmp - <(boltfs ls db jobs)
+               done
+               not boltfs grep --raw db "$pattern" jobs
+           done"#,
     );
-}
-
-#[test]
-fn a_refusal_of_files_without_match_keeps_the_hint_on_binary_values() {
-    let output = Case::new().sh_ok(
-        r#"printf '{"u":"a\\/n"}' | boltfs put -p db c/escaped
-           printf 'a/n\n%.0s' {1..99} | gzip | boltfs put --raw db c/packed
-           not 2 boltfs grep -L db a/n c"#,
-    );
-    assert!(output.stderr.contains("add --decoded"), "{output}");
 }

@@ -59,7 +59,8 @@ impl Twins {
         let mut gnu = self.case.command("grep");
         let expected = run(gnu.args(args).args(&self.paths));
         let path = if let [only] = &self.paths[..] { only } else { "b" };
-        let found = self.case.boltfs(&[&["grep", "--raw", "db"], args, &[path]].concat());
+        let found =
+            self.case.boltfs(&[&["grep", "--raw", "--force", "db"], args, &[path]].concat());
         if found.stderr.contains("invalid pattern") {
             assert_eq!((found.code(), found.stdout.len()), (Some(2), 0), "{args:?}");
             return match expected.code() {
@@ -270,7 +271,9 @@ fn long_lists_of_fixed_strings_give_the_output_of_gnu_grep() {
             }
             // GNU grep would take a carriage return for a part of the string.
             if rng.one_in(4) {
-                let search = || twins.case.boltfs(&[&["grep", "--raw", "db"], &args[..]].concat());
+                let search = || {
+                    twins.case.boltfs(&[&["grep", "--raw", "--force", "db"], &args[..]].concat())
+                };
                 let expected = search();
                 fs::write(twins.case.join("list"), list.join("\r\n") + "\r\n").unwrap();
                 assert!(search().stdout == expected.stdout, "{args:?}");
@@ -292,9 +295,11 @@ fn a_long_list_needs_little_memory_and_finds_json_as_it_is_shown() {
            { seq -f 'absent%g' 100; echo '"mail": "u0'; } >list
            test "$(boltfs grep -lF -f list db)" = users/bob
            { seq -f 'absent%g' 100; echo 'R&D'; } >list
-           not 2 boltfs grep -LF -f list db users >listed; test "$(cat listed)" = users/bob
+           test "$(boltfs grep -LF -f list db users)" = users/bob
+           { seq -f 'absent%g' 100; echo '.org", "team'; } >list
+           test "$(boltfs grep -lF -f list db)" = users/ann
            echo >>list
-           not 2 boltfs grep -wF -f list db 2>msgs; not grep -e 'add -F' msgs"#,
+           not 2 boltfs grep -wF --force -f list db 2>msgs; not grep -e 'add -F' msgs"#,
     );
 }
 

@@ -223,11 +223,11 @@ fn a_terminal_gets_a_binary_value_decoded() {
 }
 
 #[test]
-fn an_inverted_grep_says_in_a_pipe_that_json_is_searched_indented() {
+fn an_inverted_grep_says_in_a_pipe_that_json_matches_in_another_spelling() {
     let case = Case::rich();
     for flags in ["-v", "-lv", "-cv", "-v --decoded", "-v --values all"] {
         let has_hint = |regex| {
-            case.sh(&format!("boltfs grep {flags} db '{regex}' b")).stderr.contains("--raw")
+            case.sh(&format!("boltfs grep {flags} db '{regex}' b")).stderr.contains("use -L")
         };
         assert!(has_hint(r#""name":"x""#) && !has_hint(r#""name": "x""#), "{flags}");
     }

@@ -10,6 +10,7 @@ use boltfs::k8s::search::ObjectSearch;
 use boltfs::value::codec::protobuf::{put_bytes, put_double, put_number};
 use boltfs::value::editable::{Values, shown};
 use boltfs::value::gob::search::GobSearch;
+use boltfs::value::stored_word::{Literals, Rendering, StoredWord};
 use boltfs::value::text;
 use serde_json::{Value, json};
 
@@ -28,9 +29,9 @@ struct Trial {
 }
 
 impl Trial {
-    /// Tries each piece of 3 to 40 bytes of each new line in `text`. `rules_out` returns `None` for
-    /// a piece that skips no value.
-    fn try_pieces(&mut self, text: &[u8], rules_out: impl Fn(&[u8]) -> Option<bool>) {
+    /// Tries each piece of 3 to 40 bytes of each new line in `text`, some of them with `-i`.
+    /// `rules_out` returns `None` for a piece that skips no value.
+    fn try_pieces(&mut self, text: &[u8], rules_out: impl Fn(&Literals) -> Option<bool>) {
         for line in text.split(|&byte| byte == b'\n') {
             // One space of the indentation stands for all.
             let indentation = line.iter().take_while(|&&byte| byte == b' ').count();
@@ -38,8 +39,9 @@ impl Trial {
             if !self.lines.insert(line.to_vec()) {
                 continue;
             }
-            for piece in (3..=40).flat_map(|len| line.windows(len)) {
-                if let Some(is_ruled_out) = rules_out(piece) {
+            for (index, piece) in (3..=40).flat_map(|len| line.windows(len)).enumerate() {
+                let ignore_case = index % 4 == 3;
+                if let Some(is_ruled_out) = rules_out(&Literals::of_text(piece, ignore_case)) {
                     let (piece, line) = (piece.escape_ascii(), line.escape_ascii());
                     assert!(!is_ruled_out, "the pattern {piece} loses the line {line}");
                     self.selective_pieces += 1;
@@ -59,7 +61,7 @@ impl Trial {
                 }
                 ShownValue::AsStored => text::shown(stored).into_owned(),
             };
-            self.try_pieces(&text, |piece| Some(ObjectSearch::new(&[piece])?.rules_out(stored)));
+            self.try_pieces(&text, |piece| Some(ObjectSearch::new(piece)?.rules_out(stored)));
         }
         is_object
     }
@@ -194,7 +196,7 @@ fn no_piece_of_a_generated_object_rules_it_out() {
 fn no_name_of_a_field_rules_out_an_object() {
     let mut trial = Trial::default();
     for name in schema_lines("F").map(|words| words[2]) {
-        let rules_out = |piece: &[u8]| Some(ObjectSearch::new(&[piece])?.rules_out(MAGIC));
+        let rules_out = |piece: &Literals| Some(ObjectSearch::new(piece)?.rules_out(MAGIC));
         trial.try_pieces(format!("{name}:").as_bytes(), rules_out);
     }
     assert!(trial.lines.len() > 1000);
@@ -216,7 +218,7 @@ fn no_piece_of_a_generated_gob_value_rules_it_out() {
                 stored[at..at + text.len()].copy_from_slice(text.as_bytes());
             }
             let text = shown(&stored, Values::All).unwrap();
-            trial.try_pieces(&text, |piece| Some(GobSearch::new(&[piece])?.rules_out(&stored)));
+            trial.try_pieces(&text, |piece| Some(GobSearch::new(piece)?.rules_out(&stored)));
         }
     });
     assert_floor("selective pieces", trial.selective_pieces, Floor { quick: 5000, full: 50_000 });
@@ -234,10 +236,10 @@ fn a_stream_and_a_value_that_is_no_gob_are_not_ruled_out() {
         b"\x83\xa4name\xa3bob\xa4data\xc4\x03\x01\x02\xff\xa2at\xd6\xff\x65\x53\xf1\x00";
     for stored in [&stream[..], message_pack] {
         let text = shown(stored, Values::All).unwrap();
-        let rules_out = |piece: &[u8]| Some(GobSearch::new(&[piece])?.rules_out(stored));
+        let rules_out = |piece: &Literals| Some(GobSearch::new(piece)?.rules_out(stored));
         Trial::default().try_pieces(&text, rules_out);
     }
-    let search = GobSearch::new(&[b"user471"]).unwrap();
+    let search = GobSearch::new(&Literals::of_text(b"user471", false)).unwrap();
     assert!(search.rules_out(&stream) && !search.rules_out(message_pack));
 }
 
@@ -245,6 +247,39 @@ fn a_stream_and_a_value_that_is_no_gob_are_not_ruled_out() {
 fn images_uids_and_addresses_rule_out_other_objects() {
     let stored = b"k8s\0\x0a\x09\x0a\x02v1\x12\x03Pod\x12\x00\x1a\x00\x22\x00";
     for pattern in ["image: registry.k8s.io/pause:3.10", "c8e691e5-008e-44c6", "bob@example.org"] {
-        assert!(ObjectSearch::new(&[pattern.as_bytes()]).unwrap().rules_out(stored), "{pattern}");
+        for ignore_case in [false, true] {
+            let search = ObjectSearch::new(&Literals::of_text(pattern.as_bytes(), ignore_case));
+            assert!(search.unwrap().rules_out(stored), "{pattern}");
+        }
     }
+}
+
+// Proves U910.
+#[test]
+fn no_piece_of_a_record_rules_it_out() {
+    let message_pack = b"\x86\xa3url\xb2http://a.b/?c=1&d=\xa4city\xa8Z\xc3\xbcrich\n\
+        \xa2at\xd6\xff\x65\x53\xf1\x00\xa1f\xca\xff\x80\0\0\xa1g\xca\x30\x89\x70\x5f\xa2on\xc2";
+    let json_in_protobuf = b"\x0a\x03abc\x12\x19{\"w\\u0065b\":\"a\\/b\",\"n\":1}";
+    let mut trial = Trial::default();
+    for stored in [&message_pack[..], json_in_protobuf] {
+        trial.try_pieces(&shown(stored, Values::All).unwrap(), |piece| {
+            Some(StoredWord::choose(piece, Rendering::RECORD)?.is_missing_from(stored))
+        });
+    }
+    assert!(trial.selective_pieces > 300, "{}", trial.selective_pieces);
+}
+
+#[test]
+fn a_record_is_ruled_out_if_it_lacks_any_word_in_any_case() {
+    let stored = "\u{1}Status\u{4}done\u{9}10.0.0.1 http://a/b?c=1 ſent".as_bytes();
+    let is_missing = |pattern: &str, ignore_case| {
+        let literals = Literals::of_text(pattern.as_bytes(), ignore_case);
+        StoredWord::choose(&literals, Rendering::RECORD).unwrap().is_missing_from(stored)
+    };
+    for pattern in [r#""Status": "gone""#, r#""Role": "done""#, "http://a/b?c=2", " 10.0.0.2"] {
+        assert!(is_missing(pattern, false), "{pattern}");
+    }
+    assert!(is_missing("STATUS", false) && !is_missing("STATUS", true));
+    assert!(!is_missing("SENT", true));
+    assert!(StoredWord::choose(&Literals::of_text(b"12.5", false), Rendering::RECORD).is_none());
 }

@@ -21,8 +21,7 @@ fn a_compressed_value_is_listed_only_if_its_content_has_no_match() {
     run(
         &Case::new(),
         r#"record() { printf '{"owner":"%s","note":"%s"}' "$1" "$(echo 'keep & co'{1..30})"; }
-           # These use up the budget of the hint about binary values.
-           seq -f "{\"path\":\"b/a%g\",\"base64\":\"$(record other | gzip | base64 -w0)\"}" 1100 | boltfs load db
+           seq -f "{\"path\":\"b/a%g\",\"base64\":\"$(record other | gzip | base64 -w0)\"}" 20 | boltfs load db
            boltfs ls db b >expected
            record 'keep&co' | gzip | store b/gzip
            record 'keep&co' | xz | store b/xz
@@ -34,10 +33,11 @@ fn a_compressed_value_is_listed_only_if_its_content_has_no_match() {
            printf '\x14\x0cabcd\x11\x04\x11\0' | store b/s2
            for pattern in 'keep&co' '"owner":"keep&co"' '"owner": "keep&co"'; do
                not 2 boltfs grep -L db "$pattern" b >listed 2>msgs
-               cmp listed expected; grep -e --decoded msgs
+               cmp listed expected; grep '4 values' msgs
+               test "$(boltfs grep -l db "$pattern" b | xargs)" = 'b/escaped b/gzip b/second'
            done
            for option in --force --raw; do
-               not boltfs grep -L $option db 'keep&co' b/gzip >listed; test -s listed
+               not boltfs grep -L $option db 'keep&co' b/xz >listed; test -s listed
            done
            not 2 boltfs grep -L --decoded db 'keep&co' b/s2"#,
     );

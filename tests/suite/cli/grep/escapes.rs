@@ -107,10 +107,10 @@ fn stored(record: &Record, rng: &mut Rng) -> Vec<u8> {
     [before, json.as_bytes(), after].concat()
 }
 
-// Proves U503, U344, U741.
+// Proves U503, U344.
 #[test]
 fn files_without_match_lists_exactly_the_records_that_lack_the_text() {
-    let (mut omitted_count, mut listed_count) = (0, 0);
+    let (mut matched_count, mut listed_count) = (0, 0);
     let (mut misses, mut false_alarms) = (Vec::new(), Vec::new());
     seeded(1, 12, |seed, rng| {
         let mut values = Tree::default();
@@ -131,9 +131,9 @@ fn files_without_match_lists_exactly_the_records_that_lack_the_text() {
             Oracle::shared().create(db, &content, Options::default()).unwrap();
         });
         for (flags, pattern, is_meant) in QUESTIONS {
-            let [guarded, forced] = ["-r", "--force"]
-                .map(|option| case.boltfs(&["grep", flags, option, "db", pattern]));
-            let listed: BTreeSet<_> = guarded.text().lines().map(String::from).collect();
+            let output = case.boltfs(&["grep", flags, "db", pattern]);
+            assert_ne!(output.code(), Some(2), "{pattern}: {output}");
+            let listed: BTreeSet<_> = output.text().lines().map(String::from).collect();
             for (path, record) in &records {
                 let name = || format!("seed {seed}: {flags} {pattern} on {path}: {}", record.note);
                 match (is_meant(record), listed.contains(path)) {
@@ -142,28 +142,26 @@ fn files_without_match_lists_exactly_the_records_that_lack_the_text() {
                     (true, false) | (false, true) => {}
                 }
             }
-            let omitted = forced.text().lines().count() - listed.len();
-            assert_eq!(guarded.code() == Some(2), omitted > 0, "{pattern}: {guarded}");
-            omitted_count += omitted;
+            matched_count += records.len() - listed.len();
             listed_count += listed.len();
         }
     });
     assert!(misses.is_empty(), "{} misses: {misses:#?}", misses.len());
     assert!(false_alarms.is_empty(), "{} false alarms: {false_alarms:#?}", false_alarms.len());
-    assert_floor("keys omitted", omitted_count, Floor { quick: 100, full: 1200 });
+    assert_floor("keys with a match", matched_count, Floor { quick: 200, full: 3000 });
     assert_floor("keys listed", listed_count, Floor { quick: 1500, full: 20_000 });
 }
 
+// Proves U503.
 #[test]
-fn a_hint_needs_json_and_a_pattern_that_is_not_plain() {
+fn only_json_is_unescaped_and_a_line_break_stays_an_escape() {
     Case::new().sh_ok(
-        r#"printf %s '{"to":"\u003cbob\u0040example.org\u003e","q":"job=\"api\""}' | boltfs put db b/json
+        r#"printf %s '{"to":"\u003cbob\u0040example.org\u003e","q":"job=\"api\"\nnext"}' | boltfs put db b/json
            printf %s 'copy C:\new\table [1]' | boltfs put -p db scripts/batch
-           for arguments in '-w bob' 'job="api"' '<bob'; do
-               not boltfs grep db $arguments 2>msgs; grep 'has an escape' msgs
+           for arguments in '-w bob' 'job="api"' '<bob' bob@example.org '-i BOB@' '-w next'; do
+               test "$(boltfs grep -l db $arguments 2>&1)" = b/json
            done
-           not boltfs grep db bob@example.org 2>msgs; test ! -s msgs
-           not 2 boltfs grep -L db bob@example.org b/json
-           not boltfs grep -Lw db able scripts >listed 2>msgs; test -s listed; test ! -s msgs"#,
+           for pattern in '^next' '"api"' $'\r'; do not boltfs grep db "$pattern"; done
+           not boltfs grep -w db able scripts"#,
     );
 }

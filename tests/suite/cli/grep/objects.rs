@@ -85,14 +85,16 @@ fn only_the_data_of_secrets_and_the_binary_data_of_config_maps_are_decoded() {
         test $(boltfs grep -c db web $dir/web) = 2; test $(boltfs grep -cm1 db web $dir/web) = 1"#);
 }
 
-// Proves U741.
+// Proves U1621.
 #[test]
-fn data_that_matches_only_decompressed_or_unescaped_is_not_listed() {
+fn data_is_also_searched_decompressed_and_unescaped() {
     run(r#"printf 'https://db.old.example/a\n%.0s' {1..99} | gzip | secret packed
         printf %s '{"url":"https:\/\/db.old.example\/a"}' | secret escaped
         seq 99 | gzip | secret other
-        not 2 boltfs grep -LF db db.old.example/a $dir >listed; test "$(cat listed)" = $dir/other
-        test "$(boltfs grep -lF --decoded db db.old.example/a $dir)" = $dir/packed"#);
+        test "$(boltfs grep -LF db db.old.example/a $dir)" = $dir/other
+        for options in -s --decoded; do
+            test "$(boltfs grep -lF $options db db.old.example/a $dir | xargs)" = "$dir/escaped $dir/packed"
+        done"#);
 }
 
 // Proves U741.

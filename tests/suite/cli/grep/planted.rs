@@ -36,7 +36,7 @@ struct Planted {
     bytes: Vec<u8>,
     /// The bytes contain the text as it is, so that a container of an unknown format shows it.
     is_literal: bool,
-    /// An escape or a limit may keep a search from finding the text.
+    /// A limit may keep a search from finding the text.
     is_doubtful: bool,
 }
 
@@ -75,7 +75,7 @@ fn leaf(word: &str, rng: &mut Rng) -> Planted {
             let document = format!(r#"{{"id":7,"note":{}}}"#, json_string(&text, rng));
             let json = if rng.one_in(3) { format!("{document}\r\n").repeat(2) } else { document };
             let is_literal = json.contains(word);
-            Planted { bytes: json.into(), is_literal, is_doubtful: !is_literal }
+            Planted { bytes: json.into(), is_literal, is_doubtful: false }
         }
         _ => literal(text.into()),
     }
@@ -200,12 +200,11 @@ fn a_search_finds_a_planted_word_or_says_that_it_may_have_missed_it() {
             assert_eq!(without.code(), Some(2), "{path}: {without}");
             omitted_count += 1;
             let alone = case.boltfs(&["grep", "-F", "--decoded", "db", word, &path]);
-            let admits = |words| alone.stderr.contains(words);
-            assert!(admits("a value was missed") || admits("may have a match"), "{alone}");
+            assert!(alone.stderr.contains("may have a match"), "{alone}");
         }
     });
     assert_floor("words found", found_count, Floor { quick: 60, full: 800 });
-    assert_floor("keys omitted", omitted_count, Floor { quick: 1, full: 60 });
+    assert_floor("keys omitted", omitted_count, Floor { quick: 1, full: 30 });
 }
 
 // Proves U740.

@@ -16,6 +16,7 @@ use crate::common::{Options, Oracle};
 /// Runs the arguments of this script on the first core that the process may use.
 const ON_ONE_CORE: &str =
     r#"exec taskset -c "$(taskset -cp $$ | sed 's/.*: //; s/[-,].*//')" "$@""#;
+const ON_ALL_CORES: &str = r#"exec "$@""#;
 
 fn generated(bulk: Bulk) -> Case {
     Case::with(|db| Oracle::shared().create_bulk(db, &bulk, Options::default()).unwrap())
@@ -76,22 +77,28 @@ fn compare_with_gnu_grep(first_seed: u64, case: &Case, view: &[&str], paths: &[&
             patterns.push(pattern_in(&line, rng));
         }
         let pattern = patterns.join("|");
-        // For these patterns, boltfs also tries other spacings, unless the search is inverted.
-        let is_compact = ["{\"", ",\"", "\"}"].iter().any(|tokens| pattern.contains(tokens));
-        let is_respaced = is_compact || (flags == "-rEL" && pattern.contains(':'));
-        let flags = if is_respaced { "-rEvc" } else { flags };
-        let args = [flags, "-e", &pattern];
+        let ours = |launcher: &str, args: &[&str]| {
+            let mut bash = case.command("bash");
+            bash.args(["-c", launcher, "bash", BOLTFS, "grep", "--force", "db"]);
+            run(bash.args(view).args(args).args(paths))
+        };
+        // A key can also match in another form, and then has other lines. An inverted search has no
+        // other forms.
+        let list = [if flags.contains('i') { "-rEil" } else { "-rEl" }, "-e", &pattern];
+        let [listed, expected] = [ours(ON_ALL_CORES, &list).text(), gnu(&list).text()];
+        let listed: HashSet<_> = listed.lines().collect();
+        assert!(expected.lines().all(|path| listed.contains(path)), "{view:?} {list:?}");
+        let has_other_forms = listed.len() > expected.lines().count();
+        let args = [if has_other_forms { "-rEvc" } else { flags }, "-e", &pattern];
         let expected = gnu(&args);
-        matches += usize::from(expected.is_success());
-        for launcher in [ON_ONE_CORE, r#"exec "$@""#] {
-            let mut ours = case.command("bash");
-            ours.args(["-c", launcher, "bash", BOLTFS, "grep", "--force", "db"]);
-            let found = run(ours.args(view).args(args).args(paths));
+        matches += usize::from(expected.is_success() && !has_other_forms);
+        for launcher in [ON_ONE_CORE, ON_ALL_CORES] {
+            let found = ours(launcher, &args);
             assert_eq!(found.code(), expected.code(), "{args:?}: {}", found.stderr);
             assert!(found.stdout == expected.stdout, "{launcher} {view:?} {args:?}");
         }
     });
-    assert_floor("searches with a match", matches, Floor { quick: 1, full: 7 });
+    assert_floor("searches with a match", matches, Floor { quick: 1, full: 5 });
     case.sh_ok("boltfs umount mnt");
 }
 

@@ -231,16 +231,16 @@ fn the_warning_on_json_over_gob_names_the_option() {
 
 /// After a match in a binary value, `grep` advises `--decoded` instead.
 #[test]
-fn a_hint_names_the_option_once_and_in_a_pipe_only_after_a_missed_match() {
+fn a_hint_names_the_option_once_and_only_at_a_terminal() {
     let counts = run_on_jobs(
         r#"count() { grep -c ' add --values all' || true; }
            for line in "cat db jobs/*" "grep db Status.:..failed jobs" "edit --values binary db $k" "cat --values all db $k" "grep db example.com"; do
                { NO_COLOR=1 EDITOR=true script -qec "boltfs $line" /dev/null || true; } | count
            done
            not boltfs grep db Status.:..unknown jobs 2>&1 | count
-           not boltfs grep db Status.:..failed jobs 2>&1 | count"#,
+           boltfs grep db Status.:..failed jobs 2>&1 | count"#,
     );
-    assert_eq!(counts, "1\n1\n1\n0\n0\n0\n1\n");
+    assert_eq!(counts, "1\n0\n1\n0\n0\n0\n0\n");
 }
 
 // Proves U323.
