@@ -3,6 +3,8 @@
 //! Go writes `<`, `>` and `&` as `\u003c` and so on; `jq` writes them as they are. A program that
 //! reads the JSON sees no difference, but the bytes differ.
 
+use std::ops::Range;
+
 use super::difference::common_prefix_len;
 
 /// An escape in a JSON string.
@@ -30,16 +32,21 @@ pub fn parse(text: &[u8]) -> Option<Escape> {
 /// Parses `\uXXXX`, or a surrogate pair of two such escapes.
 fn parse_unicode(text: &[u8]) -> Option<Escape> {
     const UNIT_LEN: usize = r"\u0000".len();
+    const HIGH_SURROGATES: Range<u16> = 0xd800..0xdc00;
     let unit_at = |at: usize| {
         let digits = text.get(at..at + UNIT_LEN)?.strip_prefix(br"\u")?;
         digits.iter().try_fold(0, |unit: u16, &digit| {
             Some(unit << 4 | char::from(digit).to_digit(16)? as u16)
         })
     };
-    Some(match char::decode_utf16([0, UNIT_LEN].into_iter().map_while(unit_at)).next()? {
-        Ok(c) => Escape { code_point: c.into(), len: UNIT_LEN * c.len_utf16() },
-        Err(lone) => Escape { code_point: lone.unpaired_surrogate().into(), len: UNIT_LEN },
-    })
+    let first = unit_at(0)?;
+    if HIGH_SURROGATES.contains(&first)
+        && let Some(second) = unit_at(UNIT_LEN)
+        && let Some(Ok(c)) = char::decode_utf16([first, second]).next()
+    {
+        return Some(Escape { code_point: c.into(), len: 2 * UNIT_LEN });
+    }
+    Some(Escape { code_point: first.into(), len: UNIT_LEN })
 }
 
 /// A unit of JSON text in which escapes are resolved.

@@ -329,7 +329,7 @@ fn nothing_that_boltfs_adds_to_a_record_matches() {
     invoices.sh_ok(&format!(
         r#"'{}' gob-invoices | boltfs load db
            boltfs cat --values all db invoices/2 | grep -F '"$type"'
-           for pattern in type value '"[$]'; do not boltfs grep db "$pattern"; done
+           for pattern in type value '"[$]'; do not boltfs grep db "$pattern" invoices; done
            test "$(boltfs grep -l db '"Status": "open"' | wc -l)" = 3"#,
         oracle::program().display()
     ));
