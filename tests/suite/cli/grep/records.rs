@@ -91,14 +91,14 @@ fn compare_with_gnu_grep(first_seed: u64, case: &Case, view: &[&str], paths: &[&
         let has_other_forms = listed.len() > expected.lines().count();
         let args = [if has_other_forms { "-rEvc" } else { flags }, "-e", &pattern];
         let expected = gnu(&args);
-        matches += usize::from(expected.is_success() && !has_other_forms);
+        matches += usize::from(expected.is_success());
         for launcher in [ON_ONE_CORE, ON_ALL_CORES] {
             let found = ours(launcher, &args);
             assert_eq!(found.code(), expected.code(), "{args:?}: {}", found.stderr);
             assert!(found.stdout == expected.stdout, "{launcher} {view:?} {args:?}");
         }
     });
-    assert_floor("searches with a match", matches, Floor { quick: 1, full: 5 });
+    assert_floor("searches with a match", matches, Floor { quick: 1, full: 7 });
     case.sh_ok("boltfs umount mnt");
 }
 
