@@ -89,7 +89,8 @@ fn edit_value(cli: &Cli, path: &OsStr, command_line: CommandLine) -> Result<Edit
     store.set_consent(commit_consent(cli));
     let is_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
     let prefers_text = is_terminal && chooses_form;
-    editor::edit(&store, &EditRequest { path, force: cli.flags.force, prefers_text, command_line })
+    let (literal, consent) = (cli.flags.force, commit_consent(cli));
+    editor::edit(&store, &EditRequest { path, literal, consent, prefers_text, command_line })
 }
 
 fn edit_in_mount(cli: Cli, path: &OsStr) -> Result<u8> {

@@ -150,7 +150,7 @@ pub fn umount_request(
         discard: false,
         consent: Consent::default(),
         lazy: request.lazy,
-        force: request.force,
+        aborts: request.force,
     };
     Ok((PathBuf::from(point), how))
 }
@@ -200,7 +200,7 @@ mod tests {
         let (point, how) = umount_request(words("/mnt -lf -n -t fuse.boltfs")).unwrap();
         assert_eq!(point, Path::new("/mnt"));
         let expected =
-            Unmount { discard: false, consent: Consent::default(), lazy: true, force: true };
+            Unmount { discard: false, consent: Consent::default(), lazy: true, aborts: true };
         assert_eq!(how, expected);
         assert!(umount_request(words("/a /b")).is_err());
     }

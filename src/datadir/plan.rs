@@ -20,6 +20,7 @@ use crate::datadir::unproved_end::UnprovedEnd;
 use crate::etcd::cluster::endangered::EndangeredVolumes;
 use crate::etcd::meta::Member;
 use crate::etcd::wal::continuity::Mismatch;
+use crate::guard::{Consent, Rule, rules};
 use crate::host::text::visible::key;
 pub use next_step::{
     Backup, Invocation, MemberName, hint_to_compare_members, hint_to_replace_member, not_continued,
@@ -246,7 +247,7 @@ const NAME: &str = "--name";
 #[derive(Debug, Clone, Copy)]
 pub struct Overrides {
     /// `--force`
-    pub force: bool,
+    pub consent: Consent,
     /// `--force-new-cluster`
     pub force_new_cluster: bool,
     /// `--name`
@@ -284,24 +285,36 @@ pub enum Refusal {
 }
 
 impl Refusal {
+    /// Returns the rule of a refusal that `--force` overrides.
+    fn rule(&self) -> Option<&'static Rule> {
+        match self {
+            Refusal::LostDatabase | Refusal::MostKeysDropped => Some(rules::LOST_DATABASE),
+            Refusal::DiscardedEntries(_) | Refusal::UnknownPermissions => {
+                Some(rules::LOST_WAL_ENTRIES)
+            }
+            Refusal::DivergedInput(_) | Refusal::UnprovedInput(_) => Some(rules::FOREIGN_INPUT),
+            Refusal::NoWalDirectory => Some(rules::MISSING_WAL),
+            Refusal::V2Keys => Some(rules::LOST_V2_KEYS),
+            Refusal::LostUsers | Refusal::NoMemberName | Refusal::OtherMembers => None,
+        }
+    }
+
     /// Returns the flag of `boltfs repair` that overrides the refusal, if there is one.
     /// <!-- K63 -->
     pub fn flag(&self) -> Option<&'static str> {
         match self {
-            Refusal::LostUsers => None,
             Refusal::NoMemberName => Some(NAME),
             Refusal::OtherMembers => Some(FORCE_NEW_CLUSTER),
-            _ => Some(FORCE),
+            _ => self.rule().map(|_| FORCE),
         }
     }
 
     /// Returns true if none of the `flags` overrides the refusal.
     pub fn applies_despite(&self, flags: Overrides) -> bool {
-        match self.flag() {
-            Some(FORCE) => !flags.force,
-            Some(NAME) => !flags.name,
-            Some(_) => !flags.force_new_cluster,
-            None => true,
+        match self {
+            Refusal::NoMemberName => !flags.name,
+            Refusal::OtherMembers => !flags.force_new_cluster,
+            _ => !self.rule().is_some_and(|rule| flags.consent.overrides(rule)),
         }
     }
 

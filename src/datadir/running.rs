@@ -6,6 +6,7 @@ use std::path::Path;
 use super::deleted;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Metas};
 use crate::etcd::directory::DataDir;
+use crate::guard::Consent;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::file::{new_file, openers};
 use crate::host::terminal::message::Note;
@@ -80,8 +81,10 @@ pub fn replace_if_open(
     let no_progress = ProgressReporter::default();
     let replace = || -> Result<_, CommitError> {
         let new = copy::start(&old, path, 0, &no_progress)?;
-        let model =
-            Model { placement: Placement::OverSource { force: false }, ..Model::plain(&old) };
+        let model = Model {
+            placement: Placement::OverSource { consent: Consent::NONE },
+            ..Model::plain(&old)
+        };
         let (locked_copy, ()) = write(Target::Copy(new, model), &no_progress, |_| Ok((meta, ())))?;
         Ok(Some(locked_copy))
     };

@@ -11,6 +11,7 @@ use crate::datadir::path::directory_refusal;
 use crate::datadir::successor::Successor;
 use crate::datadir::wal_files::GUARD;
 use crate::etcd::directory::DataDir;
+use crate::guard::Consent;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::resolve;
@@ -53,12 +54,12 @@ pub struct Rescued {
 ///
 /// # Errors
 /// The source is in use or cannot be opened, or `output` exists or cannot be written. Without
-/// `force`, the database must fit before it is read.
+/// `consent`, the database must fit before it is read.
 pub fn copy(
     user_path: &Path,
     wal_dir: Option<&Path>,
     output: &Path,
-    force: bool,
+    consent: Consent,
 ) -> Result<Rescued> {
     let again = Note::step("then copy it").run(CommandLine::again());
     let path = locate(user_path, "check the path")?;
@@ -72,7 +73,7 @@ pub fn copy(
         let source = directory.map_or(RescuedSource::File, |directory| {
             RescuedSource::DatabaseOf(directory.with_wal_dir(wal_dir))
         });
-        let loss = rescue::copy_file(&path, kind_of_file(&locked, &path), &output.path, force)?;
+        let loss = rescue::copy_file(&path, kind_of_file(&locked, &path), &output.path, consent)?;
         return Ok(Rescued { path: output.path.clone(), source, losses: Vec::from_iter(loss) });
     }
 
@@ -87,7 +88,7 @@ pub fn copy(
     let entries = list_entries(&directory, wal_dir.is_some())?;
     let output = Output::claim(output, NewFileOption::Rescue, &database)?;
     let source = RescuedSource::Directory(Successor::of(&directory, &path, &output.path));
-    let losses = rescue::directory::copy(&entries, &output.path, force)?;
+    let losses = rescue::directory::copy(&entries, &output.path, consent)?;
     Ok(Rescued { path: output.path.clone(), source, losses })
 }
 

@@ -2,6 +2,7 @@
 
 use super::allowed::Allowed;
 use super::rules::{Level, Rule};
+use crate::host::command_line::CommandLine;
 
 /// The treatment of unsafe edits, which the application would misread. If a mount and the command
 /// that ends it differ, the later variant counts.
@@ -20,7 +21,7 @@ pub enum Strictness {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Consent {
     /// Override every refusal but that of `--strict`, and ask no question.
-    pub force: bool,
+    pub(super) force: bool,
     /// The treatment of unsafe edits.
     pub strictness: Strictness,
     /// The paths whose unsafe edits are accepted with any `strictness`.
@@ -34,6 +35,26 @@ impl Consent {
 
     /// `--force` alone.
     pub const FORCE: Consent = Consent { force: true, ..Consent::NONE };
+
+    /// Returns the consent of the options that a command line or a request has.
+    pub const fn new(force: bool, strictness: Strictness, allowed: Allowed) -> Consent {
+        Consent { force, strictness, allowed }
+    }
+
+    /// Returns the consent of a command that has no such option but `--force`.
+    pub const fn of_force(force: bool) -> Consent {
+        Consent { force, ..Consent::NONE }
+    }
+
+    /// Returns true if `--force` is given. This is only for sending the option to a daemon.
+    pub fn sends_force(self) -> bool {
+        self.force
+    }
+
+    /// Adds `--force` to an advised `command`, if the user has given it.
+    pub fn repeat_force(self, command: CommandLine) -> CommandLine {
+        command.flag_if(self.force, "--force")
+    }
 
     /// Returns the consent with the options of both.
     pub fn union(self, other: Consent) -> Consent {
@@ -54,6 +75,7 @@ impl Consent {
         match rule.level {
             Level::Irreversible => !self.needs_confirmation(),
             Level::Unchecked => !self.is_strict(),
+            Level::Doubtful => self.answers_yes(),
             Level::Unsafe => self.answers_yes() && !self.is_strict(),
             Level::Unusable => self.force && !self.is_strict(),
             Level::Destructive => self.force,
@@ -66,7 +88,7 @@ impl Consent {
     }
 
     /// Returns true if `--no-strict`, `--force` or an answer says yes to a question in advance.
-    pub fn answers_yes(self) -> bool {
+    fn answers_yes(self) -> bool {
         self.force || self.strictness == Strictness::Lenient
     }
 

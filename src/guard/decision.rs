@@ -1,5 +1,7 @@
 //! Compares the objections to a write with the consent of the user.
 
+use std::borrow::Cow;
+
 use super::consent::Consent;
 use super::rules::{Level, Rule};
 use crate::host::failure::Failure;
@@ -10,7 +12,7 @@ pub struct Objection<'a, T = Failure> {
     /// The rule that the write would break.
     pub rule: &'static Rule,
     /// The printed path of the edited key or bucket, if the objection concerns only that.
-    pub path: Option<&'a str>,
+    pub path: Option<Cow<'a, str>>,
     /// The finding.
     pub detail: T,
 }
@@ -27,8 +29,8 @@ impl<'a, T> Objection<'a, T> {
     }
 
     /// Returns the path with which `--allow` overrides this objection, if any does.
-    pub(super) fn path_to_allow(&self) -> Option<&'a str> {
-        self.path.filter(|_| self.rule.level == Level::Unsafe)
+    pub(super) fn path_to_allow(&self) -> Option<&str> {
+        self.path.as_deref().filter(|_| self.rule.level == Level::Unsafe)
     }
 
     fn is_overridden_by(&self, consent: Consent) -> bool {
@@ -44,6 +46,13 @@ pub enum Asking {
     Possible,
     /// There is no terminal, or the time for a question has passed.
     Impossible,
+}
+
+impl Asking {
+    /// Returns [`Asking::Possible`] if `is_possible`.
+    pub fn when(is_possible: bool) -> Asking {
+        if is_possible { Asking::Possible } else { Asking::Impossible }
+    }
 }
 
 /// The outcome of [`decide`].

@@ -3,7 +3,7 @@
 use super::allowed;
 use super::consent::Consent;
 use super::decision::{Asking, Decision, Objection, decide};
-use super::rules::Level;
+use super::rules::{Level, Rule};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 
@@ -19,6 +19,28 @@ pub fn enforce<'a>(
             join(failures.collect(), &standing, consent).map_or(Ok(()), Err)
         }
     }
+}
+
+/// A rule, and the function that fails if a write would break it.
+pub type Check<'a> = (&'static Rule, &'a dyn Fn() -> Result<()>);
+
+/// Refuses a write for all of the `checks` that fail. A check may be costly, so it does not run if
+/// `consent` overrides its rule.
+pub fn verify_all(checks: &[Check<'_>], consent: Consent) -> Result<()> {
+    let needed = checks.iter().filter(|(rule, _)| !consent.overrides(rule));
+    enforce(needed.filter_map(|&(rule, check)| Some(Objection::new(rule, check().err()?))), consent)
+}
+
+/// Like [`verify_all`], for one check.
+pub fn verify(
+    rule: &'static Rule,
+    consent: Consent,
+    check: impl FnOnce() -> Result<()>,
+) -> Result<()> {
+    if consent.overrides(rule) {
+        return Ok(());
+    }
+    enforce(check().err().map(|failure| Objection::new(rule, failure)), consent)
 }
 
 /// Returns one refusal with all `failures`, which describe the `standing` objections, or `None` if

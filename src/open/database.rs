@@ -8,6 +8,7 @@ use super::opened::Opened;
 use super::options::{Access, Options, WalMode};
 use crate::datadir::diagnosis::DirectoryFiles;
 use crate::datadir::plan::StateSource;
+use crate::guard::{self, rules};
 use crate::host::failure::Result;
 use crate::host::terminal::progress::ProgressReporter;
 use crate::store::copy::early::EarlyCopy;
@@ -24,16 +25,17 @@ use crate::store::database::lost_commit;
 /// from an untested release of etcd.
 pub fn open(path: &Path, access: Access, wal: WalMode, options: &Options) -> Result<Opened> {
     let mut opened = open_state(path, access, wal, options)?;
-    opened.force = options.force;
+    opened.consent = options.consent;
     warn_if_untested(&opened.snapshot);
     // Every other command goes on to check the database, whatever its size.
     if access.only_shows() && !opened.is_partial && doubt::is_small(&opened.snapshot) {
         opened.check(&ProgressReporter::default());
     }
-    if access.writes() && !options.force {
-        refuse_untested(path, &opened.snapshot)?;
-    } else if access == Access::EditCopy && !options.force {
-        opened.refusal = refuse_untested(path, &opened.snapshot).err();
+    let untested = || refuse_untested(path, &opened.snapshot);
+    if access.writes() {
+        guard::verify(rules::UNTESTED_RELEASE, options.consent, untested)?;
+    } else if access == Access::EditCopy {
+        opened.refusal = guard::verify(rules::UNTESTED_RELEASE, options.consent, untested).err();
     }
     Ok(opened)
 }
@@ -73,8 +75,10 @@ fn open_state(path: &Path, access: Access, wal: WalMode, options: &Options) -> R
     };
     doubts.add_from_metas(&snapshot);
     // Edits are refused at their commit, which `boltfs umount --force` can still ask for.
-    if access == Access::Rewrite && !options.overwrite_lost_commit {
-        lost_commit::refuse_overwriting(path, &snapshot)?;
+    if access == Access::Rewrite && !options.keeps_original {
+        guard::verify(rules::LOST_COMMIT, options.consent, || {
+            lost_commit::refuse_overwriting(path, &snapshot)
+        })?;
     }
     let source = plan.as_ref().map(|plan| &plan.source);
     // The file was acquired above, so this makes no new copy.

@@ -8,6 +8,7 @@ use crate::bolt::{DbFile, OpenOptions};
 use crate::datadir::deleted;
 use crate::datadir::path::find_file;
 use crate::fs::program::wal::WalOptions;
+use crate::guard::{Consent, rules};
 use crate::host::failure::Result;
 use crate::store::copy::in_use::TemporaryCopy;
 use crate::store::copy::limits::CopyLimits;
@@ -81,9 +82,9 @@ pub struct Options {
     pub snapshot: Option<SnapshotRead>,
     /// The location of the WAL, and how much of the WAL to replay.
     pub wal: WalOptions,
-    /// Lets [`Access::Rewrite`] overwrite a commit whose meta page is damaged: the user has forced
-    /// it, or the command keeps the old file. See [`lost_commit`].
-    pub overwrite_lost_commit: bool,
+    /// With [`Access::Rewrite`], the file is kept as it is under another name. So a newer commit whose
+    /// meta page is damaged is not destroyed.
+    pub keeps_original: bool,
     /// With [`Access::Edit`], the command commits at once. So the database of a data directory is
     /// copied for the new `member` while it is diagnosed.
     pub commits_at_once: bool,
@@ -92,11 +93,10 @@ pub struct Options {
     pub covers_wal: bool,
     /// The depth of the diagnosis of a data directory.
     pub depth: Depth,
-    /// Lets a command write to a damaged data directory, edit an inexact copy of its state, write
-    /// the database of an untested release of etcd, or replace a file by one of another owner. Lets a
-    /// copy take the space that is reserved for a running application, and a write ignore an
-    /// application whose lock is invisible.
-    pub force: bool,
+    /// The options that override refusals.
+    pub consent: Consent,
+    /// Lets a copy take the space that is reserved for a running application.
+    pub uses_reserve: bool,
 }
 
 impl Options {
@@ -104,7 +104,7 @@ impl Options {
     pub(super) fn acquire(&self, path: &Path, mode: OpenMode) -> Result<DbFile> {
         match self.temporary_copy(path, mode) {
             Some(copy) => copy.map(|copy| copy.file),
-            None if mode == OpenMode::Write && !self.force => {
+            None if mode == OpenMode::Write && !self.consent.overrides(rules::HIDDEN_WRITER) => {
                 database::lock_unused(path, self.wait).map_err(deleted::lock_failure)
             }
             None => database::lock(path, mode, self.wait).map_err(deleted::lock_failure),
@@ -123,7 +123,11 @@ impl Options {
 
     /// Returns the limits for a copy of a database in use.
     pub(super) fn copy_limits(&self) -> CopyLimits {
-        CopyLimits { patience: self.wait, wal_dir: self.wal.dir.clone(), force: self.force }
+        CopyLimits {
+            patience: self.wait,
+            wal_dir: self.wal.dir.clone(),
+            uses_reserve: self.uses_reserve,
+        }
     }
 
     /// Verifies that a new database `output` leaves its reserve to the application that has the

@@ -76,7 +76,7 @@ pub fn salvage_with_backup(
     }
     let backup_state = map.steady(|| Snapshot::open(map.clone(), OpenOptions::default()));
     let backup_state = backup_state.map_err(|e| unusable(backup, &map, None, &e))?;
-    let backup = BackupFile::check(backup, file, backup_state, options.force)?;
+    let backup = BackupFile::check(backup, file, backup_state, options.consent)?;
 
     let salvaged = salvaged::salvage(source, place, state, Some(&backup), &Etcd, progress)?;
     // Without a meta page, only the result shows whose database this is.

@@ -9,6 +9,7 @@ use crate::bolt::check::{Finding, Kind, Severity};
 use crate::bolt::lost_writes::{Cure, Evidence, Examination, Rollback, lacks_only_freelist};
 use crate::bolt::repair::Plan;
 use crate::bolt::{OpenOptions, Snapshot};
+use crate::guard::{self, rules};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::side_file::backup_name;
@@ -97,9 +98,14 @@ pub fn repair(
     if let Some(overlong) = findings.first_overlong_page() {
         let what = format!("bbolt cannot read {}, even after a repair", job.path.maybe_quote());
         let cause = quote_finding(Some(overlong));
-        if repair.rollback.is_none() && !request.force {
-            let cure = split_overlong_page(&job.path);
-            return Err(Failure::of(what).with_all(cause).with(nothing_written()).with(cure));
+        if repair.rollback.is_none() {
+            guard::verify(rules::STALE_CONTENT, request.consent, || {
+                let cure = split_overlong_page(&job.path);
+                Err(Failure::of(what.clone())
+                    .with_all(cause.clone())
+                    .with(nothing_written())
+                    .with(cure))
+            })?;
         }
         let cure = split_overlong_page(job.target());
         logging::warn(Message::warning(what).with_all(cause).with(cure));
@@ -122,9 +128,7 @@ pub fn repair(
         commit: None,
     };
     if repair.plan.is_empty() {
-        if !request.force {
-            refuse_bad_record(job)?;
-        }
+        guard::verify(rules::STALE_CONTENT, request.consent, || refuse_bad_record(job))?;
         job.copy_unchanged()?;
     } else {
         repaired.commit = Some(repair.write(request)?);
@@ -201,7 +205,8 @@ impl FileRepair {
         mut job: Job,
         request: &TransactionRequest,
     ) -> Result<FileRepair, FileRefusal> {
-        let force = request.force;
+        let keeps_stale = request.consent.overrides(rules::STALE_CONTENT);
+        let may_be_excessive = request.consent.overrides(rules::EXCESSIVE_ROLLBACK);
         let base = job.base();
         let progress = &job.progress;
         let subject = Subject { is_chosen: request.meta.is_some(), ..job.source.subject() };
@@ -222,7 +227,9 @@ impl FileRepair {
                 trust = Trust::Unverified;
                 rollback = Some(other);
             }
-            Cure::ReplaceValues | Cure::Salvage(None) if force && structure_plan.is_some() => {
+            Cure::ReplaceValues | Cure::Salvage(None)
+                if keeps_stale && structure_plan.is_some() =>
+            {
                 trust = Trust::Stale;
             }
             Cure::ReplaceValues => return Err(FileRefusal::ZeroedValues(Box::new(examination))),
@@ -250,7 +257,7 @@ impl FileRepair {
             job.source.snapshot = other.state.clone();
             job.report = other.examination.report.duplicate();
         }
-        if let Some(excessive) = rollback.take_if(|other| other.is_excessive && !force) {
+        if let Some(excessive) = rollback.take_if(|other| other.is_excessive && !may_be_excessive) {
             return Err(FileRefusal::Excessive(excessive));
         }
         Ok(FileRepair {
@@ -336,7 +343,7 @@ impl FileRepair {
         }
         match self.job.back_up(backup) {
             Ok(note) => Ok(Some(note)),
-            Err(why) if request.force => {
+            Err(why) if request.consent.overrides(rules::UNKEPT_ORIGINAL) => {
                 Ok(Some(Note::warning(format!("the original is not kept: {}", why.what()))))
             }
             Err(why) => Err(backup_failure(&self.job, &why)),

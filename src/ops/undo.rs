@@ -11,6 +11,7 @@ use super::notes::nothing_written;
 use super::repair::{FileRefusal, FileRepair, RepairCommit, Trust};
 use crate::bolt::meta::other_slot;
 use crate::bolt::{OpenOptions, Snapshot};
+use crate::guard::rules;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
@@ -82,8 +83,9 @@ pub fn undo(
     // An etcd snapshot is replaced by a new file, which takes over its records.
     let is_replaced = destination.writes_database() && is_snapshot(&source.snapshot);
     let history = is_replaced.then(|| valid_history(path, &source.snapshot)).flatten();
+    let accepts_doubt = request.consent.overrides(rules::UNTRUSTED_STATE);
     let can_be_forced = match FileRepair::decide(Job::start(path, source, destination)?, &request) {
-        Ok(repair) if repair.trust == Trust::Verified || request.force => {
+        Ok(repair) if repair.trust == Trust::Verified || accepts_doubt => {
             let is_verified = repair.trust == Trust::Verified;
             let mut commit = repair.write(&request)?;
             if let Some(Err(e)) = history.map(|history| history.carry_over(path)) {

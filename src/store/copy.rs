@@ -31,6 +31,7 @@ use super::write_errors::{kind_of, may_be_written, write_advice};
 use crate::bolt::failed_files::is_disk_error;
 use crate::bolt::limits::MIN_FILE;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Layered, Meta, Snapshot};
+use crate::guard::{Consent, rules};
 use crate::host::failure::{self, Failure};
 use crate::host::file::new_file::{self, NewFile, PutError, Replace};
 use crate::host::file::space::{NoRoom, Room};
@@ -74,10 +75,10 @@ pub enum Placement {
     /// The name must be free.
     NewName,
     /// The file replaces its source, which can no longer be opened as a database afterwards.
-    /// A new file that cannot get the owner of its source is refused, unless `force` is set.
+    /// A new file that cannot get the owner of its source is refused.
     OverSource {
-        /// Accept another owner, with a warning.
-        force: bool,
+        /// The options that may accept another owner, with a warning.
+        consent: Consent,
     },
 }
 
@@ -227,10 +228,10 @@ impl NewDatabase {
             unnamed
                 .copy_permissions_from(model.file)
                 .map_err(cannot("give the new file its owner and permissions"))?;
-            if let Placement::OverSource { force } = model.placement {
+            if let Placement::OverSource { consent } = model.placement {
                 match unnamed.verify_same_owner(model.file) {
                     Ok(()) => {}
-                    Err(e) if force => logging::warn(format!(
+                    Err(e) if consent.overrides(rules::OTHER_OWNER) => logging::warn(format!(
                         "{place} loses its owner, and may need chown before its application starts: {e}"
                     )),
                     Err(e) => return Err(cannot("replace the database")(e)),

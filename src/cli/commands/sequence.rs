@@ -11,7 +11,7 @@ use crate::bolt::live::Below;
 use crate::cli::aliases::{is_certainly_database, see_help};
 use crate::cli::exit::{SUCCESS, USAGE};
 use crate::cli::programs::open_store;
-use crate::guard::rules;
+use crate::guard::{Consent, rules};
 use crate::host::failure::Result;
 use crate::host::terminal::message::Message;
 use crate::host::terminal::printer::say;
@@ -70,8 +70,8 @@ impl SequenceArgs {
                 return self.run_in_directory(mounted::run_sequence);
             }
         } else if !is_certainly_database(first) && export::sequence::is_in_export(first) {
-            let run = |bucket: &Path, number, force| {
-                export::sequence::run(bucket, number, force, open_store)
+            let run = |bucket: &Path, number, consent| {
+                export::sequence::run(bucket, number, consent, open_store)
             };
             return self.run_in_directory(run);
         }
@@ -84,7 +84,7 @@ impl SequenceArgs {
     /// Runs `boltfs sequence DIR/BUCKET [NUMBER]`, whose number is the second operand.
     fn run_in_directory(
         &self,
-        run: impl FnOnce(&Path, Option<u64>, bool) -> Result<()>,
+        run: impl FnOnce(&Path, Option<u64>, Consent) -> Result<()>,
     ) -> Result<u8> {
         let parsed = self.bucket.as_ref().map(|text| text.to_string_lossy().parse()).transpose();
         let (Ok(number), None) = (parsed, self.number) else {
@@ -97,7 +97,7 @@ impl SequenceArgs {
                 "--backup, --output and --dry-run must be given to the mount itself, or to apply",
             ));
         }
-        run(&self.source.database, number, self.edit.force)?;
+        run(&self.source.database, number, self.edit.consent())?;
         Ok(SUCCESS)
     }
 
@@ -115,7 +115,7 @@ impl SequenceArgs {
         let status = self.edit.run(&source, |store| {
             let bucket = Finder::new(store, path).one()?;
             target::report_spelling(store, path, &bucket);
-            sequence::set(store, &bucket, number, self.edit.force)
+            sequence::set(store, &bucket, number, self.edit.consent())
         })?;
         // The report of the commit counts keys and buckets only.
         if status == SUCCESS && self.edit.destination() != Destination::DryRun {

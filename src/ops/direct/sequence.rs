@@ -4,8 +4,8 @@ use std::ops::ControlFlow;
 
 use super::path::{PathEntry, for_each_child};
 use super::vfs_failure;
+use crate::guard::{Consent, rules};
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::logging;
 use crate::host::text::quote::Quotable;
 use crate::store::Store;
 use crate::value::ids;
@@ -25,17 +25,11 @@ pub fn get(store: &Store, bucket: &PathEntry) -> Result<u64> {
 /// Stages `number` as the sequence of `bucket`.
 ///
 /// # Errors
-/// As [`get`]. Without `force`, also if the application would assign an ID twice.
-pub fn set(store: &Store, bucket: &PathEntry, number: u64, force: bool) -> Result<()> {
+/// As [`get`]. Without `consent`, also if the application would assign an ID twice.
+pub fn set(store: &Store, bucket: &PathEntry, number: u64, consent: Consent) -> Result<()> {
     let old_sequence = get(store, bucket)?;
-    if !force && let Err(reuse) = refuse_reuse(store, bucket, old_sequence, number) {
-        // --force overrides both refusals, so the user must see both before adding it.
-        if let Err(lost_commit) = store.refuse_overwriting_lost_commit() {
-            logging::warn(&reuse);
-            return Err(lost_commit);
-        }
-        return Err(reuse);
-    }
+    store
+        .verify(rules::REUSED_IDS, consent, || refuse_reuse(store, bucket, old_sequence, number))?;
     store
         .vfs()
         .set_sequence(bucket.attr.ino, number)

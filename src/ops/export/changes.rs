@@ -140,10 +140,8 @@ pub fn stage(
         // The commit gets the encoded bytes, which no longer show that they are a guess.
         if change.is_like_other_bucket && change.encoded_for(templates).is_some() {
             let problem = Warning::LikeOtherBucket.problem();
-            store.add_unsafe(
-                rules::DOUBTFUL_INPUT,
-                [format!("{}: {problem}; it is encoded like that", change.path)],
-            );
+            let warning = format!("{}: {problem}; it is encoded like that", change.path);
+            store.add_unsafe_at(rules::GUESSED_ENCODING, &change.path, warning);
         }
         match (change.content(&ours, templates).map_err(to_failure)?, &change.etcd_key) {
             (Some(content), Some(key)) => {

@@ -9,6 +9,7 @@ use super::scan::{ScanResult, stage};
 use super::stat_cache::StatCache;
 use crate::bolt::Snapshot;
 use crate::fs::vfs::Vfs;
+use crate::guard::Consent;
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::resolve;
@@ -82,7 +83,7 @@ impl ExportedDir {
         let source = DatabaseSource {
             database: metadata_dir.path().join(BASE),
             // Refusals concern the database, not this copy of it.
-            force: true,
+            consent: Consent::FORCE,
             ..origin.source(opener, wait)
         };
         let destination = match mode {

@@ -16,8 +16,11 @@ use crate::fs::overlay::ChangeKind;
 use crate::host::file::resolve;
 use crate::host::text::quote::Quotable;
 
-/// Returns a warning for each bucket that `changes` delete, if Git manages the directory.
-pub fn deleted_bucket_warnings(exported: &ExportedDir, changes: &[ExportChange]) -> Vec<String> {
+/// Returns the path and a warning for each bucket that `changes` delete, if Git manages the directory.
+pub fn deleted_bucket_warnings<'c>(
+    exported: &ExportedDir,
+    changes: &'c [ExportChange],
+) -> Vec<(&'c str, String)> {
     // A directory of etcd's keys is only their prefix.
     if exported.origin.view.keys_only {
         return Vec::new();
@@ -29,7 +32,8 @@ pub fn deleted_bucket_warnings(exported: &ExportedDir, changes: &[ExportChange])
     if deleted.is_empty() || !is_managed(&exported.directory) {
         return Vec::new();
     }
-    deleted.iter().map(|change| describe_deletion(&exported.directory, &change.path)).collect()
+    let buckets = deleted.into_iter().map(|change| change.path.as_str());
+    buckets.map(|bucket| (bucket, describe_deletion(&exported.directory, bucket))).collect()
 }
 
 /// Returns the warning about the deleted `bucket` of the export in `directory`.

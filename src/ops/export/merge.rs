@@ -12,7 +12,7 @@ use super::exported::ExportedDir;
 use crate::fs::overlay::ChangeKind;
 use crate::fs::overlay::three_way::{self, MergeFact, MergeOutcome, UserEdit};
 use crate::fs::vfs::{self, Vfs};
-use crate::guard::Consent;
+use crate::guard::{Consent, rules};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
@@ -214,7 +214,7 @@ impl<'a> Merge<'a> {
         let new_buckets: HashSet<&str> =
             changes.iter().filter(is_new).map(|change| change.path.trim_end_matches('/')).collect();
         // Two unrelated keys with one value look like a move, so the user can overrule that.
-        let deleted = if consent.force {
+        let deleted = if consent.overrides(rules::DELETED_MOVE) {
             KeysByValue::new()
         } else {
             self.deleted_on_both_sides().map_err(|e| vfs_failure(self.store, "the changes", &e))?
@@ -369,14 +369,17 @@ pub fn conflict_failure(store: &Store, directory: &Path, conflicts: &[PathConfli
     );
     let steps = conflicts.first().map(|conflict| steps_to_resolve(store, directory, conflict));
     let is_moved_key = |it: &PathConflict| it.moved_to.is_some() && !it.path.ends_with('/');
-    let force = conflicts
+    let overrule = conflicts
         .iter()
         .any(is_moved_key)
         .then(|| Note::hint("if you have moved no file").run(CommandLine::again().flag("--force")));
-    Failure::of(what)
+    let failure = Failure::of(what)
         .with(Note::fact("nothing was changed"))
-        .with_all(steps.into_iter().flatten())
-        .with_all(force)
+        .with_all(steps.into_iter().flatten());
+    match overrule {
+        Some(hint) => store.complete_refusal(failure.with(hint)),
+        None => failure,
+    }
 }
 
 fn steps_to_resolve(store: &Store, directory: &Path, conflict: &PathConflict) -> [Note; 2] {

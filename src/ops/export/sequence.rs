@@ -5,6 +5,7 @@ use std::{fs, io};
 
 use super::exported::ExportedDir;
 use super::status::is_exported;
+use crate::guard::{self, Consent, rules};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::resolve;
@@ -26,9 +27,9 @@ pub fn is_in_export(path: &Path) -> bool {
 /// Prints the sequence of the exported `bucket`, or sets it to `number` for the next apply.
 ///
 /// # Errors
-/// `bucket` is no bucket, or its file system cannot store the attribute. Without `force`, also if
+/// `bucket` is no bucket, or its file system cannot store the attribute. Without `consent`, also if
 /// the application would assign an ID twice.
-pub fn run(bucket: &Path, number: Option<u64>, force: bool, opener: Opener) -> Result<()> {
+pub fn run(bucket: &Path, number: Option<u64>, consent: Consent, opener: Opener) -> Result<()> {
     let shown = bucket.maybe_quote();
     let to_failure = |e: io::Error| {
         Failure::new(format!("{shown}: {e}"), "give the directory of a bucket, as ls lists it")
@@ -46,10 +47,10 @@ pub fn run(bucket: &Path, number: Option<u64>, force: bool, opener: Opener) -> R
     let Some(number) = number else {
         return print(&format!("{old_sequence}\n"));
     };
-    if !force {
+    guard::verify(rules::REUSED_IDS, consent, || {
         let highest_id = highest_id_above(number, entries).map_err(to_failure)?;
-        sequence::refuse_below(&bucket.to_string_lossy(), highest_id.max(old_sequence), number)?;
-    }
+        sequence::refuse_below(&bucket.to_string_lossy(), highest_id.max(old_sequence), number)
+    })?;
     set_sequence(&directory, number).map_err(|e| {
         let set = CommandLine::new("sequence").placeholder("DB").placeholder("BUCKET");
         Failure::of(format!("cannot store the sequence as an extended attribute of {shown}: {e}"))

@@ -121,7 +121,7 @@ pub(super) fn stage(store: &Store, spool: &mut Spool, listing: Listing) -> Resul
                 0 => first.clone(),
                 more => format!("{first} and {}", count(more, "other key")),
             };
-            store.add_unsafe(rules::DOUBTFUL_INPUT, [format!("{keys} {problem}")]);
+            store.add_unsafe(rules::LOST_LEASE, [format!("{keys} {problem}")]);
         }
     }
     Ok(ignored_edit)

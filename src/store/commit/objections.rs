@@ -2,8 +2,9 @@
 
 use super::edit_notes::{Inspection, UnsafeEdit};
 use crate::fs::vfs::StagedSnapshot;
-use crate::guard::{Objection, Rule, rules};
-use crate::host::failure::Failure;
+use crate::guard::refusal::join;
+use crate::guard::{self, Consent, Objection, Rule, rules};
+use crate::host::failure::{Failure, Result};
 use crate::host::file::openers;
 use crate::host::terminal::message::Message;
 use crate::store::Store;
@@ -32,6 +33,37 @@ impl Store {
         self.known_unsafe.lock().extend(objections);
     }
 
+    /// Like [`add_unsafe`](Self::add_unsafe), for a `warning` about the key or bucket at the printed
+    /// `path`, which `--allow` can name.
+    pub fn add_unsafe_at(&self, rule: &'static Rule, path: &str, warning: String) {
+        let path = Some(path.to_owned().into());
+        self.known_unsafe.lock().push(Objection { rule, path, detail: warning });
+    }
+
+    /// Like [`guard::verify`], for a check that ends a command before its commit. The refusal is
+    /// [complete](Self::complete_refusal).
+    pub fn verify(
+        &self,
+        rule: &'static Rule,
+        consent: Consent,
+        check: impl FnOnce() -> Result<()>,
+    ) -> Result<()> {
+        guard::verify(rule, consent, check).map_err(|refusal| self.complete_refusal(refusal))
+    }
+
+    /// Completes a `refusal` that ends a command before its commit, and that `--force` overrides. It
+    /// gets every loss that the commit would be refused for, since the option overrides those too.
+    pub fn complete_refusal(&self, refusal: Failure) -> Failure {
+        if self.overwrites_only_copy() {
+            // Only the check of the whole file finds a rollback.
+            self.verdict();
+        }
+        let losses = self.losses(&self.vfs.staged_snapshot());
+        let others = losses.iter().map(|loss| loss.detail.clone());
+        let failures = [refusal.clone()].into_iter().chain(others).collect();
+        join(failures, &losses, Consent::NONE).unwrap_or(refusal)
+    }
+
     /// Returns the unsafe edits that an inspection of the staged edits cannot find.
     pub(super) fn unsafe_by_origin(&self) -> Vec<Objection<'static, String>> {
         let mut objections = self.known_unsafe.lock().clone();
@@ -58,7 +90,7 @@ impl Store {
         let of_origin = self.unsafe_by_origin().into_iter().map(|it| it.map(Ground::Origin));
         let edits = inspection.unsafe_edits.iter().map(|edit| Objection {
             rule: edit.rule,
-            path: Some(&edit.path),
+            path: Some(edit.path.as_str().into()),
             detail: Ground::Edit(edit),
         });
         let error = inspection.outcome.as_ref().err();

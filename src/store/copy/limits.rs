@@ -17,14 +17,14 @@ pub struct CopyLimits {
     pub patience: Duration,
     /// The directory of the application's WAL, if the user has named one.
     pub wal_dir: Option<PathBuf>,
-    /// Gives up the reserve.
-    pub force: bool,
+    /// The copy may use the reserve.
+    pub uses_reserve: bool,
 }
 
 impl CopyLimits {
     /// Returns the space that is left to the application of the database at `path`, if one runs.
     pub fn reserve(&self, path: &Path) -> Reserve {
-        if self.force || !is_locked(path) {
+        if self.uses_reserve || !is_locked(path) {
             return Reserve::default();
         }
         // etcd's `member/wal` may be a link to another disk.

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 
 use crate::bolt::raw::RawFile;
 use crate::bolt::{Map, unread};
+use crate::guard::{self, Consent, rules};
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::file::blocks::open_direct;
 use crate::host::file::new_file::{NewFile, PutError, Replace};
@@ -96,17 +97,18 @@ pub fn lock(path: &Path, again: Note) -> Result<File> {
 /// page. <!-- R700 -->
 ///
 /// # Errors
-/// The file cannot be opened or gets shorter, or the copy cannot be written. Without `force`, a
+/// The file cannot be opened or gets shorter, or the copy cannot be written. Without `consent`, a
 /// database that is larger than the free space is refused before its first read.
 pub fn copy_file(
     source: &Path,
     kind: FileKind,
     target: &Path,
-    force: bool,
+    consent: Consent,
 ) -> Result<Option<Loss>> {
     let reader = Reader::open(source).map_err(|e| unreadable(source, &e))?;
-    if kind == FileKind::Database && !force {
-        verify_room(allocated_len(&reader.metadata), target)?;
+    if kind == FileKind::Database {
+        let needed = allocated_len(&reader.metadata);
+        guard::verify(rules::NO_ROOM_TO_RESCUE, consent, || verify_room(needed, target))?;
     }
     copy_opened(reader, source, kind, target)
 }

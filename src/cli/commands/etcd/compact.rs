@@ -9,6 +9,7 @@ use super::database_args::TargetArgs;
 use crate::cli::commands::args::{ForceArgs, destination};
 use crate::cli::exit::finish_copy;
 use crate::etcd_ops::compact::{CompactionEffect, EtcdCompacted, EtcdCompaction};
+use crate::guard::Consent;
 use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::message::{Message, Note};
@@ -66,7 +67,7 @@ impl CompactArgs {
             database: self.file.database,
             destination: destination(self.output, self.backup, self.dry_run),
             revision: self.revision,
-            force: self.overwrite.force,
+            consent: Consent::of_force(self.overwrite.force),
         };
         let compacted = compaction.run()?;
         say(summary(&compacted).with_all(compacted.notes));

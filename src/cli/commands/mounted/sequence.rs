@@ -4,6 +4,7 @@ use std::path::Path;
 use std::{fs, io};
 
 use super::connect::describe_error;
+use crate::guard::{self, Consent, rules};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, PathLocation};
@@ -23,9 +24,9 @@ pub fn is_in_mount(path: &Path) -> bool {
 /// Prints the sequence of the mounted `bucket`, or stages `number` as its sequence.
 ///
 /// # Errors
-/// `bucket` is no bucket, or the mount refuses the edit. Without `force`, also if the application
+/// `bucket` is no bucket, or the mount refuses the edit. Without `consent`, also if the application
 /// would assign an ID twice.
-pub fn run_sequence(bucket: &Path, number: Option<u64>, force: bool) -> Result<()> {
+pub fn run_sequence(bucket: &Path, number: Option<u64>, consent: Consent) -> Result<()> {
     let shown = bucket.maybe_quote();
     let to_failure = |e: io::Error| access_failure(bucket, &e);
     let entries = fs::read_dir(bucket).map_err(to_failure)?;
@@ -37,10 +38,10 @@ pub fn run_sequence(bucket: &Path, number: Option<u64>, force: bool) -> Result<(
     let Some(number) = number else {
         return print(&format!("{old_sequence}\n"));
     };
-    if !force {
+    guard::verify(rules::REUSED_IDS, consent, || {
         let highest_id = highest_id_above(number, entries).map_err(to_failure)?;
-        refuse_below(&bucket.to_string_lossy(), highest_id.max(old_sequence), number)?;
-    }
+        refuse_below(&bucket.to_string_lossy(), highest_id.max(old_sequence), number)
+    })?;
     set_sequence(bucket, number).map_err(to_failure)?;
     say(format!("the sequence of {shown} is {number}, pending until the mount commits"));
     Ok(())

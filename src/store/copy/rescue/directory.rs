@@ -15,6 +15,7 @@ use super::{
     BLOCK, FileKind, Loss, LostPart, Reader, allocated_len, copy_opened, mark_lost_blocks,
     not_durable, unreadable, unwritable, verify_room,
 };
+use crate::guard::{self, Consent, rules};
 use crate::host::failure::Result;
 use crate::host::file::{new_file, rename};
 
@@ -62,19 +63,19 @@ pub fn is_missing_or_denied(error: &io::Error) -> bool {
 /// its name when it is complete and durable.
 ///
 /// # Errors
-/// An entry is missing or may not be read, or the copy cannot be written. Without `force`, the
+/// An entry is missing or may not be read, or the copy cannot be written. Without `consent`, the
 /// databases must fit before the first read. Nothing is left of the copy.
-pub fn copy(entries: &[Entry], target: &Path, force: bool) -> Result<Vec<Loss>> {
+pub fn copy(entries: &[Entry], target: &Path, consent: Consent) -> Result<Vec<Loss>> {
     let examined = entries.iter().map(|entry| Ok((entry, examine(entry)?)));
     let examined: Vec<_> = examined.collect::<Result<_>>()?;
-    if !force {
+    guard::verify(rules::NO_ROOM_TO_RESCUE, consent, || {
         // A WAL segment is preallocated, so its copy may need far fewer blocks than it has.
         let database_len = |(_, facts): &(&Entry, Examined)| match facts {
             Examined::File { kind: FileKind::Database, allocated } => *allocated,
             _ => 0,
         };
-        verify_room(examined.iter().map(database_len).fold(0, u64::saturating_add), target)?;
-    }
+        verify_room(examined.iter().map(database_len).fold(0, u64::saturating_add), target)
+    })?;
 
     let failed = |e| unwritable(target, &e);
     let partial = new_file::hidden_name(target).map_err(failed)?;

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::bolt::salvage::{BackupUse, Doubt, Start};
 use crate::bolt::{DbFile, Snapshot};
+use crate::guard::{self, Consent, Objection, rules};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
@@ -26,8 +27,8 @@ pub struct BackupFile {
     /// Holds the shared lock.
     _file: DbFile,
     pub(super) state: Snapshot,
-    /// The user has confirmed that the file is a backup of the damaged database.
-    is_forced: bool,
+    /// The options that may confirm that the file is a backup of the damaged database.
+    consent: Consent,
 }
 
 /// The part of a backup in a salvaged database.
@@ -50,14 +51,14 @@ impl BackupFile {
         path: &Path,
         file: DbFile,
         state: Snapshot,
-        is_forced: bool,
+        consent: Consent,
     ) -> Result<BackupFile> {
         let progress = ProgressReporter::shown(path);
         let doubts = DatabaseDoubts::without_advice(path);
         doubts.add_from_metas(&state);
         let report = doubts.check(&state, &progress);
         let examination = lost_writes::examine(&state, None, report, &progress);
-        let backup = BackupFile { path: path.to_owned(), _file: file, state, is_forced };
+        let backup = BackupFile { path: path.to_owned(), _file: file, state, consent };
         backup.verify_readable()?;
         if examination.is_tree_damaged() {
             let next = Note::hint("give another backup, or salvage this one first");
@@ -82,7 +83,7 @@ impl BackupFile {
     /// Verifies that a backup with `shared_percent` of the pairs can be that of `database`.
     pub(super) fn verify_related(&self, database: &Path, shared_percent: u64) -> Result<()> {
         self.verify_readable()?;
-        if shared_percent >= MIN_SHARED_PERCENT || self.is_forced {
+        if shared_percent >= MIN_SHARED_PERCENT {
             return Ok(());
         }
         let (backup, database) = (self.path.maybe_quote(), database.maybe_quote());
@@ -91,9 +92,10 @@ impl BackupFile {
         );
         let next = Note::hint("if it is one, and is only very old")
             .run(CommandLine::again().flag("--force"));
-        Err(Failure::of(format!("{backup} does not look like a backup of {database}"))
+        let refusal = Failure::of(format!("{backup} does not look like a backup of {database}"))
             .with(Note::fact(share))
-            .with(next))
+            .with(next);
+        guard::enforce([Objection::new(rules::UNRELATED_BACKUP, refusal)], self.consent)
     }
 
     /// Returns the part of the backup in the salvage of `start`, to which it has given `keys`.
