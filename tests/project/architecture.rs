@@ -361,6 +361,72 @@ fn no_children_of_a_module_import_each_other_in_a_cycle() {
     assert_no_cycles(&imports);
 }
 
+/// The files that carry `--force` between a client and a daemon, and decide nothing by it.
+const SENDERS_OF_FORCE: [&str; 4] = [
+    "mount/control/client.rs",
+    "mount/control/protocol.rs",
+    "mount/control/server.rs",
+    "store/commit/request.rs",
+];
+
+/// Counts the places where code holds or reads the flag `--force`.
+#[derive(Default)]
+struct ForceUses(usize);
+
+impl ForceUses {
+    fn count(code: &str) -> usize {
+        let mut uses = ForceUses::default();
+        uses.visit_file(&syn::parse_file(code).unwrap());
+        uses.0
+    }
+}
+
+impl<'ast> Visit<'ast> for ForceUses {
+    fn visit_ident(&mut self, name: &'ast syn::Ident) {
+        self.0 += usize::from(name == "force" || name == "sends_force");
+    }
+
+    fn visit_macro(&mut self, node: &'ast syn::Macro) {
+        type List = syn::punctuated::Punctuated<syn::Expr, syn::Token![,]>;
+        for argument in &node.parse_body_with(List::parse_terminated).unwrap_or_default() {
+            self.visit_expr(argument);
+        }
+    }
+
+    fn visit_item_mod(&mut self, item: &'ast syn::ItemMod) {
+        if !is_test(&item.attrs) {
+            visit::visit_item_mod(self, item);
+        }
+    }
+}
+
+#[test]
+fn only_guard_reads_force_as_consent() {
+    for code in [
+        "struct Options { force: bool }",
+        "fn write(force: bool) {}",
+        "fn write() { if !request.force { refuse() } }",
+        "fn write() { assert!(consent.sends_force()) }",
+    ] {
+        assert_eq!(ForceUses::count(code), 1, "{code}");
+    }
+    assert_eq!(ForceUses::count(r#"fn hint(force_new_cluster: bool) { add("--force") }"#), 0);
+
+    let files = SOURCES.0.values().map(|source| &*source.file);
+    let readers: BTreeSet<_> = files
+        .filter(|file| !["cli", "guard"].contains(&top_module(file)))
+        .filter(|file| {
+            let code = fs::read_to_string(source_dir().join(file)).unwrap();
+            code.contains("force") && ForceUses::count(&code) > 0
+        })
+        .collect();
+    assert_eq!(
+        readers,
+        BTreeSet::from(SENDERS_OF_FORCE),
+        "take a Consent, and add a rule to guard/rules.rs; or name the option for what it does"
+    );
+}
+
 /// Returns everything that `from` imports, directly or not.
 fn reachable<'a>(imports: &Imports<'a>, from: &str) -> BTreeSet<&'a str> {
     let mut seen = BTreeSet::new();
