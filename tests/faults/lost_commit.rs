@@ -78,6 +78,15 @@ fn every_writer_refuses_until_it_is_forced() {
     }
 }
 
+#[test]
+fn a_refusal_before_the_commit_also_names_the_lost_commit() {
+    let case = with_damaged_meta(MetaPage::Newer);
+    let before = fs::read(case.db()).unwrap();
+    let refused = case.sh("boltfs mv db notes/old db");
+    assert_failed(&refused, 1, "--force would override all of these refusals");
+    assert!(fs::read(case.db()).unwrap() == before);
+}
+
 // Proves D20.
 #[test]
 #[ignore = "slow: scripts/test --all"]
