@@ -41,7 +41,7 @@ pub fn commit_to<'a>(
 /// Reads the current state of a layer or a copy.
 pub fn state_of(file: &DbFile) -> Result<Snapshot, CommitError> {
     let map = file.map().map_err(|e| Error::io("map the new database", e))?;
-    Ok(Snapshot::open(map, OpenOptions::default())?)
+    Ok(Snapshot::open(map.without_holes(), OpenOptions::default())?)
 }
 
 /// Returns the failure for a WAL that cannot be replayed into the database at `path`.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use super::options::Options;
 use crate::bolt::salvage::{Kind, Missing, Options as SalvageOptions, Start, Stray};
 use crate::bolt::writer::{Shape, write_whole};
-use crate::bolt::{CommitError, DbFile, Disk, OpenOptions, Snapshot};
+use crate::bolt::{CommitError, DbFile, Disk, Map, OpenOptions, Snapshot};
 use crate::datadir::layer::state_of;
 use crate::datadir::rebuild::salvage::SalvagedRecords;
 use crate::datadir::rebuild::{self, LOST_AND_FOUND, Rebuilder};
@@ -77,7 +77,7 @@ fn rebuild_records(
     likely: bool,
     progress: &ProgressReporter,
 ) -> Result<Option<Salvaged>> {
-    let Ok(map) = source.map() else {
+    let Ok(map) = source.map().map(Map::without_holes) else {
         return Ok(None);
     };
     let tick = progress.each(Phase::Searching, Rebuilder::pages(&map));

@@ -42,7 +42,7 @@ fn no_command_fills_the_holes_of_a_database_on_a_tmpfs_as_root() {
     Case::rich()
         .sh_in_namespace(
             r#"mkdir vol; mount -t tmpfs -o size=32M none vol; cp db vol; truncate -s 16M vol/db
-               for command in 'check vol/db' 'ls vol/db' 'dump vol/db' 'compact vol/db copy' \
+               for command in 'check vol/db' 'ls vol/db' 'dump vol/db' 'compact vol/db copy' 'salvage vol/db saved' \
                        'wipe vol/db' 'rm vol/db b/text' 'undo vol/db 4'; do
                    boltfs $command >out; (($(du -k vol/db | cut -f1) < 256))
                done
