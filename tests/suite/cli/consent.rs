@@ -67,7 +67,8 @@ fn the_advised_option_commits_nothing_that_the_refusal_has_not_shown() {
         let case = case_for(&[first, second, later]);
         let before = case.content();
 
-        let refusal = make(&case, rng.pick(&["", "--dry-run"]), &mistakes).expect_failure().stderr;
+        let mode = if rng.one_in(2) { "--dry-run" } else { "" };
+        let refusal = make(&case, mode, &mistakes).expect_failure().stderr;
         for (name, count) in mistakes {
             assert_eq!(count_shown(&refusal, name), count, "{name}: {refusal}");
         }
