@@ -8,6 +8,7 @@
 //! is never such a file, even if its last byte is `~`.
 
 use super::name::NameStyle;
+use super::text::is_text;
 use super::warning::Warning;
 
 /// Suffixes of backup and temporary files.
@@ -47,6 +48,12 @@ pub fn check(key: &[u8], names: NameStyle) -> Option<Warning> {
 pub fn check_bucket(key: &[u8], names: NameStyle) -> Option<Warning> {
     let suffixes = [".bak", ".old", ".orig", ".save"].map(str::as_bytes);
     check(key, names).filter(|_| !suffixes.iter().any(|suffix| key.ends_with(suffix)))
+}
+
+/// Returns true if the final `~` of `key` is the last byte of a binary ID, as it is in one of 256 such
+/// keys. It marks a backup only if `has_key` finds the key without it.
+pub fn ends_in_binary_id(key: &[u8], has_key: impl Fn(&[u8]) -> bool) -> bool {
+    !is_text(key) && key.strip_suffix(b"~").is_some_and(|original| !has_key(original))
 }
 
 /// Returns true if a leftover can have the name of `key` in the style `names`.

@@ -25,10 +25,10 @@ use crate::store::commit::destination::Destination;
 /// The refusal that only this command has, for the help of `--force`.
 /// Print or set the sequence of a bucket
 ///
-/// The sequence is the last ID that bbolt's NextSequence has assigned. A commit raises it over new
-/// IDs that leave no gap. For any other new ID, raise it yourself, or the application assigns that
-/// ID again. In a mount or an export, give the bucket's directory in place of DB and BUCKET; the new
-/// sequence is committed with the other edits. Exit status: 0 done; 1 nothing was changed.
+/// The sequence is the last ID that bbolt's NextSequence has assigned. A commit raises it to the
+/// highest new ID, unless you have stated 0, or the bucket had keys and the sequence 0. In a mount
+/// or an export, give the bucket's directory in place of DB and BUCKET; the new sequence is
+/// committed with the other edits. Exit status: 0 done; 1 nothing was changed.
 #[derive(Debug, Args)]
 #[command(override_usage = "boltfs sequence [OPTIONS] <DB> <BUCKET> [NUMBER]\n       \
     boltfs sequence [--force] <DIR/BUCKET> [NUMBER]")]

@@ -6,24 +6,25 @@ use crate::fs::overlay::Pending;
 use crate::host::terminal::message::Note;
 use crate::host::text::plural;
 use crate::value::name;
-use crate::value::warning::Warning;
 
 /// The sequences that a commit raises, by the path of their bucket.
 #[derive(Clone, Default)]
 pub struct RaisedSequences(BTreeMap<Vec<Vec<u8>>, u64>);
 
 impl RaisedSequences {
-    /// Adds the sequence that the change `pending` needs, if any.
+    /// Adds the sequences that the change `pending` raises.
     pub(super) fn add(&mut self, pending: &Pending<'_>) {
-        for warning in &pending.warnings {
-            let (bucket, needed) = match (warning, &*pending.path) {
-                (Warning::RaisesSequence(id), [bucket @ .., _]) => (bucket, *id),
-                (Warning::GetsSequence(id), bucket) => (bucket, *id),
-                _ => continue,
-            };
-            if self.0.get(bucket).is_none_or(|&sequence| sequence < needed) {
-                self.0.insert(bucket.to_vec(), needed);
-            }
+        if let (Some(sequence), [parent @ .., _]) = (pending.raises.of_parent, &*pending.path) {
+            self.raise(parent, sequence);
+        }
+        if let Some(sequence) = pending.raises.of_new_bucket {
+            self.raise(&pending.path, sequence);
+        }
+    }
+
+    fn raise(&mut self, bucket: &[Vec<u8>], needed: u64) {
+        if self.0.get(bucket).is_none_or(|&sequence| sequence < needed) {
+            self.0.insert(bucket.to_vec(), needed);
         }
     }
 

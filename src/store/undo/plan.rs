@@ -11,7 +11,7 @@ use super::merge::{
     merge,
 };
 use crate::bolt::{BucketEdit, Changes, Edit, Edits, Element, Error, Result, Snapshot, Source};
-use crate::fs::overlay::diff::pending::SequenceChange;
+use crate::fs::overlay::diff::pending::{SequenceChange, SequenceRaises};
 use crate::fs::overlay::{Change, ChangeKind, Pending, ViewOptions};
 use crate::fs::vfs::BucketMove;
 
@@ -281,6 +281,7 @@ impl UndoPlan {
                 warnings: Vec::new(),
                 from: None,
                 sequence: None,
+                raises: SequenceRaises::default(),
                 view,
             };
             if self.is_restored(at) {

@@ -138,7 +138,7 @@ fn the_cleanup_of_a_mount_of_etcd_keys_is_not_committed() {
 
 // Proves V1641.
 #[test]
-fn a_mount_does_not_empty_a_database_of_several_buckets() {
+fn a_mount_does_not_empty_a_database() {
     let case = Case::new();
     case.sh_ok("boltfs mkdir db c");
     let before = case.content();
@@ -149,7 +149,11 @@ fn a_mount_does_not_empty_a_database_of_several_buckets() {
     case.await_end();
     case.sh_ok("boltfs --recover db mnt; not boltfs umount mnt; boltfs umount --discard mnt");
     before.assert_same(&case.content(), "after the refusals");
-    case.sh_ok("boltfs rm -r db c; boltfs db mnt -- rm -r mnt/b; test -z \"$(boltfs ls db)\"");
+    case.sh_ok(
+        "boltfs rm -r db c; not 125 boltfs db mnt -- rm -r mnt/b; boltfs cat db b/k
+         boltfs --no-strict db mnt -- rm -r mnt/b",
+    );
+    assert!(case.content().nodes.is_empty());
 }
 
 // Proves V1641.
@@ -192,7 +196,7 @@ fn an_emptied_export_does_not_empty_the_database() {
 fn other_deletions_in_an_export_are_applied() {
     for (steps, buckets) in [
         ("boltfs export db e; rm -r e/*; mkdir e/d", "d/"),
-        ("boltfs export db e; rm -r e/b; boltfs apply e; rm -r e/c", ""),
+        ("boltfs export db e; rm -r e/b; boltfs apply e; rm -r e/c; mkdir e/d", "d/"),
         ("boltfs mkdir db d; boltfs export db e b c; rm -r e/*", "d/"),
     ] {
         Case::new().sh_ok(&format!(
@@ -221,7 +225,7 @@ fn other_deletions_of_buckets_are_committed() {
     const FAILURE: &str = ": >mnt/b/k; not boltfs umount mnt";
     for (edits, buckets) in [
         ("rm -r mnt/*; mkdir mnt/b".to_owned(), "b/"),
-        ("rm -r mnt/b; boltfs commit mnt; rm -r mnt/c".to_owned(), ""),
+        ("rm -r mnt/b; boltfs commit mnt; rm -r mnt/c; mkdir mnt/d".to_owned(), "d/"),
         (format!("{FAILURE}; rm -r mnt/b"), "c/"),
         (format!("{FAILURE}; boltfs discard mnt; mv mnt/b mnt/d; mv mnt/c mnt/e"), "d/ e/"),
         (format!("{FAILURE}; boltfs discard mnt; rm -r mnt/*; mkdir mnt/d"), "d/"),

@@ -126,13 +126,12 @@ fn a_decimal_that_is_no_number_is_refused_with_int() {
 
 // Proves U353.
 #[test]
-fn the_old_value_and_the_sequence_still_stop_strict() {
+fn the_old_value_is_still_checked_and_the_sequence_raised() {
     let case = case_with(&[("b/json", r#""json":{"a":1}"#), ("ids", r#""sequence":3"#)]);
     let broken = case.sh("printf '{' | boltfs put --exact --strict db b/json");
     assert_failed(&broken, 1, "1 unsafe edit");
-    let line = "printf 7 | boltfs put --exact --strict --int db ids/5";
-    let ahead = case.sh(line).expect_failure();
-    case.sh_ok(&format!("{}; {line}", ahead.advice("raise the sequence")));
+    case.sh_ok("printf 7 | boltfs put --exact --strict --int db ids/5");
+    assert_eq!(case.content().bucket(&[b"ids".to_vec()]).unwrap().seq, 5);
     assert_eq!(case.value("ids", "\0\0\0\0\0\0\0\x05").as_deref(), Some("\0\0\0\0\0\0\0\x07"));
 }
 

@@ -46,35 +46,105 @@ fn other_values_make_no_number_little_endian_that_is_absurd_in_reverse() {
     assert_eq!(stored, 5000u64.to_be_bytes());
 }
 
-// Proves V336.
+// Proves V1581.
 #[test]
-fn ids_need_no_sequence_if_they_are_moved_from_a_bucket_that_remains() {
-    let case =
-        run("{ bucket pending 2; id pending 1; id pending 2; bucket done 0; } | boltfs load db
-         printf job | not boltfs put --int db done/2
-         boltfs mv --int db pending/2 done/; [ $(boltfs sequence db done) = 0 ]");
-    assert_eq!(case.value("done", "\0\0\0\0\0\0\0\x02").as_deref(), Some("job"));
+fn a_sequence_that_a_commit_has_given_refuses_no_later_id() {
+    run("{ bucket pending 9; id pending 2; id pending 7; bucket done 0; } | boltfs load db
+         boltfs mv --strict --int db pending/2 done/; [ $(boltfs sequence db done) = 2 ]
+         boltfs mv --strict --int db pending/7 done/; [ $(boltfs sequence db done) = 7 ]");
 }
 
-// Proves V336.
+// Proves V1760.
+#[test]
+fn a_command_may_store_any_name_and_exact_bytes() {
+    run(r#"printf x | boltfs put --strict db b/k.bak; boltfs mv --strict db b/k.bak b/.k.swp
+           boltfs mkdir --strict db b/.git; key b/k~ <(printf x) | boltfs load --strict db
+           printf cafe | boltfs put db b/k; printf 'caf\xe9' >latin
+           not boltfs put --strict db b/k latin
+           boltfs put --raw --strict -n db b/k latin; key b/k latin | boltfs load --strict -n db
+           boltfs put db b/latin latin; boltfs mv --strict -n db b/latin b/k
+           boltfs export db files; cp files/b/k files/b/other~; not boltfs apply files"#);
+    Case::cluster().sh_ok("printf x | boltfs put --strict db .etcd/app/nginx.conf.bak");
+}
+
+// Proves V1761.
+#[test]
+fn json_may_change_its_length_after_an_index_but_not_after_its_length() {
+    for (prefix, verdict) in [
+        (r"\x2a\0\0\0\0\0\0\0", ""),
+        (r"\x09\0\0\0\0\0\0\0", "not"),
+        (r"\0\0\0\x09", "not"),
+        (r"\x91\x13\xfe\x07\xa1\x02\x83\x44", "not"),
+    ] {
+        run(&format!(
+            r#"printf '{prefix}["abcde"]' | boltfs put --raw db b/new
+               printf '{prefix}["abcdefg"]' | {verdict} boltfs put --strict db b/new"#
+        ));
+    }
+}
+
+// Proves V1762.
+#[test]
+fn a_decimal_in_an_empty_bucket_is_compared_with_the_other_buckets_that_have_a_sequence() {
+    run("{ bucket queue 5; bucket plain 0; bucket users 1; id users 1; } | boltfs load db
+         printf job | not boltfs put db queue/3 2>msgs; grep 'add --int' msgs
+         printf job | boltfs put -n db queue/name; printf job | boltfs put -n db plain/3
+         printf job | boltfs put -n --raw db queue/3; key queue/3 <(printf job) | boltfs load -n db
+         boltfs sequence --force db users 0; printf job | boltfs put db queue/3");
+}
+
+// Proves V1762.
+#[test]
+fn a_first_bucket_with_a_number_as_its_name_is_compared_with_the_keys_beside_it() {
+    run("for day in 01 02 03; do key events/2025-01-$day <(printf x); id jobs 1$day; done | boltfs load db
+         not boltfs mkdir --int db events/2025 2>msgs; grep %32025 msgs
+         boltfs mkdir --int db events/%32025; boltfs mkdir --int db jobs/7");
+}
+
+// Proves V1762.
 #[cfg(feature = "mount")]
 #[test]
-fn ids_need_a_sequence_if_their_old_bucket_is_removed() {
-    run("{ bucket pending 3; id pending 1; id pending 3; } | boltfs load db
-         boltfs db mnt; mkdir mnt/new; mv mnt/pending/* mnt/new; rmdir mnt/pending
-         not boltfs umount --strict mnt; boltfs discard mnt
-         mkdir mnt/new; mv mnt/pending/* mnt/new; boltfs umount --strict mnt");
+fn a_decimal_without_a_model_is_unsafe_only_as_a_copy_of_text() {
+    run("printf 3 | boltfs put -p db meta/version; mv db backup; boltfs create db; mkdir old
+         not 125 boltfs -r --int backup old -- boltfs --int db mnt -- cp -a old/meta mnt/ 2>msgs
+         grep 'copy of text' msgs
+         boltfs --int db mnt -- sh -ec 'mkdir mnt/meta; printf 3 >mnt/meta/version'");
 }
 
-// Proves V336.
+/// Adds the bucket `idx`. Alice and Carol each have two keys that are named as text, and one in hex.
+#[cfg(feature = "mount")]
+const INDEX: &str = r#"
+    for user in alice carol; do for id in abcdefg%01 bcdefgh%02 %01%02%03%04%05%06%07%08; do
+        key idx/user:$user:$id <(printf x)
+    done; done | boltfs load db
+"#;
+
+// Proves V1763.
+#[cfg(feature = "mount")]
 #[test]
-fn ids_need_no_sequence_beside_two_buckets_that_have_none() {
-    run("{ bucket u/ann 0; id u/ann 1; bucket u/new 0; } | boltfs load db
-         add() { printf job | boltfs put -p --strict --int -n db $1/9; }
-         not add u/new; not add u/newer
-         { bucket u/bob 0; id u/bob 2; } | boltfs load db
-         add u/new; add u/newer; not add top
-         boltfs sequence db u/bob 2; not add u/new; not add u/newer");
+fn a_wildcard_that_misses_names_in_hex_is_unsafe() {
+    for (options, deletion, verdict) in [
+        ("", "user:alice:*", "not 125"),
+        ("", "user:alice:* user:carol:*", "not 125"),
+        ("", "user:alice:a*", ""),
+        ("", "*", ""),
+        ("--names text", "user:alice:*", ""),
+    ] {
+        let output = run(INDEX).sh_ok(&format!(
+            "{verdict} boltfs {options} db mnt -- sh -c 'cd mnt/idx; rm {deletion}'"
+        ));
+        assert_eq!(output.stderr.contains("with --names text"), !verdict.is_empty(), "{output}");
+    }
+}
+
+// Proves C8.
+#[cfg(feature = "mount")]
+#[test]
+fn a_binary_id_that_ends_in_a_tilde_is_no_backup() {
+    run(&format!(
+        "{INDEX} boltfs db mnt -- sh -c 'printf x >mnt/idx/user:alice:%01bcdefg~'
+         not 125 boltfs db mnt -- cp mnt/idx/user:alice:abcdefg%01{{,~}}"
+    ));
 }
 
 // Proves V335, V500.

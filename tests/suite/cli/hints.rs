@@ -35,9 +35,9 @@ fn the_hints_for_an_export_commit_its_edits() {
          setfattr -n user.bbolt.sequence -v x out/b
          ask boltfs apply out; follow 'set it' s/NUMBER/7/; boltfs apply out
          test $(boltfs sequence db b) = 7",
-        "put_new; add_ids; boltfs export db out; echo x >out/ids/$(boltfs name --int 9)
+        "put_new; add_ids; boltfs export db out; setfattr -n user.bbolt.sequence -v 1 out/ids
          ask boltfs apply out --strict; follow 'raise the sequence' 's, ids, out/ids,'
-         boltfs apply out --strict; test $(boltfs sequence db ids) = 9",
+         boltfs apply out --strict; test $(boltfs sequence db ids) = 2",
     ]);
 }
 
@@ -147,9 +147,9 @@ fn the_hints_for_a_mount_commit_or_drop_its_edits() {
          ask boltfs umount mnt; follow 'to drop the edits'",
         r#"export -f ask follow
          boltfs db mnt -- bash -c 'printf new >mnt/b/k; ask boltfs umount mnt; follow "to commit now"; exit 7' || test $? = 7"#,
-        "put_new; add_ids; boltfs db mnt; echo x >mnt/ids/$(boltfs name --int 9)
+        "put_new; add_ids; boltfs db mnt; setfattr -n user.bbolt.sequence -v 1 mnt/ids
          ask boltfs commit --no-strict mnt; follow 'while mounted'; boltfs umount mnt
-         test $(boltfs sequence db ids) = 9",
+         test $(boltfs sequence db ids) = 2",
     ]);
 }
 
@@ -193,11 +193,11 @@ fn the_advised_salvage_of_a_file_without_meta_pages_saves_its_keys() {
 #[cfg(feature = "mount")]
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn the_hints_after_a_refused_id_raise_the_sequence() {
+fn the_hints_after_a_lost_sequence_raise_it() {
     follow_each(&["put_new; add_ids
-         ask boltfs --strict db mnt -- sh -c 'echo x >mnt/ids/0x0000000000000009'
+         ask boltfs --strict db mnt -- setfattr -n user.bbolt.sequence -v 1 mnt/ids
          follow 'mount again'; follow 'raise the sequence'
-         boltfs umount --strict mnt; test $(boltfs sequence db ids) = 9"]);
+         boltfs umount --strict mnt; test $(boltfs sequence db ids) = 2"]);
 }
 
 #[cfg(feature = "mount")]
@@ -285,10 +285,10 @@ fn the_hints_of_apply_ask_for_a_new_export_with_their_option() {
 fn the_hint_on_a_sequence_works_after_a_commit_that_keeps_the_mount() {
     let case = Case::new();
     case.sh_ok(&format!(
-        "{FUNCTIONS}add_ids; boltfs --int db mnt; echo x >mnt/ids/9
+        "{FUNCTIONS}add_ids; boltfs --int db mnt; setfattr -n user.bbolt.sequence -v 1 mnt/ids
          ask boltfs commit mnt; follow 'raise the sequence'; boltfs umount --strict mnt"
     ));
-    assert_eq!(case.content().bucket(&[b"ids".to_vec()]).unwrap().seq, 9);
+    assert_eq!(case.content().bucket(&[b"ids".to_vec()]).unwrap().seq, 2);
 }
 
 // Proves T461.

@@ -151,7 +151,8 @@ fn a_backup_with_the_sequence_0_is_loaded_into_an_emptied_bucket() {
     case.sh_ok(
         "boltfs dump db >backup; boltfs rm --glob db 'relations/*'; cp db emptied
          boltfs dump emptied | boltfs load db; cmp db emptied
-         grep -v sequence backup | not boltfs load --strict db
+         grep -v sequence backup | boltfs load --strict emptied
+         test $(boltfs sequence emptied relations) = 3
          boltfs load --strict db backup",
     );
     before.assert_same(&case.content(), "the restored database");

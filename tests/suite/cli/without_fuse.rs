@@ -88,7 +88,7 @@ fn a_failed_command_leaves_nothing_without_written_files_or_undo_records() {
 
 // Proves V1641.
 #[test]
-fn a_command_does_not_empty_a_database_of_several_buckets() {
+fn a_command_does_not_empty_a_database() {
     let case = Case::new();
     case.sh_ok("boltfs mkdir db c");
     let before = case.content();

@@ -82,32 +82,29 @@ fn a_copy_keeps_its_sequence_or_is_unsafe_and_the_advice_restores_it() {
         ("rsync -a jobs/ new", "new", 3),
         ("mkdir new; tar c outer | tar x -C new", "new/outer/inner", 9),
         ("cp -r outer new; rm -r outer; mv new outer", "outer/inner", 9),
+        ("cp -r ../far/away .", "away", 8),
+        ("cp ../far/away/* empty", "empty", 8),
     ] {
         for workflow in WORKFLOWS {
             let output = edit_copy(&case, workflow, "", edit).expect_success();
             assert_eq!(sequence(&case, "copy", bucket), kept, "{edit}: {output}");
         }
     }
-    for (edit, bucket, needed) in [
-        ("cp -r ../far/away .", "away", 8),
-        ("cp ../far/away/* empty", "empty", 8),
-        ("cp -a outer/inner/. users", "users", 25),
-    ] {
-        for workflow in WORKFLOWS {
-            let output = edit_copy(&case, workflow, "", edit);
-            assert_eq!(output.code(), Some(1), "{edit}: {output}");
-            assert!(output.stderr.contains("sequence"), "{edit}: {output}");
-            let output = edit_copy(&case, workflow, "--no-strict", edit).expect_success();
-            case.sh_ok(output.advice("raise the sequence"));
-            assert_eq!(sequence(&case, "copy", bucket), needed, "{edit}: {output}");
-        }
+    let edit = "cp -a outer/inner/. users";
+    for workflow in WORKFLOWS {
+        let output = edit_copy(&case, workflow, "", edit);
+        assert_eq!(output.code(), Some(1), "{output}");
+        assert!(output.stderr.contains("sequence"), "{output}");
+        let output = edit_copy(&case, workflow, "--no-strict", edit).expect_success();
+        case.sh_ok(output.advice("raise the sequence"));
+        assert_eq!(sequence(&case, "copy", "users"), 25, "{output}");
     }
 }
 
 // Proves V17, X3.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn a_copy_between_databases_keeps_its_sequence_or_is_refused() {
+fn a_copy_between_databases_keeps_its_sequence_or_gets_its_highest_id() {
     let case = application();
     case.sh_ok("mkdir from; boltfs export db exported; boltfs -r db from");
     for source in ["../from", "../exported"] {
@@ -124,9 +121,8 @@ fn a_copy_between_databases_keeps_its_sequence_or_is_refused() {
             let copy = format!("cp -r {source}/users .; chmod -R u+w users");
             run(copy.clone()).expect_success();
             assert_eq!(sequence(&case, "copy", "users"), 20);
-            let output = run(format!("{copy}; rm users/*3"));
-            assert!(output.stderr.contains("with gaps up to 20"), "{output}");
-            assert_eq!(output.code(), Some(1), "{output}");
+            run(format!("{copy}; rm users/*3")).expect_success();
+            assert_eq!(sequence(&case, "copy", "users"), 20);
             run(format!("cp -a {source}/{{users,log}} .; chmod -R u+w *")).expect_success();
             assert_eq!(sequence(&case, "copy", "users"), 25);
         }
@@ -304,7 +300,7 @@ fn the_bucket_decides_how_new_json_is_stored() {
 #[test]
 fn advice_does_not_refer_to_a_mount_that_has_ended() {
     let case = application();
-    let copy = "sh -c 'cd $BOLTFS_MOUNT; echo $PWD; cp -r users new; rm new/*3'";
+    let copy = "sh -c 'cd $BOLTFS_MOUNT; echo $PWD; setfattr -n user.bbolt.sequence -v 1 users'";
     let committed = case.sh(&format!("cp db copy; boltfs --no-strict copy -- {copy}"));
     let refused = case.sh(&format!("boltfs --strict db -- {copy}"));
     for output in [&committed, &refused] {
@@ -318,7 +314,7 @@ fn advice_does_not_refer_to_a_mount_that_has_ended() {
          {command}
          boltfs umount --strict mnt"
     ));
-    assert_eq!(sequence(&case, "db", "new"), 20);
+    assert_eq!(sequence(&case, "db", "users"), 25);
 }
 
 // Proves C2.

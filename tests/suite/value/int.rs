@@ -108,7 +108,10 @@ fn editors_and_rsync_keep_numbers_and_text_apart() {
 // Proves C8.
 #[test]
 fn the_probe_of_vim_is_a_leftover_as_a_number_too() {
-    assert_unsafe(&application(), "--int ", "users/4913", "", "leftover");
+    application().sh_ok(
+        "boltfs export --int db files; : >files/users/4913
+         not boltfs apply files 2>msgs; grep leftover msgs",
+    );
 }
 
 // Proves U330.

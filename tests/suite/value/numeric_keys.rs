@@ -50,34 +50,6 @@ fn strict_refusal(case: &Case, lines: &str) -> String {
     output.to_string()
 }
 
-// Proves V44.
-#[test]
-#[ignore = "slow: scripts/test --all"]
-fn the_advised_command_raises_the_sequence_to_the_highest_new_id() {
-    let case = application();
-    let add = "for id in $(seq 5 30); do printf {} >users/$(boltfs name --int $id); done";
-    assert!(strict_refusal(&case, add).contains("/users 30"));
-    for (edit, highest_id) in [
-        (format!("boltfs db mnt; (cd mnt; {add}); boltfs umount --no-strict mnt"), 30),
-        ("printf {} | boltfs put --no-strict db users/$(boltfs name --int 32)".to_owned(), 32),
-    ] {
-        case.sh_ok(&format!(
-            r#"{{ {edit}; }} 2>msgs; eval "$(grep -o 'boltfs sequence [^;]*' msgs)""#
-        ));
-        assert_eq!(read_bucket(&case, "users").seq, highest_id);
-    }
-    let printed = case.boltfs(&["sequence", "db", "users"]).expect_success();
-    assert_eq!(printed.text(), "32\n");
-    case.sh_ok(
-        "
-        boltfs --strict db mnt
-        printf {} >mnt/users/$(boltfs name --int 40)
-        setfattr -n user.bbolt.sequence -v 40 mnt/users
-        boltfs umount mnt
-    ",
-    );
-}
-
 #[test]
 fn a_sequence_that_repeats_ids_needs_force() {
     let case = application();

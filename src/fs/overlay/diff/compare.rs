@@ -7,7 +7,9 @@ use std::iter::Peekable;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-use super::pending::{Change, ChangeFilter, ChangeKind, ChangeVisitor, Pending, SequenceChange};
+use super::pending::{
+    Change, ChangeFilter, ChangeKind, ChangeVisitor, Pending, SequenceChange, SequenceRaises,
+};
 use super::sequence::{INITIAL_SEQUENCE, sequence};
 use crate::bolt::Result;
 use crate::fs::overlay::change_set::stored_value::{
@@ -279,6 +281,7 @@ impl<'b> KeyPair<'_, 'b> {
             warnings: Vec::new(),
             from: None,
             sequence: None,
+            raises: SequenceRaises::default(),
             view: self.dirs.new.tree.base.view(),
         }
     }

@@ -68,8 +68,19 @@ pub struct Pending<'a> {
     /// The sequence number that a bucket has in the database and the one to be stored, where they
     /// differ.
     pub sequence: Option<SequenceChange>,
+    /// The sequences that the commit raises because of this change.
+    pub raises: SequenceRaises,
     /// The view options, for formatting names.
     pub view: &'a ViewOptions,
+}
+
+/// The sequences that a commit stores in addition to one change.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct SequenceRaises {
+    /// The sequence of the parent bucket, if the new key is an ID that it had not reached.
+    pub of_parent: Option<u64>,
+    /// The sequence of a new bucket, if the user has stated none.
+    pub of_new_bucket: Option<u64>,
 }
 
 impl Pending<'_> {
@@ -93,7 +104,7 @@ impl Pending<'_> {
 
     /// Returns the warnings, the old path of a moved bucket, and any new sequence number.
     pub fn details(&self) -> Vec<String> {
-        let mut details = self.short_warnings();
+        let mut details = self.remarks();
         if let Some(from) = self.shown_from() {
             details.push(format!("from {from}"));
         }
@@ -103,9 +114,14 @@ impl Pending<'_> {
         details
     }
 
-    /// Returns the short form of each warning.
-    fn short_warnings(&self) -> Vec<String> {
-        self.warnings.iter().map(|warning| warning.short().into()).collect()
+    /// Returns the raised sequences, and the short form of each warning.
+    fn remarks(&self) -> Vec<String> {
+        let SequenceRaises { of_parent, of_new_bucket } = self.raises;
+        let mut remarks = Vec::new();
+        remarks.extend(of_parent.map(|id| format!("raises the sequence to {id}")));
+        remarks.extend(of_new_bucket.map(|id| format!("gets the sequence {id}")));
+        remarks.extend(self.warnings.iter().map(|warning| warning.short().into_owned()));
+        remarks
     }
 
     /// Returns the gravest class among the warnings, if there are any.
@@ -321,7 +337,7 @@ impl From<&Pending<'_>> for ShownChange {
             old_len: pending.old_len,
             new_len: pending.new_len,
             sequence: pending.sequence,
-            warnings: pending.short_warnings().into_iter().map(escape).collect(),
+            warnings: pending.remarks().into_iter().map(escape).collect(),
         }
     }
 }
@@ -336,7 +352,7 @@ pub fn to_json(pending: &Pending) -> Value {
         "old_len": pending.old_len,
         "new_len": pending.new_len,
         "sequence": pending.sequence.map(|change| [change.old, change.new]),
-        "remarks": pending.short_warnings(),
+        "remarks": pending.remarks(),
     })
 }
 
@@ -426,6 +442,7 @@ mod tests {
             warnings: vec![Warning::NoLongerJson],
             from: Some(vec![b"o/d".to_vec()]),
             sequence: Some(SequenceChange { old: 3, new: u64::MAX }),
+            raises: SequenceRaises::default(),
             view: &ViewOptions::default(),
         };
         let parsed = from_json(&to_json(&pending)).unwrap();

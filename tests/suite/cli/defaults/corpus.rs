@@ -63,17 +63,11 @@ fn run(edits: &str) -> (BTreeSet<&str>, BTreeSet<&str>) {
 // Proves V1580.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn four_of_100_correct_edits_need_an_option() {
+fn two_of_100_correct_edits_need_an_option() {
     assert_eq!(CORRECT.lines().count(), 100);
     let (_, false_alarms) = run(CORRECT);
-    // An emptied value looks like the output of a failed command, and IDs with gaps like a copy of
-    // a bucket that has lost its sequence. Only an export refuses the move, which it sees as a new ID.
-    let expected = [
-        "Build a new index of orders by user",
-        "Clear the banner text",
-        "Empty the list of blocked domains",
-        "Move an exhausted job to the failed bucket",
-    ];
+    // An emptied value looks like the output of a failed command.
+    let expected = ["Clear the banner text", "Empty the list of blocked domains"];
     assert_eq!(Vec::from_iter(false_alarms), expected);
 }
 

@@ -1,4 +1,4 @@
-//! A commit raises a sequence over the new IDs that follow it without a gap. bbolt reads the result.
+//! A commit raises a sequence to the highest new or moved ID. bbolt reads the result.
 
 use crate::common::case::Case;
 use crate::common::rng::seeded;
@@ -64,8 +64,8 @@ fn a_refusal_and_a_dry_run_raise_nothing() {
     let case = with_users();
     case.sh_ok(
         "cp db before; printf {} | boltfs put -n --int db users/4
-         boltfs --int db mnt; cp mnt/users/{3,4}; cp mnt/users/{3,40}; not boltfs commit mnt
-         rm mnt/users/{4,40}; boltfs umount mnt; cmp db before",
+         boltfs --int db mnt; cp mnt/users/{3,4}; cp mnt/users/{3,3~}; not boltfs commit mnt
+         rm mnt/users/{4,3~}; boltfs umount mnt; cmp db before",
     );
 }
 
@@ -73,21 +73,69 @@ fn a_refusal_and_a_dry_run_raise_nothing() {
 #[test]
 fn a_new_bucket_starts_from_its_original_or_from_its_stated_sequence() {
     for (edit, bucket, expected) in [
-        ("cp -r users people", "people", Some(3)),
-        ("cp -r users people; cp users/3 people/4", "people", Some(4)),
-        ("cp -r users people; cp users/3 people/40", "people", None),
-        ("rm -r users; mkdir users", "users", Some(3)),
-        ("mkdir new; echo 1 >new/1; echo 2 >new/2", "new", Some(2)),
-        ("mkdir new; echo 1 >new/1; echo 2 >new/7", "new", None),
-        ("mkdir new; boltfs sequence new 6; echo 2 >new/7", "new", Some(7)),
-        ("mkdir new; boltfs sequence new 0; echo 1 >new/1; echo 2 >new/7", "new", Some(0)),
-        ("boltfs sequence users 100; cp users/3 users/4", "users", Some(100)),
+        ("cp -r users people", "people", 3),
+        ("cp -r users people; cp users/3 people/4", "people", 4),
+        ("cp -a users people; cp users/3 people/40", "people", 40),
+        ("rm -r users; mkdir users", "users", 3),
+        ("mkdir new; echo 1 >new/1; echo 2 >new/7", "new", 7),
+        ("mkdir new; mv users/2 new/", "new", 2),
+        ("mkdir new; echo 1 >new/1736928000", "new", 0),
+        ("mkdir new; boltfs sequence new 6; echo 2 >new/7", "new", 7),
+        ("mkdir new; boltfs sequence new 0; echo 1 >new/1; echo 2 >new/7", "new", 0),
+        ("boltfs sequence users 100; cp users/3 users/4", "users", 100),
     ] {
         let case = with_users();
-        let output = case.sh(&format!("boltfs --int db mnt -- sh -ec 'cd mnt; {edit}'"));
-        let found = output.is_success().then(|| sequence(&case, bucket));
-        assert_eq!(found, expected, "{edit}: {output}");
+        let output = case.sh_ok(&format!("boltfs --int db mnt -- sh -ec 'cd mnt; {edit}'"));
+        assert_eq!(sequence(&case, bucket), expected, "{edit}: {output}");
     }
+}
+
+// Proves V1581.
+#[test]
+fn moved_ids_raise_the_sequence_of_an_empty_bucket() {
+    let case = with_users();
+    case.sh_ok("boltfs mkdir db people; boltfs db mnt -- sh -c 'mv mnt/users/* mnt/people/'");
+    assert_eq!(sequence(&case, "people"), 3);
+}
+
+// Proves V1581.
+#[test]
+fn a_recreated_copy_gets_the_higher_sequence_unless_the_bucket_used_none() {
+    for (replaced, expected) in [(2, 50), (70, 70), (0, 0)] {
+        let case = with_users();
+        case.sh_ok(&format!(
+            "boltfs sequence db users 50; printf {{}} | boltfs put -p --int db live/1
+             boltfs sequence --force db live {replaced}
+             boltfs db mnt -- sh -ec 'rm -r mnt/live; cp -r mnt/users mnt/live'"
+        ));
+        assert_eq!(sequence(&case, "live"), expected, "in place of the sequence {replaced}");
+    }
+}
+
+// Proves V1581.
+#[test]
+fn only_a_raise_that_skips_ids_passes_a_reserved_one() {
+    let case = with_users();
+    case.sh_ok(
+        "printf {} | boltfs put --int db users/9001; boltfs sequence --force db users 3
+         printf {} | boltfs put --int db users/4",
+    );
+    assert_eq!(sequence(&case, "users"), 4);
+    case.sh_ok("printf {} | boltfs put --int db users/9000");
+    assert_eq!(sequence(&case, "users"), 9001);
+}
+
+// Proves V1581.
+#[test]
+fn a_warning_changes_no_sequence() {
+    let case = with_users();
+    case.sh_ok(
+        "boltfs --int db mnt; cp -r mnt/users mnt/users~; printf {} >mnt/users/21; : >mnt/users/22
+         grep -c 'raises the sequence to 22' mnt/.boltfs/pending | grep -x 2
+         grep 'gets the sequence 3.*leftover' mnt/.boltfs/pending
+         boltfs umount --no-strict mnt",
+    );
+    assert_eq!((sequence(&case, "users"), sequence(&case, "users~")), (22, 3));
 }
 
 // Proves V1581.
@@ -98,25 +146,13 @@ fn a_copy_keeps_a_sequence_that_is_above_its_ids() {
     assert_eq!(sequence(&case, "people"), 9);
 }
 
-#[test]
-fn the_hint_for_a_new_bucket_with_a_gap_lets_the_command_pass() {
-    let case = with_users();
-    let put = "printf {} | boltfs put -p --int db new/7/9";
-    let refusal = case.sh(put).expect_failure();
-    for hint in refusal.stderr.lines().filter_map(|line| line.split_once("raise the sequence: ")) {
-        case.sh_ok(hint.1);
-    }
-    case.sh_ok(put);
-    assert_eq!(sequence(&case, "new"), 7);
-}
-
 // Proves V1581.
 #[test]
 fn a_dump_is_loaded_into_a_new_file_with_the_sequences_that_it_states() {
     let case = with_users();
     case.sh_ok(
-        "printf {} | boltfs put --no-strict --int db users/500
-         printf {} | boltfs put --no-strict -p --int db profiles/7
+        "printf {} | boltfs put --int db users/500; boltfs sequence --force db users 3
+         printf {} | boltfs put -p --int db profiles/7; boltfs sequence --force db profiles 0
          printf {} | boltfs put --int db profiles/19",
     );
     let original = case.content();
@@ -125,11 +161,10 @@ fn a_dump_is_loaded_into_a_new_file_with_the_sequences_that_it_states() {
     original.assert_same(&case.content(), "the copy");
 }
 
-/// The promise: a script commits new IDs only if the application would have assigned just these, and
-/// no ID after a gap ever moves the sequence.
-// Proves V44, V1581.
+/// The promise: a script needs no option for a new ID, and the application never assigns that ID again.
+// Proves V1581.
 #[test]
-fn generated_ids_raise_the_sequence_up_to_the_first_gap() {
+fn generated_ids_raise_the_sequence_to_the_highest_one() {
     seeded(0x1d5, 80, |_, rng| {
         let key = *rng.pick(&["0x%016x", "0x%08x", "%d", "%06d"]);
         let start = 2 + rng.below(300) as u64;
@@ -143,12 +178,7 @@ fn generated_ids_raise_the_sequence_up_to_the_first_gap() {
                {lines} 1 {} >new"#,
             ids.join(" ")
         ));
-        let output = case.sh("boltfs load db new");
-        assert_eq!(output.is_success(), stray.is_none(), "{output}");
-        if stray.is_some() {
-            assert_eq!(sequence(&case, "b"), start);
-            case.sh_ok("boltfs load --no-strict db new");
-        }
-        assert_eq!(sequence(&case, "b"), start + run, "{ids:?}");
+        case.sh_ok("boltfs load --strict db new");
+        assert_eq!(sequence(&case, "b"), stray.unwrap_or(start + run), "{ids:?}");
     });
 }

@@ -6,8 +6,8 @@ use crate::common::case::Case;
 #[test]
 fn the_hint_raises_the_sequence_under_the_names_of_the_mount() {
     let case = Case::new();
-    case.sh_ok("boltfs mkdir --int db b/7; boltfs sequence --int db b/7 9; cp db before");
-    case.sh_ok("boltfs --int --output out db mnt; printf x >mnt/b/7/12");
+    case.sh_ok("printf x | boltfs put --no-strict -p --int db b/7/12; cp db before");
+    case.sh_ok("boltfs --int --output out db mnt; boltfs sequence --force mnt/b/7 10");
     let refusal = case.sh("boltfs umount --strict mnt").expect_failure();
     let hint = refusal.advice("raise the sequence");
     assert!(hint.starts_with("boltfs sequence "), "{refusal}");

@@ -88,14 +88,12 @@ fn a_command_fails_if_its_edits_are_unsafe() {
 fn record_4913_is_not_taken_for_the_test_file_of_vim() {
     Case::cluster().sh_ok(
         "for bucket in records buckets set other; do boltfs mkdir --no-strict db $bucket; done
-         printf x | boltfs put --strict -p db records/4913
-         printf x | boltfs put --strict -p db buckets/4913/name
-         printf x | boltfs put --strict -p db /records/4913
-         : >empty
-         boltfs put --strict -p db set/4912 empty
-         boltfs put --strict db set/4913 empty
-         not boltfs put --strict -p db other/4913 empty
-         not boltfs put --strict -p db /other/4913 empty",
+         edit() { boltfs --strict db mnt -- sh -ec \"cd mnt; $1\"; }
+         edit 'printf x >records/4913; mkdir buckets/4913; printf x >buckets/4913/name
+               printf x >.etcd/4913; touch set/4912 set/4913'
+         not 125 edit 'touch other/4913'
+         not 125 edit 'mkdir .etcd/other; touch .etcd/other/4913'
+         boltfs put --strict db other/4913 /dev/null",
     );
 }
 

@@ -99,7 +99,7 @@ fn load_is_one_commit_that_keeps_other_keys_and_higher_sequences() {
 
 // Proves V17.
 #[test]
-fn strict_refuses_a_rounded_number_and_ids_without_a_sequence() {
+fn strict_refuses_a_rounded_number_and_accepts_ids_without_a_sequence() {
     let case = Case::rich();
     let before = case.content();
     let rounded = r#"{"path":"b/json","json":{"id":9223940723929200000,"name":"x"}}"#;
@@ -107,16 +107,15 @@ fn strict_refuses_a_rounded_number_and_ids_without_a_sequence() {
     before.assert_same(&case.content(), "refused");
 
     let record = r#"{"path":"jobs/0x0000000000000003","text":"x"}"#;
-    assert_failed(&load(&case, &["--strict", "db"], record), 1, "sequence");
-    before.assert_same(&case.content(), "refused");
-    load(&case, &["--strict", "new"], record).expect_success();
-    let new = read_content(&case, "new");
-    assert_eq!(new.bucket(&[b"jobs".to_vec()]).unwrap().seq, 3);
+    for database in ["db", "new"] {
+        load(&case, &["--strict", database], record).expect_success();
+        assert_eq!(read_content(&case, database).bucket(&[b"jobs".to_vec()]).unwrap().seq, 3);
+    }
 }
 
 // Proves V17.
 #[test]
-fn ids_above_the_sequence_are_reported_and_the_advice_fixes_them() {
+fn ids_above_the_sequence_are_reported_for_a_new_file_and_raise_it_in_another() {
     commit_unsafe_edits();
     for keys in
         [["0x0000000000000002", "0x0000000000000009"], ["0x02000000", "0x09000000"], ["2", "9"]]
@@ -127,13 +126,14 @@ fn ids_above_the_sequence_are_reported_and_the_advice_fixes_them() {
         let case = Case::new();
         let first = format!(r#"{}{{"path":"u","sequence":2}}"#, records[0]);
         load(&case, &["--strict", "existing"], first).expect_success();
-        for database in ["new", "db", "existing"] {
-            let refused = load(&case, &["--strict", database], with_sequence(1));
-            assert_failed(&refused, 1, r#"in the input: {"path":"u","sequence":9}"#);
-            assert!(!refused.stderr.contains("exported"), "{refused}");
-            let warned = load(&case, &["-n", database], with_sequence(1)).expect_success();
-            assert!(warned.stderr.contains("warning"), "{warned}");
-            load(&case, &["--strict", database], with_sequence(9)).expect_success();
+        let refused = load(&case, &["--strict", "new"], with_sequence(1));
+        assert_failed(&refused, 1, r#"in the input: {"path":"u","sequence":9}"#);
+        let warned = load(&case, &["-n", "new"], with_sequence(1)).expect_success();
+        assert!(warned.stderr.contains("warning"), "{warned}");
+        load(&case, &["--strict", "new"], with_sequence(9)).expect_success();
+        for database in ["db", "existing"] {
+            load(&case, &["--strict", database], with_sequence(1)).expect_success();
+            assert_eq!(read_content(&case, database).bucket(&[b"u".to_vec()]).unwrap().seq, 9);
         }
         // A sequence of 0 means that the application has its own counter.
         load(&case, &["--strict", "unused"], with_sequence(0)).expect_success();

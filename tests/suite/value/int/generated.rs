@@ -10,7 +10,7 @@ use crate::common::tree::{Node, Tree};
 
 const LIMIT: u64 = 1 << 56;
 
-/// The sequence of each bucket. No generated ID follows it, so no commit may raise it.
+/// The sequence of each bucket. No generated ID is a little above it, so no commit may raise it.
 const SEQUENCE: u64 = 1000;
 
 type Bucket = BTreeMap<Vec<u8>, Vec<u8>>;
