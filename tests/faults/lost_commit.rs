@@ -80,6 +80,7 @@ fn every_writer_refuses_until_it_is_forced() {
 
 #[test]
 fn a_refusal_before_the_commit_also_names_the_lost_commit() {
+    commit_unsafe_edits();
     let case = with_damaged_meta(MetaPage::Newer);
     let before = fs::read(case.db()).unwrap();
     let refused = case.sh("boltfs mv db notes/old db");
