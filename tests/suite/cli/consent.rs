@@ -88,7 +88,11 @@ fn the_advised_option_commits_nothing_that_the_refusal_has_not_shown() {
 
         make(&case, options, &mistakes).expect_success();
         let edits = before.edits_to(&case.content());
-        assert_eq!(edits.len(), mistakes.iter().map(|(_, count)| count).sum::<usize>(), "{edits:?}");
+        assert_eq!(
+            edits.len(),
+            mistakes.iter().map(|(_, count)| count).sum::<usize>(),
+            "{edits:?}"
+        );
     });
 }
 
