@@ -142,7 +142,8 @@ fn a_new_database_needs_only_the_sequences_that_its_input_gives() {
         r#"id() { echo '{"path":"'$1'/0x0000000000000005","text":"v"}'; }
            id a >lines; boltfs load --exact --strict one lines; [ $(boltfs sequence one a) = 5 ]
            { id b; echo '{"path":"b","sequence":2}'; } >>lines
-           not boltfs load --exact --strict two lines; not boltfs load --exact --strict db lines"#,
+           not boltfs load --exact --strict two lines
+           boltfs load --exact --strict db lines; [ $(boltfs sequence db b) = 5 ]"#,
     );
 }
 
