@@ -22,7 +22,6 @@ use crate::ops::direct::{sequence, target};
 use crate::ops::export;
 use crate::store::commit::destination::Destination;
 
-/// The refusal that only this command has, for the help of `--force`.
 /// Print or set the sequence of a bucket
 ///
 /// The sequence is the last ID that bbolt's NextSequence has assigned. A commit raises it to the
