@@ -206,11 +206,14 @@ fn is_ending_mount(pid: u32) -> bool {
 /// Waits until `mount` has left its mount point, if a signal is ending it.
 #[cfg(mounts)]
 pub fn wait_for_ending_mount(mount: &Mount) {
+    wait_while_held_by(&mount.source, |pid| is_ending_mount(pid) && mountinfo::is_there(mount));
+}
+
+/// Waits for a limited time while a process that `is_awaited` accepts has a lock on the file at `path`.
+#[cfg(mounts)]
+pub fn wait_while_held_by(path: &Path, is_awaited: impl Fn(u32) -> bool) {
     let start = Instant::now();
-    while lockers_at(&mount.source).into_iter().any(is_ending_mount)
-        && mountinfo::is_there(mount)
-        && start.elapsed() < IDLE_LIMIT
-    {
+    while lockers_at(path).into_iter().any(&is_awaited) && start.elapsed() < IDLE_LIMIT {
         std::thread::sleep(RETRY_INTERVAL);
     }
 }

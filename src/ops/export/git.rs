@@ -5,6 +5,7 @@
 //! same as that of `rm -r`, although the user may have meant to delete only keys, or nothing.
 
 use std::fs;
+use std::ops::ControlFlow;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
@@ -13,12 +14,19 @@ use memchr::{memchr, memmem};
 use super::changes::ExportChange;
 use super::exported::ExportedDir;
 use crate::fs::overlay::ChangeKind;
+use crate::fs::vfs::Vfs;
 use crate::host::file::resolve;
 use crate::host::text::quote::Quotable;
+use crate::ops::direct::path::{PathEntry, for_each_child};
+
+/// The number of directories in one `mkdir` of the advice. The next refusal names the others.
+const MAX_ADVISED: usize = 20;
 
 /// Returns the path and a warning for each bucket that `changes` delete, if Git manages the directory.
+/// The `database` must not have the changes yet.
 pub fn deleted_bucket_warnings<'c>(
     exported: &ExportedDir,
+    database: &Vfs,
     changes: &'c [ExportChange],
 ) -> Vec<(&'c str, String)> {
     // A directory of etcd's keys is only their prefix.
@@ -32,20 +40,51 @@ pub fn deleted_bucket_warnings<'c>(
     if deleted.is_empty() || !is_managed(&exported.directory) {
         return Vec::new();
     }
-    let buckets = deleted.into_iter().map(|change| change.path.as_str());
-    buckets.map(|bucket| (bucket, describe_deletion(&exported.directory, bucket))).collect()
+    let describe = |change| describe_deletion(&exported.directory, database, change);
+    deleted.into_iter().map(|change| (change.path.as_str(), describe(change))).collect()
 }
 
-/// Returns the warning about the deleted `bucket` of the export in `directory`.
-fn describe_deletion(directory: &Path, bucket: &str) -> String {
-    let path = directory.join(bucket.trim_end_matches('/'));
-    if path.symlink_metadata().is_ok() {
+/// Returns the warning about the `deletion` of a bucket from the export in `directory`.
+fn describe_deletion(directory: &Path, database: &Vfs, deletion: &ExportChange) -> String {
+    let bucket = &deletion.path;
+    let path = bucket.trim_end_matches('/');
+    if directory.join(path).symlink_metadata().is_ok() {
         return format!("{bucket}: this bucket is deleted, and another entry takes its name");
     }
+    let innermost = match deletion.entry_in(database) {
+        Ok(Some(entry)) => innermost_buckets(database, entry),
+        _ => vec![path.to_owned()],
+    };
+    let quoted = innermost.iter().map(|path| directory.join(path).maybe_quote().to_string());
     format!(
         "{bucket}: this bucket is deleted (Git drops empty directories); to keep it: mkdir -p {}",
-        path.maybe_quote()
+        Vec::from_iter(quoted).join(" ")
     )
+}
+
+/// Returns the paths of the first buckets at or below `bucket` that have no nested bucket.
+fn innermost_buckets(vfs: &Vfs, bucket: PathEntry) -> Vec<String> {
+    let mut paths = Vec::new();
+    let mut unvisited = vec![bucket];
+    while paths.len() < MAX_ADVISED
+        && let Some(bucket) = unvisited.pop()
+    {
+        let mut nested = Vec::new();
+        // A damaged bucket counts with its readable entries.
+        let _ = for_each_child(vfs, &bucket, &mut |child| {
+            nested.extend(child.is_bucket().then_some(child));
+            if nested.len() < MAX_ADVISED {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
+        });
+        if nested.is_empty() {
+            paths.push(bucket.path);
+        }
+        unvisited.extend(nested.into_iter().rev());
+    }
+    paths
 }
 
 /// Returns true if `directory` is the root of a Git work tree, or has files that Git tracks.

@@ -10,7 +10,7 @@ use super::packed::{self, Compression, End, Stream};
 pub struct Content {
     /// The bytes of all members.
     pub bytes: Vec<u8>,
-    /// The value has more content, which could not be decoded.
+    /// The value has more content, which could not be decoded, or its checksum is wrong.
     pub is_cut: bool,
     /// The length of each member, if there are several.
     member_lens: Vec<usize>,
@@ -24,7 +24,7 @@ impl Content {
             return Some(Content { bytes, is_cut: false, member_lens: Vec::new() });
         };
         let is_cut = match stream.end {
-            End::Reached { rest, .. } => packed::stream(rest).is_some(),
+            End::Reached { rest, is_sound } => !is_sound || packed::stream(rest).is_some(),
             End::TooLarge | End::Unsupported => true,
             End::Damaged => !may_be_chance(&stream),
         };

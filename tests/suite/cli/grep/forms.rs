@@ -348,6 +348,8 @@ fn a_value_that_cannot_be_decoded_in_full_is_omitted_or_gets_a_warning() {
     let text: String = (0..300).map(|n| format!("line {n} of the Text\n")).collect();
     let whole = gzip(text.as_bytes());
     let truncated = whole[..whole.len() / 2].to_vec();
+    let mut wrong_checksum = whole.clone();
+    wrong_checksum[whole.len() - 8] ^= 1;
     let deep = (0..4).fold(whole.clone(), |bytes, _| gzip(&bytes));
     // JSON cannot show a name twice.
     let twice = b"\x82\xa6Status\xa4done\xa6Status\xa4open".to_vec();
@@ -359,15 +361,16 @@ fn a_value_that_cannot_be_decoded_in_full_is_omitted_or_gets_a_warning() {
         ("truncated", truncated),
         ("twice", twice),
         ("whole", whole),
+        ("wrong-checksum", wrong_checksum),
     ])
     .sh_ok(
         r#"pattern='"Status": "done"'
            not 2 boltfs grep -L db "$pattern" >listed 2>msgs
-           test "$(cat listed)" = b/whole; grep '4 values' msgs
+           test "$(cat listed)" = b/whole; grep '5 values' msgs
            for mode in -l -c -q -n; do
-               not boltfs grep $mode db "$pattern" 2>msgs; grep 'warning: 4 values' msgs
+               not boltfs grep $mode db "$pattern" 2>msgs; grep 'warning: 5 values' msgs
            done
-           not boltfs grep -L --force db "$pattern" >listed; test $(wc -l <listed) = 5
+           not boltfs grep -L --force db "$pattern" >listed; test $(wc -l <listed) = 6
            boltfs grep -q db 'line 5 of' b/truncated"#,
     );
 }

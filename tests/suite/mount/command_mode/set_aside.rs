@@ -172,6 +172,22 @@ fn the_last_line_frees_a_disk_that_the_command_has_filled_as_root() {
         .expect_success();
 }
 
+// Proves T1712.
+#[test]
+fn a_dry_run_leaves_room_for_the_real_run_as_root() {
+    needs_root!();
+    case()
+        .sh_in_namespace(
+            r#"mkdir vol; mount -t tmpfs -o size=20M,mode=755 none vol; cp db vol; head -c 7500000 /dev/urandom >large
+               boltfs -n vol/db mnt -- cp large mnt/b/ 2>out
+               grep "boltfs discard .*\.edits" out
+               head -c 4M /dev/urandom >other; boltfs vol/db mnt -- sh -c 'cp other mnt/b; rm mnt/b/other; mkdir mnt/c'
+               find vol -name '*.edits' | grep .
+               boltfs vol/db mnt -- cp large mnt/b/; boltfs cat vol/db b/large | cmp - large"#,
+        )
+        .expect_success();
+}
+
 // Proves T1710.
 #[test]
 fn later_commands_tell_why_a_plain_unmount_was_refused_as_root() {
@@ -186,7 +202,8 @@ fn later_commands_tell_why_a_plain_unmount_was_refused_as_root() {
                    fusermount3 -u mnt; flock $db true
                }
                tells() { boltfs "$@" >/dev/null 2>out || true; grep -A1 REFUSED out | grep 'unsafe edits'; }
-               refuse
+               boltfs $db mnt; echo '{' | tee mnt/b/json mnt/b/{1..300}~; fusermount3 -u mnt; tells status $db
+               boltfs discard $db; refuse
                for command in "status $db" "ls $db" "check $db" "journal $db.boltfs-journal" \
                        "rm $db b/text" "wipe $db" "$db mnt -- true" "-r $db mnt -- true"; do
                    tells $command; grep -A2 REFUSED out | grep '^  b/'

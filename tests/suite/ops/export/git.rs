@@ -45,11 +45,10 @@ fn empty_buckets_that_git_drops_are_kept_by_the_advice() {
         [("git clone -q repo clone", "clone"), ("git -C repo clean -qfd", "repo")]
     {
         let case = Case::new();
-        case.sh_ok("boltfs mkdir -p db empty hollow/inside; cp db start");
+        case.sh_ok("boltfs mkdir -p db empty hollow/inside/deep 'hollow/a b'; cp db start");
         export_to_git(&case, "", "repo");
         case.sh_ok(command);
         assert_eq!(follow_refusal(&case, directory), 2);
-        assert_eq!(follow_refusal(&case, directory), 1);
         case.sh_ok(&format!("boltfs apply {directory}; cmp db start"));
     }
 }
