@@ -57,7 +57,9 @@ fn each_word_means_its_flag() {
         let expected = outcome(&flag);
         assert!(expected.is_ok() && expected != default, "{flag}");
         assert_eq!(outcome(&word), expected, "{word}");
-        if !flag.starts_with("--encryption-config") {
+        let is_repeatable =
+            ["--encryption-config=", "--allow="].iter().any(|it| flag.starts_with(it));
+        if !is_repeatable {
             assert_eq!(outcome(&format!("{word} {word}")), expected, "{word}");
             assert_eq!(outcome(&format!("{flag} {word}")), expected, "{word}");
         }
