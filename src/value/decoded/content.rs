@@ -24,7 +24,9 @@ impl Content {
             return Some(Content { bytes, is_cut: false, member_lens: Vec::new() });
         };
         let is_cut = match stream.end {
-            End::Reached { rest, is_sound } => !is_sound || packed::stream(rest).is_some(),
+            End::Reached { rest, is_sound } => {
+                (!is_sound && !may_be_chance(&stream)) || packed::stream(rest).is_some()
+            }
             End::TooLarge | End::Unsupported => true,
             End::Damaged => !may_be_chance(&stream),
         };

@@ -137,6 +137,26 @@ fn a_wildcard_that_misses_names_in_hex_is_unsafe() {
     }
 }
 
+// Proves V1763.
+#[cfg(feature = "mount")]
+#[test]
+fn the_refusal_of_two_wildcards_names_the_keys_of_both() {
+    run(INDEX).sh_ok(
+        "not 125 boltfs db mnt -- sh -c 'cd mnt/idx; rm user:alice:* user:carol:*' 2>msgs
+         grep '^  idx/user:alice' msgs; grep '^  idx/user:carol' msgs",
+    );
+}
+
+#[cfg(feature = "mount")]
+#[test]
+fn a_replacing_bucket_may_not_take_the_sequence_below_its_ids() {
+    run("{ bucket live 3; id live 3; bucket src 0; id src 1; id src 2; } | boltfs load db
+         for how in mv 'cp -a'; do
+             not 125 boltfs db mnt -- sh -c \"rm -r mnt/live; $how mnt/src mnt/live\" 2>msgs
+             grep 'lost its sequence, 3' msgs
+         done");
+}
+
 // Proves C8.
 #[cfg(feature = "mount")]
 #[test]

@@ -87,8 +87,13 @@ fn after_etcd_has_run_the_revision_falls_only_with_force() {
     etcd.stop();
     dirs.copy("d", "served");
 
-    // In the last two cases, `member` itself does not show that etcd has run.
-    for mishap in ["true", "boltfs etcd restore before.db d", "rm -r d/member"] {
+    // Only in the first case does the WAL of `member` show that etcd has run.
+    for mishap in [
+        "true",
+        "boltfs etcd restore before.db d",
+        "rm -r d/member",
+        "boltfs rm d .etcd/old/1 2>/dev/null; rm -r $(ls -d d/member.old-* | tail -n 1)",
+    ] {
         dirs.copy("served", "d");
         let report = dirs.sh(&format!("{mishap} 2>/dev/null; {} {way_back}", hours_later(1)));
         assert!(mishap != "true" || report.contains("2 later writes"), "{report}");

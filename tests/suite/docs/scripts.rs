@@ -10,7 +10,6 @@ transcripts! {
     // Quick tier: needs bbolt, fuse, jq.
     #[test]
     keys_from_variables: "Keys from variables",
-    // Proves V1752.
     #[test]
     let_the_application_check_the_edits: "Let the application check the edits",
     #[test]

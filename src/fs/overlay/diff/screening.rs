@@ -16,7 +16,7 @@ use crate::bolt::Result;
 use crate::fs::overlay::change_set::stored_value::{
     BaseElement, StagedDir, StoreRules, StoredEntry,
 };
-use crate::fs::overlay::form::{allow_any_encoding, warnings};
+use crate::fs::overlay::form::warnings;
 use crate::fs::overlay::ino::Ino;
 use crate::fs::overlay::merged::Merged;
 use crate::fs::overlay::options::ViewOptions;
@@ -84,7 +84,7 @@ pub(super) fn warnings_on_changed(
     new: &Stored<'_>,
 ) -> Vec<Warning> {
     let mut warnings = warnings(Some(old), new);
-    allow_any_encoding(view, new, &mut warnings);
+    view.allow_any_encoding(new, &mut warnings);
     numbers::review_changed(view, old, new, &mut warnings);
     warnings
 }

@@ -203,6 +203,25 @@ fn a_restore_retains_only_the_volumes_of_missing_claims_and_owners() {
 // Proves K1720.
 #[test]
 #[ignore = "slow: scripts/test --all"]
+fn an_undo_that_takes_the_protection_back_warns() {
+    let mut cluster = cluster_with_endangered_volumes();
+    let retain = in_mount("sed -i s/Recycle/Retain/\\;s/Delete$/Retain/ persistentvolumes/*");
+    for script in [
+        format!(
+            "cp new.db db; {retain} 2>out; boltfs undo db $(grep -oP 'committed transaction \\K\\d+' out)"
+        ),
+        "boltfs etcd restore healthy.db e 2>out; cp new.db e/member/snap/db
+         boltfs etcd restore new.db e 2>out; boltfs undo e e/member.old-*"
+            .to_owned(),
+    ] {
+        let report = cluster.run_offline(&script).stderr;
+        assert_eq!(report.matches("would erase").count(), 3, "{report}");
+    }
+}
+
+// Proves K1720.
+#[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_members_of_a_restore_retain_the_same_volumes_at_the_same_revision() {
     let mut cluster = cluster_with_endangered_volumes();
     let members = ["a", "b", "c"].map(|name| (name, free_url()));
