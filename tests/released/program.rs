@@ -82,9 +82,17 @@ fn assert_commits_the_edits_of_0_5_0(case: &Case, lines: &str) {
 }
 
 /// Runs `lines`, which must commit the edits in the `edits.sh` of `version`. bbolt must find the
-/// same bytes as after the commit by that version itself.
+/// same bytes as after the commit by that version itself, except that an ID after a gap raises a sequence.
 fn assert_commits_the_edits_of(version: &str, case: &Case, lines: &str) {
-    let expected = Case::copy_of(format!("{RELEASED}/{version}/committed.db").as_ref()).content();
+    let mut expected =
+        Case::copy_of(format!("{RELEASED}/{version}/committed.db").as_ref()).content();
+    // These buckets are in the edits since 0.8.0.
+    let path = [b"counters".to_vec(), 7u64.to_be_bytes().to_vec()];
+    for (depth, highest_id) in [(1, 7), (2, 256)] {
+        if let Some(bucket) = expected.bucket_mut(&path[..depth]) {
+            bucket.seq = highest_id;
+        }
+    }
     case.sh_ok(lines);
     expected.assert_same(&case.content(), "after the commit");
 }

@@ -28,8 +28,11 @@ pub fn within<T: Send + 'static>(
         // The caller may have stopped waiting.
         let _ = sender.send(work());
     };
-    thread::Builder::new().spawn(run).ok()?;
-    receiver.recv_timeout(limit).ok()
+    let thread = thread::Builder::new().spawn(run).ok()?;
+    let result = receiver.recv_timeout(limit).ok()?;
+    // A thread that lingers would take a signal which the caller blocks next, and end the process.
+    let _ = thread.join();
+    Some(result)
 }
 
 /// Builds the notice when it is due; `None` prints nothing.

@@ -24,8 +24,8 @@ const READERS: &[(&str, u32)] = &[
     ("not boltfs grep db no-such-text", 1),
     ("boltfs stats db", 1),
     ("boltfs ls -R db", 1),
-    // The check, and the listing.
-    ("boltfs dump db", 2),
+    // The check, the search for large integers, and the listing.
+    ("boltfs dump db", 3),
 ];
 const WRITERS: &[(&str, u32)] = &[
     ("boltfs put db bucket-000000/new /dev/null", 1),

@@ -93,7 +93,8 @@ fn a_sound_database_is_salvaged_completely() {
         let output = salvage(&[&path, &out]);
         if !has_both_metas {
             assert_output(&output, 1, "is damaged: if it was the newer one");
-        } else if UNVERIFIED.contains(&name) {
+        } else if UNVERIFIED.contains(&name) || name == "freelist-missing.db" {
+            // A leaked page can be the sign of a stale one.
             assert_output(&output, 1, "not verified");
         } else {
             assert_output(&output, 0, "all content is there");

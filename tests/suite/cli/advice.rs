@@ -60,7 +60,7 @@ fn sequence_shows_every_refusal_that_force_overrides() {
     assert_failed(&refused, 1, "give 20");
     assert_failed(&refused, 1, "may destroy");
     let forced = case.boltfs(&["sequence", "db", "users", "3", "--force"]);
-    assert!(forced.expect_success().to_string().contains("may destroy"));
+    assert!(forced.expect_success().to_string().contains("the last commit may be missing"));
 }
 
 #[test]

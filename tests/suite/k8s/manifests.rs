@@ -328,7 +328,7 @@ fn objects_that_a_server_has_stored_are_accepted_as_new_and_over_other_objects()
         find out/registry -type f -exec sed -s '1i---' {} + >all
         # The only doubt is about a Pod of this snapshot, whose owner reference has a made-up UID.
         not boltfs etcd put db all 2>msgs
-        grep -A1 'refused 1 unsafe edit' msgs | grep 'pod-1: the garbage collector would delete it'
+        grep -A1 'refused 1 unsafe edit' msgs | grep 'pod-1: Kubernetes would delete it'
         boltfs etcd put --no-strict db all
         boltfs check db
         boltfs export --etcd db after

@@ -95,7 +95,8 @@ metadata:
     let grace = "  deletionGracePeriodSeconds: 30";
 
     assert!(is_removed(&[deleted, held], &[deleted]));
-    assert!(is_removed(&[deleted, held], &[]));
+    // This is a copy from before the deletion began.
+    assert!(!is_removed(&[deleted, held], &[]));
     assert!(!is_removed(&[deleted, held], &[deleted, still_held]));
     assert!(!is_removed(&[held], &[]));
     assert!(!is_removed(&[deleted, grace, held], &[deleted, grace]));

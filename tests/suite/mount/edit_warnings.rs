@@ -140,7 +140,7 @@ fn strict_refuses_unsafe_edits_and_accepts_harmless_edits() {
     for (edit, message) in [
         (format!("{round} other/number"), "was rounded"),
         (format!("cp -a users new; {round} new/*"), "was rounded"),
-        (format!("cp -a users new; {round} new/*; {replace}"), "and 19 more changes"),
+        (format!("cp -a users new; {round} new/*; {replace}"), "and 10 more changes"),
         (": >jobs/job-1".into(), "is empty now"),
         ("echo { >other/spaced".into(), "was JSON"),
         (": >other/message".into(), "is empty now"),

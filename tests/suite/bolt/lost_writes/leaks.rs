@@ -69,6 +69,12 @@ fn commands_that_drop_leaked_pages_keep_the_content() {
         let (path, leaked) = (db.directory.join("db"), db.bytes());
         let expected = Oracle::shared().dump(&path).unwrap();
         for command in ["repair db", "compact --in-place db", "wipe db"] {
+            // `wipe` fails beside the copy that `repair` has kept.
+            for entry in fs::read_dir(path.parent().unwrap()).unwrap().map(Result::unwrap) {
+                if entry.file_name().as_encoded_bytes().starts_with(b"db.old-") {
+                    fs::remove_file(entry.path()).unwrap();
+                }
+            }
             fs::write(&path, &leaked).unwrap();
             db.boltfs(command).expect_success();
             expected.assert_same(&Oracle::shared().dump(&path).unwrap(), command);

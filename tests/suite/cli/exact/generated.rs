@@ -185,9 +185,24 @@ impl Named {
         task
     }
 
+    /// Returns `content` with the sequence that its new big-endian IDs need, if the sequence is in use.
+    fn with_raised_sequence(&self, content: &Tree) -> Tree {
+        let new_keys = content.nodes.keys().filter(|key| !self.content.nodes.contains_key(*key));
+        if content.seq == 0 || highest_id(new_keys) <= content.seq {
+            return content.clone();
+        }
+        // Each such raise skips IDs, so it goes to the highest one.
+        Tree { seq: highest_id(content.nodes.keys()), ..content.clone() }
+    }
+
     fn is_bucket(&self) -> bool {
         matches!(self.node(), Some(Node::Bucket(_)))
     }
+}
+
+/// Returns the highest of `keys` that is a big-endian ID, or 0.
+fn highest_id<'a>(keys: impl Iterator<Item = &'a Vec<u8>>) -> u64 {
+    keys.filter_map(|key| key[..].try_into().map(u64::from_be_bytes).ok()).max().unwrap_or(0)
 }
 
 fn cat(rng: &mut Rng, named: &Named) -> Task {
@@ -380,7 +395,7 @@ fn other_keys_change_neither_the_bytes_nor_the_warnings_nor_the_exit_status() {
         if !has_succeeded {
             named.content.assert_same(content, &what);
         } else if let Some(expected) = &task.content {
-            expected.assert_same(content, &what);
+            named.with_raised_sequence(expected).assert_same(content, &what);
         }
         changes += usize::from(*content != named.content);
         warnings += usize::from(
@@ -392,7 +407,13 @@ fn other_keys_change_neither_the_bytes_nor_the_warnings_nor_the_exit_status() {
             let (observed, after) =
                 run(command, &task, &named, &others.around(&named, &named.content));
             assert_eq!(observed, alone, "{what}");
-            others.around(&named, content).assert_same(&after, &what);
+            let mut expected = others.around(&named, content);
+            if content.seq > named.content.seq {
+                // This is the one result that depends on other keys.
+                let bucket = expected.bucket_mut(&named.bucket).unwrap();
+                bucket.seq = highest_id(bucket.nodes.keys());
+            }
+            expected.assert_same(&after, &what);
         }
     });
     assert_floor(

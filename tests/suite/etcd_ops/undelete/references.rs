@@ -106,7 +106,7 @@ fn no_route_replaces_an_object_by_one_whose_owner_was_recreated() {
     assert_eq!(attempt(&mut cluster, &undelete).0, 2);
     // A new object loses no other, so it is only an unsafe edit.
     let copy = "boltfs etcd get old.db cm/c -n shop | sed 's/name: c$/name: d/' | boltfs etcd put";
-    assert_refused(&mut cluster, &format!("{copy} db -"), &["live-owner", "--no-strict"]);
+    assert_refused(&mut cluster, &format!("{copy} db -"), &["live-owner", "--allow"]);
     assert_stored(&mut cluster, &format!("{copy} --no-strict db -"));
 }
 

@@ -89,7 +89,7 @@ fn an_object_is_not_put_back_where_kubernetes_deletes_it_again() {
         )
     };
     assert_refused(&mut cluster, &put("secrets/shop/token"), &["shop/ci", "live", "--force"]);
-    assert_refused(&mut cluster, &put("configmaps/ending/a"), &["Namespace ending", "--no-strict"]);
+    assert_refused(&mut cluster, &put("configmaps/ending/a"), &["Namespace ending", "--allow"]);
     assert_refused(&mut cluster, &put("configmaps/shop/leaving"), &["ServiceAccount shop/leaving"]);
     assert_stored(&mut cluster, &put("configmaps/shop/orphaning"));
 }

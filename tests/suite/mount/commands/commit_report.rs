@@ -85,5 +85,5 @@ fn a_broken_value_is_shown_before_editor_leftovers() {
     let message = output.expect_success().stderr;
     let find = |word| message.find(word).expect(word);
     assert!(find("b/json") < find(".swp"), "{message}");
-    assert!(message.contains("and 9 more changes like it"), "{message}");
+    assert_eq!(message.matches(".swp: likewise").count(), 9, "{message}");
 }

@@ -248,7 +248,7 @@ fn the_variable_means_strict_in_every_form() {
         let form = format!("export BOLTFS_STRICT=1\n{form}");
         let output = sample.run(&form, "--force", "app/json", ROUNDED);
         sample.assert_refused(&form, &output);
-        assert!(output.stderr.contains("BOLTFS_STRICT"), "{form}: {output}");
+        assert!(output.stderr.contains("--strict refuses"), "{form}: {output}");
     }
 }
 
@@ -327,7 +327,7 @@ fn a_script_needs_no_strict_for_an_unsafe_edit_and_gets_the_undo_command() {
     for form in form_scripts() {
         let refusal = sample.run(form, NO_OPTIONS, "app/json", ROUNDED);
         sample.assert_refused(form, &refusal);
-        assert!(refusal.stderr.contains("--no-strict"), "{form}: {refusal}");
+        assert!(refusal.stderr.contains("--allow app/json"), "{form}: {refusal}");
         let output = sample.run(form, "--no-strict", "app/json", ROUNDED);
         assert!(output.stderr.contains("warning: app/json"), "{output}");
         sample.assert_undone_by(form, &output);

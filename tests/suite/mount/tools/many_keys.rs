@@ -14,6 +14,7 @@ const VALUE_LEN: u32 = 100;
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn rm_of_a_bucket_with_100_000_keys() {
+    commit_unsafe_edits();
     let mut mount = TestMount::large(User::Caller, KEYS);
     mount.sh("rm -r bucket-000000");
     assert_eq!(mount.sh("ls -A"), "");

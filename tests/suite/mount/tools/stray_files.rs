@@ -32,8 +32,9 @@ as_everybody! {
             .collect();
         assert_eq!(mount.pending(), expected);
         let report = mount.commit();
-        let warning = format!("config/#lines#: {WARNING}\n  and 7 more changes like it\n");
+        let warning = format!("config/#lines#: {WARNING}\n");
         assert!(report.contains(&warning), "{report}");
+        assert_eq!(report.matches(": likewise").count(), 7, "{report}");
     }
 
     // Proves C8.
@@ -123,7 +124,7 @@ as_everybody! {
         mount.commit();
     }
 
-    /// The report names one leftover, and counts the rest.
+    /// The report names ten leftovers, and counts the rest.
     fn a_report_of_many_leftovers_is_short(user) {
         commit_unsafe_edits();
         let mut mount = TestMount::new(user);
@@ -134,8 +135,8 @@ as_everybody! {
         let report = mount.commit();
         assert!(
             report.contains("config/f100~")
-                && report.contains("and 99 more")
-                && report.lines().count() < 10,
+                && report.contains("and 90 more")
+                && report.lines().count() < 20,
             "{report}"
         );
     }
