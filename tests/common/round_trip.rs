@@ -246,11 +246,12 @@ impl RoundTrip<'_> {
     /// Runs an apply that is killed at a random system call. Returns false if the apply finished
     /// first.
     fn apply_killed(&mut self) -> bool {
+        let consent = self.consent().unwrap_or_default();
         let call = *self.rng.pick(&CALLS);
         let number = self.rng.range(1, 10);
         let output = self.case.sh(&format!(
             "strace -qq -f -o trace -e trace={call} -e inject={call}:signal=KILL:when={number} \
-             boltfs apply --merge out"
+             boltfs apply --merge {consent} out"
         ));
         let trace = fs::read_to_string(self.case.join("trace")).unwrap();
         let is_killed = trace.contains("killed by SIGKILL");
@@ -272,9 +273,15 @@ impl RoundTrip<'_> {
         is_killed
     }
 
+    /// Returns the option that an apply needs if the edits have deleted everything.
+    fn consent(&self) -> Option<&'static str> {
+        self.files.nodes.is_empty().then_some("--no-strict")
+    }
+
     /// Runs an apply to completion. Returns false if it is refused because of a conflict.
     fn apply(&mut self) -> bool {
-        let output = self.case.boltfs(&["apply", "--merge", "out"]);
+        let args = Vec::from_iter(["apply", "--merge", "out"].into_iter().chain(self.consent()));
+        let output = self.case.boltfs(&args);
         self.history.push(format!("apply: {output}"));
         let expected = self.expected_merge();
         let found = self.read_database();

@@ -8,6 +8,7 @@ use rustix::fs::{Mode, OFlags, mkdirat, openat};
 
 use super::load::{create_database, daemon_memory};
 
+use crate::common::environment::commit_unsafe_edits;
 use crate::common::{Mount, Oracle, TempDir, Tree};
 
 #[test]
@@ -47,6 +48,8 @@ fn nesting_depth(directory: &Path) -> u32 {
 #[test]
 fn twenty_thousand_nested_buckets() {
     const NESTED: u32 = 20_000;
+    // The last commit deletes the only top-level bucket.
+    commit_unsafe_edits();
     let dir = TempDir::new("nested");
     let database = create_database(&dir, &Tree::default());
     let boltfs =
