@@ -71,6 +71,22 @@ fn before_etcd_has_run_the_kept_files_are_put_back_unchanged() {
     }
 }
 
+#[test]
+fn the_hint_of_an_undo_without_the_wal_directory_asks_for_it() {
+    let place = WalPlace::InWalDir;
+    let dirs = place.killed_etcd();
+    let before = place.checksums(&dirs);
+    let way_back = place.restore(&dirs);
+    let refusal = dirs.refused("boltfs undo d d/member.old-*");
+    assert!(refusal.contains("--wal-dir") && !refusal.contains("etcd restore"), "{refusal}");
+
+    let refusal = dirs.refused("boltfs undo d");
+    let advice = advised_command(&refusal, "commit of boltfs: ");
+    assert_contains(advice, "--wal-dir WAL");
+    dirs.sh(&advice.replace("--wal-dir WAL", place.option()));
+    assert_eq!(place.checksums(&dirs), before, "{advice} should act as {way_back}");
+}
+
 // Proves K1732.
 #[test]
 #[ignore = "slow: scripts/test --all"]

@@ -248,7 +248,7 @@ fn the_variable_means_strict_in_every_form() {
         let form = format!("export BOLTFS_STRICT=1\n{form}");
         let output = sample.run(&form, "--force", "app/json", ROUNDED);
         sample.assert_refused(&form, &output);
-        assert!(output.stderr.contains("--strict refuses"), "{form}: {output}");
+        assert!(output.stderr.contains("BOLTFS_STRICT"), "{form}: {output}");
     }
 }
 
