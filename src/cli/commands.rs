@@ -13,6 +13,7 @@ mod discard;
 mod dump;
 mod etcd;
 mod export;
+mod filter_args;
 mod grep;
 mod journal;
 mod load;
@@ -23,6 +24,7 @@ pub mod mounted;
 mod mv;
 mod names;
 mod put;
+mod query;
 mod redact;
 mod repair;
 mod rm;
@@ -35,6 +37,7 @@ mod table;
 mod tree;
 mod umount;
 mod undo;
+mod update;
 mod value;
 mod wipe;
 #[cfg(not(mounts))]
@@ -50,6 +53,7 @@ table::commands!(Command {
         Tree(tree::TreeArgs),
         Cat(cat::CatArgs),
         Grep(grep::GrepArgs) TROUBLE,
+        Query(query::QueryArgs),
         Diff(diff::DiffArgs) TROUBLE,
         Stats(stats::StatsArgs) TROUBLE,
         /// The same as stats
@@ -67,6 +71,7 @@ table::commands!(Command {
     }
     "Change" {
         Put(put::PutArgs),
+        Update(update::UpdateArgs),
         Mv(mv::MvArgs),
         Rm(rm::RmArgs),
         Mkdir(mkdir::MkdirArgs),

@@ -1,5 +1,6 @@
 //! The object model: a tree of the values that JSON and YAML have in common.
 
+pub mod builder;
 pub mod json;
 pub mod text_encoding;
 

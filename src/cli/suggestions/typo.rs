@@ -7,7 +7,7 @@ use clap::Command;
 /// The commands that change no existing database, whatever their arguments are.
 #[rustfmt::skip]
 const READING_COMMANDS: &[&str] = &[
-    "ls", "tree", "cat", "grep", "diff", "stats", "du", "info", "status", "journal", "check",
+    "ls", "tree", "cat", "grep", "query", "diff", "stats", "du", "info", "status", "journal", "check",
     "buckets", "keys", "get", "name", "key", "value", "generate",
     "create", "export", "dump", "snapshot", "redact", "salvage",
     "etcd status", "etcd get", "etcd shell", "etcd log", "etcd du", "etcd decode", "etcd encode",

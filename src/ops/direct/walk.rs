@@ -4,9 +4,11 @@
 //! be valid. A bucket is read with [`Vfs::scan`](crate::fs::vfs::Vfs::scan) as far as that works, and
 //! from there with [`Vfs::readdir`](crate::fs::vfs::Vfs::readdir), which reports damage.
 
+mod keys;
 mod name;
 mod paths;
 mod values;
 
+pub use keys::{FoundKey, KeyWalk, Unreadable};
 pub use paths::{Listed, for_each_path};
 pub use values::{ValueFilter, for_each_value};

@@ -7,6 +7,7 @@ use compact_str::ToCompactString;
 use super::time;
 use crate::value::codec::hex;
 use crate::value::decoded::msgpack::{self, Item};
+use crate::value::object::builder::{Builder, Scalar};
 use crate::value::object::{MapMember, Node, Value};
 
 /// The largest integer up to which a double holds every integer.
@@ -100,6 +101,24 @@ impl<'a> Part<'a> {
             View::List(items) => Node::new(Value::List(items.iter().map(Part::node).collect())),
             View::Map(entries) => Node::new(Value::Map(entries.iter().map(member).collect())),
             View::Inner(inner) => inner.node(),
+        }
+    }
+
+    /// Passes the part as JSON to `out`. Unlike in [`node`](Self::node), a long integer is a number.
+    pub fn build<B: Builder>(&self, out: &mut B) -> Option<B::Value> {
+        let is_integer = matches!(self.encoding, Encoding::Varint | Encoding::Integer);
+        match &self.view {
+            View::Scalar(Value::Bool(value)) => out.scalar(Scalar::Bool(*value)),
+            View::Scalar(Value::Number(digits)) => out.scalar(Scalar::Number(digits)),
+            View::Scalar(Value::Text(digits)) if is_integer => out.scalar(Scalar::Number(digits)),
+            View::Scalar(Value::Text(text)) => out.scalar(Scalar::Text(text)),
+            View::Scalar(_) => out.scalar(Scalar::Null),
+            View::List(items) => out.list(items.iter(), |out, item| item.build(out)),
+            View::Map(entries) => {
+                let members = entries.iter().map(|entry| (&*entry.name, &entry.part));
+                out.object(members, |out, part| part.build(out))
+            }
+            View::Inner(inner) => inner.build(out),
         }
     }
 

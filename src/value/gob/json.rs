@@ -1,4 +1,4 @@
-//! Writes a gob value as JSON, with every field of each struct. boltfs(1) has the table of
+//! Converts a gob value to JSON, with every field of each struct. boltfs(1) has the table of
 //! forms. The text is written directly, because a mount renders every value that it lists.
 //!
 //! [`search`](super::search) skips values by their stored bytes, so it must know each word and each
@@ -14,29 +14,142 @@ use crate::value::codec::hex;
 use crate::value::editable::part::{MAX_PARTS, MAX_SAFE_INTEGER, MAX_TEXT};
 use crate::value::editable::time;
 use crate::value::encoding::needs_no_escape;
+use crate::value::object::builder::{Builder, Scalar};
 use crate::value::text::is_text;
 
 /// Parses `value`, and returns it with its compact JSON. Returns `None` past a limit.
 pub fn compact(value: &[u8]) -> Option<(Gob<'_>, String)> {
     let gob = Gob::parse_within(value, MAX_PARTS)?;
-    let mut writer = Writer { gob: &gob, out: String::with_capacity(2 * value.len()) };
-    if let [(_, only)] = &gob.values[..] {
-        writer.write_item(only)?;
-    } else {
-        writer.out.push_str(r#"{"$stream":"#);
-        writer.write_all(['[', ']'], &gob.values, |writer, (_, item)| writer.write_item(item))?;
-        writer.out.push('}');
-    }
-    let text = writer.out;
-    Some((gob, text))
+    let mut writer = Writer { out: String::with_capacity(2 * value.len()) };
+    build(&gob, &mut writer)?;
+    Some((gob, writer.out))
 }
 
-struct Writer<'g> {
-    gob: &'g Gob<'g>,
+/// Passes the JSON of `gob` to `out`.
+pub fn build<B: Builder>(gob: &Gob<'_>, out: &mut B) -> Option<B::Value> {
+    if let [(_, only)] = &gob.values[..] {
+        return build_item(gob, out, only);
+    }
+    out.object([("$stream", &gob.values)].into_iter(), |out, values| {
+        out.list(values.iter(), |out, (_, item)| build_item(gob, out, item))
+    })
+}
+
+fn build_item<B: Builder>(gob: &Gob<'_>, out: &mut B, item: &Item<'_>) -> Option<B::Value> {
+    let child = |out: &mut B, item: &Item<'_>| build_item(gob, out, item);
+    match *item {
+        Item::Nil => out.scalar(Scalar::Null),
+        Item::Bool(value) => out.scalar(Scalar::Bool(value)),
+        Item::Int(number) => out.scalar(Scalar::Integer(number.into())),
+        Item::Uint(number) => out.scalar(Scalar::Integer(number.into())),
+        Item::Float(number) => build_float(out, number),
+        Item::Complex(real, imaginary) => out.list([real, imaginary].into_iter(), build_float),
+        Item::String(bytes) => match str::from_utf8(bytes) {
+            Ok(text) => out.scalar(Scalar::Text(text)),
+            Err(_) => out.object([("$bytes", bytes)].into_iter(), build_hex),
+        },
+        Item::Opaque(bytes) => match time::format_go(bytes) {
+            Some(time) => out.scalar(Scalar::Text(&time)),
+            None => build_bytes(out, bytes),
+        },
+        Item::Bytes(bytes) => build_bytes(out, bytes),
+        Item::Interface(name, ref value) => {
+            let members = [("$type", &Item::String(name.as_bytes())), ("$value", value)];
+            out.object(members.into_iter(), child)
+        }
+        Item::List(ref items) => out.list(items.iter(), child),
+        Item::Map(key_type, ref entries) => match key_names(key_type, entries) {
+            Some(names) => {
+                let members = names.iter().zip(entries);
+                out.object(members.map(|(name, (_, value))| (&**name, value)), child)
+            }
+            None => out.list(entries.iter(), |out, (key, value)| {
+                out.object([("key", key), ("value", value)].into_iter(), child)
+            }),
+        },
+        Item::Struct(id, ref stored) => {
+            let mut stored = stored.iter().peekable();
+            let fields = gob.fields(id)?.iter().enumerate();
+            let members = fields.map(|(index, field)| (field.name, (index, field.id)));
+            out.object(members, |out, (index, field_type)| {
+                match stored.next_if(|(stored_index, _)| *stored_index == index) {
+                    Some((_, value)) => child(out, value),
+                    None => child(out, &omitted(gob, field_type)),
+                }
+            })
+        }
+    }
+}
+
+fn build_float<B: Builder>(out: &mut B, number: f64) -> Option<B::Value> {
+    if number.is_finite() {
+        out.scalar(Scalar::Float(number))
+    } else {
+        out.scalar(Scalar::Text(&format!("{number:?}")))
+    }
+}
+
+fn build_bytes<B: Builder>(out: &mut B, bytes: &[u8]) -> Option<B::Value> {
+    match str::from_utf8(bytes) {
+        Ok(text) if is_text(bytes) && !text.starts_with("0x") => out.scalar(Scalar::Text(text)),
+        _ => build_hex(out, bytes),
+    }
+}
+
+fn build_hex<B: Builder>(out: &mut B, bytes: &[u8]) -> Option<B::Value> {
+    out.scalar(Scalar::Text(&format!("0x{}", hex::encode(bytes))))
+}
+
+/// The builder of compact text.
+struct Writer {
     out: String,
 }
 
-impl Writer<'_> {
+impl Builder for Writer {
+    type Value = ();
+
+    fn scalar(&mut self, scalar: Scalar<'_>) -> Option<()> {
+        match scalar {
+            Scalar::Null => self.out.write_str("null").ok(),
+            Scalar::Bool(value) => write!(self.out, "{value}").ok(),
+            Scalar::Integer(number) if number.unsigned_abs() > MAX_SAFE_INTEGER => {
+                write!(self.out, "\"{number}\"").ok()
+            }
+            Scalar::Integer(number) => write!(self.out, "{number}").ok(),
+            Scalar::Float(number) => {
+                write!(self.out, "{number:?}").ok()?;
+                if let Some(whole) = self.out.strip_suffix(".0") {
+                    self.out.truncate(whole.len());
+                }
+                Some(())
+            }
+            Scalar::Number(digits) => self.out.write_str(digits).ok(),
+            Scalar::Text(text) => self.write_string(text),
+        }
+    }
+
+    fn list<T>(
+        &mut self,
+        items: impl ExactSizeIterator<Item = T>,
+        build: impl FnMut(&mut Self, T) -> Option<()>,
+    ) -> Option<()> {
+        self.write_all(['[', ']'], items, build)
+    }
+
+    fn object<'n, T>(
+        &mut self,
+        members: impl ExactSizeIterator<Item = (&'n str, T)>,
+        mut build: impl FnMut(&mut Self, T) -> Option<()>,
+    ) -> Option<()> {
+        self.write_all(['{', '}'], members, |writer, (name, member)| {
+            writer.write_string(name)?;
+            writer.out.push(':');
+            build(writer, member)
+        })
+    }
+}
+
+impl Writer {
     /// Writes `items` with commas between `brackets`. Returns `None` if the text gets too long: a
     /// name is stored once, but written for each struct.
     fn write_all<T>(
@@ -54,90 +167,6 @@ impl Writer<'_> {
         }
         self.out.push(close);
         Some(())
-    }
-
-    fn write_item(&mut self, item: &Item<'_>) -> Option<()> {
-        match *item {
-            Item::Nil => self.out.write_str("null").ok(),
-            Item::Bool(value) => write!(self.out, "{value}").ok(),
-            Item::Int(number) => self.write_integer(number.into()),
-            Item::Uint(number) => self.write_integer(number.into()),
-            Item::Float(number) => self.write_float(number),
-            Item::Complex(real, imaginary) => {
-                self.write_all(['[', ']'], [real, imaginary], Writer::write_float)
-            }
-            Item::String(bytes) => match str::from_utf8(bytes) {
-                Ok(text) => self.write_string(text),
-                Err(_) => write!(self.out, r#"{{"$bytes":"0x{}"}}"#, hex::encode(bytes)).ok(),
-            },
-            Item::Opaque(bytes) => match time::format_go(bytes) {
-                Some(time) => self.write_string(&time),
-                None => self.write_bytes(bytes),
-            },
-            Item::Bytes(bytes) => self.write_bytes(bytes),
-            Item::Interface(name, ref value) => {
-                self.write_pair([("$type", &Item::String(name.as_bytes())), ("$value", value)])
-            }
-            Item::List(ref items) => self.write_all(['[', ']'], items, Writer::write_item),
-            Item::Map(key_type, ref entries) => match key_names(key_type, entries) {
-                Some(names) => {
-                    let members = names.iter().zip(entries);
-                    self.write_all(['{', '}'], members, |writer, (name, (_, value))| {
-                        writer.write_member(name, value)
-                    })
-                }
-                None => self.write_all(['[', ']'], entries, |writer, (key, value)| {
-                    writer.write_pair([("key", key), ("value", value)])
-                }),
-            },
-            Item::Struct(id, ref stored) => {
-                let gob = self.gob;
-                let mut stored = stored.iter().peekable();
-                let fields = gob.fields(id)?.iter().enumerate();
-                self.write_all(['{', '}'], fields, |writer, (index, field)| {
-                    match stored.next_if(|(stored_index, _)| *stored_index == index) {
-                        Some((_, value)) => writer.write_member(field.name, value),
-                        None => writer.write_member(field.name, &omitted(gob, field.id)),
-                    }
-                })
-            }
-        }
-    }
-
-    fn write_pair(&mut self, members: [(&str, &Item<'_>); 2]) -> Option<()> {
-        self.write_all(['{', '}'], members, |writer, (name, item)| writer.write_member(name, item))
-    }
-
-    fn write_member(&mut self, name: &str, value: &Item<'_>) -> Option<()> {
-        self.write_string(name)?;
-        self.out.push(':');
-        self.write_item(value)
-    }
-
-    fn write_integer(&mut self, number: i128) -> Option<()> {
-        if number.unsigned_abs() > MAX_SAFE_INTEGER {
-            write!(self.out, "\"{number}\"").ok()
-        } else {
-            write!(self.out, "{number}").ok()
-        }
-    }
-
-    fn write_float(&mut self, number: f64) -> Option<()> {
-        if !number.is_finite() {
-            return write!(self.out, "\"{number:?}\"").ok();
-        }
-        write!(self.out, "{number:?}").ok()?;
-        if let Some(whole) = self.out.strip_suffix(".0") {
-            self.out.truncate(whole.len());
-        }
-        Some(())
-    }
-
-    fn write_bytes(&mut self, bytes: &[u8]) -> Option<()> {
-        match str::from_utf8(bytes) {
-            Ok(text) if is_text(bytes) && !text.starts_with("0x") => self.write_string(text),
-            _ => write!(self.out, r#""0x{}""#, hex::encode(bytes)).ok(),
-        }
     }
 
     /// Writes a string. All control characters are escaped, so the JSON is safe for a terminal.
