@@ -1,6 +1,7 @@
 //! `boltfs diff`: prints the differences between two states of a database.
 
 pub mod databases;
+pub mod fields;
 pub mod json;
 pub mod list;
 pub mod selection;
@@ -15,6 +16,8 @@ use crate::fs::overlay::{Change, Form, Values};
 use crate::host::failure::Result;
 use crate::host::terminal::backlog::{Backlog, QueuedStdout, queued_stdout};
 use crate::host::terminal::stdout::{printed, wants_colours};
+use crate::host::text::visible::line;
+use fields::Summary;
 use json::JsonChange;
 use list::Stat;
 use unified::Diff;
@@ -42,6 +45,11 @@ pub enum Layout {
     Json {
         /// A binary value also gets its JSON.
         shows_fields: bool,
+    },
+    /// A summary for each bucket and member.
+    Fields {
+        /// Numbers are shown in decimal, even if the mount has no `--int`.
+        int: bool,
     },
 }
 
@@ -72,6 +80,7 @@ pub struct Printer {
     diff: Diff<BufWriter<QueuedStdout>>,
     layout: Layout,
     stat: Stat,
+    summary: Summary,
     /// The changes of [`Layout::Lines`] that are not printed yet.
     rows: Vec<ShownChange>,
     is_different: bool,
@@ -86,6 +95,7 @@ impl Printer {
             diff: Diff { out: queued_stdout(Backlog::Values), form, colours: wants_colours() },
             layout,
             stat: Stat::default(),
+            summary: Summary::new(form),
             rows: Vec::new(),
             is_different: false,
             write_error: None,
@@ -97,20 +107,39 @@ impl Printer {
         if let Layout::Json { shows_fields } = self.layout {
             return self.print_json(&JsonChange::of(change).line(shows_fields));
         }
-        let shown = ShownChange::from(&change.pending);
+        if let Layout::Fields { .. } = self.layout {
+            self.is_different = true;
+            return self.summary.add_staged(change);
+        }
         let values = change.values();
-        let [old, new] = values.each_ref().map(|value| value.as_deref().map(ChangeValue::of));
-        self.print_change(&shown, [old, new]);
+        let shown = ShownChange::from(&change.pending);
+        self.print_values(&shown, values.each_ref().map(Option::as_deref));
     }
 
-    /// Prints a change with its old and its new value, in any layout but JSON.
+    /// Prints a change with its whole old and new value, in any layout but JSON.
+    fn print_values(&mut self, change: &ShownChange, [old, new]: [Option<&[u8]>; 2]) {
+        if let Layout::Fields { .. } = self.layout {
+            self.is_different = true;
+            return self.summary.add(change, old.zip(new).map(Into::into));
+        }
+        self.print_change(change, [old, new].map(|value| value.map(ChangeValue::of)));
+    }
+
+    /// Prints a line of the [`Summary`] that a mount daemon has made. It may come from another
+    /// user's process, so control characters are escaped.
+    pub fn print_summary_line(&mut self, text: &str) {
+        self.is_different = true;
+        self.write(&format!("{}\n", line(text)));
+    }
+
+    /// Prints a change with its old and its new value, in any layout but JSON and fields.
     pub fn print_change(&mut self, change: &ShownChange, sides: [Option<ChangeValue<'_>>; 2]) {
         self.is_different = true;
         match self.layout {
             _ if self.has_failed() => {}
             Layout::Stat => self.stat.add(change, &sides, self.diff.form),
             Layout::Lines => self.rows.push(change.clone()),
-            Layout::Unified | Layout::Json { .. } => {
+            Layout::Unified | Layout::Json { .. } | Layout::Fields { .. } => {
                 self.write_error = self.diff.write_change(change, sides).err();
             }
         }
@@ -141,6 +170,7 @@ impl Printer {
     pub fn finish(mut self) -> Result<u8> {
         self.write_rows();
         self.write(&self.stat.summary());
+        self.write(&self.summary.text());
         printed(self.write_error.map_or_else(|| self.diff.out.flush(), Err))?;
         Ok(if self.is_different { DIFFERENT } else { SAME })
     }

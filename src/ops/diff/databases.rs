@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use super::json::{JsonChange, Side};
 use super::selection::SelectedPaths;
-use super::{Layout, Printer};
-use crate::fs::overlay::diff::pending::{ChangeValue, SequenceChange, ShownChange};
+use super::{Layout, Printer, fields};
+use crate::fs::overlay::diff::pending::{SequenceChange, ShownChange};
 use crate::fs::overlay::{ChangeKind, Values, ViewOptions};
 use crate::fs::program::{TREE, is_tree};
 use crate::fs::vfs::{self, Vfs};
@@ -52,7 +52,7 @@ pub fn print_differences(
         encrypted: EncryptedValues::default(),
     };
 
-    let objects = stores.map(|store| object_view(store, view));
+    let objects = stores.map(|store| object_view(store, view, layout));
     let mut walk =
         Walk { trees: objects.each_ref(), selected, skipped: None, on_compared: &mut on_compared };
     // The MVCC records are not listed again as a bucket if they were compared as keys.
@@ -107,10 +107,14 @@ fn progress_counter<'p>(progress: &'p ProgressReporter, vfs: &Vfs) -> impl FnMut
 }
 
 /// Returns a view of the same snapshot that decodes objects as a mount does.
-fn object_view(store: &Store, view: &ViewOptions) -> Vfs {
+fn object_view(store: &Store, view: &ViewOptions, layout: Layout) -> Vfs {
     let vfs = store.vfs();
     let mut options = vfs.options().clone();
-    Arc::make_mut(&mut options.view).raw = view.raw;
+    let shown = Arc::make_mut(&mut options.view);
+    shown.raw = view.raw;
+    if let Layout::Fields { .. } = layout {
+        shown.objects = fields::compared_format(shown.objects);
+    }
     Vfs::new(vfs.snapshot().clone(), options)
 }
 
@@ -243,7 +247,9 @@ impl Output {
         } else if !is_prefix && !is_same_entry(trees, pair.each_ref().map(Option::as_ref))? {
             let values = match self.layout {
                 _ if is_bucket => [None, None],
-                Layout::Unified | Layout::Stat => read_both(trees, &pair, read_value)?,
+                Layout::Unified | Layout::Stat | Layout::Fields { .. } => {
+                    read_both(trees, &pair, read_value)?
+                }
                 Layout::Lines | Layout::Json { .. } => read_both(trees, &pair, read_stored)?,
             };
             if is_in_key_tree {
@@ -307,8 +313,7 @@ impl Output {
                 .then_some(SequenceChange { old, new }),
             warnings: Vec::new(),
         };
-        let sides = values.each_ref().map(|value| value.as_deref().map(ChangeValue::of));
-        self.printer.print_change(&change, sides);
+        self.printer.print_values(&change, values.each_ref().map(Option::as_deref));
         Ok(())
     }
 }

@@ -1,5 +1,6 @@
 //! `boltfs diff DB1 DB2`.
 
+mod fields;
 mod review;
 
 use crate::common::case::Case;

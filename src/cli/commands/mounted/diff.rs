@@ -7,6 +7,7 @@ use std::path::Path;
 use super::connect;
 use crate::fs::overlay::diff::pending;
 use crate::fs::overlay::{Values, ViewOptions};
+use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
@@ -47,16 +48,27 @@ pub fn run_diff(path: &Path, request: &PendingRequest) -> Result<u8> {
     let mut printer = Printer::new(view.form_in_buckets(), layout);
     let query = ChangesQuery { paths: request.paths.clone(), layout: Some(layout) };
     let received = client.changes(query, &mut |value, sides| {
-        if let Layout::Json { .. } = layout {
-            printer.print_json(value.as_str().ok_or(io::ErrorKind::InvalidData)?);
-        } else {
-            let change = pending::from_json(value).ok_or(io::ErrorKind::InvalidData)?;
-            printer.print_change(&change, sides);
+        let line = || value.as_str().ok_or(io::ErrorKind::InvalidData);
+        match layout {
+            Layout::Json { .. } => printer.print_json(line()?),
+            Layout::Fields { .. } => printer.print_summary_line(line()?),
+            Layout::Unified | Layout::Stat | Layout::Lines => {
+                let change = pending::from_json(value).ok_or(io::ErrorKind::InvalidData)?;
+                printer.print_change(&change, sides);
+            }
         }
         if printer.has_failed() { Err(io::ErrorKind::Interrupted.into()) } else { Ok(()) }
     });
     match received {
         Err(e) if e.kind() == io::ErrorKind::NotFound => Err(missing_path_failure(&e.to_string())),
+        Err(e)
+            if e.kind() == io::ErrorKind::Unsupported
+                && matches!(layout, Layout::Fields { .. }) =>
+        {
+            let what = format!("{point} was mounted by an older boltfs, which has no --fields");
+            let plain = CommandLine::new("diff").path(path);
+            Err(Failure::new(what, Note::hint("to see each change").run(plain)))
+        }
         Err(e) if !printer.has_failed() => Err(to_failure(e)),
         _ => printer.finish(),
     }
