@@ -90,7 +90,8 @@ fn a_mount_reports_moves_sequences_notes_and_large_records() {
            boltfs umount --discard mnt"#,
     );
     let text = output.text();
-    for part in ["c: sequence 0 → 7\n", "c/moved: bucket moved from c/deep\n", " .n 1 1 → 2\n"] {
+    for part in ["c: sequence 0 → 7\n", "c/moved: bucket moved from c/deep\n", " .n 1 1 → 2\n"]
+    {
         assert!(text.contains(part), "{text}");
     }
     assert!(text.lines().any(|line| line.contains("(note)") && line.contains("JSON")), "{text}");
