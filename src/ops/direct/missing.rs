@@ -5,8 +5,9 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use super::operand::shown_paths;
 use super::path::{PathEntry, lookup_child, resolve_etcd_key, root};
-use super::spelling::{self, Reading, Spellings, from_first_name};
+use super::spelling::{self, Reading, Spellings, from_first_name, lookup_printed};
 use super::vfs_failure;
+use crate::fs::overlay::Ino;
 use crate::fs::vfs::{Error, Vfs};
 use crate::host::command_line::CommandLine;
 use crate::host::failure::{Failure, Result};
@@ -14,6 +15,7 @@ use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
 use crate::store::Store;
 use crate::value::name::{NameStyle, Parent};
+use crate::value::time_name;
 
 /// Returns the last bucket on the way to `typed` that exists, and the rest of `typed` after it.
 pub fn nearest_bucket(store: &Store, typed: &OsStr) -> Result<(PathEntry, Vec<u8>)> {
@@ -32,6 +34,14 @@ pub fn nearest_bucket(store: &Store, typed: &OsStr) -> Result<(PathEntry, Vec<u8
 
 /// Returns the failure for a `path` that cannot be created, with its encoded name if that helps.
 pub fn creation_failure(store: &Store, path: &str, e: &Error) -> Failure {
+    if matches!(e, Error::Invalid)
+        && let Some(next) = advice_on_new_time(store, path)
+    {
+        return Failure::new(
+            format!("{} cannot be created by this name", path.maybe_quote()),
+            next,
+        );
+    }
     match (e, escape_invalid_names(path, store.vfs().options().view.names)) {
         (Error::Invalid, Some(escaped)) => Failure::new(
             format!("{} is not the encoded name of a key", path.maybe_quote()),
@@ -40,6 +50,48 @@ pub fn creation_failure(store: &Store, path: &str, e: &Error) -> Failure {
         .with(Note::hint("for other keys, see").run(CommandLine::new("name").flag("--help"))),
         _ => vfs_failure(store, path, e),
     }
+}
+
+/// Returns the advice if the first new name of `path` stands for a time that the view names otherwise.
+fn advice_on_new_time(store: &Store, path: &str) -> Option<String> {
+    let vfs = store.vfs();
+    let style = vfs.options().view.names;
+    let (bucket, missing) = nearest_bucket(store, path.as_ref()).ok()?;
+    let name = spelling::texts_at_start(&missing).next()?;
+    if bucket.attr.ino.is_in_key_tree() || style.decode(name, Parent::Other).is_ok() {
+        return None;
+    }
+    let key = time_name::key(name).or_else(|| style.key_of_number(name))?;
+    if !style.has_times() && vfs.program().is_none() {
+        return Some("to create a key that is a time, use --names times".to_owned());
+    }
+    let shown = bucket.path_of(&style.encode(&key, Parent::Other));
+    Some(format!("use its encoded name: {}", shown.maybe_quote()))
+}
+
+/// Returns `typed` with the missing `%`, if it leads to or through an existing time whose name lacks
+/// that mark. Such a name is no spelling, because it is the name of a text key.
+pub fn with_marks_of_times(vfs: &Vfs, typed: &[u8]) -> Option<OsString> {
+    let mut names: Vec<_> = typed.split(|&byte| byte == b'/').map(<[u8]>::to_vec).collect();
+    if !names.iter().any(|name| time_name::key_of_date(name).is_some()) {
+        return None;
+    }
+    let style = vfs.options().view.names;
+    let mut dir = Ino::ROOT;
+    for name in names.iter_mut().filter(|name| !matches!(&name[..], b"" | b".")) {
+        if let Ok((attr, _)) = lookup_printed(vfs, dir, name) {
+            dir = attr.ino;
+        } else if let Some(key) = time_name::key_of_date(name).filter(|_| !dir.is_in_key_tree())
+            && let Ok(attr) = vfs.lookup(dir, &style.encode(&key, Parent::Other))
+        {
+            dir = attr.ino;
+            name.push(time_name::MARK);
+        } else {
+            break;
+        }
+    }
+    let marked = names.join(&b'/');
+    (marked != typed).then(|| OsString::from_vec(marked))
 }
 
 /// Returns advice with the encoded name, if `typed` is another spelling of an existing key.
@@ -63,6 +115,9 @@ pub fn list_advice(store: &Store, bucket: &PathEntry) -> Note {
 /// Returns the quoted paths of the existing entries that the missing path `typed` may mean, for the
 /// hint of a command that does not accept this spelling.
 pub fn find_existing(vfs: &Vfs, typed: &[u8]) -> Option<String> {
+    if let Some(path) = with_marks_of_times(vfs, typed) {
+        return Some(path.maybe_quote().to_string());
+    }
     [Spellings::Usual, Spellings::Guessed].into_iter().find_map(|spellings| {
         let mut spelled = spelling::read(vfs, typed, spellings).spelled;
         spelled.retain(|reading| reading.missing().is_empty());

@@ -11,6 +11,7 @@ use crate::bolt::live::{Below, KeyRange, Selection, Step};
 use crate::value::dump::path::{decode_name, printed_key};
 use crate::value::glob::KeyGlob;
 use crate::value::name::{Decoded, NameStyle, Parent};
+use crate::value::time_name;
 
 /// The number of components of a path up to which it gets a selection of its own.
 const MAX_COMPONENTS: usize = 32;
@@ -90,6 +91,8 @@ fn step(name: &[u8], depth: usize, style: NameStyle) -> Step {
         add_key(&mut step, key, style);
     }
     add_spelled_keys(&mut step, name, style);
+    // The time that the name may mean, for the hint about its missing `%`.
+    step.keys.extend(time_name::key_of_date(name).map(Vec::from));
     if let Ok(Some(glob)) = KeyGlob::new(name, style) {
         step.prefixes.extend(glob.key_prefixes().unwrap_or(vec![Vec::new()]));
     }

@@ -62,6 +62,23 @@ fn only_binary_ids_get_the_hint_on_int() {
 }
 
 #[test]
+fn only_times_in_hex_get_the_hint_on_times() {
+    for (path, options, expected) in [
+        ("events/0x17f0000000000001", "", Some("--names times")),
+        ("events/0x000000006775d700", "--int", Some("--names times")),
+        ("events/0x000000006775d700", "--names times", None),
+        ("events/0x6775d700", "", None),
+    ] {
+        let case = with_key(path);
+        let lines = greeting(&case, options);
+        let advises = |option: &&str| lines.iter().any(|line| line.contains(option));
+        let advised: Vec<_> = ["--names times", "--int"].into_iter().filter(advises).collect();
+        assert_eq!(advised, Vec::from_iter(expected), "{path} {options}");
+        case.sh_ok("boltfs umount mnt");
+    }
+}
+
+#[test]
 fn only_values_that_would_become_json_get_the_hint_on_values() {
     let application =
         Case::copy_of(concat!(env!("CARGO_MANIFEST_DIR"), "/examples/app.db").as_ref());

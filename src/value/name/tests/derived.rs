@@ -24,6 +24,27 @@ fn every_name_takes_a_suffix_and_no_key_gets_two_names() {
 
 // Proves N7.
 #[test]
+fn the_leftovers_of_a_time_are_derived_in_every_style() {
+    for style in TextKeys::EACH.map(NameStyle::from) {
+        let decode = |form: &str| {
+            let name = form.replace("NAME", "2025-01-02T03:04:05.000Z%");
+            (style.decode(name.as_bytes(), Parent::Other), name)
+        };
+        for form in [".NAME.swp", "NAME.bak", "NAME~", "#NAME#", ".#NAME", "NAMExYz123"] {
+            let (Ok(Decoded::Key(key)), name) = decode(form) else { panic!("{style:?}: {form}") };
+            assert!(style.is_derived(&key), "{style:?}: {form}");
+            assert_eq!(style.encode(&key, Parent::Other), name.as_bytes());
+        }
+        for form in ["NAME%", "NAME ", "NAME\n", "aNAME"] {
+            assert!(decode(form).0.is_err(), "{style:?}: {form}");
+        }
+        let text = b"2025-01-02T03:04:05.000Z%".to_vec();
+        assert_eq!(decode("NAME25").0, Ok(Decoded::Key(text)));
+    }
+}
+
+// Proves N7.
+#[test]
 fn similar_keys_keep_their_names() {
     let name = |key: &[u8]| NameStyle::default().encode(key, Parent::Other);
     assert_eq!(name(b"0x00ff.bak"), b"%30x00ff.bak");

@@ -45,7 +45,7 @@ fn names_round_trip_in_each_style() {
     let mut rng = Rng::new(4);
     let mut compared = 0;
     for _ in 0..10_000 {
-        let key = random_key(&mut rng);
+        let key = if rng.below(4) == 0 { random_number(&mut rng) } else { random_key(&mut rng) };
         for style in TextKeys::EACH.map(NameStyle::from) {
             if is_its_own_name(&key, Parent::Other, style) {
                 continue;
@@ -65,8 +65,11 @@ fn names_round_trip_in_each_style() {
                 TextKeys::Hex => !is_text(&key),
                 TextKeys::Text => false,
                 TextKeys::Mostly => is_hex,
+                TextKeys::Times if is_time(&key) => false,
+                TextKeys::Times => encode(&key, Parent::Other).starts_with(b"0x"),
             };
             assert_eq!(is_hex, wanted, "{style:?}: {key:?}");
+            assert_eq!(name.ends_with(b"%"), style.has_times() && is_time(&key), "{key:?}");
             compared += 1;
         }
     }
@@ -127,6 +130,42 @@ fn with_int_each_key_has_one_name_and_each_name_one_key() {
         }
     }
     assert!(numbers > 1000, "{numbers}");
+}
+
+// Proves N3, N20.
+#[test]
+fn a_time_has_one_name_in_each_style_and_other_keys_keep_theirs() {
+    let mut rng = Rng::new(8);
+    let mut times = 0;
+    for _ in 0..3000 {
+        let key = random_number(&mut rng);
+        let plain = NameStyle { int: rng.below(2) == 0, ..NameStyle::default() };
+        let dated = NameStyle { text: TextKeys::Times, ..plain };
+        let [plain_name, name] = [plain, dated].map(|style| style.encode(&key, Parent::Other));
+        assert_eq!(dated.decode(&name, Parent::Other), Ok(Decoded::Key(key.clone())));
+        assert_eq!(name != plain_name, is_time(&key), "{key:?}");
+        if is_time(&key) {
+            assert!(dated.decode(&plain_name, Parent::Other).is_err());
+            assert!(plain.decode(&name, Parent::Other).is_err());
+            for text in [&name[..], &name[..name.len() - 1], &plain_name] {
+                assert_eq!(dated.encode(text, Parent::Other), plain.encode(text, Parent::Other));
+            }
+            times += 1;
+        }
+    }
+    assert!(times > 300, "{times}");
+}
+
+/// Returns a big-endian number of 8 bytes, of any magnitude.
+fn random_number(rng: &mut Rng) -> Vec<u8> {
+    let bytes = std::array::from_fn(|_| rng.below(256) as u8);
+    (u64::from_be_bytes(bytes) >> rng.below(40)).to_be_bytes().to_vec()
+}
+
+/// Returns true if the manual calls `key` a time.
+fn is_time(key: &[u8]) -> bool {
+    let number = key.try_into().map_or(0, i64::from_be_bytes);
+    number > 0 && [10, 13, 16, 19].contains(&number.to_string().len()) && !is_text(key)
 }
 
 /// Returns a key of pieces that exercise every rule, with a length near one of the limits.

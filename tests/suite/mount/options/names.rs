@@ -56,5 +56,5 @@ fn keys_that_are_mostly_text_can_be_typed() {
     let rest = "b/0x000000000000000e\nb/fake%2F6be8:17a%00%01%02chunk\nb/plain\n";
     assert!(text.ends_with(rest), "{text}");
     let invalid = case.boltfs(&["-o", "names=octal", "db", "mnt"]);
-    assert_failed(&invalid, 2, "give names=hex or names=text");
+    assert_failed(&invalid, 2, "names=text or names=times");
 }
