@@ -4,7 +4,7 @@ use std::fs;
 
 use super::{
     RELEASED, assert_commits_the_edits_of, assert_commits_the_edits_of_0_4_0,
-    assert_commits_the_edits_of_0_5_0,
+    assert_commits_the_edits_of_0_5_0, assert_commits_the_times_of_2_1_0,
 };
 use crate::common::case::Case;
 use crate::common::environment::commit_unsafe_edits;
@@ -120,4 +120,14 @@ fn an_export_of_0_6_0_or_later_is_applied() {
     for version in ["0.8.0", "0.9.0", "1.0.0", "1.1.0", "1.2.0", "1.3.0"] {
         assert_commits_the_edits_of(version, &export_of(version), "boltfs apply out");
     }
+}
+
+/// Format 6 allows `--names times`, so `apply` refuses the time in another unit.
+#[test]
+fn an_export_of_2_1_0_keeps_its_names_of_times() {
+    assert_commits_the_times_of_2_1_0(
+        &export_of("2.1.0"),
+        r#"jq -e '.format == 6 and .names == "times"' out/.boltfs/origin
+           not boltfs apply out; rm out/events/2025-01-04T00:00:00.000Z%; boltfs apply out"#,
+    );
 }

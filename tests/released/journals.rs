@@ -6,7 +6,7 @@ use std::fs;
 
 use super::{
     RELEASED, assert_commits_the_edits_of, assert_commits_the_edits_of_0_4_0,
-    assert_commits_the_edits_of_0_5_0,
+    assert_commits_the_edits_of_0_5_0, assert_commits_the_times_of_2_1_0,
 };
 use crate::common::case::Case;
 use crate::common::environment::commit_unsafe_edits;
@@ -180,4 +180,16 @@ fn the_refused_journals_of_earlier_releases_stay_readable_until_a_wipe() {
            [ $(ls db.boltfs-journal.* | wc -l) = 3 ]
            boltfs wipe db; not compgen -G 'db.boltfs-journal*'"#,
     );
+}
+
+/// The mount had `--names times`, so a recovery refuses the time in another unit.
+#[test]
+fn a_journal_of_2_1_0_keeps_its_names_of_times() {
+    for recover in ["--recover", "--recover-partial"] {
+        let lines = format!(
+            "boltfs {recover} db mnt; not boltfs commit mnt
+             rm mnt/events/2025-01-04T00:00:00.000Z%; boltfs umount mnt"
+        );
+        assert_commits_the_times_of_2_1_0(&killed_mount("2.1.0"), &lines);
+    }
 }

@@ -18,7 +18,7 @@
 //! | f790b5a | 1.2.0 | `1.2.0`: the same, and a rescue copy |
 //! | d95ba11 | 1.3.0 | `1.3.0`: the same, and the only lists of flags and JSON keys |
 //! | 2c45672 | 2.0.0 | `2.0.0`: a dump of format 1 with an integer that no double holds |
-//! | | 2.1.0 | `2.1.0`: the same dump in format 2 |
+//! | | 2.1.0 | `2.1.0`: the same dump in format 2; its journal and export (format 6) have `--names times` |
 
 mod crashed_member;
 // Quick tier: needs bbolt.
@@ -79,6 +79,16 @@ fn assert_commits_the_edits_of_0_5_0(case: &Case, lines: &str) {
     let go = oracle::program().display();
     let settings = case.sh_ok(&format!("echo '{request}' | '{go}' gob-convert"));
     assert!(settings.text().contains(r#""On":false,"Limit":5,"#), "{settings}");
+}
+
+/// Runs `lines`, which must commit the edits of `2.1.0/edits.sh` except for the time in milliseconds.
+fn assert_commits_the_times_of_2_1_0(case: &Case, lines: &str) {
+    case.sh_ok(lines);
+    let content = case.content();
+    let events = &content.bucket(&[b"events".to_vec()]).unwrap().nodes;
+    let expected = [(1_735_776_000_u64, "changed"), (1_735_862_400, "new")];
+    let expected = expected.map(|(time, text)| (time.to_be_bytes().to_vec(), value(text)));
+    assert_eq!(*events, expected.into());
 }
 
 /// Runs `lines`, which must commit the edits in the `edits.sh` of `version`. bbolt must find the

@@ -121,6 +121,7 @@ const ORIGIN: Origin = Origin {
     objects: 3,
     values: crate::value::editable::Values::All,
     int: true,
+    times: true,
     bump: MAX_BUMP,
 };
 

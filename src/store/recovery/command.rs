@@ -9,6 +9,7 @@ use crate::fs::overlay::Values;
 use crate::fs::program::ObjectFormat;
 use crate::fs::vfs::ENCRYPTS;
 use crate::host::command_line::CommandLine;
+use crate::host::invocation::{self, OpeningOption, Word};
 
 /// The option that recovers all edits.
 pub const RECOVER: &str = "--recover";
@@ -42,6 +43,12 @@ pub fn recover_command_for(
     };
     command = command.without("--raw").without("--values").flag_if(origin.raw, "--raw");
     command = command.without("--int").flag_if(origin.int, "--int");
+    if origin.times || is_opened_with_times(database) {
+        command = command.without("--names").without("-o");
+    }
+    if origin.times {
+        command = command.option("--names", "times");
+    }
     if origin.values != Values::Binary {
         command = command.option("--values", origin.values.name());
     }
@@ -50,4 +57,15 @@ pub fn recover_command_for(
         command = command.option("--k8s", objects.name());
     }
     if origin.objects & ENCRYPTS == 0 { command.without("--encryption-config") } else { command }
+}
+
+/// Returns true if this command has `--names times` for `database`. Any other style suits every journal.
+fn is_opened_with_times(database: &Path) -> bool {
+    let selects_times = |option: &OpeningOption| match (option.flag, &option.value) {
+        ("--names", Some(Word::Text(style))) => style == "times",
+        ("-o", Some(Word::Text(word))) => word == "names=times",
+        _ => false,
+    };
+    let named = invocation::current().and_then(|typed| typed.database_at(database));
+    named.is_some_and(|named| named.options.iter().any(selects_times))
 }

@@ -290,9 +290,9 @@ fn an_export_records_the_form_of_its_values() {
     Case::of_program("vault")
         .sh(r#"
             boltfs export db old
-            jq -e '.format == 5 and .values == "binary"' old/.boltfs/origin
+            jq -e '.format == 6 and .values == "binary"' old/.boltfs/origin
             boltfs export --values json db new
-            jq -e '.format == 5 and .values == "json"' new/.boltfs/origin
+            jq -e '.format == 6 and .values == "json"' new/.boltfs/origin
         "#)
         .expect_success();
 }
