@@ -52,4 +52,5 @@ mod selection;
 mod suggestions;
 #[cfg(feature = "mount")]
 mod system_calls;
+mod times;
 mod without_fuse;
