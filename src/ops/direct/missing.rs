@@ -52,7 +52,7 @@ pub fn creation_failure(store: &Store, path: &str, e: &Error) -> Failure {
     }
 }
 
-/// Returns the advice if the first new name of `path` stands for a time that the view names otherwise.
+/// Returns the advice if the first new name of `path` is meant as a time, but is not its name in the view.
 fn advice_on_new_time(store: &Store, path: &str) -> Option<String> {
     let vfs = store.vfs();
     let style = vfs.options().view.names;
@@ -61,7 +61,12 @@ fn advice_on_new_time(store: &Store, path: &str) -> Option<String> {
     if bucket.attr.ino.is_in_key_tree() || style.decode(name, Parent::Other).is_ok() {
         return None;
     }
-    let key = time_name::key(name).or_else(|| style.key_of_number(name))?;
+    let Some(key) = time_name::key(name).or_else(|| style.key_of_number(name)) else {
+        let is_misspelled = time_name::resembles_name(name) && name.ends_with(&[time_name::MARK]);
+        let next = "name a time like 2025-01-02T03:04:05.000Z%: a valid date since September 2001, with \
+                    0, 3, 6 or 9 digits after the second";
+        return (style.has_times() && is_misspelled).then(|| next.to_owned());
+    };
     if !style.has_times() && vfs.program().is_none() {
         return Some("to create a key that is a time, use --names times".to_owned());
     }

@@ -5,7 +5,7 @@ use std::ops::Range;
 use jiff::Span;
 use jiff::civil::DateTime;
 
-use super::Unit;
+use super::unit::Unit;
 use crate::value::difference::common_prefix_len;
 
 /// The form of a whole date. A digit stands for any digit, and is the default of an omitted field.

@@ -142,6 +142,8 @@ fn a_new_time_by_another_name_gets_advice_that_creates_it() {
     assert!(!refused.stderr.contains("%25"), "{refused}");
     let decimal = case.sh("boltfs put --int --names times db s/1735776000 lines");
     assert_failed(&decimal, 1, "s/2025-01-02T00:00:00Z%");
+    let invalid = case.sh("boltfs put --names times db s/2025-02-30T00:00:00Z% lines");
+    assert_failed(&invalid, 1, "valid date");
     case.sh_ok(&format!("{put} --names times"));
     assert_eq!(stored_days(&case), [0, 1, 30, 31]);
 }

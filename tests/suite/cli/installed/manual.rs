@@ -205,7 +205,7 @@ fn the_man_pages_have_every_option() {
 #[test]
 fn the_man_page_has_every_mount_option() {
     let case = crate::common::case::Case::new();
-    let refusal = case.boltfs(&["-o", "unknown", "db", "mnt"]).stderr;
+    let refusal = case.boltfs(&["-o", "unknown", "db", "mnt"]).stderr.replace("\n  ", " ");
     let (_, options) = refusal.split_once("there are ").unwrap();
     let (options, _) = options.split_once(", and those").unwrap();
     let page = stdout_of(&["generate", "man"]).replace("\\-", "-");
