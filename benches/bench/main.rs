@@ -14,6 +14,7 @@ mod data;
 mod datadir;
 mod etcd;
 mod etcd_server;
+mod filters;
 mod live;
 mod measure;
 mod micro;
@@ -60,6 +61,7 @@ const GROUPS: &[fn(&data::Place, &mut runner::Runner<'_>)] = &[
     records::beside_go,
     records::searching_a_mount,
     migrations::migrating,
+    filters::filtering,
     commands::whole_buckets,
     commands::dump_and_load,
     commands::applying,

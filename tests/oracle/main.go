@@ -16,6 +16,7 @@
 //	oracle create FILE SPEC          SPEC: JSON, a seeded bulk database (see bulk.go)
 //	oracle bench-update FILE SPEC    SPEC: JSON, one large transaction (see bench.go)
 //	oracle migrate-KIND FILE         one transaction on generated orders (see migrate.go)
+//	oracle filter-TASK FILE FORMAT   the job of a filter on generated orders (see filter.go)
 //	oracle search-KIND FILE          one pass over generated orders (see search.go)
 //	oracle bench-check FILE          Tx.Check alone
 //	oracle bench-read FILE           the SHA-256 of all keys and values in the buckets of the root
@@ -118,6 +119,13 @@ func main() {
 	if len(os.Args) >= 3 && strings.HasPrefix(os.Args[1], "migrate-") {
 		if err := migrate(os.Args[1], os.Args[2], os.Args[3:]); err != nil {
 			fmt.Fprintln(os.Stderr, "oracle:", err)
+			os.Exit(1)
+		}
+		return
+	}
+	if len(os.Args) == 4 && strings.HasPrefix(os.Args[1], "filter-") {
+		if err := filterOrders(strings.TrimPrefix(os.Args[1], "filter-"), os.Args[2], os.Args[3]); err != nil {
+			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
 		return

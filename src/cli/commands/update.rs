@@ -7,9 +7,12 @@ use clap::Args;
 use super::args::{EditArgs, ExactArgs, GlobArgs, SourceArgs};
 use super::filter_args::FilterArgs;
 use crate::cli::exit::Failed;
+use crate::ops::diff::fields::summarize_staged;
 use crate::ops::direct::edit::{RemoveOptions, find_to_edit};
 use crate::ops::direct::filter::edit::{Action, stage};
 use crate::ops::direct::filter::prepare;
+use crate::ops::direct::vfs_failure;
+use crate::store::Store;
 use crate::value::filter::Inputs;
 
 /// Change fields of records, with a jq filter
@@ -61,7 +64,10 @@ impl UpdateArgs {
         };
         let mut source = self.exact.applied_to(self.source.source());
         prepare(&mut source.view);
-        Ok(self.edit.run(&source, |store| {
+        let preview = |store: &Store| {
+            summarize_staged(&store.vfs()).map_err(|e| vfs_failure(store, "the changes", &e.into()))
+        };
+        Ok(self.edit.run_with_preview(&source, preview, |store| {
             let entries = find_to_edit(store, &self.paths, &[], options)?;
             stage(store, entries, condition.as_ref(), Action::Update(&filter))
         })?)

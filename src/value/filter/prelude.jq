@@ -1,5 +1,15 @@
-# The functions that jaq lacks, or that differ from jq's. These definitions follow those of jaq, so a
-# name in a body means jaq's function until this file has defined it. The operators here are jaq's own.
+# The functions that jaq lacks, or that differ from jq's. The operators here are jaq's own.
+
+# The functions of jaq that this file replaces, and still needs.
+def _floor: floor;
+def _ceil: ceil;
+def _round: round;
+def _gmtime: gmtime;
+def _localtime: localtime;
+def _strftime($format): strftime($format);
+def _strflocaltime($format): strflocaltime($format);
+def _todate: todateiso8601;
+def _contains($part): contains($part);
 
 # The targets of rewrite.rs.
 def _assign(p; $x): _update(p; $x);
@@ -27,19 +37,19 @@ def fromjson: _from_json;
 def tonumber: _to_number;
 
 # Numbers. jaq would make an exact integer of a float that has lost digits.
-def floor: if _is_inexact then . else floor end;
-def ceil: if _is_inexact then . else ceil end;
-def round: if _is_inexact then . else round end;
+def floor: if _is_inexact then . else _floor end;
+def ceil: if _is_inexact then . else _ceil end;
+def round: if _is_inexact then . else _round end;
 def add(f): reduce f as $x (null; _add($x; .));
 def add: add(.[]);
 
 # Times. jaq multiplies seconds by a million, which overflows for nanoseconds.
 def _seconds: if isnumber and fabs > 253402300799 then error("\(.) is too large for a time in seconds") end;
-def gmtime: _seconds | gmtime;
-def localtime: _seconds | localtime;
-def strftime($format): _seconds | strftime($format);
-def strflocaltime($format): _seconds | strflocaltime($format);
-def todateiso8601: _seconds | floor | todateiso8601;
+def gmtime: _seconds | _gmtime;
+def localtime: _seconds | _localtime;
+def strftime($format): _seconds | _strftime($format);
+def strflocaltime($format): _seconds | _strflocaltime($format);
+def todateiso8601: _seconds | floor | _todate;
 def todate: todateiso8601;
 
 # Collections.
@@ -52,7 +62,7 @@ def from_entries: reduce .[] as $entry ({};
   ($entry | .key // .name // .Key // .Name // error("an entry has no key") | _name) as $name
   | .[$name] = ($entry | if has("value") then .value else .Value end));
 def with_entries(f): to_entries | map(f) | from_entries;
-def contains($part): if type == ($part | type) then contains($part)
+def contains($part): if type == ($part | type) then _contains($part)
   else error("cannot test whether \(tojson) contains \($part | tojson)") end;
 def inside(xs): . as $part | xs | contains($part);
 def last(f): reduce f as $x (null; $x);
@@ -65,11 +75,10 @@ def test($regex; $flags): _regex_test($regex; $flags);
 def test($regex): test($regex; null);
 
 # Formats.
-def _replace($old; $new): if contains($old) then split($old) | join($new) end;
+def _replace($old; $new): if _contains($old) then split($old) | join($new) end;
 def _row: if isarray then . else error("\(tojson) is not an array") end;
 def @text: tostring;
 def @json: tojson;
-def @html: tostring | @html | _replace("&apos;"; "&#39;");
 def @csv: _row | map(if isstring then "\"" + (tostring | _replace("\""; "\"\"")) + "\"" end) | join(",");
 def @tsv: _row
   | map(if isstring then tostring | _replace("\\"; "\\\\") | _replace("\t"; "\\t") | _replace("\n"; "\\n") | _replace("\r"; "\\r") end)

@@ -26,6 +26,7 @@ use crate::value::filter::{
     FilterError, Num, Place, Program, Record, UnknownName, Val, member_path,
 };
 use crate::value::name::Parent;
+use crate::value::time_name;
 
 /// The bytes that a record counts for in the pipeline, beyond its own. Running a filter takes as long
 /// as parsing so many.
@@ -97,6 +98,11 @@ impl Place for KeyPlace<'_> {
     fn key(&self) -> Val {
         let key = self.bytes().unwrap_or_else(|| self.key.name.clone());
         let names = self.store.vfs().options().view.names;
+        if names.has_times()
+            && let Some(date) = time_name::date(&key)
+        {
+            return date.into();
+        }
         if let Some(number) = names.number_of_key(&key) {
             return Val::Num(Num::from_integral(number));
         }
