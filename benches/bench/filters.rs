@@ -83,7 +83,7 @@ fn measure(place: &Place, runner: &mut Runner<'_>, name: &str, job: &Job, format
     };
     let mut in_go = || {
         place.copy(&start, &theirs);
-        let mut command = Command::new(place.disk("oracle"));
+        let mut command = Command::new(place.oracle_program());
         command.arg(format!("filter-{}", job.task)).arg(&theirs).arg(format);
         time(None, || their_output = run(&mut command))
     };

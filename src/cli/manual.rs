@@ -17,10 +17,11 @@ use super::version::VERSION;
 
 const OVERVIEW: &str = include_str!("manual/boltfs.md");
 const COMMAND_NOTES: &str = include_str!("manual/commands.md");
-const SEMANTICS: [&str; 6] = [
+const SEMANTICS: [&str; 7] = [
     include_str!("../../docs/reference/semantics.md"),
     include_str!("../../docs/reference/keys.md"),
     include_str!("../../docs/reference/values.md"),
+    include_str!("../../docs/reference/filters.md"),
     include_str!("../../docs/reference/mounts.md"),
     include_str!("../../docs/reference/copies.md"),
     include_str!("../../docs/reference/semantics-etcd.md"),

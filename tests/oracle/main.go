@@ -125,7 +125,7 @@ func main() {
 	}
 	if len(os.Args) == 4 && strings.HasPrefix(os.Args[1], "filter-") {
 		if err := filterOrders(strings.TrimPrefix(os.Args[1], "filter-"), os.Args[2], os.Args[3]); err != nil {
-			fmt.Fprintln(os.Stderr, err)
+			fmt.Fprintln(os.Stderr, "oracle:", err)
 			os.Exit(1)
 		}
 		return

@@ -3,6 +3,7 @@
 mod binary_values;
 mod decoded;
 mod encodings;
+mod filter;
 mod int;
 mod numeric_keys;
 mod risky_edits;

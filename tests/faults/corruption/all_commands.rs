@@ -26,6 +26,8 @@ const RECURSIVE: &[&str] = &[
     "boltfs diff db empty",
     "boltfs diff db original",
     "boltfs stats db",
+    "boltfs query db length",
+    "boltfs update --glob db 'objects | .x = 1' '*'",
     "boltfs put db cluster/note note.txt",
     "boltfs edit db members/dd212e7b59732e04",
     "boltfs rm db members/dd212e7b59732e04",

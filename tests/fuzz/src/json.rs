@@ -32,6 +32,7 @@ pub fn run(input: &[u8]) {
     let (value, content) = bytes.split_at(at.min(bytes.len()));
     let value = &*enlarged(value, mode, n);
     verify_render(value);
+    super::filter::verify(value);
     let content = match mode & (EDIT_SHOWN_TEXT | SAVE_SHOWN_FORM) {
         // Replace a part of the shown text, as an editor does.
         EDIT_SHOWN_TEXT => {

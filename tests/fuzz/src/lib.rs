@@ -11,6 +11,7 @@ pub mod dump;
 pub mod edits;
 pub mod encryption;
 pub mod etcd;
+pub mod filter;
 pub mod input;
 pub mod journal;
 pub mod json;

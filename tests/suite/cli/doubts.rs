@@ -22,6 +22,8 @@ pub const TABLE: &[(&str, &str)] = &[
     ("ls", "boltfs ls --snapshot db"),
     ("cat", "boltfs cat db notes/k"),
     ("grep", "boltfs grep db amount"),
+    ("query", "boltfs query db . notes"),
+    ("update", r#"boltfs update db 'if . == "" then 1 else . end' notes"#),
     ("dump", "boltfs dump db"),
     ("dump", "boltfs dump --snapshot db"),
     ("diff", "boltfs diff sound db"),

@@ -14,10 +14,11 @@ use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::{Node, Options, Oracle, Rng, Tree};
 
 /// The command as `--help` lists it, and its arguments.
-const READERS: [(&str, &str); 25] = [
+const READERS: [(&str, &str); 26] = [
     ("ls", "db members"),
     ("cat", "db /registry/configmaps/shop/app"),
     ("grep", "db -l 10.0.0.99 .etcd"),
+    ("query", "db .metadata.name /registry/configmaps"),
     ("dump", "db"),
     ("diff", "db db"),
     ("stats", "db"),
@@ -43,7 +44,7 @@ const READERS: [(&str, &str); 25] = [
 ];
 
 /// The commands that write a database or a data directory, or open none, and `snapshot` itself.
-const OTHERS: [&str; 25] = [
+const OTHERS: [&str; 26] = [
     "apply",
     "commit",
     "create",
@@ -67,6 +68,7 @@ const OTHERS: [&str; 25] = [
     "snapshot",
     "status",
     "umount",
+    "update",
     "value",
     "wipe",
 ];

@@ -20,6 +20,8 @@ const TABLE: &[(&str, &str)] = &[
     ("ls", "$db"),
     ("cat", "$db b/k"),
     ("grep", "$db value"),
+    ("query", "$db ."),
+    ("update", "$db . b"),
     ("dump", "$db"),
     ("diff", "$db db"),
     ("diff", "db $db"),

@@ -12,6 +12,7 @@ const COMMANDS: &[(&str, &str)] = &[
     ("cat", r#"boltfs cat --decoded db "$K" | grep secret"#),
     ("cat", r#"test "$(boltfs cat -o names=text db "$K")" = secret"#),
     ("grep", r#"boltfs grep db secret "$K"; boltfs grep db secret "$B""#),
+    ("query", r#"for path in "$K" "$B"; do boltfs query db . "$path" | grep secret; done"#),
     ("dump", r#"boltfs dump db "$K" | grep secret; boltfs dump db "$B" | grep secret"#),
     (
         "diff",
@@ -25,6 +26,9 @@ const COMMANDS: &[(&str, &str)] = &[
     ("keys", r#"boltfs keys db "$B" | grep ."#),
     ("get", r#"test "$(boltfs get --format bytes db "$K")" = secret"#),
     ("put", r#"printf new | boltfs put db "$K"; not boltfs grep db secret"#),
+    ("update", r#"boltfs update db '"new"' "$K"; not boltfs grep db secret"#),
+    ("update", r#"boltfs update db '"new"' "$B"; not boltfs grep db secret"#),
+    ("rm", r#"boltfs rm db "$B" --where true; not boltfs grep db secret"#),
     ("mv", r#"boltfs mv db "$K" other/k; test "$(boltfs cat db other/k)" = secret"#),
     ("mv", r#"boltfs mv db other/k "$K"; not boltfs grep db secret"#),
     ("rm", r#"boltfs rm db "$K"; not boltfs grep db secret"#),

@@ -42,6 +42,8 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("ls", "boltfs ls d .etcd/new", Prints("new/3")),
     ("cat", "boltfs cat d .etcd/new/3 | sed s/v/found/", Prints("found")),
     ("grep", "boltfs grep d v .etcd/new", Prints("new/3:v")),
+    ("query", r#"boltfs query -r d '"\($key):\(.)"' .etcd/new"#, Prints("new/3:v")),
+    ("update", "boltfs update d '.x = 1' members --where false", Serves("d")),
     ("diff", "not boltfs diff before.db d", Prints("new/3")),
     ("dump", "boltfs dump d | boltfs load out", Copies("out")),
     ("dump", "boltfs dump --snapshot d | boltfs load out", Copies("out")),

@@ -4,6 +4,7 @@ mod commands;
 mod databases;
 mod detection;
 mod encoding_rule;
+mod filters;
 // Quick tier.
 mod formats;
 mod gob;

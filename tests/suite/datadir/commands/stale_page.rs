@@ -42,6 +42,8 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("ls", "boltfs ls d/member/snap/db .etcd", Shows(".etcd/k15")),
     ("cat", "boltfs cat d .etcd/k15", Shows("value-15")),
     ("grep", "boltfs grep d e-15 .etcd", Shows("k15:value-15")),
+    ("query", r#"boltfs query -r d '"\($key):\(.)"' .etcd"#, Shows("k15:value-15")),
+    ("update", r#"boltfs update d '. + "0"' cluster/clusterVersion {}"#, Refuses),
     (
         "diff",
         "boltfs diff d intact >changes || [ $? = 1 ] || exit

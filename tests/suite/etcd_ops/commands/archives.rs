@@ -64,6 +64,8 @@ const TABLE: &[(&str, Use)] = &[
     ("ls", Reads("boltfs ls $b cluster")),
     ("cat", Reads("boltfs cat $b cluster/clusterVersion")),
     ("grep", Reads("boltfs grep $b 10.0.0 members")),
+    ("query", Reads("boltfs query $b .name members")),
+    ("update", Edits(r#"boltfs update $b '. + "0"' cluster/clusterVersion"#)),
     ("diff", Reads("boltfs diff $b db; boltfs diff db $b")),
     ("stats", Reads("boltfs stats $b | grep revision")),
     ("dump", Reads("boltfs dump $b | sha256sum")),

@@ -1,0 +1,80 @@
+//! The four rules. Each mistake changes nothing, and its correction works.
+
+use super::{blog, with_values};
+
+// Proves Q5.
+#[test]
+fn types_never_decide_a_comparison() {
+    let case = with_values(&[
+        ("c/new", r#"{"id":1,"time":9}"#),
+        ("c/old", r#"{"id":2,"time":1}"#),
+        ("c/undated", r#"{"id":3}"#),
+    ]);
+    for condition in [r#".time < "5""#, r#".id != "2""#, r#".id | IN("2") | not"#] {
+        case.refuses(&["rm", "db", "c", "--where", condition]);
+    }
+    let output = case.refuses(&["rm", "db", "c", "--arg", "id", "2", "--where", ".id != $id"]);
+    assert!(output.stderr.contains("c/old") && output.stderr.contains("--argjson"), "{output}");
+
+    let output = case.refuses(&["rm", "db", "c", "--where", ".time < 5"]);
+    assert!(output.stderr.contains("c/undated"), "{output}");
+    let advised = output.stderr.split_once("write ").unwrap().1.split_once(';').unwrap().0;
+    case.boltfs(&["rm", "db", "c", "--where", advised]).expect_success();
+    assert_eq!(case.sh_ok("boltfs ls db c").text(), "c/new\nc/undated\n");
+}
+
+// Proves Q5.
+#[test]
+fn a_name_must_exist() {
+    let case = blog();
+    let output = case.refuses(&["rm", "db", "jobs", "--where", r#".status != "done""#]);
+    assert!(output.stderr.contains("jobs/0x") && output.stderr.contains(".Status"), "{output}");
+    for condition in [".admn | not", r#"has("email") | not"#, "{email} != {}", "(.age // 0) == 0"] {
+        case.refuses(&["rm", "db", "users", "--allow", "users", "--where", condition]);
+    }
+    case.refuses(&["update", "db", ".mail = .email", "users"]);
+    case.sh_ok(
+        r#"boltfs query db .admn users 2>said; grep 'warning: no record has the member .admn' said
+           rename() { boltfs update db '.email = .mail | del(.mail)' users --where 'has("mail")'; }
+           rename; cp db once; rename; cmp db once
+           boltfs update db '.role = "author"' users --where '.role == null'
+           boltfs rm db users/bob --where '.pinned? | not'
+           boltfs rm --no-strict db users/carol --where '.pinned | not'
+           [ "$(boltfs ls db users)" = users/alice ]"#,
+    );
+}
+
+// Proves Q5.
+#[test]
+fn only_del_removes_members() {
+    let case = with_values(&[("o/1", r#"{"id":1,"spec":{"n":1},"items":[{"n":1},{"n":2}]}"#)]);
+    for filter in [".spec | .n = 3", "{id: 2}", ".items[] |= (select(.n == 1) | .n = 3)"] {
+        assert!(case.refuses(&["update", "db", filter, "o"]).stderr.contains("o/1"));
+    }
+    case.sh_ok(
+        r#"boltfs update db 'del(.items)' o
+           boltfs update --allow o/1 db '{id}' o
+           [ "$(boltfs cat --raw db o/1)" = '{"id":1}' ]"#,
+    );
+}
+
+// Proves Q5.
+#[test]
+fn an_assignment_is_no_condition() {
+    let case = blog();
+    case.refuses(&["rm", "db", "posts", "--where", r#".status = "draft""#]);
+    case.refuses(&["update", "db", r#".status == "draft""#, "posts"]);
+    for condition in [
+        "select(.id = 1) | true",
+        "if .id = 1 then true else false end",
+        "any(.id = 1)",
+        "all(.; . | .id = 1)",
+        "(.id = 1) and true",
+        ".id = 1 | not",
+    ] {
+        let output = case.boltfs(&["rm", "db", "posts", "--where", condition]);
+        assert!(output.code() == Some(2) && output.stderr.contains("=="), "{condition}: {output}");
+    }
+    // An assignment may prepare the value that is tested.
+    case.sh_ok("boltfs query db 'select(.id = 1 | .id == 1).id' posts | grep 3");
+}
