@@ -75,8 +75,6 @@ table::commands!(Command {
         Mv(mv::MvArgs),
         Rm(rm::RmArgs),
         Mkdir(mkdir::MkdirArgs),
-        Export(export::ExportArgs),
-        Apply(apply::ApplyArgs),
         Commit(commit::CommitArgs),
         Discard(discard::DiscardArgs),
         Umount(umount::UmountArgs),
@@ -88,6 +86,8 @@ table::commands!(Command {
         Redact(redact::RedactArgs),
         Dump(dump::DumpArgs),
         Load(load::LoadArgs),
+        Export(export::ExportArgs),
+        Apply(apply::ApplyArgs),
     }
     "Repair" {
         Check(check::CheckArgs) TROUBLE,

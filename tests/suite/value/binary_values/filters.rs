@@ -6,7 +6,7 @@ use super::judges::{self, Format, Type, gob};
 use crate::common::case::Case;
 use crate::common::tree::to_hex;
 
-// Proves Q1 Q4.
+// Proves Q1, Q4.
 #[test]
 fn a_long_integer_is_a_number_and_a_string_of_digits_is_a_string() {
     const LONG: u64 = (1 << 53) + 1;

@@ -1,11 +1,11 @@
 //! `boltfs update` and `boltfs rm --where`.
 
 use std::fs;
-use std::process::Command;
 
 use super::queries::orders;
 use super::{blog, with_values};
 use crate::common::case::Case;
+use crate::common::environment::new_command;
 use crate::common::process::run;
 use crate::common::{Oracle, oracle};
 
@@ -31,7 +31,7 @@ fn the_stored_bytes_are_those_of_a_go_program() {
             let command =
                 if format == "json" { command.to_lowercase() } else { command.to_owned() };
             case.sh_ok(&format!("boltfs {command} --glob 2>&1 | grep committed"));
-            let mut in_go = Command::new(oracle::program());
+            let mut in_go = new_command(oracle::program());
             run(in_go.arg(format!("filter-{task}")).arg(&theirs).arg(format)).expect_success();
             let [ours, theirs] = [&case.db(), &theirs].map(|db| Oracle::shared().dump(db).unwrap());
             assert!(ours == theirs, "{format}: {task}");

@@ -86,7 +86,7 @@ fn threads_print_what_jq_prints() {
     }
 }
 
-// Proves Q2 Q3.
+// Proves Q2, Q3.
 #[test]
 fn damage_gives_no_partial_sum_and_no_commit() {
     let case = orders("json-orders");
