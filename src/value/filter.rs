@@ -28,7 +28,7 @@ pub use error::FilterError;
 pub use jaq_json::{Num, Val};
 pub use names::{UnknownName, member_path};
 pub use program::{Argument, Inputs, Place, Program, unknown_names};
-pub use record::{Encoding, Record, Update};
+pub use record::{Encoding, LostMember, Record, Update};
 pub use write::{Layout, write_output};
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use crate::host::terminal::printer::say_note;
 use crate::host::text::visible::visible;
 use crate::ops::direct::filter::prepare;
 use crate::ops::direct::filter::query::Query;
-use crate::ops::direct::path::tree_name;
+use crate::ops::direct::path::{path_components, tree_name};
 use crate::value::filter::{Inputs, Layout};
 
 /// Print fields of records, with a jq filter
@@ -86,7 +86,8 @@ impl QueryArgs {
         } else {
             query.print(&store, &self.paths, &mut out)
         };
-        let Some(tree) = tree_name(&store).filter(|_| self.paths.is_empty()) else {
+        let has_only_root = self.paths.iter().all(|path| path_components(path).is_empty());
+        let Some(tree) = tree_name(&store).filter(|_| has_only_root) else {
             return Ok(failure_if(!outcome?));
         };
         let hint = Note::hint(format!(

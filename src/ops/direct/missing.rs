@@ -1,10 +1,11 @@
 //! The advice on a path that does not exist, or cannot be created.
 
 use std::ffi::{OsStr, OsString};
+use std::ops::ControlFlow;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use super::operand::shown_paths;
-use super::path::{PathEntry, lookup_child, resolve_etcd_key, root};
+use super::path::{PathEntry, for_each_child, lookup_child, resolve_etcd_key, root};
 use super::spelling::{self, Reading, Spellings, from_first_name, lookup_printed};
 use super::vfs_failure;
 use crate::fs::overlay::Ino;
@@ -72,6 +73,22 @@ fn advice_on_new_time(store: &Store, path: &str) -> Option<String> {
     }
     let shown = bucket.path_of(&style.encode(&key, Parent::Other));
     Some(format!("use its encoded name: {}", shown.maybe_quote()))
+}
+
+/// Returns the hint for a `missing` name such as `2025-01-*`, if `bucket` starts with a time that the
+/// view does not show as a date.
+pub fn advice_on_dates(store: &Store, bucket: &PathEntry, missing: &[u8]) -> Option<Note> {
+    let vfs = store.vfs();
+    let lacks_option = !vfs.options().view.names.has_times() && vfs.program().is_none();
+    if !lacks_option || !missing.starts_with(b"2") || !missing.contains(&b'*') {
+        return None;
+    }
+    let mut is_time = false;
+    let _ = for_each_child(&vfs, bucket, &mut |first| {
+        is_time = vfs.key_of(first.attr.ino).is_some_and(|key| time_name::is_time(&key));
+        ControlFlow::Break(())
+    });
+    is_time.then(|| Note::hint("the keys may be times; to select them by date, add --names times"))
 }
 
 /// Returns `typed` with the missing `%`, if it leads to or through an existing time whose name lacks

@@ -4,9 +4,12 @@
 //! any date, and an ID from `--arg` differs from every stored one.
 
 use jaq_core::ops::Cmp;
-use jaq_json::Val;
+use jaq_json::{Num, Val};
 
 use super::error::{FilterError, type_of};
+use crate::value::binary_number::ByteOrder;
+use crate::value::codec::hex;
+use crate::value::time_name;
 
 /// The two sides of a comparison as the user has written them, as far as they are simple terms.
 #[derive(Default)]
@@ -15,16 +18,27 @@ pub struct Operands {
     pub right: Option<String>,
 }
 
+impl Operands {
+    /// Returns true if a side is `.`, as in `.. | select(. == true)`, which meets values of all types.
+    fn have_dot(&self) -> bool {
+        [&self.left, &self.right].iter().any(|side| side.as_deref() == Some("."))
+    }
+}
+
 /// Compares two values, unless only their types would decide.
 pub fn compare(op: Cmp, left: &Val, right: &Val, written: &Operands) -> Result<bool, FilterError> {
+    let either_way = |test: fn(&Val, &Val) -> bool| test(left, right) || test(right, left);
     let is_decided_by_types = match op {
-        Cmp::Eq | Cmp::Ne => spells(left, right) || spells(right, left),
-        Cmp::Lt | Cmp::Le | Cmp::Gt | Cmp::Ge => type_of(left) != type_of(right),
+        Cmp::Eq | Cmp::Ne => either_way(spells) || (!written.have_dot() && either_way(stands_for)),
+        Cmp::Lt | Cmp::Le | Cmp::Gt | Cmp::Ge => {
+            type_of(left) != type_of(right) || either_way(is_hex_beside_text)
+        }
     };
     if !is_decided_by_types {
         return Ok(op.run(left, right));
     }
-    let (left_type, right_type) = (type_of(left), type_of(right));
+    let describe = |value| if hex_bytes(value).is_some() { "bytes in hex" } else { type_of(value) };
+    let (left_type, right_type) = (describe(left), describe(right));
     let what =
         format!("cannot compare {left_type} with {right_type}: {left} {} {right}", op.as_str());
     Err(FilterError::new(what).with_hint(advice(op, left, right, written)))
@@ -39,6 +53,35 @@ fn spells(text: &Val, other: &Val) -> bool {
         }
         _ => false,
     }
+}
+
+/// Returns true if boltfs shows the value `meant` as `shown`, for lack of its type: protobuf's `true` as
+/// 1, and a binary ID or time in hex.
+fn stands_for(shown: &Val, meant: &Val) -> bool {
+    match (shown, meant) {
+        (Val::Num(number), Val::Bool(meant)) => *number == Num::Int((*meant).into()),
+        (Val::TStr(_), Val::Num(meant)) => hex_bytes(shown).is_some_and(|bytes| {
+            bytes.len() <= 8 && *meant == Num::from_integral(ByteOrder::BigEndian.read(&bytes))
+        }),
+        (Val::TStr(_), Val::TStr(meant)) => hex_bytes(shown)
+            .and_then(|key| time_name::date(&key))
+            .is_some_and(|date| **meant == date),
+        _ => false,
+    }
+}
+
+/// Returns true if `hex` is bytes in hex, and `text` is another kind of string. For example, every binary
+/// key sorts before `"2025-01-01"`.
+fn is_hex_beside_text(hex: &Val, text: &Val) -> bool {
+    matches!(text, Val::TStr(text) if !text.starts_with(b"0x")) && hex_bytes(hex).is_some()
+}
+
+/// Returns the bytes of a string such as `"0x0000002a"`, if there are at least four.
+fn hex_bytes(value: &Val) -> Option<Vec<u8>> {
+    let Val::TStr(text) = value else {
+        return None;
+    };
+    hex::decode(text.strip_prefix(b"0x")?).filter(|bytes| bytes.len() >= 4)
 }
 
 fn advice(op: Cmp, left: &Val, right: &Val, written: &Operands) -> String {
@@ -60,6 +103,15 @@ fn advice(op: Cmp, left: &Val, right: &Val, written: &Operands) -> String {
             op.as_str(),
             default.unwrap_or("0")
         );
+    }
+    if sides.iter().any(|(value, _)| hex_bytes(value).is_some()) {
+        return "with --int, the $key of an ID is a number, and with --names times, that of a time is \
+                a date; compare other bytes in hex"
+            .to_owned();
+    }
+    if matches!((left, right), (Val::Num(_), Val::Bool(_)) | (Val::Bool(_), Val::Num(_))) {
+        return "give both sides one type; protobuf has 1 for true, and leaves out false"
+            .to_owned();
     }
     let string = sides.iter().find(|(value, _)| matches!(value, Val::TStr(_)));
     match string.and_then(|(_, written)| *written) {

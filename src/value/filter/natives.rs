@@ -7,7 +7,7 @@ use jaq_core::native::{Fun, bome, v};
 use jaq_core::ops::{Cmp, Math};
 use jaq_core::{Bind, Ctx, Cv, Native, ValT as _};
 use jaq_json::read::{parse_single, parse_single_num};
-use jaq_json::{Error, Num, Val, ValR, ValX};
+use jaq_json::{Error, Num, Rc, Val, ValR, ValX};
 use jaq_std::ValT as _;
 
 use super::arithmetic::{calculate, is_inexact};
@@ -16,7 +16,7 @@ use super::context::{Context, Kind};
 use super::error::FilterError;
 use super::names::Name;
 use super::paths;
-use super::regex::{Parts, Search};
+use super::regex::Search;
 use super::write::{Style, write, write_text};
 use crate::value::json::is_json;
 
@@ -62,11 +62,15 @@ pub fn natives() -> Vec<Fun<Kind>> {
         ("_to_string", v(0), Native::new(|cv| bome(to_string(cv)))),
         ("_from_json", v(0), Native::new(|cv| bome(from_json(&cv.1)))),
         ("_to_number", v(0), Native::new(|cv| bome(to_number(cv.1)))),
-        ("_regex_test", v(2), Native::new(|cv| bome(search(cv, None)))),
-        // jaq builds `match`, `capture`, `sub` and the like on these three.
-        ("matches", v(2), Native::new(|cv| bome(search(cv, Some(Parts::Matches))))),
-        ("split_", v(2), Native::new(|cv| bome(search(cv, Some(Parts::Gaps))))),
-        ("split_matches", v(2), Native::new(|cv| bome(search(cv, Some(Parts::All))))),
+        ("_regex_test", v(2), Native::new(|cv| bome(search(cv, Search::test)))),
+        (
+            "_regex_replace",
+            vec![Bind::Fun(()), Bind::Var(()), Bind::Var(())].into(),
+            Native::new(|cv| box_once(replace(cv))),
+        ),
+        // jaq builds `match`, `capture`, `scan` and `splits` on these two.
+        ("matches", v(2), Native::new(|cv| bome(search(cv, Search::matches)))),
+        ("split_", v(2), Native::new(|cv| bome(search(cv, Search::split)))),
     ]
 }
 
@@ -182,9 +186,24 @@ fn to_number(value: Val) -> ValR {
     number.map(Val::Num).ok_or_else(|| Error::str(format_args!("{value} is not a number")))
 }
 
-/// Returns the `wanted` parts of the input, or else whether it has a match.
-fn search((mut context, input): Cv<'_, Kind>, wanted: Option<Parts>) -> ValR {
+fn pop_search(context: &mut Ctx<'_, Kind>) -> Result<Rc<Search>, Error> {
     let flags = context.pop_var();
-    let search = Search::compiled(context.pop_var(), flags)?;
-    wanted.map_or_else(|| search.test(&input), |wanted| search.split(&input, wanted))
+    Search::compiled(context.pop_var(), flags)
+}
+
+fn search((mut context, input): Cv<'_, Kind>, method: fn(&Search, &Val) -> ValR) -> ValR {
+    method(&*pop_search(&mut context)?, &input)
+}
+
+/// Runs `sub`. jq 1.6 and 1.7 disagree on a replacement with several results, so that is an error.
+fn replace<'a>((mut context, input): Cv<'a, Kind>) -> ValX<'a> {
+    let search = pop_search(&mut context)?;
+    let (replacement, context) = context.pop_fun();
+    search.replace(&input, |groups| {
+        let mut results = replacement.run((context.clone(), groups));
+        match (results.next(), results.next()) {
+            (Some(only), None) | (Some(only @ Err(_)), _) => only,
+            _ => Err(Error::str("the replacement of sub must have one result").into()),
+        }
+    })
 }

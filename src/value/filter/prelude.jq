@@ -73,12 +73,17 @@ def INDEX(s; f): reduce s as $x ({}; .[$x | f | tostring] = $x);
 def INDEX(f): INDEX(.[]; f);
 def test($regex; $flags): _regex_test($regex; $flags);
 def test($regex): test($regex; null);
+def sub($regex; f; $flags): _regex_replace(f; $regex; $flags);
+def sub($regex; f): _regex_replace(f; $regex; null);
+def gsub($regex; f; $flags): _regex_replace(f; $regex; "g" + $flags);
+def gsub($regex; f): _regex_replace(f; $regex; "g");
 
 # Formats.
 def _replace($old; $new): if _contains($old) then split($old) | join($new) end;
 def _row: if isarray then . else error("\(tojson) is not an array") end;
 def @text: tostring;
 def @json: tojson;
+def @base64d: tostring | . + "==="[:(4 - length % 4) % 4] | decode_base64;
 def @csv: _row | map(if isstring then "\"" + (tostring | _replace("\""; "\"\"")) + "\"" end) | join(",");
 def @tsv: _row
   | map(if isstring then tostring | _replace("\\"; "\\\\") | _replace("\t"; "\\t") | _replace("\n"; "\\n") | _replace("\r"; "\\r") end)

@@ -18,6 +18,7 @@ use super::rewrite::Rewrite;
 const PRELUDE: &str = include_str!("prelude.jq");
 /// The functions of jaq that write to a log, where a user would not see it.
 const LOGGING: [&str; 3] = ["debug", "stderr", "halt_error"];
+const ORDER_ADVICE: &str = "give the filter before the paths; the filter . gives the whole record";
 const PLACE_VARIABLES: [&str; 2] = ["$path", "$key"];
 
 /// A variable from the command line.
@@ -110,10 +111,9 @@ impl Program {
         let standard = jaq_core::defs().chain(jaq_std::defs()).chain(jaq_json::defs());
         let standard = standard.filter(|definition| !LOGGING.contains(&definition.name));
         let arena = Arena::default();
-        let modules =
-            Loader::new(standard.chain(prelude).chain([main]).map(|definition| definition))
-                .load(&arena, File { code: "_main", path: () })
-                .expect("the main filter is a call");
+        let modules = Loader::new(standard.chain(prelude).chain([main]))
+            .load(&arena, File { code: "_main", path: () })
+            .expect("the main filter is a call");
         // Of two functions with one name, jaq takes the first.
         let functions = natives()
             .into_iter()
@@ -124,7 +124,7 @@ impl Program {
         let compiler = Compiler::default().with_funs(functions).with_global_vars(variables);
         let filter = compiler.compile(modules).map_err(|errors| {
             let first = errors.iter().flat_map(|(_, errors)| errors).next();
-            undefined(first.map_or("a name", |(name, _)| name))
+            undefined(first.map_or("a name", |(name, _)| name), code)
         })?;
         Ok(Program { code, filter, facts, arguments: arguments.to_vec(), needs_place })
     }
@@ -137,6 +137,11 @@ impl Program {
     /// Returns true if the filter calls a function whose purpose is to remove members.
     pub(super) fn deletes(&self) -> bool {
         self.facts.mentions(&["del", "delpaths"])
+    }
+
+    /// Returns true if the filter or one of its variables spells out null.
+    pub(super) fn has_null(&self) -> bool {
+        self.facts.mentions(&["null"]) || self.arguments.iter().any(|it| it.json.contains("null"))
     }
 
     /// Calls `each` with the outputs for `input`, until that fails. `inputs` are the further records.
@@ -195,11 +200,12 @@ pub fn unknown_names(programs: &[&Program]) -> Vec<UnknownName> {
     unknown
 }
 
-fn undefined(name: &str) -> FilterError {
+fn undefined(name: &str, code: &str) -> FilterError {
     let hint = match name {
         "$path" | "$key" => "with -s and -n, only --where has this variable".to_owned(),
         "$ENV" => "write env".to_owned(),
         "input_filename" => "the path of the record is $path".to_owned(),
+        _ if !code.contains(['.', '$', '(', ' ']) => ORDER_ADVICE.to_owned(),
         _ => match name.strip_prefix('$') {
             Some(variable) => format!("pass it with --arg {variable} TEXT"),
             None => format!("a member is written .{name}, and a string \"{name}\""),
@@ -224,7 +230,20 @@ fn syntax_error(code: &str) -> FilterError {
     let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
     let line = code[line_start..].lines().next().unwrap_or_default();
     let marker = format!("{}^", " ".repeat(before[line_start..].chars().count()));
-    let error = FilterError::new(format!("expected {expected}"))
-        .with_hint("write a filter of jq, in single quotes, as in '.status == \"paid\"'");
+    let after = code.get(offset..).unwrap_or_default();
+    let hint = if code.starts_with('/') {
+        ORDER_ADVICE
+    } else if after.starts_with(['&', '|', '!']) {
+        "write and, or and `| not` for &&, || and !"
+    } else if after.starts_with('\'') {
+        "write a string in double quotes"
+    } else if (before.ends_with('.') || after.starts_with('.'))
+        && after.trim_start_matches('.').starts_with(|c: char| c.is_ascii_digit())
+    {
+        "write a member whose name is a number in quotes, as in .\"3\""
+    } else {
+        "write a filter of jq, in single quotes, as in '.status == \"paid\"'"
+    };
+    let error = FilterError::new(format!("expected {expected}")).with_hint(hint);
     FilterError { details: vec![line.to_owned(), marker], ..error }
 }

@@ -57,8 +57,18 @@ pub struct Record<'a> {
 pub struct Update {
     /// The new text or JSON.
     pub content: Vec<u8>,
-    /// A top-level member that the record loses, although the filter has no `del`.
-    pub lost_member: Option<String>,
+    /// The first member that the record loses against rule 3.
+    pub lost_member: Option<LostMember>,
+}
+
+/// A top-level member whose value is gone, although the filter does not say so.
+#[derive(Debug, Clone)]
+pub enum LostMember {
+    /// The member is missing, and the filter has no `del`.
+    Removed(String),
+    /// The member has become null, and the filter has no `null`. A second run of
+    /// `.new = .old | del(.old)` does that.
+    Nulled(String),
 }
 
 impl<'a> Record<'a> {
@@ -143,7 +153,8 @@ impl<'a> Record<'a> {
     ) -> Result<Option<Update>, FilterError> {
         const ASSIGN: &str = "assign to the part, as in .status = \"paid\" or .items[].n = 2";
         let old = &self.value;
-        let output = filter.run_once(old.clone(), place, ASSIGN);
+        let hint = "join assignments with |, as in .a = 1 | .items[].n = 2";
+        let output = filter.run_once(old.clone(), place, hint);
         let Some(new) =
             output.map_err(|error| self.explain(error, filter))?.filter(|new| new != old)
         else {
@@ -169,10 +180,7 @@ impl<'a> Record<'a> {
             }
         };
         let lost_member = match (old, &new) {
-            (Val::Obj(old), Val::Obj(new)) if !filter.deletes() => {
-                let lost = old.keys().find(|name| !new.contains_key(*name));
-                lost.and_then(Val::as_bytes).map(|name| String::from_utf8_lossy(name).into_owned())
-            }
+            (Val::Obj(old), Val::Obj(new)) => lost_member(old, new, filter),
             _ => None,
         };
         Ok(Some(Update { content, lost_member }))
@@ -205,6 +213,19 @@ impl<'a> Record<'a> {
         error.details.push(format!("the value is {kind}"));
         error
     }
+}
+
+fn lost_member(old: &Map, new: &Map, filter: &Program) -> Option<LostMember> {
+    old.iter().find_map(|(name, value)| {
+        let text = || String::from_utf8_lossy(name.as_bytes().unwrap_or_default()).into_owned();
+        match new.get(name) {
+            None if !filter.deletes() => Some(LostMember::Removed(text())),
+            Some(Val::Null) if *value != Val::Null && !filter.has_null() => {
+                Some(LostMember::Nulled(text()))
+            }
+            _ => None,
+        }
+    })
 }
 
 /// Builds the value of a filter from a binary value.

@@ -2,24 +2,15 @@
 //! pattern at each call.
 
 use std::cell::RefCell;
+use std::mem;
+use std::ops::Range;
 
-use jaq_json::{Error, Map, Rc, Val, ValR};
+use jaq_json::{Error, Map, Rc, Val, ValR, ValX};
 use jaq_std::ValT as _;
 use regex::{Captures, Regex, RegexBuilder};
 
 /// The number of compiled patterns that a thread keeps.
 const MAX_CACHED: usize = 64;
-
-/// The result that jaq's definitions of `match`, `sub` and `split` expect.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Parts {
-    /// The groups of each match.
-    Matches,
-    /// The text around the matches.
-    Gaps,
-    /// Both, in their order.
-    All,
-}
 
 /// A pattern with its flags.
 pub struct Search {
@@ -62,30 +53,48 @@ impl Search {
         Ok(self.regex.is_match(text_of(input)?).into())
     }
 
-    /// Returns the `wanted` parts of the string `input`.
-    pub fn split(&self, input: &Val, wanted: Parts) -> ValR {
+    fn matches_in<'t>(&self, text: &'t str) -> impl Iterator<Item = (Range<usize>, Captures<'t>)> {
+        let all = self.regex.captures_iter(text).take(if self.is_global { usize::MAX } else { 1 });
+        all.filter_map(|groups| Some((groups.get(0)?.range(), groups)))
+    }
+
+    /// Returns the parts of the string `input` around the matches.
+    pub fn split(&self, input: &Val) -> ValR {
+        let parts = self.regex.split(text_of(input)?);
+        Ok(parts.map(|part| input.as_sub_str(part.as_bytes())).collect())
+    }
+
+    /// Returns the groups of each match in the string `input`, as jaq's `match` and `scan` expect them.
+    pub fn matches(&self, input: &Val) -> ValR {
         let text = text_of(input)?;
-        let mut parts = Vec::new();
+        let (mut last_start, mut chars_before) = (0, 0);
+        let matches = self.matches_in(text).map(|(all, groups)| {
+            chars_before +=
+                text[mem::replace(&mut last_start, all.start)..all.start].chars().count();
+            self.describe(input, &groups, &text[all], chars_before)
+        });
+        Ok(matches.collect())
+    }
+
+    /// Replaces the matches in the string `input`. `replacement` gets an object of the named groups.
+    pub fn replace<'a>(&self, input: &Val, replacement: impl Fn(Val) -> ValX<'a>) -> ValX<'a> {
+        let text = text_of(input)?;
+        let mut replaced = String::with_capacity(text.len());
         let mut end = 0;
-        let mut chars_before = 0;
-        let limit = if self.is_global { usize::MAX } else { 1 };
-        for groups in self.regex.captures_iter(text).take(limit) {
-            let all = groups.get(0).map_or(end..end, |all| all.range());
-            let gap = &text[end..all.start];
-            chars_before += gap.chars().count();
-            if wanted != Parts::Matches {
-                parts.push(input.as_sub_str(gap.as_bytes()));
+        for (all, groups) in self.matches_in(text) {
+            let named =
+                self.regex.capture_names().zip(groups.iter()).filter_map(|(name, group)| {
+                    let group = group.map(|group| input.as_sub_str(group.as_str().as_bytes()));
+                    Some((name?.to_owned().into(), group.unwrap_or_default()))
+                });
+            replaced.push_str(&text[mem::replace(&mut end, all.end)..all.start]);
+            match replacement(Val::obj(named.collect()))? {
+                Val::Null => {}
+                new => replaced.push_str(text_of(&new)?),
             }
-            if wanted != Parts::Gaps {
-                parts.push(self.describe(input, &groups, &text[all.clone()], chars_before));
-            }
-            end = all.end;
-            chars_before += text[all].chars().count();
         }
-        if wanted != Parts::Matches {
-            parts.push(input.as_sub_str(&text.as_bytes()[end..]));
-        }
-        Ok(parts.into_iter().collect())
+        replaced.push_str(&text[end..]);
+        Ok(Val::utf8_str(replaced))
     }
 
     /// Returns an object for each of the `groups` of the match `all`, which starts at character `offset`.

@@ -34,7 +34,8 @@ pub struct Rewrite {
     mentioned: Vec<&'static str>,
     /// The functions that the filter defines, and their parameters.
     defined: Vec<&'static str>,
-    assigns_in_condition: bool,
+    /// The first assignment whose result is tested for truth.
+    misplaced_assignment: Option<FilterError>,
 }
 
 impl Rewrite {
@@ -48,12 +49,11 @@ impl Rewrite {
             comparisons: vec![Operands::default()],
             mentioned: Vec::new(),
             defined: Vec::new(),
-            assigns_in_condition: false,
+            misplaced_assignment: None,
         };
         rewrite.term(filter, Role::Value);
-        if rewrite.assigns_in_condition {
-            let error = FilterError::new("a condition has =, which assigns");
-            return Err(error.with_hint("to compare, write =="));
+        if let Some(error) = rewrite.misplaced_assignment {
+            return Err(error);
         }
         let is_internal = |name: &&&str| name.starts_with('_') && !rewrite.defined.contains(name);
         if let Some(name) = rewrite.mentioned.iter().find(is_internal) {
@@ -230,11 +230,11 @@ impl Rewrite {
             BinaryOp::Pipe(None) | BinaryOp::Comma | BinaryOp::Alt => (role, role),
             BinaryOp::And | BinaryOp::Or => (Role::Condition, Role::Condition),
             BinaryOp::Math(_) | BinaryOp::Cmp(_) => (Role::Value, Role::Value),
-            BinaryOp::Assign | BinaryOp::Update | BinaryOp::UpdateMath(_) | BinaryOp::UpdateAlt => {
-                (Role::Target, Role::Value)
-            }
+            _ => (Role::Target, Role::Value),
         };
-        self.assigns_in_condition |= role == Role::Condition && matches!(op, BinaryOp::Assign);
+        if self.misplaced_assignment.is_none() {
+            self.misplaced_assignment = misplaced_assignment(&left, &op, role);
+        }
         self.term(&mut left, left_role);
         self.term(&mut right, right_role);
         match op {
@@ -250,6 +250,22 @@ impl Rewrite {
             op => Term::BinOp(left.into(), op, right.into()),
         }
     }
+}
+
+/// Applies rule 4 to the operator `op`, which has this `role` and this `left` side.
+fn misplaced_assignment(left: &Term, op: &BinaryOp<&str>, role: Role) -> Option<FilterError> {
+    use BinaryOp::{Alt, Assign, Update, UpdateAlt, UpdateMath};
+    let (what, hint) = match (left, op) {
+        (_, Assign) if role == Role::Condition => {
+            ("a condition has =, which assigns", "to compare, write ==")
+        }
+        (Term::BinOp(_, Assign | Update | UpdateMath(_) | UpdateAlt, _), Alt) => (
+            "// applies to the whole assignment before it, so its default is never used",
+            "add parentheses, as in .a = (.b // 0)",
+        ),
+        _ => return None,
+    };
+    Some(FilterError::new(what).with_hint(hint))
 }
 
 /// Returns the functions for an operator, and for its assignment such as `+=`.

@@ -208,3 +208,12 @@ fn the_advised_recovery_has_the_names_of_the_killed_mount() {
         assert_eq!(case.value("b", "k"), None);
     }
 }
+
+#[test]
+fn a_date_without_the_option_gets_a_hint_and_a_refused_date_no_force() {
+    events().sh_ok(
+        "not boltfs ls db s --from 2025-01-31 2>said; grep -F -e '--names times' said
+         not boltfs ls db 's/2025-01*' 2>said; grep -F -e '--names times' said
+         not boltfs ls --names times db s ms --to 2024 2>said; not grep -e --force said",
+    );
+}

@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::ops::Range;
 
-use super::{FORCE_ADVICE, ListBound, PathPosition, SelectedEntries, flag};
+use super::{ListBound, PathPosition, SelectedEntries, flag};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Note;
 use crate::host::text::quote::Quotable;
@@ -125,6 +125,16 @@ impl SelectedEntries<'_> {
             _ => return Ok(()),
         };
         let what = format!("{} {} {problem}", flag(end), typed.maybe_quote());
-        Err(Failure::new(what, next).with(Note::hint(FORCE_ADVICE)))
+        // With `--force`, these bytes would select all times or none, so that option is not advised.
+        Err(Failure::new(what, next))
+    }
+
+    /// Returns the hint for a refused bound `name` that would be a date among the times of `sample`.
+    pub(super) fn advice_on_option(&self, name: &[u8], sample: &[Vec<u8>]) -> Option<Note> {
+        let would_help = !self.style.has_times()
+            && self.store.vfs().program().is_none()
+            && Period::parse(name).is_some()
+            && sample.iter().any(|key| time_name::is_time(key));
+        would_help.then(|| Note::hint("to give bounds as dates, add --names times"))
     }
 }

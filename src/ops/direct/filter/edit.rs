@@ -21,7 +21,9 @@ use crate::ops::direct::steps::store_value;
 use crate::ops::direct::vfs_failure;
 use crate::ops::direct::walk::FoundKey;
 use crate::store::Store;
-use crate::value::filter::{FilterError, Place, Program, Record, member_path, unknown_names};
+use crate::value::filter::{
+    FilterError, LostMember, Place, Program, Record, member_path, unknown_names,
+};
 use crate::value::name::MAX_NAME;
 
 /// The edit of a selected record.
@@ -36,7 +38,7 @@ pub enum Action<'a> {
 /// The effect of an [`Action`] on one record.
 #[derive(Clone)]
 enum Change {
-    Store { content: Arc<Content>, is_encoded: bool, lost_member: Option<String> },
+    Store { content: Arc<Content>, is_encoded: bool, lost_member: Option<LostMember> },
     Delete,
 }
 
@@ -120,14 +122,9 @@ fn stage_change(source: &Source<'_>, key: &FoundKey, change: Change) -> vfs::Res
     let Change::Store { content, is_encoded, lost_member } = change else {
         return vfs.unlink(dir, &file_name()?);
     };
-    if let Some(name) = lost_member {
-        let (path, member) = (key.path(), member_path(&name));
-        let warning = format!(
-            "{} loses its member {member}; to keep it, assign to the parts that change, as in \
-             .a.b = 3, and to remove it, write del({member})",
-            path.maybe_quote()
-        );
-        source.store.add_unsafe_at(rules::LOST_MEMBER, &path, line(&warning).into_owned());
+    if let Some(lost) = lost_member {
+        let path = key.path();
+        source.store.add_unsafe_at(rules::LOST_MEMBER, &path, describe_loss(&path, &lost));
     }
     let file = if dir.is_in_key_tree() {
         let name = file_name()?;
@@ -137,4 +134,21 @@ fn stage_change(source: &Source<'_>, key: &FoundKey, change: Change) -> vfs::Res
         vfs.put_key(dir, &source.place(key).bytes().ok_or(vfs::Error::NotFound)?, content)?
     };
     if is_encoded { vfs.mark_as_shown(file) } else { Ok(()) }
+}
+
+fn describe_loss(path: &str, lost: &LostMember) -> String {
+    let path = path.maybe_quote();
+    let text = match lost {
+        LostMember::Removed(name) => format!(
+            "{path} loses its member {0}; to keep it, assign to the parts that change, as in \
+             .a.b = 3, and to remove it, write del({0})",
+            member_path(name)
+        ),
+        LostMember::Nulled(name) => format!(
+            "{path} loses the value of {}, which becomes null; to skip the records that lack the \
+             source, add a condition such as --where 'has(\"old\")'",
+            member_path(name)
+        ),
+    };
+    line(&text).into_owned()
 }

@@ -51,6 +51,8 @@ fn the_listed_differences_exist() {
         (r#".name | index("n")"#, "5"),
         (r#""(!)" | @uri"#, r#""%28%21%29""#),
         ("[limit(0; 1)]", "[]"),
+        ("1 + 2 as $x | $x * 2", "6"),
+        ("1 / 100000", "0.00001"),
         (r#""2025-01-01T01:00:00.5+01:00" | fromdate"#, "1735689600.5"),
         (r#""a\n" | test("a$")"#, "false"),
         (
@@ -75,6 +77,7 @@ fn the_listed_differences_exist() {
         ".none[1:]",
         r#".none | ltrimstr("a")"#,
         ".n[9] = 1",
+        r#".mail | sub("e"; "a", "b")"#,
         "_member(99)",
         "inputs",
         r#"import "a" as a; ."#,

@@ -25,6 +25,70 @@ fn types_never_decide_a_comparison() {
 
 // Proves Q5.
 #[test]
+fn a_binary_key_and_a_protobuf_flag_are_not_compared_by_their_form() {
+    let case = with_values(&[
+        ("ids/0x0000000000000001", r#"{"id":1,"on":1,"off":false}"#),
+        ("ids/0x0000000000000002", r#"{"id":2,"on":1,"off":true}"#),
+        ("times/0x0000000067760225", "{}"),
+    ]);
+    for (bucket, condition, option) in [
+        ("ids", "$key != 1", "--int"),
+        ("ids", "$key != .id", "--int"),
+        ("ids", "$key | IN(1) | not", "--int"),
+        ("ids", "$key > 1", "--int"),
+        ("ids", ".on != true", "protobuf"),
+        ("times", r#"$key < "2020-01-01""#, "--names times"),
+        ("times", r#"$key != "2025-01-02T03:04:05Z""#, "--names times"),
+    ] {
+        let output = case.refuses(&["rm", "db", bucket, "--where", condition]);
+        assert!(output.stderr.contains(option), "{condition}: {output}");
+    }
+    case.sh_ok(
+        r#"[ $(boltfs query -n db '[inputs | .. | select(. == true)] | length' ids) = 1 ]
+           [ $(boltfs query db .id ids --where '$key > "0x0000000000000001"') = 2 ]
+           boltfs rm --names times db times --where '$key < "2020-01-01"'
+           boltfs rm --int db ids --where '$key != 1'
+           [ $(boltfs query -s db length) = 2 ]"#,
+    );
+}
+
+// Proves Q5.
+#[test]
+fn a_second_run_of_a_rename_keeps_the_moved_values() {
+    let case = with_values(&[("u/1", r#"{"nick":"a"}"#), ("u/2", r#"{"name":"b"}"#)]);
+    let rename = ".nick = .name | del(.name)";
+    assert!(case.refuses(&["update", "db", rename, "u"]).stderr.contains("u/1"));
+    case.sh_ok(&format!(
+        r#"boltfs update db '{rename}' u --where 'has("name")'
+           [ "$(boltfs query -r db .nick u | xargs)" = 'a b' ]
+           boltfs update db '.nick = null' u/1
+           boltfs update db '.nick = $none' --argjson none null u/2
+           not 2 boltfs update db '.nick = .nick // "x"' u
+           boltfs update db '.nick = (.nick // "x")' u"#
+    ));
+}
+
+#[test]
+fn an_invalid_filter_gets_a_hint_for_its_mistake() {
+    let case = blog();
+    for (filter, words) in [
+        ("users", "before the paths"),
+        ("users/bob", "before the paths"),
+        ("/registry/pods", "before the paths"),
+        (".a && .b", "write and"),
+        (".a || .b", "write and"),
+        (".a == 'x'", "double quotes"),
+        (".3", r#"."3""#),
+        (".a.3", r#"."3""#),
+        (".a == $b", "--arg b"),
+    ] {
+        let output = case.boltfs(&["query", "db", filter]);
+        assert!(output.code() == Some(2) && output.stderr.contains(words), "{filter}: {output}");
+    }
+}
+
+// Proves Q5.
+#[test]
 fn a_name_must_exist() {
     let case = blog();
     let output = case.refuses(&["rm", "db", "jobs", "--where", r#".status != "done""#]);

@@ -182,6 +182,8 @@ to_entries | map(.key) | join(" ")
 .mail | [scan("[aeiou]")], [scan("(e)(.)")]
 .mail | sub("example\\.org"; "example.com"), sub("x{9}"; "y"), gsub("[aeiou]"; ""), gsub("E"; "3"; "i")
 .mail | sub("(?<user>[^@]+)@"; "\(.user)+tag@")
+"ab b" | gsub("(?<x>a)?b"; .x), gsub("^a"; "ü")
+.mail | sub("e"; 1)
 .url | sub("^http:"; "https:")
 "  a  b " | gsub("\\s+"; " ")
 "a, b,c" | split(", *"; null), [splits(", *")]
@@ -190,6 +192,7 @@ to_entries | map(.key) | join(" ")
 [.tags] | @csv
 .meta | @csv
 .note | @html, @json, @text, @sh, @base64, (@base64 | @base64d)
+"YQ", "YWI", "YWJj", "YQ==" | @base64d
 .url | @uri
 @uri "q=\(.name)", @sh "echo \(.tags)", @json "v: \(.tags)"
 .at | fromdate, fromdateiso8601
