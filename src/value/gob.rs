@@ -10,9 +10,10 @@
 //! ```
 //!
 //! A message may end after a definition inside an interface. Every item takes at least one byte,
-//! and no count is trusted for an allocation, so time and memory are linear in the value's length.
+//! and no large count is trusted for an allocation, so time and memory are linear in the value's length.
 
 pub mod json;
+pub mod node;
 pub mod search;
 
 use std::collections::BTreeMap;
@@ -21,6 +22,9 @@ use super::decoded::out::MAX_INPUT;
 
 /// The deepest nesting. A map counts twice, because its JSON can have two levels.
 pub const MAX_NESTING: usize = 64;
+
+/// The number of fields for which memory is reserved before they are read.
+const MAX_RESERVED: usize = 16;
 
 /// The ID of a type. Each process numbers its types anew, so an ID is valid only in its value.
 pub type TypeId = i64;
@@ -189,6 +193,16 @@ fn are_distinct<K: Ord>(mut keys: Vec<K>) -> bool {
     keys.is_sorted_by(|a, b| a < b)
 }
 
+fn have_distinct_names(fields: &[StructField<'_>]) -> bool {
+    /// Up to this number, comparing all pairs is faster than sorting.
+    const MAX_COMPARED: usize = 16;
+    if fields.len() > MAX_COMPARED {
+        return are_distinct(fields.iter().map(|field| field.name).collect());
+    }
+    let is_new = |at: usize| fields[..at].iter().all(|earlier| earlier.name != fields[at].name);
+    (1..fields.len()).all(is_new)
+}
+
 /// The place of a type ID in the stream.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Position {
@@ -297,7 +311,9 @@ impl<'a> GobReader<'a> {
             match (kind, index) {
                 (_, 0) => name = reader.read_field()?.name,
                 (STRUCT_TYPE, 1) => {
-                    for _ in 0..reader.read_len()? {
+                    let count = reader.read_len()?;
+                    fields.reserve(count.min(MAX_RESERVED));
+                    for _ in 0..count {
                         fields.push(reader.read_field()?);
                     }
                 }
@@ -311,8 +327,7 @@ impl<'a> GobReader<'a> {
         match kind {
             ARRAY_TYPE => Some(Type::List { item, len: Some(len) }),
             SLICE_TYPE => Some(Type::List { item, len: None }),
-            STRUCT_TYPE => are_distinct(fields.iter().map(|field| field.name).collect())
-                .then_some(Type::Struct { name, fields }),
+            STRUCT_TYPE => have_distinct_names(&fields).then_some(Type::Struct { name, fields }),
             MAP_TYPE => Some(Type::Map { key, item }),
             GOB_ENCODER_TYPE..=TEXT_MARSHALER_TYPE => Some(Type::Opaque { name, marshaler: kind }),
             _ => None,
@@ -377,8 +392,8 @@ impl<'a> GobReader<'a> {
                 Item::Opaque(bytes)
             }
             Type::Struct { ref fields, .. } => {
-                self.count_fields(fields.len())?;
-                let mut stored = Vec::new();
+                let count = self.count_fields(fields.len())?;
+                let mut stored = Vec::with_capacity(count.min(MAX_RESERVED));
                 self.for_each_field(|reader, index| {
                     let id = reader.gob.fields(owner)?.get(index)?.id;
                     stored.push((index, reader.read_item(id, site(index), depth + 1)?));

@@ -140,6 +140,10 @@ pub fn match_items<'p, 'a>(old: &'p [Part<'a>], new: &[Node]) -> Vec<Option<&'p 
 
 /// Like [`match_items`], but returns indexes in `old`.
 pub fn match_nodes(old: &[Node], new: &[Node]) -> Vec<Option<usize>> {
+    // Most edits leave most lists alone.
+    if are_identical(old, new) {
+        return (0..old.len()).map(Some).collect();
+    }
     let mut by_digest: HashMap<u64, VecDeque<usize>> = HashMap::new();
     for (index, node) in old.iter().enumerate() {
         by_digest.entry(digest(node)).or_default().push_back(index);
@@ -172,6 +176,24 @@ pub fn match_nodes(old: &[Node], new: &[Node]) -> Vec<Option<usize>> {
         templates.push(index);
     }
     templates
+}
+
+/// Returns true if two lists differ only in their line numbers.
+fn are_identical(old: &[Node], new: &[Node]) -> bool {
+    old.len() == new.len() && old.iter().zip(new).all(|(old, new)| is_identical(old, new))
+}
+
+fn is_identical(old: &Node, new: &Node) -> bool {
+    match (&old.value, &new.value) {
+        (Value::List(old), Value::List(new)) => are_identical(old, new),
+        (Value::Map(old), Value::Map(new)) => {
+            let mut pairs = old.iter().zip(new);
+            old.len() == new.len()
+                && pairs
+                    .all(|(old, new)| old.name == new.name && is_identical(&old.node, &new.node))
+        }
+        (old, new) => old == new,
+    }
 }
 
 /// A member of an edited map.

@@ -4,11 +4,12 @@
 //! that stood inside interfaces. Go accepts that order, and no message has to be split.
 
 use std::cell::OnceCell;
-use std::collections::{HashMap, HashSet};
+
+use foldhash::{HashMap, HashMapExt, HashSet, HashSetExt};
 
 use super::align::{JsonType, hash, match_nodes};
 use super::encode::{Edited, Encoded, HEX, Result, TIME, TemplateRelation};
-use super::part::{is_same_json, parse_binary};
+use super::part::{MAX_PARTS, is_same_json, parse_binary};
 use super::time;
 use crate::value::gob::{
     self, BOOL, BYTES, COMPLEX, FLOAT, Gob, INT, INTERFACE, Item, STRING, Site, StructField, Type,
@@ -40,6 +41,13 @@ fn indented(compact: &str) -> Option<Vec<u8>> {
     (text.len() <= super::part::MAX_TEXT).then_some(text)
 }
 
+/// Renders a gob `value`, and parses the text. Returns `None` unless [`shown`] renders it.
+fn node_of_text(value: &[u8]) -> Option<Node> {
+    let (_, text) = gob::json::compact(value)?;
+    indented(&text)?;
+    json::read(&text).ok()
+}
+
 /// A stored gob value, and the JSON as which it is shown.
 pub struct GobTemplate<'a> {
     raw: &'a [u8],
@@ -50,9 +58,9 @@ pub struct GobTemplate<'a> {
 impl<'a> GobTemplate<'a> {
     /// Parses a value that [`shown`] renders.
     pub fn read(raw: &'a [u8]) -> Option<GobTemplate<'a>> {
-        let (gob, text) = gob::json::compact(raw)?;
-        indented(&text)?;
-        Some(GobTemplate { raw, gob, node: json::read(&text).ok()? })
+        let gob = Gob::parse_within(raw, MAX_PARTS)?;
+        let node = gob::node::of_short(&gob).or_else(|| node_of_text(raw))?;
+        Some(GobTemplate { raw, gob, node })
     }
 
     /// Encodes `node`. The stored bytes stay if the result would be shown as they are.
@@ -63,7 +71,7 @@ impl<'a> GobTemplate<'a> {
         }
         let doubt = OnceCell::new();
         let at = Edited::root(node, &doubt);
-        let encoder = Encoder::new(&self.gob, purpose);
+        let encoder = Encoder::new(self, purpose);
         let bytes = encoder.encode_stream(at, &self.node)?;
         let Some(result) = GobTemplate::read(&bytes) else {
             return Err(at.refuse(Reason::Gob(format!("the limits of a gob value are {LIMITS}"))));
@@ -287,47 +295,57 @@ fn needs_counterpart(id: TypeId) -> bool {
 /// The stored value, indexed for encoding.
 struct Encoder<'g> {
     gob: &'g Gob<'g>,
+    /// The length of the stored value, which most edits change little.
+    stored_len: usize,
     purpose: TemplateRelation,
-    /// The index and the type of each field, by its struct and its name.
-    fields: HashMap<(TypeId, &'g str), (usize, TypeId)>,
+    /// The index of each field, by its struct and its name. Only members out of order need it.
+    field_indexes: OnceCell<HashMap<(TypeId, &'g str), usize>>,
     concrete_types: HashMap<&'g str, TypeId>,
     /// The concrete types that each interface is known to take. `None` stands for all types: a
     /// basic type has no methods, so only the empty interface can hold it.
     implementations: HashSet<(Site, Option<&'g str>)>,
     opaque_values: HashSet<(TypeId, &'g [u8])>,
-    /// For each opaque type with a stored value: true if one of these is a time.
-    holds_times: HashMap<TypeId, bool>,
+    /// For each opaque type with a stored value: true if one of these is a time. Only a changed opaque
+    /// value needs it.
+    holds_times: OnceCell<HashMap<TypeId, bool>>,
 }
 
 impl<'g> Encoder<'g> {
-    fn new(gob: &'g Gob<'g>, purpose: TemplateRelation) -> Encoder<'g> {
-        let mut fields = HashMap::new();
-        for &owner in gob.types.keys() {
-            for (index, field) in gob.fields(owner).unwrap_or_default().iter().enumerate() {
-                fields.insert((owner, field.name), (index, field.id));
-            }
-        }
-        let mut holds_times = HashMap::new();
-        for &(id, bytes) in &gob.opaque_values {
-            *holds_times.entry(id).or_default() |= time::format_go(bytes).is_some();
-        }
+    fn new(template: &'g GobTemplate<'g>, purpose: TemplateRelation) -> Encoder<'g> {
+        let gob = &template.gob;
         let concrete = gob.concrete_types.iter();
         Encoder {
             gob,
+            stored_len: template.raw.len(),
             purpose,
-            fields,
+            field_indexes: OnceCell::new(),
             concrete_types: concrete.clone().map(|(_, stored)| (stored.name, stored.id)).collect(),
             implementations: concrete
                 .map(|(site, it)| (*site, basic_type(it.name).is_none().then_some(it.name)))
                 .collect(),
             opaque_values: gob.opaque_values.iter().copied().collect(),
-            holds_times,
+            holds_times: OnceCell::new(),
         }
+    }
+
+    /// Returns the index of the field `name` of the struct `owner`.
+    fn field_index(&self, owner: TypeId, name: &str) -> Option<usize> {
+        let indexes = self.field_indexes.get_or_init(|| {
+            let mut indexes = HashMap::new();
+            for &owner in self.gob.types.keys() {
+                for (index, field) in self.gob.fields(owner).unwrap_or_default().iter().enumerate()
+                {
+                    indexes.insert((owner, field.name), index);
+                }
+            }
+            indexes
+        });
+        indexes.get(&(owner, name)).copied()
     }
 
     /// Encodes a whole value. `shown` is the JSON of the stored one.
     fn encode_stream(&self, at: Edited<'_>, shown: &Node) -> Result<Vec<u8>> {
-        let mut out = Vec::new();
+        let mut out = Vec::with_capacity(self.stored_len);
         for definition in &self.gob.definitions {
             put_bytes(&mut out, definition);
         }
@@ -340,7 +358,7 @@ impl<'g> Encoder<'g> {
                 shown.items_at(&["$stream"]).get(index)
             };
             let stored = node.map(|node| Counterpart { item, node });
-            let mut message = Vec::new();
+            let mut message = Vec::with_capacity(self.stored_len / values.len());
             put_signed(&mut message, id);
             self.put_whole(&mut message, id, Site { owner: 0, index }, at, stored)?;
             put_bytes(&mut out, &message);
@@ -436,14 +454,18 @@ impl<'g> Encoder<'g> {
         at: Edited<'_>,
         stored: Option<Counterpart<'_>>,
     ) -> Result<()> {
-        let mut fields = Vec::new();
-        for member in at.node.members().ok_or_else(|| at.expected("an object"))? {
-            let Some(&(index, id)) = self.fields.get(&(owner, &*member.name)) else {
-                let known = self.gob.fields(owner).unwrap_or_default().iter();
-                return Err(unknown_field(at.path, member, known.map(|field| field.name)));
+        let members = at.node.members().ok_or_else(|| at.expected("an object"))?;
+        let known = self.gob.fields(owner).unwrap_or_default();
+        let mut fields = Vec::with_capacity(members.len());
+        for (position, member) in members.iter().enumerate() {
+            let is_in_place = known.get(position).is_some_and(|field| member.name == field.name);
+            let index =
+                if is_in_place { Some(position) } else { self.field_index(owner, &member.name) };
+            let Some(index) = index else {
+                return Err(unknown_field(at.path, member, known.iter().map(|field| field.name)));
             };
             if member.node.value != Value::Null {
-                fields.push((index, id, member));
+                fields.push((index, known[index].id, member));
             }
         }
         fields.sort_unstable_by_key(|&(index, ..)| index);
@@ -573,7 +595,14 @@ impl<'g> Encoder<'g> {
         if let Some(stored) = bytes(at).ok().filter(is_stored) {
             return Ok(stored);
         }
-        if self.holds_times.get(&id).copied().unwrap_or(type_name == "Time") {
+        let holds_times = self.holds_times.get_or_init(|| {
+            let mut holds_times = HashMap::new();
+            for &(id, bytes) in &self.gob.opaque_values {
+                *holds_times.entry(id).or_default() |= time::format_go(bytes).is_some();
+            }
+            holds_times
+        });
+        if holds_times.get(&id).copied().unwrap_or(type_name == "Time") {
             // The journals and exports of 0.5.0 have some times in hex.
             let in_hex = || hex_bytes(at).ok().filter(|bytes| time::format_go(bytes).is_some());
             return time.or_else(in_hex).ok_or_else(|| at.expected(TIME));

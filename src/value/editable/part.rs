@@ -1,8 +1,7 @@
 //! A binary value as a tree. Each part has its stored bytes, its encoding, and its form as JSON.
 
-use std::collections::HashMap;
-
 use compact_str::ToCompactString;
+use foldhash::HashMap;
 
 use super::time;
 use crate::value::codec::hex;
@@ -176,6 +175,10 @@ pub fn is_same_json(old: &Node, new: &Node) -> bool {
             old.len() == new.len() && old.iter().zip(new).all(|(old, new)| is_same_json(old, new))
         }
         (Value::Map(old), Value::Map(new)) if old.len() == new.len() => {
+            let mut pairs = old.iter().zip(new);
+            if pairs.clone().all(|(old, new)| old.name == new.name) {
+                return pairs.all(|(old, new)| is_same_json(&old.node, &new.node));
+            }
             let new: HashMap<_, _> = new.iter().map(|new| (&new.name, &new.node)).collect();
             old.iter().all(|old| new.get(&old.name).is_some_and(|new| is_same_json(&old.node, new)))
         }
@@ -199,7 +202,7 @@ pub fn integer(number: i128) -> Value {
     if number.unsigned_abs() > MAX_SAFE_INTEGER {
         Value::Text(number.to_compact_string())
     } else {
-        Value::Number(number.to_compact_string())
+        Value::Number((number as i64).to_compact_string())
     }
 }
 

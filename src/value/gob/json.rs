@@ -7,6 +7,8 @@
 use std::borrow::Cow;
 use std::fmt::Write;
 
+use compact_str::{CompactString, format_compact};
+
 use super::{
     BOOL, BYTES, COMPLEX, FLOAT, Gob, INT, Item, STRING, Type, TypeId, UINT, are_distinct,
 };
@@ -89,6 +91,15 @@ fn build_float<B: Builder>(out: &mut B, number: f64) -> Option<B::Value> {
     }
 }
 
+/// Returns a finite `number` in JSON syntax.
+pub(super) fn float_text(number: f64) -> CompactString {
+    let mut text = format_compact!("{number:?}");
+    if let Some(whole) = text.strip_suffix(".0") {
+        text.truncate(whole.len());
+    }
+    text
+}
+
 fn build_bytes<B: Builder>(out: &mut B, bytes: &[u8]) -> Option<B::Value> {
     match str::from_utf8(bytes) {
         Ok(text) if is_text(bytes) && !text.starts_with("0x") => out.scalar(Scalar::Text(text)),
@@ -116,13 +127,7 @@ impl Builder for Writer {
                 write!(self.out, "\"{number}\"").ok()
             }
             Scalar::Integer(number) => write!(self.out, "{number}").ok(),
-            Scalar::Float(number) => {
-                write!(self.out, "{number:?}").ok()?;
-                if let Some(whole) = self.out.strip_suffix(".0") {
-                    self.out.truncate(whole.len());
-                }
-                Some(())
-            }
+            Scalar::Float(number) => self.out.write_str(&float_text(number)).ok(),
             Scalar::Number(digits) => self.out.write_str(digits).ok(),
             Scalar::Text(text) => self.write_string(text),
         }

@@ -2,6 +2,8 @@
 
 use crate::value::codec::hex;
 use crate::value::decoded::decoded;
+use crate::value::gob;
+use crate::value::object::json;
 
 #[track_caller]
 fn assert_decodes_to(value: &str, expected: &str) {
@@ -16,7 +18,17 @@ fn assert_decodes_to(value: &str, expected: &str) {
             let mut other = value.clone();
             other[at] ^= change;
             decoded(&other);
+            assert_tree_equals_text(&other);
         }
+    }
+    assert_tree_equals_text(&value);
+}
+
+/// Asserts that the tree which an edit of `value` starts from is the JSON that a user sees.
+#[track_caller]
+fn assert_tree_equals_text(value: &[u8]) {
+    if let Some((gob, text)) = gob::json::compact(value) {
+        assert_eq!(gob::node::of_short(&gob), Some(json::read(&text).unwrap()), "{text}");
     }
 }
 
