@@ -1,8 +1,9 @@
 //! `boltfs diff DB1 DB2`: compares two databases.
 //!
-//! Each change is printed when it is found. Only the nested buckets of a bucket wait in memory,
+//! Each change is printed soon after it is found. Only the nested buckets of a bucket wait in memory,
 //! because the order of `ls -R` puts their content after all entries of that bucket.
 
+use std::mem;
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
 
@@ -50,6 +51,7 @@ pub fn print_differences(
         printer: Printer::new(view.form_in_buckets(), layout),
         layout,
         encrypted: EncryptedValues::default(),
+        unconfirmed: Unconfirmed::default(),
     };
 
     let objects = stores.map(|store| object_view(store, view, layout));
@@ -142,6 +144,12 @@ impl Walk<'_> {
 
     /// Prints the differences below `start`, until a write fails.
     fn print(&mut self, start: Bucket, output: &mut Output) -> vfs::Result<()> {
+        let walked = self.walk(start, output);
+        // The keys before an error are printed too.
+        output.print_unconfirmed(self.trees).and(walked)
+    }
+
+    fn walk(&mut self, start: Bucket, output: &mut Output) -> vfs::Result<()> {
         let trees = self.trees;
         let mut stack = vec![start];
         while let Some(bucket) = stack.pop()
@@ -220,6 +228,42 @@ struct Output {
     layout: Layout,
     /// The changed etcd keys that could not be decrypted.
     encrypted: EncryptedValues,
+    unconfirmed: Unconfirmed,
+}
+
+/// Keys whose values were read, but may have zeros if a file was truncated meanwhile. That test costs a
+/// system call, so it is made once for many keys.
+#[derive(Default)]
+struct Unconfirmed {
+    keys: Vec<(EntryPair, [Option<Vec<u8>>; 2])>,
+    /// The memory of `keys`, in bytes.
+    bytes: usize,
+    /// The number of losses of each file before the first of `keys` was read.
+    losses: [usize; 2],
+}
+
+impl Unconfirmed {
+    fn read(&mut self, trees: [&Vfs; 2], pair: EntryPair) -> vfs::Result<()> {
+        if self.keys.is_empty() {
+            self.losses = trees.map(|vfs| vfs.snapshot().map().losses());
+        }
+        let read =
+            |vfs: &Vfs, entry: &PathEntry| vfs.stored_value_unconfirmed(entry.attr.ino).map(Some);
+        let values = read_both(trees, &pair, read)?;
+        self.bytes += size_of_val(&pair) + values.iter().flatten().map(Vec::len).sum::<usize>();
+        self.keys.push((pair, values));
+        Ok(())
+    }
+
+    fn is_full(&self) -> bool {
+        const MAX_BYTES: usize = 16 << 10;
+        self.bytes >= MAX_BYTES
+    }
+
+    fn has_lost_bytes(&self, trees: [&Vfs; 2]) -> bool {
+        let has_lost = |side: usize| trees[side].snapshot().map().has_lost_since(self.losses[side]);
+        !self.keys.is_empty() && (has_lost(0) || has_lost(1))
+    }
 }
 
 impl Output {
@@ -239,12 +283,14 @@ impl Output {
         // A directory of etcd's keys is no bucket: only its keys are reported.
         let is_prefix = is_bucket && is_in_key_tree;
         if !is_bucket && !is_in_key_tree {
-            // Each read costs a system call, so these values are read only once.
-            let values = read_both(trees, &pair, read_stored)?;
-            if values[0] != values[1] {
-                self.print_difference(trees, &pair, values)?;
+            self.unconfirmed.read(trees, pair)?;
+            if self.unconfirmed.is_full() {
+                self.print_unconfirmed(trees)?;
             }
-        } else if !is_prefix && !is_same_entry(trees, pair.each_ref().map(Option::as_ref))? {
+            return Ok(self.flow());
+        }
+        if !is_prefix && !is_same_entry(trees, pair.each_ref().map(Option::as_ref))? {
+            self.print_unconfirmed(trees)?;
             let values = match self.layout {
                 _ if is_bucket => [None, None],
                 Layout::Unified | Layout::Stat | Layout::Fields { .. } => {
@@ -261,7 +307,25 @@ impl Output {
         if is_prefix || (is_bucket && pair[1].is_some()) {
             nested.push(Bucket { pair, partial_path: None });
         }
-        Ok(if self.printer.has_failed() { Break(()) } else { Continue(()) })
+        Ok(self.flow())
+    }
+
+    fn flow(&self) -> ControlFlow<()> {
+        if self.printer.has_failed() { Break(()) } else { Continue(()) }
+    }
+
+    /// Prints the keys that were read so far, if their values differ.
+    fn print_unconfirmed(&mut self, trees: [&Vfs; 2]) -> vfs::Result<()> {
+        let unconfirmed = mem::take(&mut self.unconfirmed);
+        if unconfirmed.has_lost_bytes(trees) {
+            return Err(vfs::Error::Lost);
+        }
+        for (pair, values) in unconfirmed.keys {
+            if values[0] != values[1] {
+                self.print_difference(trees, &pair, values)?;
+            }
+        }
+        Ok(())
     }
 
     fn count_if_encrypted(&mut self, trees: [&Vfs; 2], pair: &EntryPair) {
