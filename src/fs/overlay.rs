@@ -25,6 +25,7 @@ pub mod change_set;
 pub mod diff;
 pub mod form;
 pub mod ino;
+mod ino_map;
 pub mod key_tree;
 pub mod merged;
 pub mod naming;

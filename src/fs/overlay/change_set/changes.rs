@@ -10,6 +10,7 @@ use super::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
 use crate::bolt::page::BUCKET_FLAG;
 use crate::bolt::{BucketEdit, Changes, Edit, Edits, Element, Result, Source};
 use crate::fs::overlay::ino::Ino;
+use crate::fs::overlay::ino_map::InoSet;
 use crate::fs::overlay::merged::Merged;
 use crate::fs::overlay::staged::{Entry, NodeKind};
 use crate::fs::program::Program;
@@ -124,8 +125,8 @@ pub(in crate::fs::overlay) fn new_sequence(tree: Merged<'_>, ino: Ino) -> Result
 }
 
 /// Returns the directories that differ from the base at any depth.
-fn find_changed_dirs(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<foldhash::HashSet<Ino>> {
-    let mut changed_dirs = foldhash::HashSet::default();
+fn find_changed_dirs(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<InoSet> {
+    let mut changed_dirs = InoSet::default();
     let dirs_with_sequence =
         tree.staged.nodes().filter(|(_, node)| node.sequence().is_some()).map(|(ino, _)| ino);
     let mut dirs: Vec<_> = tree.staged.dirs().chain(dirs_with_sequence).collect();
@@ -172,7 +173,7 @@ fn differs_from_base(tree: Merged<'_>, dir: Ino, rules: StoreRules<'_>) -> Resul
 struct Walk<'a> {
     tree: Merged<'a>,
     rules: StoreRules<'a>,
-    changed_dirs: Rc<foldhash::HashSet<Ino>>,
+    changed_dirs: Rc<InoSet>,
 }
 
 impl<'a> Walk<'a> {

@@ -4,17 +4,20 @@
 //! the file, its path, its content and the last commit, which owns the cache.
 
 use std::borrow::Cow;
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
 use crate::fs::overlay::ino::Ino;
+use crate::fs::overlay::ino_map::InoMap;
 use crate::value::text::Stored;
 
 /// Cache capacity in bytes. Further values are encoded each time.
 const CAPACITY: usize = 64 << 20;
+/// For content that is in memory anyway, this many times its length do not count against the capacity.
+/// So a bulk edit of any size encodes an ordinary record once, in memory proportional to its own.
+const FREE_PER_CONTENT_BYTE: usize = 2;
 /// Overhead of one entry in bytes.
 const ENTRY_OVERHEAD: usize = 256;
 
@@ -24,7 +27,7 @@ pub(super) struct EncodedFiles(Mutex<Entries>);
 
 #[derive(Default)]
 struct Entries {
-    by_file: HashMap<Ino, Arc<Entry>>,
+    by_file: InoMap<Arc<Entry>>,
     bytes: usize,
 }
 
@@ -32,12 +35,8 @@ struct Entry {
     /// The hash of the file's place and content.
     inputs: [u8; 32],
     stored: Stored<'static>,
-}
-
-impl Entry {
-    fn size(&self) -> usize {
-        ENTRY_OVERHEAD + self.stored.bytes.len()
-    }
+    /// The bytes that count against the capacity.
+    cost: usize,
 }
 
 impl EncodedFiles {
@@ -60,18 +59,23 @@ impl EncodedFiles {
         if let Some(entry) = cached.filter(|entry| entry.inputs == inputs) {
             return entry.stored.clone();
         }
+        let free = match content {
+            Cow::Borrowed(in_memory) => FREE_PER_CONTENT_BYTE * in_memory.len(),
+            Cow::Owned(_) => 0,
+        };
         let stored = convert(content);
         if stored.binary.is_some() {
-            self.insert(ino, Entry { inputs, stored: stored.clone().into_owned() });
+            let cost = (ENTRY_OVERHEAD + stored.bytes.len()).saturating_sub(free);
+            self.insert(ino, Entry { inputs, stored: stored.clone().into_owned(), cost });
         }
         stored
     }
 
     fn insert(&self, ino: Ino, entry: Entry) {
         let entries = &mut *self.0.lock();
-        entries.bytes -= entries.by_file.remove(&ino).map_or(0, |old| old.size());
-        if entries.bytes + entry.size() <= CAPACITY {
-            entries.bytes += entry.size();
+        entries.bytes -= entries.by_file.remove(&ino).map_or(0, |old| old.cost);
+        if entries.bytes + entry.cost <= CAPACITY {
+            entries.bytes += entry.cost;
             entries.by_file.insert(ino, Arc::new(entry));
         }
     }
