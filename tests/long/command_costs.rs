@@ -30,6 +30,17 @@ fn measure(status: u8, args: &[&dyn AsRef<OsStr>]) -> Cost {
     Cost { allocations, peak_bytes }
 }
 
+/// Runs `work` on one core, where the number of batches in memory does not depend on the scheduler.
+fn on_one_core(work: impl FnOnce() -> Cost + Send) -> Cost {
+    let pinned = || {
+        let mut core = CpuSet::new();
+        core.set(sched_getcpu());
+        sched_setaffinity(None, &core).unwrap();
+        work()
+    };
+    std::thread::scope(|scope| scope.spawn(pinned).join().unwrap())
+}
+
 /// Makes a database whose bucket `b` has `count` entries, each a copy of `node`.
 fn case_with_entries(count: usize, node: &Node) -> Case {
     let nodes = (0..count).map(|n| (format!("key-{n:06}").into_bytes(), node.clone()));
@@ -56,17 +67,10 @@ fn rm_does_no_work_for_each_key_of_a_bucket() {
 
 #[test]
 fn cat_keeps_no_list_of_the_matching_keys() {
-    // On one core, the number of batches in memory does not depend on the scheduler.
-    let on_one_core = |case: &Case| {
-        let mut core = CpuSet::new();
-        core.set(sched_getcpu());
-        sched_setaffinity(None, &core).unwrap();
-        measure(0, &[&"cat", &case.db(), &"b/*"])
-    };
     // The smaller bucket fills several batches too.
     let [few, many] = [20 * FEW, 20 * FEW + MANY].map(|count| {
         let case = case_with_entries(count, &value(""));
-        std::thread::scope(|scope| scope.spawn(|| on_one_core(&case)).join().unwrap())
+        on_one_core(|| measure(0, &[&"cat", &case.db(), &"b/*"]))
     });
     assert!(many.peak_bytes < few.peak_bytes + MANY, "{few:?} {many:?}");
 }
@@ -77,6 +81,17 @@ fn cat_renders_ahead_in_bounded_memory() {
     let case = case_with_entries(4 * MANY, &value(""));
     let cost = measure(0, &[&"cat", &case.db(), &"b/*"]);
     assert!(cost.peak_bytes < 12 << 20, "{cost:?}");
+}
+
+#[test]
+fn load_needs_little_memory_for_each_changed_key() {
+    const MAX_BYTES_PER_KEY: usize = 170;
+    let case = case_with_entries(MANY, &value("old value"));
+    let line = |n| format!("{{\"path\":\"b/key-{n:06}\",\"text\":\"new value\"}}\n");
+    fs::write(case.join("lines"), String::from_iter((0..MANY).map(line))).unwrap();
+    let cost = on_one_core(|| measure(0, &[&"load", &case.db(), &case.join("lines")]));
+    case.sh_ok("test \"$(boltfs cat db b/key-100999)\" = 'new value'");
+    assert!(cost.peak_bytes < MANY * MAX_BYTES_PER_KEY, "{cost:?}");
 }
 
 #[test]

@@ -104,7 +104,7 @@ impl Vfs {
         if ino.is_root() {
             let attrs = staged
                 .node(ino)
-                .and_then(|node| node.attrs.as_deref().copied())
+                .and_then(|node| node.details().attrs.as_deref().copied())
                 .unwrap_or_else(|| self.initial_attrs(NodeKind::Directory));
             return Ok(Attr {
                 ino,
@@ -130,7 +130,7 @@ impl Vfs {
         let FoundNode { ino, kind, element } = *found;
         let node = if staged.is_empty() { None } else { staged.node(ino) };
         let attrs = node
-            .and_then(|node| node.attrs.as_deref().copied())
+            .and_then(|node| node.details().attrs.as_deref().copied())
             .unwrap_or_else(|| self.unedited_attrs(ino, kind));
         let content = node.and_then(|node| node.content.as_ref());
         let size = match (kind, content, element) {
@@ -211,7 +211,7 @@ impl Vfs {
         kind: NodeKind,
     ) -> &'a mut Attrs {
         let initial = self.initial_attrs(kind);
-        staged.node_mut(ino, kind).attrs.get_or_insert_with(|| Box::new(initial))
+        staged.node_mut(ino, kind).details_mut().attrs.get_or_insert_with(|| Box::new(initial))
     }
 
     /// Updates the ctime of `ino`, after an attribute or its name changed.

@@ -123,7 +123,8 @@ impl Vfs {
         if let Some((ino, kind)) = source.node {
             place_node(&mut edit, &target, ino, kind);
             if let Some(lease) = lease {
-                edit.node_mut(ino, kind).number = Some(Box::new(StagedNumber::Lease(lease)));
+                edit.node_mut(ino, kind).details_mut().number =
+                    Some(Box::new(StagedNumber::Lease(lease)));
             }
             self.touch_attrs(&mut edit, ino, kind);
         }
@@ -255,5 +256,5 @@ fn journal_ops<'k>(
 fn place_node(edit: &mut Applied<'_>, side: &Side, ino: Ino, kind: NodeKind) {
     let Location { dir, key } = &side.location;
     edit.set(*dir, key.clone(), ino, side.in_base);
-    edit.node_mut(ino, kind).place = Some(Box::new((*dir, key.clone())));
+    edit.node_mut(ino, kind).details_mut().place = Some((*dir, key.clone()));
 }
