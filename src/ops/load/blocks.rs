@@ -2,13 +2,14 @@
 
 use std::cell::Cell;
 use std::io::{self, BufRead, Read};
+use std::mem;
 use std::ops::ControlFlow::{self, Break, Continue};
 
 use memchr::{memchr_iter, memrchr};
 
 use crate::bolt::limits::MAX_VALUE;
 use crate::host::pipeline::{Batch, with_pipeline};
-use crate::value::dump::parse::{Line, LineError, parse, verify_start};
+use crate::value::dump::parse::{DumpContent, DumpEntry, Line, LineError, parse, verify_start};
 use crate::value::dump::shown::Listing;
 
 /// The number of bytes after which the start of a line is verified, before more of it is read.
@@ -42,13 +43,15 @@ pub(super) fn for_each_line<E>(
     mut each: impl FnMut(&[u8], Parsed) -> Result<(), E>,
 ) -> ControlFlow<Interruption<E>> {
     // The pipeline only lends its results, so a cell lets the consumer take them.
-    let parse_block = |block: &Vec<u8>, _: &mut Vec<u8>| {
-        Cell::new(Vec::from_iter(lines(block).map(|line| parse(line, listing))))
+    let parse_block = |block: &Vec<u8>, bytes: &mut Vec<u8>| {
+        let mut packed = Vec::with_capacity(line_count(block));
+        packed.extend(lines(block).map(|line| Packed::new(parse(line, listing), bytes)));
+        Cell::new(packed)
     };
-    let mut consume = |batch: &Batch<Vec<u8>, Cell<Vec<Parsed>>>| {
-        for (block, parsed, _) in batch.rendered() {
-            for (line, parsed) in lines(block).zip(parsed.take()) {
-                if let Err(e) = each(line, parsed) {
+    let mut consume = |batch: &Batch<Vec<u8>, Cell<Vec<Packed>>>| {
+        for (block, packed, mut bytes) in batch.rendered() {
+            for (line, packed) in lines(block).zip(packed.take()) {
+                if let Err(e) = each(line, packed.unpack(&mut bytes)) {
                     return Break(Interruption::Refused(e));
                 }
             }
@@ -60,7 +63,7 @@ pub(super) fn for_each_line<E>(
             let mut block = Vec::new();
             let read = read_block(&mut input, &mut block);
             let len = block.len();
-            let parsed_bytes = memchr_iter(b'\n', &block).count() * size_of::<Parsed>();
+            let parsed_bytes = line_count(&block) * size_of::<Packed>();
             pipeline.push(block, len + parsed_bytes, &mut consume)?;
             // A long line would otherwise stay in memory while the next one is read.
             let can_wait = (MIN_DELAYED_LEN..2 * MAX_BLOCK_LEN).contains(&len);
@@ -73,6 +76,62 @@ pub(super) fn for_each_line<E>(
             }
         }
     })
+}
+
+/// The meaning of a line on its way to another thread.
+///
+/// The keys and a short value travel in the buffer of their batch, each after its length. Freeing them
+/// one by one on the other thread would cost half as much as parsing the line.
+struct Packed {
+    /// An entry lacks its path and its value, unless `depth` is 0.
+    parsed: Parsed,
+    /// The number of keys in the buffer.
+    depth: usize,
+}
+
+impl Packed {
+    fn new(mut parsed: Parsed, bytes: &mut Vec<u8>) -> Packed {
+        let Ok(Line::Entry(DumpEntry { path, content })) = &mut parsed else {
+            return Packed { parsed, depth: 0 };
+        };
+        let value = match content {
+            DumpContent::Value(value) => Some(&mut value.bytes),
+            DumpContent::Bucket { .. } => None,
+        };
+        if path.is_empty() || value.as_ref().is_some_and(|value| value.len() > MAX_BLOCK_LEN) {
+            return Packed { parsed, depth: 0 };
+        }
+        let depth = path.len();
+        for part in mem::take(path).into_iter().chain(value.map(mem::take)) {
+            bytes.extend_from_slice(&part.len().to_ne_bytes());
+            bytes.extend_from_slice(&part);
+        }
+        Packed { parsed, depth }
+    }
+
+    /// Reverses [`new`](Self::new), and advances `bytes` past the parts of this line.
+    fn unpack(mut self, bytes: &mut &[u8]) -> Parsed {
+        let mut next_part = || {
+            let (len, rest) = bytes.split_first_chunk().expect("each part has its length");
+            let (part, rest) = rest.split_at(usize::from_ne_bytes(*len));
+            *bytes = rest;
+            part.to_vec()
+        };
+        if let Ok(Line::Entry(DumpEntry { path, content })) = &mut self.parsed
+            && self.depth > 0
+        {
+            *path = (0..self.depth).map(|_| next_part()).collect();
+            if let DumpContent::Value(value) = content {
+                value.bytes = next_part();
+            }
+        }
+        self.parsed
+    }
+}
+
+/// Returns the number of lines in `block`, or one more.
+fn line_count(block: &[u8]) -> usize {
+    memchr_iter(b'\n', block).count() + 1
 }
 
 /// Returns the lines of `block`, with their line ends.
