@@ -52,11 +52,12 @@ pub fn failure_of(subject: &str, error: FilterError) -> Failure {
 /// Returns the sentence for a name that no record had.
 pub fn describe_unknown(UnknownName { name, path, similar }: &UnknownName) -> String {
     let (member, path) = (member_path(name), path.maybe_quote());
-    let found = similar.as_deref().map(|similar| format!(" it has {};", member_path(similar)));
-    let found = found.unwrap_or_default();
+    let example = match similar {
+        Some(similar) => format!("{path} has {} instead", member_path(similar)),
+        None => format!("{path} is the first without it"),
+    };
     let text = format!(
-        "no record has the member {member}, such as {path};{found} if {member} may be missing \
-         everywhere, write {member}?"
+        "no record has the member {member} ({example}); if that is expected, write {member}?"
     );
     line(&text).into_owned()
 }
