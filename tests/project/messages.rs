@@ -6,8 +6,8 @@ use crate::sources::{File, files};
 
 /// The words of the subcommands of boltfs.
 const COMMANDS: &str = "apply|cat|check|commit|compact|diff|discard|du|dump|edit|etcd|export|get|\
-    grep|journal|load|log|ls|mv|put|redact|repair|restore|rm|salvage|sequence|shell|snapshot|stats|\
-    status|umount|undelete|undo|wipe";
+    grep|journal|load|log|ls|mv|put|query|redact|repair|restore|rm|salvage|sequence|shell|snapshot|stats|\
+    status|umount|undelete|undo|update|wipe";
 
 /// A command that is formatted by hand lacks the user's options, and no parser sees it.
 #[test]

@@ -21,10 +21,12 @@ const WITH_PATH: &[(&str, &str)] = &[
     ("mkdir", "db PATH"),
     ("mv", "db PATH /moved"),
     ("put", "db PATH /dev/null"),
+    ("query", "db . PATH"),
     ("rm", "-r db PATH"),
     ("sequence", "db PATH"),
     ("stats", "db PATH"),
     ("tree", "db PATH"),
+    ("update", "db . PATH"),
 ];
 
 /// The commands that take no such path. `redact` and the subcommands of `etcd` take etcd's keys as

@@ -19,6 +19,7 @@ const WRITERS: &[(&str, &str, &str)] = &[
     ("mount", "db", "$db -- sh -c 'rm $BOLTFS_MOUNT/b/k'"),
     ("edit", "db", "$db b/k"),
     ("put", "db", "$db b/new lines"),
+    ("update", "db", "$db ascii_upcase b"),
     ("mv", "db", "$db b/k b/l"),
     ("rm", "db", "$db b/k"),
     ("rm", "d", "$db /old/1"),
@@ -40,7 +41,7 @@ const WRITERS: &[(&str, &str, &str)] = &[
 
 /// The commands that take no database, or do not write to it.
 const OTHERS: &str = "buckets,cat,check,commit,create,diff,discard,du,dump,export,generate,get,\
-    grep,info,journal,key,keys,ls,name,redact,salvage,snapshot,stats,status,tree,umount,value,\
+    grep,info,journal,key,keys,ls,name,query,redact,salvage,snapshot,stats,status,tree,umount,value,\
     etcd decode,etcd du,etcd encode,etcd get,etcd log,etcd shell,etcd status";
 
 /// The application is a writable mount, which holds its database as bbolt does.

@@ -28,6 +28,8 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("ls", "boltfs ls -R --json $db | jq ."),
     ("cat", "boltfs cat --encryption-config $keys $db 'members/*'"),
     ("grep", "boltfs grep $db 10.0.0 members"),
+    ("query", "boltfs query $db . members"),
+    ("update", r#"printf 0 | boltfs put $db cluster/note; boltfs update $db '"1"' cluster/note; edited $db"#),
     ("diff", "cp $db $new; boltfs diff $db $new; mounted; boltfs diff $mnt || [ $? = 1 ]"),
     ("dump", "boltfs dump $db | jq .; boltfs dump --snapshot $db >$new"),
     ("load", r#"boltfs dump $db >$other

@@ -15,8 +15,12 @@ use crate::common::tier::scaled;
 use crate::common::{Options, Oracle, Tree};
 
 /// Each command that commits edits, and a script in which it edits `db` with the options `$with`.
-const COMMITTERS: [(&str, &str); 12] = [
+const COMMITTERS: [(&str, &str); 13] = [
     ("put", "printf v | boltfs put $with db notes/new"),
+    (
+        "update",
+        r#"boltfs update $with db 'if type == "object" then .x = 1 else . + "x" end' notes/old"#,
+    ),
     ("mv", "boltfs mv $with db notes/old notes/moved"),
     ("rm", "boltfs rm $with db notes/old"),
     ("mkdir", "boltfs mkdir $with db new"),
@@ -39,7 +43,7 @@ const REWRITERS: [(&str, &str); 3] = [
 
 /// The commands that write to no existing database.
 const READERS: &str = "buckets cat check create diff discard du dump export generate get grep \
-    info journal key keys ls name redact salvage snapshot stats status tree value";
+    info journal key keys ls name query redact salvage snapshot stats status tree value";
 
 #[test]
 fn each_command_has_a_row() {

@@ -87,7 +87,7 @@ pub struct Task {
 pub struct Generator(fn(&mut Rng, &Named) -> Task);
 
 /// The commands with `--exact`, in the order of their names.
-pub const COMMANDS: [(&str, Generator); 10] = [
+pub const COMMANDS: [(&str, Generator); 12] = [
     ("cat", Generator(cat)),
     ("dump", Generator(dump)),
     ("grep", Generator(grep)),
@@ -96,8 +96,10 @@ pub const COMMANDS: [(&str, Generator); 10] = [
     ("mkdir", Generator(mkdir)),
     ("mv", Generator(mv)),
     ("put", Generator(put)),
+    ("query", Generator(query)),
     ("rm", Generator(rm)),
     ("sequence", Generator(sequence)),
+    ("update", Generator(update)),
 ];
 
 /// Returns one of the names that stand for `key`.
@@ -277,6 +279,22 @@ fn put(rng: &mut Rng, named: &Named) -> Task {
     named.writing(rng, task, stored.map(Node::Value))
 }
 
+fn query(rng: &mut Rng, named: &Named) -> Task {
+    let is_key = matches!(named.node(), Some(Node::Value(_)));
+    let stdout = Some(if is_key { b"1\n".to_vec() } else { Vec::new() });
+    Task { stdout, ..named.task(rng, &["1"], named.node().is_some()) }
+}
+
+fn update(rng: &mut Rng, named: &Named) -> Task {
+    let mut task = named.task(rng, &["--strict", "objects | .a = 2"], named.node().is_some());
+    if let Some(Node::Value(value)) = task.content.as_mut().unwrap().nodes.get_mut(&named.key)
+        && value == b"{\"a\":1}"
+    {
+        *value = b"{\"a\":2}".to_vec();
+    }
+    task
+}
+
 fn rm(rng: &mut Rng, named: &Named) -> Task {
     let mut task = match rng.below(3) {
         0 => named.task(rng, &["--strict"], matches!(named.node(), Some(Node::Value(_)))),
@@ -379,7 +397,7 @@ fn run(command: &str, task: &Task, named: &Named, before: &Tree) -> (Observed, T
 fn other_keys_change_neither_the_bytes_nor_the_warnings_nor_the_exit_status() {
     commit_unsafe_edits();
     let (mut changes, mut warnings) = (0, 0);
-    seeded(0xe8ac_7000, 800, |seed, rng| {
+    seeded(0xe8ac_7000, 960, |seed, rng| {
         let (command, Generator(generate)) = COMMANDS[seed as usize % COMMANDS.len()];
         let named = Named::random(rng, !matches!(command, "dump" | "load"));
         let task = generate(rng, &named);

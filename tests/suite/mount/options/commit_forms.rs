@@ -111,6 +111,7 @@ const NO_OPTIONS: &str = "";
 /// these edits are unsafe.
 const FORCED: &[&str] = &[
     "boltfs rm $OPTIONS -r db meta",
+    "boltfs update $OPTIONS db '.[:1]' cluster/clusterVersion",
     "boltfs mv $OPTIONS db app/text members/1234",
     "boltfs mkdir $OPTIONS db members/1234",
     "boltfs sequence $OPTIONS db ids 1",
