@@ -63,7 +63,7 @@ fn integer(value: &Val) -> Option<i128> {
 
 /// Divides two integers. A quotient with a remainder is a float.
 ///
-/// That float stays between the two nearest integers, so that `floor` gives the exact one. A plain
+/// The float stays between the two nearest integers, so that `floor` gives the exact one. A plain
 /// division would round 1700000000999999999 nanoseconds up to the next second.
 fn quotient(dividend: i128, divisor: i128) -> Val {
     if dividend % divisor == 0 {

@@ -63,7 +63,8 @@ pub fn write(out: &mut Vec<u8>, value: &Val, style: Style) -> Result {
         Val::Bool(false) => out.extend_from_slice(b"false"),
         Val::Num(number) if style == Style::Stored && is_inexact(value) && is_finite(value) => {
             let what = format!("{number} was computed as a float, and may have lost digits");
-            let hint = "calculate with integers, as in (.n * 3 - .n * 3 % 2) / 2";
+            let hint =
+                "use only integers, and subtract the remainder first, as in (.n - .n % 2) / 2";
             return Err(FilterError::new(what).with_hint(hint));
         }
         Val::Num(number) => write_number(out, value, number)?,
