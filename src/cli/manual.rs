@@ -18,13 +18,13 @@ use super::version::VERSION;
 const OVERVIEW: &str = include_str!("manual/boltfs.md");
 const COMMAND_NOTES: &str = include_str!("manual/commands.md");
 const SEMANTICS: [&str; 7] = [
-    include_str!("../../docs/reference/semantics.md"),
+    include_str!("../../docs/reference/guarantees.md"),
     include_str!("../../docs/reference/keys.md"),
     include_str!("../../docs/reference/values.md"),
     include_str!("../../docs/reference/filters.md"),
     include_str!("../../docs/reference/mounts.md"),
     include_str!("../../docs/reference/copies.md"),
-    include_str!("../../docs/reference/semantics-etcd.md"),
+    include_str!("../../docs/etcd/reference.md"),
 ];
 
 /// The first section of the overview that follows the options and commands.

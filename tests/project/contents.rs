@@ -13,7 +13,7 @@ const PAGES: [&str; 6] = [
     "docs/reference/values.md",
     "docs/reference/mounts.md",
     "docs/reference/copies.md",
-    "docs/reference/semantics-etcd.md",
+    "docs/etcd/reference.md",
 ];
 
 /// Returns the line that the table of contents must have for `line`, if `line` is a heading.
@@ -43,7 +43,7 @@ fn the_table_of_contents_links_to_every_section_in_order() {
 #[test]
 fn every_link_leads_to_a_file_and_a_heading() {
     let link = Regex::new(r"\]\(([^):#]*)(#[^)]+)?\)").unwrap();
-    let top = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "CHANGELOG.md"];
+    let top = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "CHANGELOG.md", "UPGRADING.md"];
     let pages = sources::files(&["docs", "benches"], "md").into_iter().map(|file| file.path);
     let mut broken = Vec::new();
     for page in pages.chain(top.map(Into::into)) {

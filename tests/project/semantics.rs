@@ -11,12 +11,12 @@ use regex::Regex;
 use crate::sources::{self, root};
 
 const PAGES: [&str; 6] = [
-    "docs/reference/semantics.md",
+    "docs/reference/guarantees.md",
     "docs/reference/keys.md",
     "docs/reference/values.md",
     "docs/reference/mounts.md",
     "docs/reference/copies.md",
-    "docs/reference/semantics-etcd.md",
+    "docs/etcd/reference.md",
 ];
 
 fn read_page(page: &str) -> String {

@@ -52,11 +52,11 @@ fn key_names(etcd: &Etcd) -> Vec<String> {
     keys.map(|key| String::from_utf8(key).expect("a text key")).collect()
 }
 
-/// Returns the commands of the last transcript under a heading of docs/etcd-recovery.md or
-/// docs/etcd.md, for the data directory `directory`.
+/// Returns the commands of the last transcript under a heading of docs/etcd/runbooks.md or
+/// docs/etcd/repair.md, for the data directory `directory`.
 fn recipe(heading: &str, directory: &str) -> Vec<String> {
     let pages =
-        concat!(include_str!("../../docs/etcd-recovery.md"), include_str!("../../docs/etcd.md"));
+        concat!(include_str!("../../docs/etcd/runbooks.md"), include_str!("../../docs/etcd/repair.md"));
     let (_, rest) = pages.split_once(&format!("\n## {heading}\n")).expect("the section");
     let section = rest.split("\n## ").next().unwrap_or_default();
     let (_, transcript) = section.rsplit_once("```console\n").expect("a transcript");

@@ -1,4 +1,4 @@
-//! The clauses with which the first line of a repair says what is missing. docs/etcd.md has a row
+//! The clauses with which the first line of a repair says what is missing. docs/etcd/repair.md has a row
 //! for each.
 
 use crate::host::text::plural::{count, subject};
@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn the_manual_has_a_row_for_each_clause() {
-        let page = include_str!("../../../docs/etcd.md");
+        let page = include_str!("../../../docs/etcd/repair.md");
         let table = page.lines().skip_while(|line| !line.starts_with("| the first line says"));
         let cells = table.map_while(|row| row.split('|').nth(1));
         let phrases: Vec<_> = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect();

@@ -117,7 +117,7 @@ pub fn run_under_load(gateway: &Gateway, count: usize, then: impl FnOnce()) -> V
     })
 }
 
-/// Follows the procedure in docs/etcd.md.
+/// Follows the procedure in docs/etcd/repair.md.
 // Proves K19, K36.
 #[test]
 #[ignore = "slow: scripts/test --all"]

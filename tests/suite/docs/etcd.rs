@@ -1,9 +1,9 @@
-//! Runs the transcripts of docs/etcd.md.
+//! Runs the transcripts of docs/etcd/repair.md.
 
 use super::transcript::transcripts;
 
 transcripts! {
-    page: "docs/etcd.md",
+    page: "docs/etcd/repair.md",
     not_run: [],
     #[test]
     #[ignore = "slow: scripts/test --all"]

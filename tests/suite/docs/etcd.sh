@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154
-# The hidden steps of docs/etcd.md.
+# The hidden steps of docs/etcd/repair.md.
 
 # Both files define etcd_serves. This page uses the one of the runbooks.
 . "$repository/tests/suite/docs/judges.sh"

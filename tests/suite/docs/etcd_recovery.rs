@@ -1,11 +1,11 @@
-//! Runs the runbooks of docs/etcd-recovery.md. A real etcd starts from each result.
+//! Runs the runbooks of docs/etcd/runbooks.md. A real etcd starts from each result.
 //!
 //! tests/suite/datadir runs the same commands on live clusters, and adds the other members.
 
 use super::transcript::transcripts;
 
 transcripts! {
-    page: "docs/etcd-recovery.md",
+    page: "docs/etcd/runbooks.md",
     // These blocks need a cluster of Talos or kubeadm.
     not_run: ["# This erases all of /var", "talosctl -n IP bootstrap", "etcdctl --endpoints"],
     #[test]
@@ -54,7 +54,7 @@ transcripts! {
 
 #[test]
 fn the_repair_that_check_prints_is_the_next_command() {
-    let page = super::read_page("docs/etcd-recovery.md");
+    let page = super::read_page("docs/etcd/runbooks.md");
     let advice: Vec<_> = page.match_indices(": boltfs repair ").collect();
     assert_eq!(advice.len(), 5);
     for (start, _) in advice {

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154,SC2034
-# The data directories of etcd-recovery.md, etcd.md and troubleshooting.md, and the real etcd that
+# The data directories of the pages in docs/etcd/, and the real etcd that
 # judges them. Each situation is made from recorded files, so that the output is always the same.
 
 # A new cluster gets random IDs.
@@ -246,7 +246,7 @@ add_member() {
 
 # Adds member $1 again, after the `mv` commands of "Add the other members".
 rejoin_as_documented() {
-    sed -n '/^## Add the other members/,$s/^\$ mv /mv /p' "$repository/docs/etcd-recovery.md" |
+    sed -n '/^## Add the other members/,$s/^\$ mv /mv /p' "$repository/docs/etcd/runbooks.md" |
         (cd "machine$1" && bash -ex)
     add_member "$1"
 }

@@ -1,11 +1,11 @@
-//! Runs the transcripts and the tables of docs/kubernetes.md.
+//! Runs the transcripts and the tables of docs/etcd/kubernetes.md.
 
 use super::read_page;
 use super::transcript::transcripts;
 use crate::common::case::Case;
 
 transcripts! {
-    page: "docs/kubernetes.md",
+    page: "docs/etcd/kubernetes.md",
     // tests/suite/etcd_ops/apiserver/recipes.rs runs these with kubectl and kube-apiserver.
     not_run: ["boltfs etcd get s.db --revision N", "boltfs etcd shell db -- kubectl", "boltfs etcd get db --namespace shop | kubectl",
         // tests/suite/etcd_ops/apiserver/references.rs runs these with the controllers.
@@ -124,7 +124,7 @@ fn tasks(page: &str) -> Vec<(&str, &str)> {
 
 #[test]
 fn each_row_of_the_tables_works() {
-    let page = read_page("docs/kubernetes.md");
+    let page = read_page("docs/etcd/kubernetes.md");
     let tasks = tasks(&page);
     assert_eq!(tasks.len(), ROWS.len(), "{tasks:#?}");
     for ((task, command), row) in tasks.into_iter().zip(ROWS) {

@@ -1,4 +1,4 @@
-# The hidden steps of docs/kubernetes.md.
+# The hidden steps of docs/etcd/kubernetes.md.
 
 . "$repository/tests/suite/docs/judges.sh"
 

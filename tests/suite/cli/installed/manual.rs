@@ -144,12 +144,12 @@ fn the_man_page_has_its_sections_and_examples() {
 fn the_semantics_page_has_every_statement() {
     let text = &PAGES["boltfs-semantics.7"];
     let semantics = concat!(
-        include_str!("../../../../docs/reference/semantics.md"),
+        include_str!("../../../../docs/reference/guarantees.md"),
         include_str!("../../../../docs/reference/keys.md"),
         include_str!("../../../../docs/reference/values.md"),
         include_str!("../../../../docs/reference/mounts.md"),
         include_str!("../../../../docs/reference/copies.md"),
-        include_str!("../../../../docs/reference/semantics-etcd.md"),
+        include_str!("../../../../docs/etcd/reference.md"),
     );
     // The headings, and the statements in bold.
     let title = regex::Regex::new(r"(?m)^###? .+|\*\*[^*\[]+\*\*\s").unwrap();

@@ -130,16 +130,16 @@ fn the_last_of_several_edits_is_stored_whatever_was_listed_between_them() {
     assert_eq!(yaml(&live_values(&file)[CONFIG]), expected);
 }
 
-/// Returns the command of docs/kubernetes.md that removes an object's finalizers, for `key`.
+/// Returns the command of docs/etcd/kubernetes.md that removes an object's finalizers, for `key`.
 fn remove_finalizers_command(key: &str) -> String {
-    let page = include_str!("../../../../docs/kubernetes.md");
+    let page = include_str!("../../../../docs/etcd/kubernetes.md");
     let mut commands = page.lines().filter_map(|line| line.strip_prefix("$ "));
     let command = commands.find(|line| line.contains("finalizers:")).expect("the recipe");
     let (command, _) = command.split_once("mnt/.etcd/").expect("a key");
     format!("{command}.etcd{key}")
 }
 
-/// Follows docs/kubernetes.md.
+/// Follows docs/etcd/kubernetes.md.
 #[test]
 fn the_documented_recipes_remove_a_finalizer_and_undelete_an_object() {
     let dir = TempDir::new("etcd-mount-recipes");

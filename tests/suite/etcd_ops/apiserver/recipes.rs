@@ -1,11 +1,11 @@
-//! The kubectl and etcdctl recipes of docs/kubernetes.md, run as they are written.
+//! The kubectl and etcdctl recipes of docs/etcd/kubernetes.md, run as they are written.
 
 use super::server::{await_widgets, start_new};
 use super::{EVERY_KIND, all_objects};
 use crate::common::TempDir;
 use crate::common::case::Case;
 
-const PAGE: &str = include_str!("../../../../docs/kubernetes.md");
+const PAGE: &str = include_str!("../../../../docs/etcd/kubernetes.md");
 const APP: &str = "/registry/configmaps/shop/app";
 
 /// Returns the first inline code, or line of a code block, that begins with `start`.

@@ -297,7 +297,7 @@ struct Counts {
     curable: usize,
     /// etcd serves the right keys and values after the repair, whatever its exit status.
     same_values: usize,
-    /// The repair is exact as docs/etcd.md defines it: proved by the files, with exit status 0.
+    /// The repair is exact as docs/etcd/repair.md defines it: proved by the files, with exit status 0.
     exact: usize,
 }
 

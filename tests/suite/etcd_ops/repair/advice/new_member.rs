@@ -92,8 +92,8 @@ fn a_restored_state_of_one_member_leaves_adding_members_to_the_runbook() {
     assert!(report.contains("on each other member, stop etcd"), "{report}");
     assert!(!report.contains("etcdctl member"), "{report}");
     let (_, rest) = report.split_once("follow \"").expect(&report);
-    let (heading, _) = rest.split_once("\" in docs/etcd-recovery.md").expect(&report);
-    let runbook = include_str!("../../../../../docs/etcd-recovery.md");
+    let (heading, _) = rest.split_once("\" in docs/etcd/runbooks.md").expect(&report);
+    let runbook = include_str!("../../../../../docs/etcd/runbooks.md");
     assert!(runbook.contains(&format!("\n## {heading}\n")), "{heading}");
 }
 
