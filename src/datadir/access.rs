@@ -1,7 +1,6 @@
 //! The user that etcd runs as, and the files of a data directory that this user cannot open.
 //!
 //! A data directory does not record etcd's user, so the owner of the directory stands for it.
-//! <!-- K54 -->
 
 use std::fs::{self, File, Metadata, Permissions};
 use std::io;

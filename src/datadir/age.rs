@@ -22,7 +22,7 @@ use crate::etcd::wal::requested_writes::{NO_LEASE, request_of};
 /// Example: the WAL begins at entry 104, and has 25 puts. A backup at index 59 has 5 of their
 /// values, which the application puts at each start: it is older. A backup at index 7 has all 25:
 /// it is from after a restore. The answer is wrong for a later cluster that has overwritten and
-/// compacted most of the values, unless they were put under `mod = N`. <!-- K452 -->
+/// compacted most of the values, unless they were put under `mod = N`.
 pub fn precedes_wal(state: &Snapshot, wal: &Wal<'_>) -> bool {
     let cluster = Cluster::read(state);
     let (Some(applied), Some(first_run)) = (cluster.consistent_index, wal.runs().next()) else {

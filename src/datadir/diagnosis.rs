@@ -288,7 +288,7 @@ impl Diagnosis {
 /// is no such finding: every key is in its place.
 ///
 /// A page whose low element count hides keys needs the planner too, which keeps those
-/// keys. <!-- K701 -->
+/// keys.
 fn needs_planner(finding: &Finding, state: &Snapshot) -> bool {
     let claims_other_page = |pgid| RawFile::new(state.map()).claims_other_page(pgid);
     finding.kind.hides_pages()

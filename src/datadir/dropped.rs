@@ -7,7 +7,7 @@
 //!
 //! A repair names a dropped write and exits with 1, although the directory is sound. If the
 //! database had already applied the cut entries, a repair keeps them and all later writes. If
-//! boltfs cannot tell whether it had, the repair exits with 1. <!-- K402 -->
+//! boltfs cannot tell whether it had, the repair exits with 1.
 
 use std::collections::{HashMap, HashSet};
 

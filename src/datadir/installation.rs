@@ -35,7 +35,7 @@ impl Installation {
     }
 
     /// Examines the directory that contains the `member` of `directory`. A copy of k3s's directory
-    /// has another path, but still has the files `name` and `config`. <!-- K723 -->
+    /// has another path, but still has the files `name` and `config`.
     pub fn of(directory: &DataDir) -> Installation {
         let root = directory.member().parent().unwrap_or(directory.member());
         let has_files = root.join("name").is_file() && root.join("config").is_file();

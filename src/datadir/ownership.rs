@@ -70,7 +70,7 @@ pub fn ownership(backup: &Snapshot, databases: &[&Snapshot]) -> Ownership {
 ///
 /// A repair takes nothing from a backup that the records contradict, or whose writes the cluster
 /// has abandoned. Another member counts as a backup if its raft log ends before `wal`
-/// begins. <!-- K236 -->
+/// begins.
 pub fn relation(backup: &Snapshot, pages: &[&Map], wal: &Wal<'_>) -> Relation {
     let cluster = Cluster::read(backup);
     let applied = cluster.consistent_index.unwrap_or(0);

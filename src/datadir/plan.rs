@@ -278,7 +278,7 @@ pub enum Refusal {
     /// No member has a name, or the WAL does not show which of several is this one.
     ///
     /// The repair then needs `--name`, and also `--peer-url` if no file has the peer
-    /// URL. <!-- K321 -->
+    /// URL.
     NoMemberName,
     /// The keys of the v2 store would be lost.
     V2Keys,
@@ -300,7 +300,6 @@ impl Refusal {
     }
 
     /// Returns the flag of `boltfs repair` that overrides the refusal, if there is one.
-    /// <!-- K63 -->
     pub fn flag(&self) -> Option<&'static str> {
         match self {
             Refusal::NoMemberName => Some(NAME),

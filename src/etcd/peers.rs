@@ -40,7 +40,7 @@ impl Peers {
     ///
     /// If none has, and this member's WAL has lost no write, the directory counts as a cluster of
     /// one. The names that show a start come from the database, the WAL and the raft snapshot, even
-    /// with `--ignore-wal`. <!-- K454 -->
+    /// with `--ignore-wal`.
     pub fn may_any_have_started(&self) -> bool {
         self.others.iter().any(Member::may_have_started)
     }

@@ -1,7 +1,7 @@
 //! The rescue copy of a database file or a data directory: which files it has, and their lock.
 //!
 //! The copy of a data directory has the files of `member/snap` and the WAL, without `*.tmp`, and
-//! the files of k3s. Links to these files are followed. <!-- R703 -->
+//! the files of k3s. Links to these files are followed.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};

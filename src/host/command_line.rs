@@ -6,7 +6,7 @@
 //!
 //! A command with the user's own subcommand is a retry. It keeps the user's precautions: `--dry-run`,
 //! `--strict`, and a `--backup` that is not written yet. The next step after a success is no retry,
-//! and its caller says so. <!-- U700 -->
+//! and its caller says so.
 
 use std::ffi::{OsStr, OsString};
 use std::fmt;

@@ -190,7 +190,7 @@ pub fn strip(mut object: Node) -> Node {
 /// Returns the fields of `spec` that a client may choose, but has left to the cluster.
 ///
 /// A field counts as chosen if `managedFields` or the last applied configuration shows that a
-/// client has set it. <!-- K443 -->
+/// client has set it.
 fn assigned_fields(object: &Node) -> Vec<&'static str> {
     let groups: &[&[&'static str]] = match built_in_kind(object) {
         // A headless service must stay headless.

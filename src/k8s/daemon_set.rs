@@ -14,7 +14,7 @@ use crate::value::object::{Node, Value};
 ///
 /// A changed template raises the template generation and `metadata.generation`. For a corrupt
 /// DaemonSet, both continue from its last readable revision. A copy of a stored revision, an undo,
-/// an undelete and a write with `--raw` keep both numbers as they are. <!-- K441 -->
+/// an undelete and a write with `--raw` keep both numbers as they are.
 pub fn advance_generations(written: &mut Node, old: &Node) {
     let template = ["spec", "template"];
     let is_changed =

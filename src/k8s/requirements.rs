@@ -3,7 +3,6 @@
 //! This is not kube-apiserver's validation. The conditions cover the fields that only a running
 //! server can assign, and those without which a controller panics or never works. A value that its
 //! key has had before is exempt: the server that stored it had its own version, flags and limits.
-//! <!-- K37 -->
 
 use std::fmt;
 use std::net::IpAddr;

@@ -106,7 +106,7 @@ pub fn remove_addresses(service: &mut Node) {
 }
 
 /// Gives `service` the allocations of `old` that it omits, and removes those that its new type does
-/// not allow, as the server does in an update. <!-- K155 -->
+/// not allow, as the server does in an update.
 pub fn keep_allocations(service: &mut Node, old: &Node) {
     let has_lost = |needs: fn(&Node) -> bool| needs(old) && !needs(service);
     let is_balancer = |service: &Node| service_type(service) == "LoadBalancer";

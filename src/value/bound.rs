@@ -49,7 +49,7 @@ pub struct Mismatch<'a> {
 /// For example, the keys are the IDs 1 to 500 as 8-byte big-endian numbers, and the bound is the
 /// text `10`. Its bytes, `0x3130`, are above every ID, so the user probably means
 /// `0x000000000000000a`. This conclusion is wrong if the bucket also has a few text keys such as
-/// `10-old`, and the user means those. <!-- U120 -->
+/// `10-old`, and the user means those.
 pub fn mismatch<'a>(
     bound: &[u8],
     spelling: Spelling,

@@ -7,7 +7,7 @@
 //!
 //! The model never changes the stored bytes. It only shows that the application would misread them.
 //!
-//! Numeric input gets these verdicts: <!-- V332 -->
+//! Numeric input gets these verdicts:
 //!
 //! | numeric input becomes | its model is | verdict |
 //! | --- | --- | --- |

@@ -13,7 +13,7 @@ pub const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// Returns the paths in `list`, each of which ends in `separator`. Blank entries are skipped.
 ///
-/// CRLF, a byte order mark, repeated paths and an empty list are accepted. <!-- U66 -->
+/// CRLF, a byte order mark, repeated paths and an empty list are accepted.
 pub fn parse(list: &[u8], separator: u8) -> Result<Vec<String>> {
     // PowerShell redirects output as UTF-16.
     let converted = str::from_utf8(list).is_err().then(|| to_plain_utf8(list)).flatten();

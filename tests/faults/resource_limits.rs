@@ -323,7 +323,6 @@ fn a_snapshot_is_unchanged_on_a_full_disk_as_root() {
 
 /// Each intermediate commit unlinks a journal from which written content is still read. That must
 /// not keep a file descriptor open: the last journal and the unmount command both need one.
-// Proves T23.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn many_commits_with_few_open_files_lose_nothing_as_root() {

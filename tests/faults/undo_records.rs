@@ -87,7 +87,6 @@ fn the_draft_of_a_large_commit_becomes_a_record_only_with_the_commit() {
     before.assert_same(&case.content(), "after the undo");
 }
 
-// Proves U136.
 #[test]
 fn a_signal_cancels_a_commit_or_waits_for_its_record_and_report() {
     // The first sync precedes the meta page, the second follows it, and the third is the record's.

@@ -63,7 +63,6 @@ fn findings_are_iterated_by_reference_and_by_value() {
     assert!(expected.into_iter().eq(findings));
 }
 
-// Proves D360.
 #[test]
 fn leaked_pages_are_neither_overwritten_nor_listed() -> Result<()> {
     let (mut build, [leaked, free @ ..]) = with_unreachable_pages();
@@ -110,7 +109,6 @@ fn the_freelist_of_a_damaged_file_never_counts_as_a_proof() -> Result<()> {
 }
 
 /// The last transaction has added the bucket `b`, whose leaf did not reach the disk.
-// Proves D360.
 #[test]
 fn a_commit_that_would_destroy_a_rollback_needs_an_opt_in() -> Result<()> {
     let (mut build, _) = with_unreachable_pages();

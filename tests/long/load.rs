@@ -199,7 +199,6 @@ fn a_bucket_of_a_million_keys_listed_grepped_and_half_deleted() {
     assert!(stats.to_string().contains(&(keys / 2).to_string()), "{stats}");
 }
 
-// Proves T23.
 #[test]
 fn one_value_of_a_gibibyte() {
     let size = (scaled(1024) as u64) << 20;
@@ -304,7 +303,6 @@ fn an_idle_daemon_stops_busy_polling() {
 
 /// Many programs write a short header first. The data after it must still be read back from the
 /// journal.
-// Proves T23.
 #[test]
 fn a_file_with_a_short_first_piece_is_not_kept_in_memory() {
     const MIB: usize = 200;

@@ -224,7 +224,6 @@ fn nothing_readable_is_lost_by_edits_of_any_fixture() {
 }
 
 /// Committed content is immutable, so a truncation copies the part that remains, and no more.
-// Proves T23.
 #[test]
 fn truncation_needs_memory_only_for_the_rest() {
     let mut fs = Fs::new(&tree([("b", bucket([]))]));
@@ -259,7 +258,6 @@ fn truncation_needs_memory_only_for_the_rest() {
 }
 
 /// A staged snapshot shares the content, so the truncation must copy it.
-// Proves T23.
 #[test]
 fn truncation_of_shared_content_copies_only_the_rest() {
     let whole = vec![b'x'; 4 << 20];
@@ -274,7 +272,6 @@ fn truncation_of_shared_content_copies_only_the_rest() {
 }
 
 /// An edit that needs too much memory is refused, and changes neither the file nor the journal.
-// Proves T23.
 #[test]
 fn an_edit_without_memory_is_refused() {
     let small = value(b"{\"a\":1}");

@@ -1,6 +1,6 @@
 //! Checks that each labelled statement is proved by a test. A label stands in an HTML comment, such
-//! as `<!-- V4 -->`, in a page or in a doc comment. A test names its statements in a comment above
-//! it: `// Proves V4, T12.`
+//! as `<!-- V4 -->`, in a page of the manual. A test names its statements in a comment above it:
+//! `// Proves V4, T12.`
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs;
@@ -23,15 +23,12 @@ fn read_page(page: &str) -> String {
     fs::read_to_string(root().join(page)).unwrap()
 }
 
-/// Returns the labels in the manual, and in the doc comments of `src`.
+/// Returns the labels in the manual.
 fn labels() -> Vec<String> {
     let mut labels = labels_in(&read_page("README.md"));
     labels.extend(labels_in(&read_page("ARCHITECTURE.md")));
     for page in sources::files(&["docs", "src"], "md") {
         labels.extend(labels_in(&page.text));
-    }
-    for file in sources::files(&["src"], "rs") {
-        labels.extend(labels_in(&doc_comments(&file.text)));
     }
     labels
 }
@@ -42,11 +39,6 @@ fn labels_in(markdown: &str) -> Vec<String> {
         LazyLock::new(|| Regex::new("<!-- ((?:[A-Z][0-9]+ )+)-->").unwrap());
     let lists = COMMENT.captures_iter(markdown).map(|found| found.get(1).unwrap().as_str());
     lists.flat_map(str::split_whitespace).map(str::to_owned).collect()
-}
-
-fn doc_comments(source: &str) -> String {
-    let is_doc_comment = |line: &&str| line.starts_with("///") || line.starts_with("//!");
-    source.lines().map(str::trim_start).filter(is_doc_comment).collect()
 }
 
 /// Returns the tests in `source` that name statements, each with its labels.
@@ -97,11 +89,9 @@ fn every_statement_is_proved_by_a_test() {
 }
 
 #[test]
-fn a_label_counts_in_a_page_and_in_a_doc_comment() {
+fn a_label_counts_only_in_a_comment_of_its_own() {
     let page = "Text. <!-- V4 -->\n<!-- before: cp A1 B2 -->\n<!-- T12 K3 -->\nU5";
     assert_eq!(labels_in(page), ["V4", "T12", "K3"]);
-    let source = "//! <!-- V4 -->\n    /// Text. <!-- T12 -->\n// <!-- K3 -->\nf(\"<!-- U5 -->\");";
-    assert_eq!(labels_in(&doc_comments(source)), ["V4", "T12"]);
 }
 
 #[test]

@@ -55,8 +55,10 @@ fn key_names(etcd: &Etcd) -> Vec<String> {
 /// Returns the commands of the last transcript under a heading of docs/etcd/runbooks.md or
 /// docs/etcd/repair.md, for the data directory `directory`.
 fn recipe(heading: &str, directory: &str) -> Vec<String> {
-    let pages =
-        concat!(include_str!("../../docs/etcd/runbooks.md"), include_str!("../../docs/etcd/repair.md"));
+    let pages = concat!(
+        include_str!("../../docs/etcd/runbooks.md"),
+        include_str!("../../docs/etcd/repair.md")
+    );
     let (_, rest) = pages.split_once(&format!("\n## {heading}\n")).expect("the section");
     let section = rest.split("\n## ").next().unwrap_or_default();
     let (_, transcript) = section.rsplit_once("```console\n").expect("a transcript");

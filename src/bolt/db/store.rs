@@ -107,7 +107,7 @@ impl LockedDb {
     /// that appear free may hold the data that the tree has lost.
     ///
     /// Leaked pages stay as they are. A file that the check calls sound is not examined for stale
-    /// pages. <!-- D360 -->
+    /// pages.
     ///
     /// # Errors
     /// The cure of the file is a rollback. Even a commit that only appends would destroy it, because

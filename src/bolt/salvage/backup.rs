@@ -88,7 +88,7 @@ impl<'a> Backup<'a> {
     ///
     /// The backup has the orders 1 to 300, and the sequence 300. So the application takes its IDs from
     /// the sequence. If the orders up to 400 are recovered, the sequence must be 400, or the next order
-    /// would overwrite one of them. With the sequence 7, the keys would be no IDs. <!-- R723 -->
+    /// would overwrite one of them. With the sequence 7, the keys would be no IDs.
     pub fn raise_sequence<'e>(
         self,
         twin: BucketId,

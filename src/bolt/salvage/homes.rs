@@ -214,7 +214,7 @@ impl<'a> Homes<'a> {
 
     /// Returns the home of page `pgid`.
     ///
-    /// An orphaned or stale page goes to its home even if the top level is lost. <!-- R722 -->
+    /// An orphaned or stale page goes to its home even if the top level is lost.
     pub fn of(&self, pgid: u64) -> Option<BucketId> {
         self.winners.get(&pgid).map(|winner| winner.bucket)
     }

@@ -5,7 +5,7 @@
 //! If the only damage is zeroed pages or a truncation, and the top-level buckets of both meta pages
 //! have largely the same names, every intact page stays in its bucket. A hole is then filled only
 //! from the state of the other meta page. The exceptions are a truncated file, an emptied bucket,
-//! and `--likely`. <!-- R183 -->
+//! and `--likely`.
 
 use std::collections::HashMap;
 

@@ -2,7 +2,7 @@
 //! bucket links. The root of each subtree has lost its parent.
 //!
 //! Only a proof reattaches a subtree. The others go to `lost+found`, unless a guess takes
-//! them. <!-- R4 -->
+//! them.
 
 use super::pages::Pages;
 use super::walk::Link;

@@ -40,7 +40,7 @@ impl<'a> Remains<'a> {
     /// Returns the remains of the page that `hole` links to, if there are any.
     ///
     /// A branch page keeps its intact children, and a leaf without overflow pages keeps its
-    /// undamaged elements. <!-- R725 -->
+    /// undamaged elements.
     pub fn of(survey: &Survey<'a>, hole: &Hole<'a>) -> Option<Remains<'a>> {
         let (pages, pgid) = (survey.pages, hole.link.pgid);
         let page = pages.page(pgid).ok()?;

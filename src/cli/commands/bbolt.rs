@@ -2,7 +2,7 @@
 //! it prints for text.
 //!
 //! `--format` and `--parse-format` work as in `bbolt`. A database that is named like one of these
-//! commands can be mounted by its path, such as `./keys`. <!-- U104 -->
+//! commands can be mounted by its path, such as `./keys`.
 
 mod format;
 

@@ -1,4 +1,4 @@
-//! `boltfs tree`: draws the buckets of a database on a terminal. <!-- U123 -->
+//! `boltfs tree`: draws the buckets of a database on a terminal.
 
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::ops::ControlFlow;

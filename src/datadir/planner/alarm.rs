@@ -3,7 +3,7 @@
 //! A NOSPACE alarm in the WAL or in an input of `--from` may have been cleared while etcd was
 //! stopped. If no database shows whether it was, a repair leaves out the puts after that restart,
 //! and exits with 1. `--keep-later` assumes that every NOSPACE alarm ended at the restart, and
-//! applies the puts. <!-- K506 -->
+//! applies the puts.
 
 use super::sources::survey;
 use crate::datadir::diagnosis::{DirectoryFiles, applied_of};

@@ -262,7 +262,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
     /// Passes over unreadable entries. Every key and every lease is unknown afterwards.
     ///
     /// The outcome of a later conditional update may then be a guess, which makes its key
-    /// doubtful. <!-- K288 -->
+    /// doubtful.
     fn skip_unreadable(&mut self, step: &WalStep<'a>) {
         let revisions = self.timeline.created_by(self.step);
         self.note_unseen(revisions);

@@ -166,7 +166,7 @@ pub fn read_section<'a>(
 /// missing.
 ///
 /// For example, a transaction at revision 10 has three records, and the second is damaged. The third
-/// one and revision 11 are skipped, and the next section starts at revision 12. <!-- K1004 -->
+/// one and revision 11 are skipped, and the next section starts at revision 12.
 fn end_at_damage(
     page: &Page<'_>,
     bad: usize,

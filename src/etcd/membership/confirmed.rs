@@ -9,7 +9,6 @@
 //! - A member is *confirmed* if those files have its whole history up to the state. Its learner flag
 //!   is then raft's, and a missing name shows that the member has never started.
 //! - Any other member may have started. It counts as a learner only if `meta/confState` agrees.
-//!   <!-- K720 -->
 //!
 //! The result is a guess that errs on the side of more voters, so it must never be stored.
 

@@ -366,7 +366,6 @@ impl<'a> Applier<'a> {
 
     /// Returns true if another member applies the writes of a request that this one refuses. Up to
     /// 3.6, a member on which no client waits drops the reads before it checks the request.
-    /// <!-- K503 -->
     fn is_applied_without_reads(&self, data: &[u8], request: &Request<'a>) -> bool {
         if self.minor.is_some_and(|minor| minor >= 7) {
             return false;

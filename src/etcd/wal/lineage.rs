@@ -5,7 +5,7 @@
 //! keys need not show that: under an alarm, etcd may have refused every put of the WAL.
 //!
 //! If such a database is copied to `member/snap/db`, a repair treats it as a backup, and adds the
-//! writes of the WAL. Only a later input can make that result exact. <!-- K459 -->
+//! writes of the WAL. Only a later input can make that result exact.
 
 use super::members::added_after;
 use crate::etcd::meta::Cluster;

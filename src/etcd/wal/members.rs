@@ -377,7 +377,7 @@ pub(in crate::etcd) fn removed_between(wal: &Wal<'_>, index: u64, last_index: u6
 
 /// Returns the members that `etcd --force-new-cluster` has removed, unless the new cluster has been
 /// used since. Until then the forced start is only an attempt, which may even have panicked, and
-/// those members may have the cluster's last writes. <!-- K403 -->
+/// those members may have the cluster's last writes.
 pub fn abandoned_members(wal: &Wal<'_>) -> Vec<Member> {
     let wal = wal.continuing(u64::MAX);
     let Some(IndexRange { first, last }) = wal.range() else {

@@ -6,7 +6,7 @@
 //!
 //! A missing revision may have been removed on purpose before the WAL began. It counts only if the
 //! WAL has the puts of earlier revisions. Unless the WAL begins with the cluster, these must be
-//! unconditional puts or conditional updates. <!-- K504 -->
+//! unconditional puts or conditional updates.
 
 mod applied_state;
 mod final_state;

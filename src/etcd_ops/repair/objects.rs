@@ -15,7 +15,7 @@ use crate::host::text::plural::count;
 
 /// Compares the states that a repair gives `without` and `with` its inputs. Returns the fault of the
 /// directory, if the live keys differ only in `undecodable` objects, which decode in the second
-/// state and have the same `mod_revision` there. <!-- K702 -->
+/// state and have the same `mod_revision` there.
 pub fn find_fault(
     undecodable: &BTreeSet<Vec<u8>>,
     without: &Snapshot,

@@ -90,7 +90,7 @@ impl<'a> Incidents<'a> {
     ///
     /// Such a key comes back only if the user names it, or names a directory that has had only
     /// routine deletions. A key also comes back if it was deleted with its namespace, or in one
-    /// request with a key of a listed incident. <!-- K317 -->
+    /// request with a key of a listed incident.
     pub fn is_routine(&self, position: usize) -> bool {
         let top = self.top(position);
         top.is_routine() && !top.is_collateral

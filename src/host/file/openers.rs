@@ -87,7 +87,6 @@ fn leads_through_fuse(link: &Path, path: &Path) -> bool {
 }
 
 /// Refuses a write to the locked `file`, at `path`, if an application uses it all the same.
-/// <!-- R181 -->
 pub fn refuse_writer(file: &File, path: &Path) -> Result<()> {
     let Some(pid) = find_writer(file, path) else {
         return Ok(());

@@ -1,5 +1,5 @@
 //! Defers a terminating signal from the moment at which a commit can no longer be cancelled, until
-//! the command has saved its undo record and printed its report. <!-- U136 -->
+//! the command has saved its undo record and printed its report.
 
 use std::sync::OnceLock;
 use std::thread;

@@ -35,7 +35,7 @@ pub struct Blocked(SigSet);
 /// any thread is started and before mounting; a signal stays pending until [`Blocked::wait_each`].
 ///
 /// A SIGHUP that is ignored, as under `nohup`, stays ignored. An ignored SIGINT or SIGQUIT is no
-/// wish of the user: `sh` ignores them in every background job. <!-- T132 -->
+/// wish of the user: `sh` ignores them in every background job.
 pub fn block() -> nix::Result<Blocked> {
     let mut set: SigSet = TERMINATING_SIGNALS.into_iter().collect();
     // Linux queues a blocked signal even if it is ignored.

@@ -15,7 +15,7 @@ const MERGE_KEY: &str = "<<";
 
 /// Parses a single YAML document.
 ///
-/// Typographic quotes are refused, and so is a merge that repeats an earlier key. <!-- K28 -->
+/// Typographic quotes are refused, and so is a merge that repeats an earlier key.
 pub fn read(text: &str) -> Result<Node, ValidationError> {
     let mut reader = YamlReader::new(text);
     loop {

@@ -49,7 +49,7 @@ fn reading_in_buckets<'a>(operand: &'a Operand<'_>) -> Option<&'a Reading> {
 
 /// Reports a slash that the path drops, as in `pages//about` if there is no key `/about`. The write
 /// is unsafe if all keys of the bucket start with a slash. It gets a warning if some keys do, or if
-/// the bucket is empty. <!-- U345 -->
+/// the bucket is empty.
 fn report_dropped_slash(operand: &Operand<'_>, reading: &Reading, slash: DroppedSlash) {
     let (before, after) = reading.path.as_bytes().split_at(slash.offset);
     // The name has a slash of its own.

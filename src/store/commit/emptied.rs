@@ -1,7 +1,7 @@
 //! The note on the buckets that a commit has emptied. A count of deleted keys looks the same whether
 //! a wrong bound has selected all of them or not.
 //!
-//! A bucket counts if it remains, is empty, and has lost at least two entries. <!-- U733 -->
+//! A bucket counts if it remains, is empty, and has lost at least two entries.
 
 use std::cmp::Reverse;
 

@@ -94,7 +94,7 @@ pub fn lock(path: &Path, again: Note) -> Result<File> {
 /// durable. Returns the loss, if there is one.
 ///
 /// The copy keeps the length, the mode and, if permitted, the owner. A database needs no valid meta
-/// page. <!-- R700 -->
+/// page.
 ///
 /// # Errors
 /// The file cannot be opened or gets shorter, or the copy cannot be written. Without `consent`, a

@@ -58,7 +58,7 @@ pub(super) fn search_other_roots(
 
 /// Runs the tests that read only the pages of `state`, with those that `program` makes possible.
 ///
-/// In etcd's bucket `key`, a leaf without any MVCC record counts as stale. <!-- D56 -->
+/// In etcd's bucket `key`, a leaf without any MVCC record counts as stale.
 pub(super) fn find_stale_pages(
     state: &Snapshot,
     program: Option<&dyn Program>,

@@ -5,7 +5,7 @@
 //! Only the files that were [watched](watch) count, and not temporary copies or outputs.
 //!
 //! A result that needs no lost byte keeps its exit status, but `check` exits with
-//! at least 1. <!-- D700 D702 -->
+//! at least 1.
 
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -104,7 +104,7 @@ fn split_trailer(snapshot: &Snapshot) -> Option<(&[u8], &[u8; LEN])> {
 
 /// Returns true if the root bucket is readable, and has neither `key` nor `members`.
 ///
-/// In such a file, only the last 32 bytes can be a hash. <!-- D705 -->
+/// In such a file, only the last 32 bytes can be a hash.
 fn lacks_etcd_buckets(snapshot: &Snapshot) -> bool {
     let lacks = |name: &[u8]| matches!(snapshot.root().get(name), Ok(None));
     lacks(b"key") && lacks(b"members")

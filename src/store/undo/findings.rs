@@ -131,7 +131,7 @@ impl<'a> Findings<'a> {
     }
 
     /// Returns the `result` of all steps without the changes that the findings veto, and without
-    /// those that depend on them. These are the conflicts of the returned plan. <!-- U902 -->
+    /// those that depend on them. These are the conflicts of the returned plan.
     pub fn check(mut self, result: UndoPlan) -> UndoPlan {
         if self.later_writes.is_empty() && self.unrestored.is_empty() {
             return result;

@@ -77,7 +77,7 @@ pub(super) struct UndoDecisions {
 }
 
 /// The treatment of a key that may have been moved, and was deleted at its new place. Two unrelated
-/// keys with one value look like a move, too. <!-- U340 -->
+/// keys with one value look like a move, too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeletedMoves {
     /// The old key is a conflict.
@@ -361,7 +361,7 @@ impl<'a> Merge<'a> {
 
     /// Decides whether the bucket `id` gets back the sequence `old`, which the commit has changed.
     ///
-    /// A sequence is lowered only if the bucket is still as the commit has left it. <!-- U505 -->
+    /// A sequence is lowered only if the bucket is still as the commit has left it.
     fn decide_sequence(&mut self, id: BucketId, old: u64) -> UndoDecision {
         let MergedBucket { counterpart, is_blocked, .. } = *self.bucket(id);
         let is_as_committed =

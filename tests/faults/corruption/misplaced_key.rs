@@ -7,7 +7,6 @@ fn case_with_stale_page() -> Case {
     Case::of_fixture("page-stale.db")
 }
 
-// Proves D24.
 #[test]
 fn a_misplaced_key_can_only_be_read() {
     for first in ["true", "ls mnt/bad > /dev/null"] {

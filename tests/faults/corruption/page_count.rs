@@ -56,7 +56,6 @@ fn branch_and_inline_offsets(snapshot: &Snapshot) -> (usize, usize) {
     (bad.root as usize * PAGE_SIZE, tiny.value_offset as usize + BUCKET_HEADER)
 }
 
-// Proves D13.
 #[test]
 fn a_page_that_hides_all_its_keys_is_kept() {
     let case = Case::with(|db| fs::write(db, fixture()).unwrap());
@@ -100,7 +99,6 @@ fn a_page_that_hides_all_its_keys_is_kept() {
     );
 }
 
-// Proves D13.
 #[test]
 fn a_page_that_hides_some_of_its_keys_is_kept() {
     let sound = sound_fixture();

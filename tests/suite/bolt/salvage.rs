@@ -216,7 +216,6 @@ fn filled_key_ranges_are_reported() {
 }
 
 /// A deleted key appears in `lost+found` until its page is reused or the file is compacted.
-// Proves R4.
 // Quick tier: needs bbolt.
 #[test]
 fn deleted_keys_are_recovered_from_free_pages() {

@@ -20,7 +20,6 @@ fn certificates(case: &Case) -> Vec<String> {
     keys.map(|key| String::from_utf8(key).unwrap()).collect()
 }
 
-// Proves U1580.
 #[test]
 fn a_repeated_removal_of_a_name_with_a_wildcard_deletes_no_other_key() {
     let case = with_certificates();
@@ -37,7 +36,6 @@ fn a_repeated_removal_of_a_name_with_a_wildcard_deletes_no_other_key() {
     assert!(certificates(&case).is_empty());
 }
 
-// Proves U1580.
 #[test]
 fn an_option_or_an_answer_lets_a_pattern_match() {
     for command in [
@@ -76,7 +74,6 @@ fn rm_f_fails_for_a_key_that_only_a_spelling_finds() {
     assert_eq!(case.content().count().1, 1);
 }
 
-// Proves V1580.
 #[test]
 fn a_plain_unmount_keeps_an_unsafe_edit_in_the_journal() {
     let case = Case::rich();
@@ -91,7 +88,6 @@ fn a_plain_unmount_keeps_an_unsafe_edit_in_the_journal() {
     assert!(case.value("b", "text.bak").is_some());
 }
 
-// Proves V1580.
 #[test]
 fn the_hint_of_a_refused_unmount_keeps_the_edits() {
     let case = Case::new();
@@ -104,7 +100,6 @@ fn the_hint_of_a_refused_unmount_keeps_the_edits() {
     assert_eq!(case.value("b", "k").as_deref(), Some(""));
 }
 
-// Proves V1640.
 #[test]
 fn the_cleanup_of_a_script_after_a_failed_unmount_is_not_committed() {
     for failure in [
@@ -124,7 +119,6 @@ fn the_cleanup_of_a_script_after_a_failed_unmount_is_not_committed() {
     }
 }
 
-// Proves V1640.
 #[test]
 fn the_cleanup_of_a_mount_of_etcd_keys_is_not_committed() {
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
@@ -136,7 +130,6 @@ fn the_cleanup_of_a_mount_of_etcd_keys_is_not_committed() {
     ));
 }
 
-// Proves V1641.
 #[test]
 fn a_mount_does_not_empty_a_database() {
     let case = Case::new();
@@ -156,7 +149,6 @@ fn a_mount_does_not_empty_a_database() {
     assert!(case.content().nodes.is_empty());
 }
 
-// Proves V1641.
 #[test]
 fn a_mount_does_not_delete_all_keys_of_etcd() {
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
@@ -172,7 +164,6 @@ fn a_mount_does_not_delete_all_keys_of_etcd() {
     ));
 }
 
-// Proves V1641.
 #[test]
 fn an_emptied_export_does_not_empty_the_database() {
     let case = Case::new();
@@ -191,7 +182,6 @@ fn an_emptied_export_does_not_empty_the_database() {
     ));
 }
 
-// Proves V1641.
 #[test]
 fn other_deletions_in_an_export_are_applied() {
     for (steps, buckets) in [
@@ -206,7 +196,6 @@ fn other_deletions_in_an_export_are_applied() {
     }
 }
 
-// Proves V1641.
 #[test]
 fn a_recovered_cleanup_does_not_delete_the_only_bucket() {
     let case = Case::new();
@@ -219,7 +208,6 @@ fn a_recovered_cleanup_does_not_delete_the_only_bucket() {
     before.assert_same(&case.content(), "after the recovery");
 }
 
-// Proves V1640, V1641.
 #[test]
 fn other_deletions_of_buckets_are_committed() {
     const FAILURE: &str = ": >mnt/b/k; not boltfs umount mnt";

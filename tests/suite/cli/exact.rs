@@ -78,7 +78,6 @@ fn a_partial_copy_has_the_key_of_any_spelling() {
     );
 }
 
-// Proves U352.
 #[test]
 fn bounds_compare_bytes() {
     let case = case_with(&[("b/10", TEXT), ("b/100", TEXT), ("b/9", TEXT)]);

@@ -15,7 +15,6 @@ fn run(lines: &str) -> Case {
     case
 }
 
-// Proves V332.
 #[test]
 fn two_numbers_are_no_model_for_bytes_from_a_backup() {
     let case = run(
@@ -46,7 +45,6 @@ fn other_values_make_no_number_little_endian_that_is_absurd_in_reverse() {
     assert_eq!(stored, 5000u64.to_be_bytes());
 }
 
-// Proves V1581.
 #[test]
 fn a_sequence_that_a_commit_has_given_refuses_no_later_id() {
     run("{ bucket pending 9; id pending 2; id pending 7; bucket done 0; } | boltfs load db
@@ -167,7 +165,6 @@ fn a_binary_id_that_ends_in_a_tilde_is_no_backup() {
     ));
 }
 
-// Proves V335, V500.
 #[test]
 fn a_hex_name_is_unsafe_beside_the_text_key_of_that_name() {
     let case = run("address=0x52908400098527886e0f7030069857d2e4169ee7

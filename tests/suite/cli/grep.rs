@@ -146,7 +146,6 @@ fn rm_deletes_the_listed_records_of_a_real_database() {
     assert_eq!(rest.code(), Some(1), "{rest}");
 }
 
-// Proves U344.
 #[test]
 fn compact_json_matches_although_it_is_shown_indented() {
     Case::new().sh_ok(
@@ -172,7 +171,6 @@ fn compact_json_matches_although_it_is_shown_indented() {
     );
 }
 
-// Proves U344.
 #[test]
 fn several_patterns_select_only_what_one_of_them_selects() {
     Case::new().sh_ok(
@@ -194,7 +192,6 @@ fn several_patterns_select_only_what_one_of_them_selects() {
     );
 }
 
-// Proves U344.
 #[test]
 fn a_group_at_any_token_of_compact_json_changes_no_match() {
     let case = Case::new();
@@ -234,7 +231,6 @@ fn a_group_at_any_token_of_compact_json_changes_no_match() {
     }
 }
 
-// Proves U344.
 #[test]
 fn every_document_of_a_value_matches_in_another_spacing() {
     Case::new().sh_ok(
@@ -247,7 +243,6 @@ fn every_document_of_a_value_matches_in_another_spacing() {
     );
 }
 
-// Proves U344.
 #[test]
 fn json_matches_in_the_spacing_of_python() {
     Case::new().sh_ok(
@@ -263,7 +258,6 @@ fn json_matches_in_the_spacing_of_python() {
     );
 }
 
-// Proves U344, U503.
 #[test]
 fn json_matches_without_its_escapes() {
     Case::new().sh_ok(

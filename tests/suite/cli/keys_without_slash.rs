@@ -44,7 +44,6 @@ fn cluster_with_keys() -> Case {
     case
 }
 
-// Proves U347.
 #[test]
 fn every_command_gives_the_path_of_the_keys() {
     let mut commands = listed_commands();
@@ -61,7 +60,6 @@ fn every_command_gives_the_path_of_the_keys() {
     case.sh_ok("cmp db before");
 }
 
-// Proves U347.
 #[test]
 fn rm_f_fails_only_if_it_would_delete_such_keys() {
     let case = cluster_with_keys();

@@ -85,7 +85,6 @@ fn the_names_of_every_style_are_accepted() {
     assert_all_accept("b", "mostly-text%00", &listed("-o names=hex"));
 }
 
-// Proves U64.
 #[test]
 fn no_command_takes_a_key_with_a_final_slash() {
     let case = Case::new();

@@ -158,7 +158,6 @@ fn day(number: u64) -> u64 {
     1_767_225_600 + (number - 1) * 86_400
 }
 
-// Proves U120.
 #[test]
 fn the_hint_for_a_bound_of_another_form_selects_the_intended_keys() {
     let go_time =
@@ -230,7 +229,6 @@ fn a_date_gets_no_encoded_name_among_keys_that_only_resemble_times() {
     }
 }
 
-// Proves U120.
 #[test]
 fn a_bound_that_fits_the_keys_is_accepted() {
     let id: KeyOf = |n| if n == 100 { b"meta".into() } else { n.to_be_bytes().into() };
@@ -257,7 +255,6 @@ fn a_bound_that_fits_the_keys_is_accepted() {
     assert_failed(&case_with_keys((1..=100).map(id)).sh("boltfs ls db b --to m"), 1, "is text");
 }
 
-// Proves U120.
 #[test]
 fn hex_without_its_prefix_is_refused_among_hashes() {
     for width in [16, 20, 32] {
@@ -338,7 +335,6 @@ fn a_bound_outside_the_listing_is_a_key_with_slashes() {
     assert_failed(&other, 1, "not a path of this listing");
 }
 
-// Proves U321.
 #[test]
 fn a_path_whose_name_is_in_another_listed_bucket_is_refused() {
     let case = Case::new();

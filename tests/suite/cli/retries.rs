@@ -89,7 +89,6 @@ const RETRIES: &[Retry] = &[
     },
 ];
 
-// Proves U700.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn each_retry_keeps_each_precaution() {
@@ -114,7 +113,6 @@ fn each_retry_keeps_each_precaution() {
     }
 }
 
-// Proves U700.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_step_after_a_success_is_no_retry() {

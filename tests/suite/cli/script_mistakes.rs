@@ -24,7 +24,6 @@ fn assert_needs_force(case: &Case, arguments: &str, count: usize) {
     assert_lists(case, &format!("{arguments} --force"), count);
 }
 
-// Proves U352, U504.
 #[test]
 fn an_exact_text_bound_does_not_select_every_binary_id() {
     let case = with_keys(
@@ -60,7 +59,6 @@ fn an_exact_text_bound_does_not_select_every_binary_id() {
     }
 }
 
-// Proves U346.
 #[test]
 fn an_upper_bound_without_its_last_name_is_refused() {
     let case = with_keys("{log,t/log,u/0x0000000000000007}/2026-01-0{1,2} users/{a,users%2Fal}");
@@ -81,7 +79,6 @@ fn an_upper_bound_without_its_last_name_is_refused() {
     assert_lists(&case, "'users/*' --to users/", 1);
 }
 
-// Proves U343, U501.
 #[test]
 fn a_range_without_the_zeros_of_its_keys_gets_a_warning() {
     let case = with_keys("padded/{0001..0120}");
@@ -92,7 +89,6 @@ fn a_range_without_the_zeros_of_its_keys_gets_a_warning() {
     assert_lists(&case, "padded --from 0010 --to 0020", 11);
 }
 
-// Proves U742.
 #[test]
 fn a_range_of_numbers_after_a_prefix_gets_one_warning() {
     let case = with_keys("h/H:{1..1200} day/2026-03-{01..28}");

@@ -92,7 +92,6 @@ fn a_pipeline_whose_source_gives_up_changes_nothing() {
     case.sh_ok("cmp db before");
 }
 
-// Proves U104.
 #[test]
 fn the_commands_of_bbolt_print_what_bbolt_prints() {
     let case = Case::rich();
@@ -114,7 +113,6 @@ fn the_commands_of_bbolt_print_what_bbolt_prints() {
     }
 }
 
-// Proves U104.
 #[test]
 fn a_database_that_is_named_like_a_command_is_opened_by_its_path() {
     Case::new().sh_ok(
@@ -160,7 +158,6 @@ fn both_hints_for_compact_without_an_output_keep_the_content() {
     }
 }
 
-// Proves U104.
 #[test]
 fn the_options_of_bbolt_work_as_in_bbolt() {
     let case = Case::new();
@@ -191,7 +188,6 @@ fn at_terminal(case: &Case, line: &str) -> String {
     case.sh_ok(&format!("NO_COLOR=1 script -qec '{line}' /dev/null")).text().replace('\r', "")
 }
 
-// Proves U123.
 #[test]
 fn a_terminal_gets_a_short_tree_with_counts() {
     commit_unsafe_edits();
@@ -209,7 +205,6 @@ fn a_terminal_gets_a_short_tree_with_counts() {
     assert!(keys.contains("── configmaps/"), "{keys}");
 }
 
-// Proves U123.
 #[test]
 fn a_terminal_gets_a_binary_value_decoded() {
     let case = Case::rich();

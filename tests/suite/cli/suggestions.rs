@@ -179,7 +179,6 @@ fn the_suggestion_for_a_missing_mount_point_mounts() {
     Case::new().sh(lines).expect_success();
 }
 
-// Proves U51.
 #[test]
 fn ls_h_prints_help_and_the_example_of_edit_works() {
     let lines = r#"boltfs ls -h | grep 'Usage: boltfs ls'

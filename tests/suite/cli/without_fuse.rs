@@ -86,7 +86,6 @@ fn a_failed_command_leaves_nothing_without_written_files_or_undo_records() {
     case.sh_ok("not grep -r hunter2 .");
 }
 
-// Proves V1641.
 #[test]
 fn a_command_does_not_empty_a_database() {
     let case = Case::new();

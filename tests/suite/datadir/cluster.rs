@@ -227,7 +227,7 @@ fn a_database_received_from_the_leader_is_the_database() {
 }
 
 /// An alarm is replicated state: a member without it would apply writes that the others refuse.
-// Proves K5, K407.
+// Proves K5.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_full_cluster_is_compacted_member_by_member_and_stays_one_cluster() {

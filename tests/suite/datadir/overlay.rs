@@ -45,7 +45,6 @@ const OTHERS: &str = "buckets,cat,check,commit,create,diff,discard,du,dump,expor
     etcd decode,etcd du,etcd encode,etcd get,etcd log,etcd shell,etcd status";
 
 /// The application is a writable mount, which holds its database as bbolt does.
-// Proves R181.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn every_writer_is_refused_without_force_as_root() {
@@ -74,7 +73,6 @@ fn every_writer_is_refused_without_force_as_root() {
 }
 
 /// The database is copied up from the image, so the overlay shows another inode number.
-// Proves R181.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn etcd_is_seen_and_awaited_after_a_copy_up_as_root() {
@@ -99,7 +97,6 @@ fn etcd_is_seen_and_awaited_after_a_copy_up_as_root() {
     assert_eq!(key_names(&dirs.start("upper/d")), ALL_KEYS[..4]);
 }
 
-// Proves R181.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn etcd_is_seen_below_a_union_in_fuse_as_root() {
@@ -132,7 +129,6 @@ fn the_deleted_database_of_a_running_etcd_is_rescued_as_root() {
     assert_eq!(key_names(&dirs.start("upper/d")), ALL_KEYS);
 }
 
-// Proves R181.
 #[test]
 fn a_reader_does_not_block_a_commit_and_a_later_writer_does_as_root() {
     needs_root!();
@@ -150,7 +146,6 @@ fn a_reader_does_not_block_a_commit_and_a_later_writer_does_as_root() {
     assert_contains(&output.expect_success().text(), "two");
 }
 
-// Proves R181.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_etcd_that_waits_for_the_lock_does_not_block() {

@@ -109,7 +109,6 @@ fn etcd_without_quorum() -> DataDirs {
     })
 }
 
-// Proves K219.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_edit_of_the_members_is_stored_or_refused() {

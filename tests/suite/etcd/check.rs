@@ -131,7 +131,6 @@ fn only_the_last_record_of_a_live_key_needs_its_lease() {
     check(&k136, &mut |finding| panic!("{finding:?}"));
 }
 
-// Proves K724.
 #[test]
 fn only_keys_that_kube_apiserver_reads_must_be_objects() {
     const OBJECT: &[u8] = b"k8s\0\n\x0b\n\x02v1\x12\x05Event\x12\x05\n\x03\n\x01a\x1a\0\"\0";

@@ -166,7 +166,6 @@ fn latest_revision(snapshot: &Snapshot) -> i64 {
     Index::latest(snapshot).unwrap().revision()
 }
 
-// Proves R10.
 #[test]
 fn salvage_restores_no_compacted_record() {
     let dir = TempDir::new("etcd-salvaged");
@@ -175,7 +174,6 @@ fn salvage_restores_no_compacted_record() {
     lose_each_branch(&file);
 }
 
-// Proves R10.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_chosen_root_without_meta_pages_restores_no_compacted_record() {
@@ -209,14 +207,12 @@ fn run_transaction(etcd: &Etcd, changes: &str) {
 
 /// The fixture is a snapshot that the next test saved from etcd 3.4.23. The count needs a fixed
 /// file: the stale pages that etcd leaves differ from run to run, even under the same load.
-// Proves R10.
 #[test]
 fn likely_restores_no_record_that_other_pages_show_as_compacted() {
     let dir = TempDir::new("etcd-likely-fixed");
     assert_eq!(lose_each_branch(&unpack("compacted.snap.db", &dir)), 0);
 }
 
-// Proves R10.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn likely_restores_the_records_that_a_compaction_kept() {
@@ -268,7 +264,6 @@ fn likely_restores_the_records_that_a_compaction_kept() {
     assert!(certain < likely && likely >= needed_records(&sound).len());
 }
 
-// Proves R10.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn etcd_serves_a_salvaged_database() {
@@ -329,7 +324,6 @@ fn salvaged_keys(file: &Path, options: &[&str]) -> (Option<i32>, BTreeSet<String
     (output.code(), keys.lines().map(str::to_owned).collect())
 }
 
-// Proves R10.
 #[test]
 fn likely_restores_the_keys_of_a_truncated_file_without_a_root() {
     let dir = TempDir::new("salvaged-cut");
@@ -345,7 +339,7 @@ fn likely_restores_the_keys_of_a_truncated_file_without_a_root() {
     assert!(found >= 210 && extra <= 5, "{found} found, {extra} extra");
 }
 
-// Proves R10, K45.
+// Proves K45.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_stale_top_page_loses_no_key_of_a_file_or_a_data_directory() {
@@ -380,7 +374,6 @@ fn a_stale_top_page_loses_no_key_of_a_file_or_a_data_directory() {
     assert_eq!(salvaged_keys(&alone, &[]), (Some(1), all));
 }
 
-// Proves D56.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_advice_for_a_torn_copy_gives_etcd_every_key() {
@@ -426,7 +419,6 @@ fn the_advice_for_a_torn_copy_gives_etcd_every_key() {
     assert_eq!(restored.ask(&["get", "--prefix", "/"]), served);
 }
 
-// Proves D56.
 #[test]
 fn a_bad_first_record_is_damage_only_beside_the_buckets_of_etcd() {
     let with_buckets = |names: &[&str]| {

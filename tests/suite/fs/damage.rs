@@ -173,7 +173,6 @@ fn a_continued_listing_survives_a_shared_page() {
 
 /// The first leaf has three entries that no lookup reaches: a unique key, a duplicate of a
 /// correctly placed key, and a bucket.
-// Proves D24.
 #[test]
 fn misplaced_keys_cannot_be_edited() {
     let mut build = Build::new(512);
@@ -225,7 +224,6 @@ fn misplaced_keys_cannot_be_edited() {
 
 /// Without a listing, a misplaced key is known from a check. If the check comes late, the commit is
 /// refused.
-// Proves D24.
 #[test]
 fn a_misplaced_key_is_never_duplicated() {
     let (_directory, path) = Fixture::named("page-stale.db").copy();

@@ -27,7 +27,6 @@ fn random_bytes(rng: &mut Rng, len: usize) -> Vec<u8> {
     bytes
 }
 
-// Proves T23.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_file_has_what_was_written_after_any_operations() {
@@ -344,7 +343,6 @@ fn the_quick_count_gives_up_on_large_content() {
 }
 
 /// An unlinked journal stays readable while content refers to it.
-// Proves T23.
 #[test]
 fn committed_content_is_read_from_the_old_journal() {
     let mut fs = journaled_fs();

@@ -163,7 +163,7 @@ fn a_cbor_object_that_is_copied_among_json_objects_becomes_json() {
     assert!(text.starts_with("{\"apiVersion\":\"example.com/v1\",\"kind\":\"Gadget\""), "{text}");
 }
 
-// Proves K3, K10.
+// Proves K3.
 #[test]
 fn invalid_cbor_is_found() {
     let verify = |body: &[u8]| verify(Schema::get(), &[cbor::MAGIC, body].concat());

@@ -54,7 +54,6 @@ fn json_is_accepted_in_place_of_yaml() {
     assert!(refusal.to_string().contains("spec.added: "), "{refusal}");
 }
 
-// Proves K28.
 #[test]
 fn unquoted_scalars_are_read_as_kubectl_reads_them() {
     let object = "apiVersion: example.com/v1\nkind: Foo\nspec:\n";

@@ -55,7 +55,7 @@ pub(super) const WRITE_COMMANDS: [&str; 4] = [
     "boltfs etcd encode f --key $key $force >encoded; boltfs put db --raw --force $key encoded",
 ];
 
-// Proves K10, K27, K160.
+// Proves K27, K160.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn every_command_makes_the_same_decision() {
@@ -110,7 +110,7 @@ fn assert_misplaced(text: &str, wrong_key: &str, correct_key: &str) {
     case.sh_ok(&repair);
 }
 
-// Proves K10, K6.
+// Proves K6.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_object_at_the_wrong_key_is_refused_with_its_key_and_found_by_check() {
@@ -199,7 +199,7 @@ fn refused_workloads() -> Vec<(&'static str, String, &'static str)> {
     ]
 }
 
-// Proves K37, K160, K10.
+// Proves K160.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn objects_that_need_a_server_or_break_a_controller_are_refused() {
@@ -214,7 +214,6 @@ fn objects_that_need_a_server_or_break_a_controller_are_refused() {
     assert_refused(&case, write, "a second document");
 }
 
-// Proves K37.
 #[test]
 fn an_api_service_is_named_after_its_version_and_group() {
     let case = Case::cluster();
@@ -256,7 +255,7 @@ fn a_new_cluster_ip_must_be_in_a_service_cidr_if_there_are_any() {
     put_manifest(&case, &service("c", "clusterIP: 10.2.0.9"));
 }
 
-// Proves K154, K155, K163.
+// Proves K154, K163.
 #[test]
 fn a_service_keeps_its_assigned_address_and_node_ports() {
     let case = Case::cluster();
@@ -309,7 +308,7 @@ fn a_manifest_keeps_the_binding_and_finalizers_and_an_edit_may_remove_them() {
     assert!(revived["metadata"]["finalizers"].is_array(), "{revived}");
 }
 
-// Proves K153, K155.
+// Proves K153.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn objects_that_a_server_has_stored_are_accepted_as_new_and_over_other_objects() {
@@ -387,7 +386,7 @@ fn etcd_put_derives_the_keys_of_documents_and_lists() {
     assert!(again.stderr.contains("nothing to commit"), "{again}");
 }
 
-// Proves K10, K160.
+// Proves K160.
 #[test]
 fn the_key_prefix_of_the_cluster_is_detected() {
     let case = Case::cluster();
@@ -421,7 +420,6 @@ fn a_second_commit_of_a_mount_leaves_completed_manifests_alone() {
     assert_eq!(job["metadata"]["generation"], 1);
 }
 
-// Proves K28.
 #[test]
 fn merge_keys_are_merged_or_refused() {
     let case = Case::cluster();

@@ -90,7 +90,6 @@ fn a_copied_service_cannot_take_an_address_and_a_restored_one_gets_a_warning() {
     assert!(put_manifest(&case, &copy.to_string()).contains(words));
 }
 
-// Proves K37.
 #[test]
 fn fields_whose_absence_makes_a_controller_panic_are_required() {
     let case = Case::cluster();
@@ -138,7 +137,6 @@ fn an_object_above_the_request_limit_of_etcd_needs_force() {
     put_manifest(&case, &sized(REQUEST_LIMIT + 1));
 }
 
-// Proves K10.
 #[test]
 fn the_newest_built_in_kinds_have_their_keys_and_hide_no_custom_resource() {
     let case = Case::cluster();
@@ -231,7 +229,6 @@ fn an_object_without_its_namespace_is_stored_with_a_warning() {
     assert_eq!(stored["metadata"]["name"], "a");
 }
 
-// Proves K441.
 #[test]
 fn a_changed_template_raises_the_template_generation_of_a_daemon_set() {
     let case = Case::cluster();

@@ -103,7 +103,6 @@ metadata:
 }
 
 /// Simulates `sed` on the stored bytes. A mount shows these for kinds that are newer than boltfs.
-// Proves K10.
 #[test]
 fn a_text_edit_that_breaks_the_lengths_is_found_in_every_kind() {
     let replace = |stored: &[u8], from: &[u8], to: &[u8]| {

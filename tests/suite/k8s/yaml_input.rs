@@ -25,7 +25,6 @@ fn encodings(text: &str) -> Vec<(&'static str, Vec<u8>)> {
     ]
 }
 
-// Proves K28.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn text_encoding_and_line_endings_do_not_change_an_object() {
@@ -45,7 +44,6 @@ fn text_encoding_and_line_endings_do_not_change_an_object() {
 }
 
 /// Manifests of one object, written differently.
-// Proves K28.
 #[test]
 fn field_order_and_indentation_do_not_change_an_object() {
     let clean = r"apiVersion: v1
@@ -80,7 +78,6 @@ apiVersion: v1
     }
 }
 
-// Proves K28.
 #[test]
 fn likely_mistakes_are_refused_with_line_and_cause() {
     let key = "/registry/configmaps/default/cm-1";

@@ -27,7 +27,7 @@ fn assert_kept(case: &Case, output: &Output, status: i32) {
     assert_eq!(case.value("b", "k").as_deref(), Some("half"));
 }
 
-// Proves T130, T600.
+// Proves T130.
 // Quick tier: needs bbolt, fuse.
 #[test]
 fn a_hangup_or_a_signal_during_a_write_commits_nothing() {
@@ -39,7 +39,7 @@ fn a_hangup_or_a_signal_during_a_write_commits_nothing() {
 }
 
 /// The stop lets the edit reach the daemon before its main thread has seen the signal.
-// Proves T130, T600.
+// Proves T130.
 #[test]
 fn an_edit_right_after_a_signal_commits_nothing() {
     for _ in 0..5 {
@@ -67,7 +67,7 @@ fn a_writer_is_seen_in_a_detached_mount() {
     assert_kept(&case, &output, 1);
 }
 
-// Proves T130, T600.
+// Proves T130.
 #[test]
 fn a_writable_mapping_counts_as_an_open_file() {
     let case = new_case();
@@ -109,7 +109,7 @@ fn an_aborted_connection_commits_nothing_as_root() {
     }
 }
 
-// Proves T130, T600.
+// Proves T130.
 #[test]
 fn an_ordinary_user_commits_nothing_beside_a_writer_as_root() {
     needs_root!();
@@ -177,7 +177,7 @@ fn the_command_after_a_signal_waits_for_the_commit() {
 /// The lookups keep the mount busy without an open file. The other loop uses one descriptor number
 /// for the file that it reads and for one that it writes. In a namespace of its own, no other test can
 /// copy the mount and keep it alive, as a hidden writer would.
-// Proves T130, T600.
+// Proves T130.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_loop_that_only_reads_prevents_no_commit_as_root() {
@@ -201,7 +201,6 @@ fn a_loop_that_only_reads_prevents_no_commit_as_root() {
 }
 
 /// The kernel delivers a pending SIGHUP first, because it has the lowest number.
-// Proves T132.
 #[test]
 fn a_hangup_that_was_ignored_stays_ignored() {
     for lines in [
@@ -218,7 +217,6 @@ fn a_hangup_that_was_ignored_stays_ignored() {
     }
 }
 
-// Proves T132.
 #[test]
 fn a_command_that_is_hung_up_says_why_nothing_is_committed() {
     let case = new_case();
@@ -226,7 +224,6 @@ fn a_command_that_is_hung_up_says_why_nothing_is_committed() {
     assert_kept(&case, &output, 125);
 }
 
-// Proves T131.
 #[test]
 fn the_holder_of_a_detached_mount_is_named() {
     for (holder, advice, value) in [

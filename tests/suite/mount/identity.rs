@@ -170,7 +170,6 @@ fn run_and_interrupt(case: &Case, args: &[&str], seconds: u64) -> Output {
 
 /// A command names the stopped daemon that it waits for, and interrupting the command has no
 /// effect.
-// Proves T32.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_stopped_daemon_is_named_and_giving_up_changes_nothing() {
@@ -217,7 +216,6 @@ fn a_stopped_daemon_is_named_and_giving_up_changes_nothing() {
 
 /// A `boltfs umount` that is stopped at any point blocks no other one, and a killed one leaves no
 /// pending request to discard.
-// Proves T32.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_stopped_umount_blocks_nobody_and_a_cancelled_discard_is_forgotten() {

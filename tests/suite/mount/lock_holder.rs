@@ -54,7 +54,6 @@ fn the_holder_of_the_lock_is_named() {
 }
 
 /// A mount daemon is in this state between the end of its mount and its exit.
-// Proves R181.
 #[test]
 fn a_process_that_has_released_the_lock_does_not_block() {
     let case = Case::new();

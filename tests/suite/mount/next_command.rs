@@ -172,7 +172,7 @@ fn verify_table(database: Database) {
     }
 }
 
-// Proves T171, T173.
+// Proves T171.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_next_command_gets_the_commit_or_fails_as_root() {
@@ -180,7 +180,7 @@ fn the_next_command_gets_the_commit_or_fails_as_root() {
     verify_table(Database::Plain);
 }
 
-// Proves T172, T173.
+// Proves T172.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn without_a_lease_the_edits_outlive_the_next_command_as_root() {
@@ -188,7 +188,6 @@ fn without_a_lease_the_edits_outlive_the_next_command_as_root() {
     verify_table(Database::OpenElsewhere);
 }
 
-// Proves T173, T174.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_next_command_gets_the_commit_of_a_snapshot_or_fails_as_root() {
@@ -277,7 +276,7 @@ fn a_copy_that_has_waited_does_not_warn_of_the_journal() {
     }
 }
 
-// Proves T172, T501.
+// Proves T172.
 #[test]
 fn a_kept_journal_blocks_nothing_and_is_removed() {
     let kept = "db.boltfs-journal.committed";
@@ -296,7 +295,7 @@ fn a_kept_journal_blocks_nothing_and_is_removed() {
     }
 }
 
-// Proves T172, U76, T501.
+// Proves T172.
 #[test]
 fn a_mount_names_old_kept_journals_and_only_discard_of_the_database_removes_them() {
     let case = Case::new();
@@ -319,7 +318,6 @@ fn a_mount_names_old_kept_journals_and_only_discard_of_the_database_removes_them
     assert!(std::fs::read(case.db()).unwrap() == before);
 }
 
-// Proves U76.
 #[test]
 fn after_discard_no_recovery_repeats_a_commit_on_a_restored_backup() {
     let case = Case::new();
@@ -341,7 +339,6 @@ fn a_mount_of_the_stale_archive_names_the_kept_edits() {
     case.sh_ok("not compgen -G 'db.boltfs-*'");
 }
 
-// Proves T173.
 #[test]
 fn a_renamed_database_is_reported_and_undone_by_its_new_name() {
     let case = Case::new().with_undo_records();
@@ -355,7 +352,6 @@ fn a_renamed_database_is_reported_and_undone_by_its_new_name() {
     assert!(!has_edit(&case.join("live/db")));
 }
 
-// Proves T173.
 #[test]
 fn a_renamed_directory_gets_the_commit_and_keeps_no_journal() {
     for case in [Case::new(), Case::of_fixture("etcd-snapshot.db")] {
@@ -366,7 +362,6 @@ fn a_renamed_directory_gets_the_commit_and_keeps_no_journal() {
     }
 }
 
-// Proves T173.
 #[test]
 fn a_deleted_database_or_one_moved_before_the_unmount_gets_no_commit() {
     let case = Case::new();

@@ -61,7 +61,6 @@ kill_and_recover() {
 }
 "#;
 
-// Proves T123.
 #[test]
 fn umount_frees_the_database_of_a_stuck_daemon_as_root() {
     needs_root!();
@@ -77,7 +76,6 @@ fn umount_frees_the_database_of_a_stuck_daemon_as_root() {
     }
 }
 
-// Proves T123.
 #[test]
 fn a_user_who_cannot_abort_the_mount_gets_no_prefetching_as_root() {
     needs_root!();

@@ -113,7 +113,6 @@ fn the_report_of_a_plain_unmount_is_in_syslog_as_root() {
     assert!(log.iter().any(|line| line.starts_with(note)), "{log:?}");
 }
 
-// Proves T622.
 #[test]
 fn syslog_gets_no_key_and_no_value_as_root() {
     needs_root!();

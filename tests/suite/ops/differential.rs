@@ -65,7 +65,7 @@ const COMMANDS: [&str; 9] = ["ls", "cat", "grep", "put", "mv", "mv", "mv", "rm",
 const ROUNDS: usize = 5;
 const DATABASES: usize = 120;
 
-// Proves U1, U63, U64.
+// Proves U1, U63.
 #[test]
 fn commands_agree_with_the_gnu_tools_in_a_mount() {
     commit_unsafe_edits();

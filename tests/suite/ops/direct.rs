@@ -251,7 +251,6 @@ fn a_bucket_is_moved_to_the_root() {
     }
 }
 
-// Proves U65.
 #[test]
 fn several_sources_are_moved_unless_one_would_replace_another() {
     let case = Case::rich();
@@ -268,7 +267,6 @@ fn several_sources_are_moved_unless_one_would_replace_another() {
     assert_eq!(moved.text(), "/z/a\n/z/a/below\n");
 }
 
-// Proves U64.
 #[test]
 fn a_leading_slash_means_a_bucket_only_if_etcd_has_no_such_keys() {
     let case = Case::cluster();
@@ -291,7 +289,6 @@ fn a_leading_slash_means_a_bucket_only_if_etcd_has_no_such_keys() {
     assert_eq!(case.value("members", "dd212e7b59732e04"), None);
 }
 
-// Proves U64.
 #[test]
 fn a_leading_slash_does_not_silently_create_a_raw_key() {
     let case = Case::cluster();

@@ -21,7 +21,6 @@ fn follow_advice(case: &Case, output: &Output) {
     assert_eq!(case.sh_ok("find -name '*.boltfs-journal'").text(), "");
 }
 
-// Proves U76.
 #[test]
 fn each_refusal_over_a_journal_has_the_command_that_drops_it() {
     let commit_behind = "cp db other; cksum db | boltfs put other b/n; cp other db";
@@ -42,7 +41,6 @@ fn each_refusal_over_a_journal_has_the_command_that_drops_it() {
     }
 }
 
-// Proves U76.
 #[test]
 fn the_journal_of_every_destination_is_dropped() {
     commit_unsafe_edits();
@@ -66,7 +64,6 @@ fn the_journal_of_every_destination_is_dropped() {
     assert_eq!(case.sh_ok("getfattr -d db").text(), "");
 }
 
-// Proves U76.
 #[test]
 fn the_application_may_hold_the_lock() {
     let case = Case::new();
@@ -74,7 +71,6 @@ fn the_application_may_hold_the_lock() {
     case.sh_ok("flock db boltfs discard db; [ ! -e db.boltfs-journal ]");
 }
 
-// Proves U76.
 #[test]
 fn a_journal_in_use_and_a_foreign_file_stay() {
     commit_unsafe_edits();
@@ -91,7 +87,6 @@ fn a_journal_in_use_and_a_foreign_file_stay() {
     );
 }
 
-// Proves U76.
 #[cfg(feature = "mount")]
 #[test]
 fn the_journal_of_a_mount_is_dropped_only_if_its_daemon_has_died() {

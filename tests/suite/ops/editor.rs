@@ -47,7 +47,6 @@ fn follow_advice(case: &Case, output: &Output) {
     case.sh_ok(command);
 }
 
-// Proves U51.
 #[test]
 fn a_typo_can_be_corrected_in_the_editor() {
     for (options, typed) in [("", r"\n"), ("--strict", r"e\n")] {
@@ -61,7 +60,6 @@ fn a_typo_can_be_corrected_in_the_editor() {
     }
 }
 
-// Proves U51.
 #[test]
 fn a_typo_can_be_discarded_or_kept_for_later() {
     let case = Case::rich();
@@ -75,7 +73,6 @@ fn a_typo_can_be_discarded_or_kept_for_later() {
     assert_eq!(case.value("b", "json"), Some(JSON.replace('x', "y")));
 }
 
-// Proves U51.
 #[test]
 fn only_the_value_is_an_edit() {
     let case = Case::rich();
@@ -92,7 +89,6 @@ fn only_the_value_is_an_edit() {
     expected.assert_same(&case.content(), "after the edit");
 }
 
-// Proves U51.
 #[test]
 fn a_failed_editor_and_an_unsaved_key_change_nothing() {
     let case = Case::cluster();
@@ -112,7 +108,6 @@ fn a_failed_editor_and_an_unsaved_key_change_nothing() {
     assert_eq!(case.value("cluster", "new").as_deref(), Some("v"));
 }
 
-// Proves U51.
 #[test]
 fn a_closed_terminal_keeps_the_saved_text() {
     let case = Case::rich();
@@ -122,7 +117,6 @@ fn a_closed_terminal_keeps_the_saved_text() {
     assert_eq!(case.value("b", "line").as_deref(), Some("new\n"));
 }
 
-// Proves U51.
 #[test]
 fn a_hangup_commits_nothing_even_if_the_editor_succeeds() {
     let case = Case::rich();
@@ -134,7 +128,6 @@ fn a_hangup_commits_nothing_even_if_the_editor_succeeds() {
     assert_eq!(case.value("b", "text").as_deref(), Some("some text"));
 }
 
-// Proves U51.
 #[test]
 fn the_plaintext_of_an_encrypted_object_stays_in_memory() {
     let keys = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/encryption.yaml");
@@ -157,7 +150,6 @@ fn ciphertext_is_opened_with_a_warning() {
     assert!(!output.stderr.contains("warning"), "{output}");
 }
 
-// Proves U77.
 #[test]
 fn typing_that_is_not_committed_stays_in_a_named_directory() {
     for (editor, options, file) in [
@@ -179,7 +171,6 @@ fn typing_that_is_not_committed_stays_in_a_named_directory() {
     }
 }
 
-// Proves U77.
 #[test]
 fn no_directory_is_left_without_typing_or_after_a_commit() {
     let case = Case::rich();
@@ -192,7 +183,6 @@ fn no_directory_is_left_without_typing_or_after_a_commit() {
     }
 }
 
-// Proves U77.
 #[test]
 fn text_that_meets_a_full_disk_can_be_stored_later_as_root() {
     let case = Case::new();
@@ -209,7 +199,6 @@ fn text_that_meets_a_full_disk_can_be_stored_later_as_root() {
     assert_eq!(case.value("b", "k").as_deref(), Some("typed"));
 }
 
-// Proves U78.
 #[test]
 fn the_editor_is_a_shell_command() {
     let case = Case::new();
@@ -237,7 +226,6 @@ fn the_editor_is_a_shell_command() {
     }
 }
 
-// Proves U78.
 #[test]
 fn a_binary_value_does_not_get_the_newline_of_a_text_editor() {
     commit_unsafe_edits();
@@ -266,7 +254,6 @@ fn a_binary_value_does_not_get_the_newline_of_a_text_editor() {
     }
 }
 
-// Proves U51.
 #[test]
 fn dot_dot_in_a_path_leaves_a_bucket() {
     let case = Case::cluster();
@@ -292,7 +279,6 @@ fn dot_dot_in_a_path_leaves_a_bucket() {
     assert!(!case.join("ran").exists());
 }
 
-// Proves U51.
 #[test]
 fn the_editor_gets_a_bucket_as_a_directory() {
     let case = Case::rich();
@@ -319,7 +305,6 @@ fn the_edit_of_a_bucket_continues_with_the_edits_of_a_journal() {
     }
 }
 
-// Proves U51.
 #[cfg(feature = "mount")]
 #[test]
 fn salvaged_data_is_opened_read_only() {

@@ -19,7 +19,6 @@ fn notes_of(case: &Case, script: &str) -> Vec<String> {
     notes.filter(|note| note.contains(" entries)")).map(str::to_owned).collect()
 }
 
-// Proves U733.
 #[test]
 fn a_bucket_counts_if_it_remains_empty_and_has_lost_two_entries() {
     for (script, expected) in [
@@ -44,14 +43,12 @@ fn a_bucket_counts_if_it_remains_empty_and_has_lost_two_entries() {
     }
 }
 
-// Proves U733.
 #[test]
 fn a_bucket_of_etcd_gets_no_note() {
     let notes = notes_of(&Case::cluster(), "boltfs rm --force db 'members/*'");
     assert!(notes.is_empty(), "{notes:?}");
 }
 
-// Proves U733.
 #[cfg(feature = "mount")]
 #[test]
 fn a_later_commit_of_the_mount_does_not_repeat_the_note() {

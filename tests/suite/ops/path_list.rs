@@ -10,7 +10,6 @@ use crate::common::environment::commit_unsafe_edits;
 use crate::common::rng::seeded;
 use crate::ops::assert_refused;
 
-// Proves U66.
 #[test]
 fn a_list_is_read_as_editors_save_it() {
     let case = Case::rich();
@@ -29,7 +28,6 @@ fn a_list_is_read_as_editors_save_it() {
     case.sh_ok("cp start db; boltfs rm -r db --files-from /dev/null; cmp db start");
 }
 
-// Proves U66.
 #[test]
 fn a_wrong_list_deletes_nothing() {
     let case = Case::rich();
@@ -47,7 +45,6 @@ fn a_wrong_list_deletes_nothing() {
     case.sh_ok("not boltfs rm db --files-from - <&-");
 }
 
-// Proves U66.
 #[test]
 fn a_listed_path_never_selects_another_key() {
     commit_unsafe_edits();
@@ -62,7 +59,6 @@ fn a_listed_path_never_selects_another_key() {
     assert!(case.value("b", "k").is_some());
 }
 
-// Proves U66.
 #[test]
 fn every_printed_path_is_accepted() {
     for name in ["all-bytes.db", "weird-keys.db", "long-keys.db"] {

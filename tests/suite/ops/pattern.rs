@@ -158,7 +158,6 @@ fn rm_f_names_all_keys_that_exist_under_their_encoded_names() {
     }
 }
 
-// Proves U65.
 #[test]
 fn a_destination_that_matches_a_bucket_as_a_glob_is_unsafe() {
     let case = Case::new();
@@ -169,7 +168,6 @@ fn a_destination_that_matches_a_bucket_as_a_glob_is_unsafe() {
     assert_eq!(case.value("b", "*.org").as_deref(), Some("value"));
 }
 
-// Proves U65.
 #[test]
 fn any_new_name_that_matches_an_entry_as_a_glob_is_unsafe() {
     let case = case_of(&with_keys(["alice".into(), "bob".into()]));

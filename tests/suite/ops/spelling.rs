@@ -57,7 +57,6 @@ fn commands_read_and_write_the_key_that_an_operand_spells() {
     }
 }
 
-// Proves U303.
 #[test]
 fn a_new_key_overwrites_no_key_that_its_path_spells_by_accident() {
     let nested = || bucket([("other".into(), value("o"))]);

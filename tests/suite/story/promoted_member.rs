@@ -79,7 +79,7 @@ impl Accident {
     }
 }
 
-// Proves K720, K721.
+// Proves K721.
 #[test]
 fn the_printed_steps_restore_quorum_from_the_directory_and_from_the_copied_file() {
     let accident = Accident::new();

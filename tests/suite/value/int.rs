@@ -114,7 +114,6 @@ fn the_probe_of_vim_is_a_leftover_as_a_number_too() {
     );
 }
 
-// Proves U330.
 #[test]
 fn commands_take_new_names_bounds_and_globs_as_numbers() {
     let case = application();
@@ -141,7 +140,6 @@ fn commands_take_new_names_bounds_and_globs_as_numbers() {
     assert_eq!(stored(&case, "years", "2024"), Some(b"13".to_vec()));
 }
 
-// Proves U120, U330.
 #[test]
 fn a_bound_of_another_form_than_the_keys_is_refused() {
     let case = application();
@@ -184,7 +182,7 @@ fn a_decimal_out_of_range_never_becomes_text_silently() {
     assert_eq!(stored(&case, "counts", "a"), Some(id((1 << 56) - 1)));
 }
 
-// Proves V331, V334, V335, V500.
+// Proves V334.
 #[test]
 fn a_number_in_doubt_is_an_unsafe_edit() {
     let case = application();
@@ -200,7 +198,6 @@ fn a_number_in_doubt_is_an_unsafe_edit() {
     assert_eq!(stored(&case, "years", "2025"), Some(b"5".to_vec()));
 }
 
-// Proves V331.
 #[test]
 fn a_move_or_a_restore_changes_no_type_silently() {
     let case = application();
@@ -226,7 +223,7 @@ fn after_a_commit_the_hint_is_one_that_corrects_the_value() {
     assert_eq!(stored(&case, "counts", "a"), Some(id(8)));
 }
 
-// Proves V7, V44, V332.
+// Proves V7, V44.
 #[test]
 fn without_the_option_text_among_numbers_is_unsafe_and_the_hint_names_it() {
     let case = application();

@@ -16,7 +16,6 @@ fn run(lines: &str) {
     ));
 }
 
-// Proves V45.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_new_value_is_compared_with_the_format_of_its_neighbors() {
@@ -49,7 +48,6 @@ fn a_new_value_is_compared_with_the_format_of_its_neighbors() {
     }
 }
 
-// Proves V45.
 #[test]
 fn text_is_safe_if_any_value_of_a_large_bucket_is_text() {
     run(r#"for n in $(seq 300); do echo "{\"path\":\"r/k$n\",\"base64\":\"AwQAAg==\"}"; done |

@@ -3,7 +3,7 @@
 //! Written bytes are in the journal before the write returns. Sequentially written content is
 //! therefore not held in memory as well: it is a list of pieces (extents) of the journal. A short
 //! head may be held in memory before the pieces, since many programs write a header line first. All
-//! other content is held in memory. <!-- T23 -->
+//! other content is held in memory.
 
 use std::borrow::Cow;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 //!
 //! As bytes, `H:1000` precedes `H:500`. A refusal would also stop the ranges that mean this order,
 //! such as `--from 2026-03-1 --to 2026-03-2`. Those print only numbers on one side of the bound, so
-//! the sign of a mistake is a listing with numbers on both sides. <!-- U742 -->
+//! the sign of a mistake is a listing with numbers on both sides.
 
 use super::ListBound;
 use crate::bolt::text::is_text;

@@ -16,7 +16,7 @@ use crate::ops::direct::range::sample_keys;
 use crate::value::bound::{Mismatch, RangeEnd, is_text_above_number};
 
 impl SelectedEntries<'_> {
-    /// Verifies the upper bound, which the user has given as `typed`. <!-- U504 -->
+    /// Verifies the upper bound, which the user has given as `typed`.
     ///
     /// # Errors
     /// The bound is the listed bucket itself. With `--exact`, also if the bound is a number, a date
@@ -53,7 +53,7 @@ impl SelectedEntries<'_> {
     /// and is the start of no listed key.
     ///
     /// For example, `--to "log/$day"` with an empty variable is the key `log/`, which is above every
-    /// date. But the bucket `users` may have the keys `users/al` and `users/bo`. <!-- U346 -->
+    /// date. But the bucket `users` may have the keys `users/al` and `users/bo`.
     fn lacks_last_name(&self, typed: &OsStr, upper: &ListBound) -> bool {
         // `/log/` is a key that starts with a slash.
         if !typed.as_bytes().ends_with(b"/") || typed.as_bytes().starts_with(b"/") {

@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::Path;
 
 /// Returns the command that opens `file` in `$EDITOR`, else `$VISUAL`, else vi. As for git, the
-/// variable is a shell command to which the file is appended. <!-- U78 -->
+/// variable is a shell command to which the file is appended.
 pub fn to_edit(file: &Path) -> Vec<OsString> {
     with_operand(br#" "$1""#, file.as_os_str())
 }

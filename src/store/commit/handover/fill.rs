@@ -20,7 +20,7 @@ use crate::bolt::{DbFile, Disk};
 
 /// Makes `replaced` equal to `successor`.
 ///
-/// After an interruption, `replaced` may have the old state without a valid SHA-256. <!-- T174 -->
+/// After an interruption, `replaced` may have the old state without a valid SHA-256.
 pub(super) fn fill(replaced: &DbFile, successor: &DbFile, page_size: usize) -> io::Result<()> {
     let (old, new) = (replaced.map()?, successor.map()?);
     let metas_len = 2 * page_size;

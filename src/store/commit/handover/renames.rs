@@ -1,4 +1,4 @@
-//! Follows a database that is renamed after the unmount. <!-- T173 -->
+//! Follows a database that is renamed after the unmount.
 
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;

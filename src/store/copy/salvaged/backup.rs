@@ -1,5 +1,4 @@
 //! The backup of `boltfs salvage --from`: the reasons to refuse it, and the report on its use.
-//! <!-- R724 -->
 
 use std::path::{Path, PathBuf};
 

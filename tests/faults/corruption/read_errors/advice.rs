@@ -9,7 +9,6 @@ use crate::common::case::{Case, while_in_use};
 use crate::common::fs::{bucket, tree, value};
 use crate::common::{Bulk, Options, Oracle};
 
-// Proves D700.
 #[test]
 fn a_failure_has_the_rescue_copy_as_its_only_hint() {
     let (case, bad) = case_with_photo();
@@ -39,7 +38,6 @@ fn a_failure_has_the_rescue_copy_as_its_only_hint() {
     }
 }
 
-// Proves D700.
 #[test]
 fn a_result_that_needs_no_lost_byte_keeps_its_exit_status() {
     let (case, bad) = case_with_photo();
@@ -50,7 +48,6 @@ fn a_result_that_needs_no_lost_byte_keeps_its_exit_status() {
     case.sh_ok("boltfs export disk/db out users; test $(cat out/users/bob) = 2");
 }
 
-// Proves D700.
 #[test]
 fn the_hints_that_lead_to_kept_edits_stay() {
     let (case, _) = case_with_photo();
@@ -81,7 +78,6 @@ fn a_running_application_saves_its_data_first() {
     }
 }
 
-// Proves D702.
 #[test]
 fn check_never_calls_an_unreadable_file_sound() {
     let (case, bad) = case_with_photo();
@@ -101,7 +97,6 @@ fn check_never_calls_an_unreadable_file_sound() {
     }
 }
 
-// Proves D702.
 #[test]
 fn check_reads_all_parts_of_a_large_page() {
     const SIZE: usize = 4 * PAGE;
@@ -115,7 +110,6 @@ fn check_reads_all_parts_of_a_large_page() {
     rescue_advice(&output, "disk/db");
 }
 
-// Proves D700.
 #[test]
 fn many_lost_pages_are_no_truncation() {
     let bulk = Bulk { keys: 1500, value: 1500, ..Bulk::default() };

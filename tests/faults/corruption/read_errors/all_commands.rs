@@ -167,7 +167,7 @@ fn each_command_has_a_row() {
     assert_eq!(rows.collect::<BTreeSet<_>>(), listed.lines().collect());
 }
 
-// Proves D700, D706.
+// Proves D706.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn no_command_passes_unreadable_bytes_off_as_data() {

@@ -50,7 +50,6 @@ impl Member {
     }
 }
 
-// Proves D700, D702, R703.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_advice_leads_to_all_keys_whichever_file_fails() {
@@ -77,7 +76,6 @@ fn the_advice_leads_to_all_keys_whichever_file_fails() {
     }
 }
 
-// Proves R703.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_copy_of_a_directory_has_its_own_wal_and_follows_links() {
@@ -214,7 +212,7 @@ fn without_a_wal_a_repair_loses_only_the_marked_record() {
     assert!(shared_leaves > 0);
 }
 
-// Proves D700, D704.
+// Proves D704.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_unreadable_or_marked_backup_is_refused() {

@@ -73,7 +73,6 @@ fn the_mark_of_another_offset_is_data() {
     case.sh_ok(&format!("boltfs check db; boltfs mv db b/{key} b/moved; boltfs compact db out"));
 }
 
-// Proves D361.
 #[test]
 fn an_erased_or_marked_freelist_does_not_undo_a_deletion() {
     let bulk = Bulk { keys: 1000, value: 200, ..Bulk::default() };
@@ -98,7 +97,6 @@ fn an_erased_or_marked_freelist_does_not_undo_a_deletion() {
     }
 }
 
-// Proves D705.
 #[test]
 fn bytes_after_a_plain_database_are_no_hash() {
     let (case, _) = case_with_photo();

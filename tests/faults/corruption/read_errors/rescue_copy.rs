@@ -8,7 +8,6 @@ use crate::common::rng::{Floor, assert_floor, seeded};
 use crate::common::{Node, Options, Oracle, Rng, Tree};
 use crate::corruption::values_by_path;
 
-// Proves R700.
 #[test]
 fn the_advised_copy_keeps_the_attributes_and_replaces_nothing() {
     let (case, bad) = case_with_photo();
@@ -117,7 +116,7 @@ fn expected_copy(bytes: &[u8], page_size: usize, block: usize) -> Vec<u8> {
     copy
 }
 
-// Proves R700, R701, D703, R702.
+// Proves R701, D703, R702.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_bad_sector_costs_only_the_values_on_its_pages() {
@@ -202,7 +201,7 @@ fn a_bad_sector_in_the_unused_end_of_a_large_page_costs_no_key() {
     }
 }
 
-// Proves D700, D704, R702.
+// Proves D704, R702.
 #[test]
 fn a_backup_supplies_only_the_marked_value_and_must_be_readable_itself() {
     let (case, bad) = case_with_photo();

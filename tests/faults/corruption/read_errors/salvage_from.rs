@@ -6,7 +6,6 @@ use super::{PAGE, attach, case_with_photo, find, mark, rescue_advice, sector};
 use crate::common::Oracle;
 use crate::common::case::assert_failed;
 
-// Proves R724.
 #[test]
 fn a_backup_with_a_read_error_is_refused_and_so_is_its_rescue_copy() {
     let (case, bad) = case_with_photo();

@@ -84,7 +84,6 @@ fn leave_old_versions(db: &Database, old_tenants: &[u8], pages: &[u64], target: 
     }
 }
 
-// Proves R183.
 #[test]
 fn free_pages_with_stale_links_do_not_outvote_the_meta_pages() {
     let db = Database::new();
@@ -114,7 +113,7 @@ fn free_pages_with_stale_links_do_not_outvote_the_meta_pages() {
     }
 }
 
-// Proves R12, R183.
+// Proves R12.
 #[test]
 fn old_versions_of_a_nested_bucket_do_not_hide_the_complete_older_state() {
     let db = Database::without_freelist();
@@ -129,7 +128,6 @@ fn old_versions_of_a_nested_bucket_do_not_hide_the_complete_older_state() {
     older.assert_same(&result, "after the rollback");
 }
 
-// Proves R183.
 #[test]
 fn the_older_root_keeps_the_top_level_if_the_newer_root_and_a_leaf_are_bad() {
     let db = Database::without_freelist();
@@ -219,7 +217,6 @@ fn deleted_archive(page_size: usize) -> [Vec<Edit>; 4] {
     ]
 }
 
-// Proves R183.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn one_bad_block_in_a_leaf_costs_at_most_the_keys_of_that_leaf() {
@@ -276,7 +273,6 @@ fn one_bad_block_in_a_leaf_costs_at_most_the_keys_of_that_leaf() {
     assert_floor("salvaged files", salvages, Floor { quick: 3, full: 40 });
 }
 
-// Proves R183.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn one_zeroed_page_among_large_values_gives_no_key_that_never_existed() {
@@ -339,7 +335,6 @@ fn with_busy_buckets(rng: &mut Rng) -> Database {
     db
 }
 
-// Proves R183.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_intact_tree_without_meta_pages_is_copied_as_it_is() {
@@ -354,7 +349,6 @@ fn an_intact_tree_without_meta_pages_is_copied_as_it_is() {
     });
 }
 
-// Proves R183.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn likely_looks_in_older_states_for_a_bucket_whose_top_page_is_zeroed() {
@@ -430,7 +424,6 @@ fn assert_last_commit_is_kept(db: &Database, content: &Tree) {
     assert_output(&db.boltfs("check db"), 0, "sound");
 }
 
-// Proves D361.
 #[test]
 fn a_zeroed_freelist_brings_no_deleted_key_back() {
     let db = with_revoked_token();
@@ -450,7 +443,6 @@ fn with_appended_freelist(edit: Edit) -> Database {
     db
 }
 
-// Proves D361.
 #[test]
 fn a_copy_that_lacks_only_its_freelist_is_not_rolled_back() {
     let db = with_appended_freelist(put("tokens", "new", "valid"));
@@ -459,7 +451,6 @@ fn a_copy_that_lacks_only_its_freelist_is_not_rolled_back() {
     assert_last_commit_is_kept(&db, &content);
 }
 
-// Proves D361.
 #[test]
 fn a_copy_that_lacks_only_free_pages_is_not_rolled_back() {
     let db = with_revoked_token();
@@ -473,7 +464,6 @@ fn a_copy_that_lacks_only_free_pages_is_not_rolled_back() {
     assert_last_commit_is_kept(&db, &content);
 }
 
-// Proves D361.
 #[test]
 fn zeros_where_the_file_has_grown_can_still_be_a_lost_write() {
     let db = with_appended_freelist(delete("tokens", "leaked"));
@@ -483,7 +473,6 @@ fn zeros_where_the_file_has_grown_can_still_be_a_lost_write() {
     assert!(result.value(&split_path("tokens"), b"leaked").is_some());
 }
 
-// Proves R13.
 #[test]
 fn without_any_root_the_keys_are_saved_in_lost_and_found() {
     let db = Database::new();
@@ -511,7 +500,6 @@ fn zero_inside(db: &Database, version: u32) {
     db.zero((offset / PAGE + 2) as u64);
 }
 
-// Proves D362.
 #[test]
 fn a_rollback_cures_zeros_in_the_json_of_the_last_commit() {
     let db = Database::new();
@@ -523,7 +511,6 @@ fn a_rollback_cures_zeros_in_the_json_of_the_last_commit() {
     before.assert_same(&db.follow_advice().1, "after the rollback");
 }
 
-// Proves D362.
 #[test]
 fn without_a_rollback_the_advised_put_or_rm_ends_the_damage() {
     for (hint, value) in [("to store the right value: ", Some("{}")), ("to delete the key: ", None)]
@@ -567,7 +554,6 @@ fn with_two_zeroed_documents() -> (Database, Tree) {
     (db, intact)
 }
 
-// Proves D362.
 #[test]
 fn the_advice_deletes_one_zeroed_value_after_the_other() {
     let (db, mut expected) = with_two_zeroed_documents();
@@ -581,7 +567,6 @@ fn the_advice_deletes_one_zeroed_value_after_the_other() {
     assert_output(&db.boltfs("check db"), 0, "sound");
 }
 
-// Proves D362.
 #[test]
 fn no_copy_of_zeroed_json_exits_with_0_or_advises_salvage() {
     let (db, _) = with_two_zeroed_documents();
@@ -596,7 +581,6 @@ fn no_copy_of_zeroed_json_exits_with_0_or_advises_salvage() {
     }
 }
 
-// Proves D362.
 #[test]
 fn complete_json_that_is_padded_with_zeros_is_no_damage() {
     let db = Database::new();
@@ -621,7 +605,6 @@ fn repair_states_a_harmless_warning_instead_of_naming_check() {
     assert!(!repaired.stderr.contains("boltfs check"), "{repaired}");
 }
 
-// Proves R183.
 #[test]
 fn salvage_invents_no_key_on_a_zeroed_overflow_page_and_names_the_broken_json() {
     let db = Database::new();

@@ -209,7 +209,6 @@ fn a_rejected_element_comes_from_the_backup() {
     assert_output(&output, 1, " 1 from the backup");
 }
 
-// Proves R722, R723.
 #[test]
 fn the_backup_names_a_lost_top_level() {
     let db = Database::new();
@@ -231,7 +230,6 @@ fn the_backup_names_a_lost_top_level() {
     truth.assert_same(&db.salvage_with_backup().1, "the salvage");
 }
 
-// Proves R723.
 #[test]
 fn a_sequence_that_did_not_cover_the_keys_rises_only_to_that_of_the_backup() {
     let db = Database::new().with_users();
@@ -247,7 +245,6 @@ fn a_sequence_that_did_not_cover_the_keys_rises_only_to_that_of_the_backup() {
     db.content("backup").assert_same(&db.salvage_with_backup().1, "the salvage");
 }
 
-// Proves R722.
 #[test]
 fn the_backup_exposes_a_stale_link_to_another_bucket() {
     let db = Database::new().with_users();
@@ -286,7 +283,6 @@ fn moved_and_purged_keys_stay_as_they_are() {
     }
 }
 
-// Proves R723.
 #[test]
 fn a_bucket_that_was_created_again_gets_no_old_keys() {
     let db = Database::new().with_users();

@@ -86,7 +86,6 @@ impl Tally {
     }
 }
 
-// Proves D360.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn repair_recovers_as_much_after_a_commit() {

@@ -25,7 +25,6 @@ fn lost_keys(truth: &Tree, saved: &Tree, name: &str) -> Vec<Vec<u8>> {
     lost
 }
 
-// Proves R725.
 #[test]
 fn a_leaf_keeps_the_elements_beside_a_bad_sector() {
     let db = with_large_pages(Database::new());
@@ -59,7 +58,6 @@ fn a_leaf_keeps_the_elements_beside_a_bad_sector() {
     }
 }
 
-// Proves R725.
 #[test]
 fn a_branch_keeps_its_children_despite_a_bad_sector_among_its_keys() {
     // With a freelist, the children could be reattached as orphans.
@@ -88,7 +86,7 @@ fn a_branch_keeps_its_children_despite_a_bad_sector_among_its_keys() {
     }
 }
 
-// Proves R725, R720.
+// Proves R720.
 #[test]
 fn the_backup_completes_a_leaf_with_a_bad_sector() {
     let db = with_large_pages(Database::new());
@@ -117,7 +115,7 @@ fn the_backup_completes_a_leaf_with_a_bad_sector() {
     expected.assert_same(&saved, "the salvage");
 }
 
-// Proves R725, R720.
+// Proves R720.
 #[test]
 fn an_erased_sector_with_the_last_keys_of_a_bucket_gives_no_invented_key() {
     let db = with_large_pages(Database::new());

@@ -24,7 +24,6 @@ fn without_root(prefix: &str) -> Database {
     db
 }
 
-// Proves R13, R14.
 #[test]
 fn no_bucket_and_no_leaf_takes_the_place_of_a_root_that_is_cut_off() {
     for prefix in ["v1/", ""] {
@@ -45,7 +44,6 @@ fn no_bucket_and_no_leaf_takes_the_place_of_a_root_that_is_cut_off() {
     }
 }
 
-// Proves R13.
 #[test]
 fn a_root_that_survives_a_truncation_keeps_its_buckets_in_place() {
     let db = Database::new();
@@ -65,7 +63,7 @@ fn a_root_that_survives_a_truncation_keeps_its_buckets_in_place() {
     assert_eq!(db.boltfs("cat out b250/key").text(), "w".repeat(200));
 }
 
-// Proves D22, R14.
+// Proves D22.
 #[test]
 fn a_padded_value_does_not_keep_a_stale_root_in_place() {
     for source in ["users", "v1"] {
@@ -93,7 +91,6 @@ fn a_padded_value_does_not_keep_a_stale_root_in_place() {
     }
 }
 
-// Proves R14.
 #[test]
 fn a_salvage_does_not_count_the_keys_of_a_stale_page_as_in_place() {
     let db = Database::new();
@@ -106,7 +103,6 @@ fn a_salvage_does_not_count_the_keys_of_a_stale_page_as_in_place() {
     assert_output(&db.boltfs("salvage db out"), 1, "out: 300 keys are in place");
 }
 
-// Proves R14.
 #[test]
 fn the_first_line_warns_of_wrong_buckets_after_a_stale_page_but_not_after_a_bad_block() {
     let db = Database::new();
@@ -149,7 +145,6 @@ fn a_far_larger_root_is_offered_beside_the_repair() {
     }
 }
 
-// Proves R14.
 #[test]
 fn a_refusal_starts_with_its_error_and_keeps_its_warnings() {
     let db = Database::new();

@@ -278,7 +278,7 @@ fn assert_salvaged(
     }
 }
 
-// Proves R4, R3.
+// Proves R3.
 #[test]
 fn one_lost_page_loses_only_its_own_keys() {
     let directory = TempDir::new("one-page");

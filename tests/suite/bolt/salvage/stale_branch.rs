@@ -36,7 +36,6 @@ fn children<'a>(state: &'a Snapshot, branch: &Page<'_>) -> Vec<Page<'a>> {
     (0..branch.count()).map(|at| state.page(branch.child(at).unwrap().pgid).unwrap()).collect()
 }
 
-// Proves R4.
 #[test]
 fn a_stale_branch_page_loses_no_key() {
     seeded(0x51a1_e0b2_a9c4, 10, |_, rng| {
@@ -80,7 +79,6 @@ fn a_stale_branch_page_loses_no_key() {
     });
 }
 
-// Proves R4.
 #[test]
 fn the_summary_counts_the_keys_in_lost_and_found() {
     let directory = TempDir::new("stray-keys");

@@ -60,7 +60,6 @@ fn run(edits: &str) -> (BTreeSet<&str>, BTreeSet<&str>) {
     (committed, refused)
 }
 
-// Proves V1580.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn two_of_100_correct_edits_need_an_option() {
@@ -71,7 +70,6 @@ fn two_of_100_correct_edits_need_an_option() {
     assert_eq!(Vec::from_iter(false_alarms), expected);
 }
 
-// Proves V1580.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn at_most_16_of_40_mistakes_are_committed() {

@@ -25,7 +25,6 @@ fn journals(case: &Case) -> Vec<String> {
     ends
 }
 
-// Proves T1581, T1582.
 #[test]
 fn the_hint_gives_the_refused_edits_back() {
     for (case, options) in
@@ -43,7 +42,6 @@ fn the_hint_gives_the_refused_edits_back() {
     }
 }
 
-// Proves T1581.
 #[test]
 fn a_corrected_command_runs_and_leaves_the_refused_journals() {
     let case = Case::new();
@@ -56,7 +54,6 @@ fn a_corrected_command_runs_and_leaves_the_refused_journals() {
     assert!(journals(&case).is_empty());
 }
 
-// Proves T1581.
 #[test]
 fn no_number_of_refusals_blocks_a_later_run() {
     let case = Case::new();
@@ -72,7 +69,6 @@ fn no_number_of_refusals_blocks_a_later_run() {
     assert!(journals(&case).is_empty());
 }
 
-// Proves T1581.
 #[test]
 fn a_command_that_fails_on_its_own_refused_commit_loses_nothing() {
     let case = Case::new();
@@ -90,7 +86,6 @@ fn a_command_that_fails_on_its_own_refused_commit_loses_nothing() {
     assert!(journals(&case).is_empty());
 }
 
-// Proves T1581.
 #[test]
 fn a_recovered_journal_stays_in_place() {
     let case = Case::new();
@@ -100,7 +95,6 @@ fn a_recovered_journal_stays_in_place() {
     assert_eq!(journals(&case), ["journal"]);
 }
 
-// Proves T1582.
 #[test]
 fn a_refusal_after_a_plain_unmount_keeps_a_new_database_for_its_journal() {
     let case = Case::with(|_| {});
@@ -110,7 +104,6 @@ fn a_refusal_after_a_plain_unmount_keeps_a_new_database_for_its_journal() {
     assert_eq!(case.value("a", "k").as_deref(), Some("x"));
 }
 
-// Proves T1582.
 #[test]
 fn a_failed_create_removes_the_database_unless_it_has_committed() {
     let case = Case::with(|_| {});

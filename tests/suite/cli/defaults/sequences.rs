@@ -16,7 +16,6 @@ fn sequence(case: &Case, bucket: &str) -> u64 {
     case.content().bucket(&path).unwrap_or_else(|| panic!("no bucket {bucket}")).seq
 }
 
-// Proves V1581.
 #[test]
 fn the_next_id_raises_the_sequence_on_every_route() {
     for script in [
@@ -37,7 +36,6 @@ fn the_next_id_raises_the_sequence_on_every_route() {
     }
 }
 
-// Proves V1581.
 #[test]
 fn later_commits_and_recoveries_continue_from_the_raised_sequence() {
     let case = with_users();
@@ -58,7 +56,6 @@ fn later_commits_and_recoveries_continue_from_the_raised_sequence() {
     assert_eq!((sequence(&case, "users"), sequence(&case, "people")), (8, 8));
 }
 
-// Proves V1581.
 #[test]
 fn a_refusal_and_a_dry_run_raise_nothing() {
     let case = with_users();
@@ -69,7 +66,7 @@ fn a_refusal_and_a_dry_run_raise_nothing() {
     );
 }
 
-// Proves V17, V1581.
+// Proves V17.
 #[test]
 fn a_new_bucket_starts_from_its_original_or_from_its_stated_sequence() {
     for (edit, bucket, expected) in [
@@ -90,7 +87,6 @@ fn a_new_bucket_starts_from_its_original_or_from_its_stated_sequence() {
     }
 }
 
-// Proves V1581.
 #[test]
 fn moved_ids_raise_the_sequence_of_an_empty_bucket() {
     let case = with_users();
@@ -98,7 +94,6 @@ fn moved_ids_raise_the_sequence_of_an_empty_bucket() {
     assert_eq!(sequence(&case, "people"), 3);
 }
 
-// Proves V1581.
 #[test]
 fn a_recreated_copy_gets_the_higher_sequence_unless_the_bucket_used_none() {
     for (replaced, expected) in [(2, 50), (70, 70), (0, 0)] {
@@ -112,7 +107,6 @@ fn a_recreated_copy_gets_the_higher_sequence_unless_the_bucket_used_none() {
     }
 }
 
-// Proves V1581.
 #[test]
 fn only_a_raise_that_skips_ids_passes_a_reserved_one() {
     let case = with_users();
@@ -125,7 +119,6 @@ fn only_a_raise_that_skips_ids_passes_a_reserved_one() {
     assert_eq!(sequence(&case, "users"), 9001);
 }
 
-// Proves V1581.
 #[test]
 fn a_warning_changes_no_sequence() {
     let case = with_users();
@@ -138,7 +131,6 @@ fn a_warning_changes_no_sequence() {
     assert_eq!((sequence(&case, "users"), sequence(&case, "users~")), (22, 3));
 }
 
-// Proves V1581.
 #[test]
 fn a_copy_keeps_a_sequence_that_is_above_its_ids() {
     let case = with_users();
@@ -146,7 +138,6 @@ fn a_copy_keeps_a_sequence_that_is_above_its_ids() {
     assert_eq!(sequence(&case, "people"), 9);
 }
 
-// Proves V1581.
 #[test]
 fn a_dump_is_loaded_into_a_new_file_with_the_sequences_that_it_states() {
     let case = with_users();
@@ -162,7 +153,6 @@ fn a_dump_is_loaded_into_a_new_file_with_the_sequences_that_it_states() {
 }
 
 /// The promise: a script needs no option for a new ID, and the application never assigns that ID again.
-// Proves V1581.
 #[test]
 fn generated_ids_raise_the_sequence_to_the_highest_one() {
     seeded(0x1d5, 80, |_, rng| {

@@ -391,7 +391,7 @@ fn run(command: &str, task: &Task, named: &Named, before: &Tree) -> (Observed, T
     (Observed { status: output.code(), stdout: output.stdout, messages }, case.content())
 }
 
-// Proves U350, U351, U352, U353.
+// Proves U350, U351, U353.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn other_keys_change_neither_the_bytes_nor_the_warnings_nor_the_exit_status() {

@@ -107,7 +107,6 @@ fn stored(record: &Record, rng: &mut Rng) -> Vec<u8> {
     [before, json.as_bytes(), after].concat()
 }
 
-// Proves U503, U344.
 #[test]
 fn files_without_match_lists_exactly_the_records_that_lack_the_text() {
     let (mut matched_count, mut listed_count) = (0, 0);
@@ -152,7 +151,6 @@ fn files_without_match_lists_exactly_the_records_that_lack_the_text() {
     assert_floor("keys listed", listed_count, Floor { quick: 1500, full: 20_000 });
 }
 
-// Proves U503.
 #[test]
 fn only_json_is_unescaped_and_a_line_break_stays_an_escape() {
     Case::new().sh_ok(

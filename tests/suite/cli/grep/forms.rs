@@ -249,7 +249,7 @@ fn selected(case: &Case, question: &Question, key_count: usize) -> BTreeSet<Stri
     with
 }
 
-// Proves U344, U503, U1760.
+// Proves U1760.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn every_mode_selects_the_records_that_a_pattern_means_in_every_encoding() {

@@ -166,7 +166,7 @@ fn listed(output: &Output) -> BTreeSet<String> {
     output.text().lines().map(String::from).collect()
 }
 
-// Proves U740, U741, U503.
+// Proves U741.
 #[test]
 fn a_search_finds_a_planted_word_or_says_that_it_may_have_missed_it() {
     let (mut found_count, mut omitted_count) = (0, 0);
@@ -207,7 +207,6 @@ fn a_search_finds_a_planted_word_or_says_that_it_may_have_missed_it() {
     assert_floor("keys omitted", omitted_count, Floor { quick: 1, full: 30 });
 }
 
-// Proves U740.
 #[test]
 fn bytes_that_the_text_does_not_show_are_printed_as_plain_grep_prints_them() {
     Case::new().sh_ok(
@@ -242,7 +241,6 @@ fn cut_values_get_one_warning_and_are_listed_only_by_force() {
     );
 }
 
-// Proves U344.
 #[test]
 fn no_key_is_listed_that_only_its_spacing_keeps_from_matching() {
     commit_unsafe_edits();

@@ -27,7 +27,6 @@ fn assert_refused(output: &Output) {
     assert!(output.stderr.contains("take memory") && output.stderr.contains("TMPDIR"), "{output}");
 }
 
-// Proves R180.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn no_copy_exceeds_the_limit_of_the_cgroup_as_root() {
@@ -53,7 +52,6 @@ fn no_copy_exceeds_the_limit_of_the_cgroup_as_root() {
     while_in_use(&case.db(), || run("boltfs cat --snapshot db b/k").expect_success());
 }
 
-// Proves R180.
 #[test]
 fn an_application_keeps_a_reserve_of_the_available_memory_as_root() {
     needs_root!();

@@ -181,7 +181,6 @@ fn a_stopped_member_that_a_quorum_has_removed_only_lags() {
     }
 }
 
-// Proves K281.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_quorum_of_older_copies_is_not_started() {
@@ -229,7 +228,7 @@ fn cluster_with_lagging_member() -> Cluster {
     cluster
 }
 
-// Proves K281, K405, K406.
+// Proves K405, K406.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn check_accepts_lag_and_reports_divergence_and_damage() {
@@ -326,7 +325,7 @@ fn assert_other_paths_are_refused(cluster: &Cluster) {
     cluster.assert_check_refuses("m0 m1 --meta 0", "cannot be used with");
 }
 
-// Proves K310, K505.
+// Proves K310.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_member_that_has_skipped_entries_of_the_common_raft_log_is_no_side() {

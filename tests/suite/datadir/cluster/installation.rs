@@ -24,7 +24,6 @@ fn run_on(directory: &str, script: &str) -> (Case, String) {
     (case, report)
 }
 
-// Proves K723.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn only_a_plain_directory_is_advised_to_add_a_member_and_never_a_learner() {
@@ -40,7 +39,6 @@ fn only_a_plain_directory_is_advised_to_add_a_member_and_never_a_learner() {
     }
 }
 
-// Proves K723.
 #[test]
 fn the_removal_of_a_tombstone_is_printed_before_the_start() {
     for script in &ADVISERS[..3] {

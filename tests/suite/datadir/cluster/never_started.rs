@@ -40,7 +40,6 @@ fn assert_advice(cluster: &Cluster, options: &str, has_others: bool) {
     }
 }
 
-// Proves K454.
 #[test]
 fn the_commands_of_the_readme_end_with_one_step_and_keep_the_history() {
     let cluster = Cluster::new(&[]);
@@ -67,7 +66,7 @@ fn the_commands_of_the_readme_end_with_one_step_and_keep_the_history() {
     }
 }
 
-// Proves K217, K454.
+// Proves K217.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_skipped_write_raises_the_revision_and_a_lost_one_also_keeps_the_steps() {
@@ -107,7 +106,6 @@ fn run_second_member(cluster: &Cluster, options: &[&str]) -> String {
     id
 }
 
-// Proves K454.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_started_learner_keeps_its_steps() {
@@ -116,7 +114,6 @@ fn a_started_learner_keeps_its_steps() {
     assert_advice(&cluster, "", true);
 }
 
-// Proves K454.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_healthy_member_without_a_name_in_the_database_keeps_its_steps() {

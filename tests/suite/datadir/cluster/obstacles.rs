@@ -107,7 +107,6 @@ const FULL_DISK: &str = "test $m != m2 || not cat /dev/zero >filler";
 const NO_ACCESS: &str = "chown -R 123 $m; chown 0 $m/member/snap/db; chmod 600 $m/member/snap/db";
 const CORRUPT_RECORD: &str = "printf x | edit boltfs put --force db meta/scheduledCompactRev";
 
-// Proves K407.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn obstacles_in_the_files_reach_every_report_as_root() {
@@ -142,7 +141,6 @@ fn obstacles_in_the_files_reach_every_report_as_root() {
     }
 }
 
-// Proves K407.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn obstacles_in_the_raft_log_reach_every_report_as_root() {
@@ -183,7 +181,6 @@ fn obstacles_in_the_raft_log_reach_every_report_as_root() {
     assert_contains(&cluster.sh("boltfs check m0 m1 m2"), PROMISE);
 }
 
-// Proves K407.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_missing_lease_reaches_every_report_as_root() {

@@ -101,7 +101,7 @@ fn a_backup_from_before_the_growth_gets_the_steps_for_the_later_members() {
     assert_contains(&refusal.expect_failure().stderr, "--name NAME");
 }
 
-// Proves K722, K1000.
+// Proves K722.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_joined_member_starts_as_itself_with_the_peer_url_that_it_got_after_the_backup() {
@@ -164,7 +164,7 @@ fn a_cluster_that_has_replaced_every_member_of_the_backup_is_not_foreign() {
     assert_eq!(only_member(&other, "m1"), identity(1));
 }
 
-// Proves K722, K1000.
+// Proves K722.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn after_any_two_backups_a_member_keeps_its_identity_and_lists_only_its_cluster() {
@@ -266,7 +266,6 @@ fn no_way_to_a_new_cluster_names_a_member_to_add() {
     }
 }
 
-// Proves K1000.
 #[test]
 fn the_backup_of_another_cluster_causes_no_step_but_the_replaced_peers_do() {
     let case = grown_cluster("3-whole");

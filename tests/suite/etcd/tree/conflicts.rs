@@ -63,7 +63,6 @@ fn an_object_under_another_name_or_without_a_uid_has_a_warning() {
     assert!(!found[0].rule().is_some_and(|rule| rule.needs_force()));
 }
 
-// Proves K10.
 #[test]
 fn an_edit_that_breaks_an_object_or_removes_its_identity_has_a_warning() {
     let dir = TempDir::new("reviewed-changed");
@@ -134,7 +133,6 @@ fn a_pod_that_is_being_deleted_and_loses_a_finalizer_has_a_warning() {
     assert_eq!(found, [Concern::Finalizer]);
 }
 
-// Proves K10.
 #[test]
 fn values_that_kube_apiserver_could_not_read_are_fatal() {
     let dir = TempDir::new("reviewed-encrypted");

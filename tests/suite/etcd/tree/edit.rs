@@ -168,7 +168,6 @@ fn the_documented_recipes_remove_a_finalizer_and_undelete_an_object() {
     assert_eq!(yaml(&now[CONFIG]), yaml(&original[CONFIG]));
 }
 
-// Proves K10.
 #[test]
 fn an_undecodable_object_is_refused_before_the_unmount() {
     let dir = TempDir::new("etcd-mount-refused");
@@ -216,7 +215,6 @@ fn a_failed_forced_unmount_does_not_force_a_later_commit() {
     assert_eq!(fs::read(&file).unwrap(), before);
 }
 
-// Proves K10.
 #[test]
 fn encrypted_values_are_not_copied_and_not_mixed_with_others() {
     let dir = TempDir::new("etcd-mount-encrypted");

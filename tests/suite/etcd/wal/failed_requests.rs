@@ -30,7 +30,7 @@ fn txn_reading_at(revision: i64) -> Value {
     json!({"success": [read, put_operation(&format!("read {revision}"))]})
 }
 
-// Proves K18, K212, K503.
+// Proves K18, K212.
 #[test]
 fn a_transaction_that_reads_an_unavailable_revision_writes_nothing() {
     let dir = TempDir::new("etcd-wal-refused-read");
@@ -54,7 +54,7 @@ fn a_transaction_that_reads_an_unavailable_revision_writes_nothing() {
 }
 
 /// After a restart, etcd up to 3.6 applies the transaction that it has refused before.
-// Proves K212, K503.
+// Proves K212.
 #[test]
 fn the_database_next_to_the_wal_decides_whether_a_restart_applied_a_request() {
     let dir = TempDir::new("etcd-wal-refused-restart");

@@ -191,7 +191,7 @@ fn new_manifests(new: &str, minor: u32, resources: &[Resource]) -> Vec<String> {
     all
 }
 
-// Proves K37, K152.
+// Proves K152.
 #[test]
 #[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
 fn ordinary_manifests_are_refused_or_work_with_the_controllers() {
@@ -251,7 +251,6 @@ fn ordinary_manifests_are_refused_or_work_with_the_controllers() {
     controllers.wait_until("no controller has panicked", || true);
 }
 
-// Proves K37.
 #[test]
 #[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
 fn the_name_of_an_api_service_is_refused_if_the_server_refuses_it() {

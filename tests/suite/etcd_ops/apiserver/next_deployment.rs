@@ -63,7 +63,7 @@ spec:
   template: {metadata: {labels: {app: scaled}}, spec: {containers: [{name: c, image: i}]}}
 ";
 
-// Proves K443, K444.
+// Proves K444.
 #[test]
 #[ignore = "needs a recent kube-apiserver and Helm: scripts/test-kubernetes"]
 fn helm_and_kubectl_deploy_changes_to_a_restored_namespace() {

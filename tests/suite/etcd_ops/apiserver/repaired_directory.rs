@@ -58,7 +58,6 @@ fn every_object_of_a_repaired_directory_is_served() {
 }
 
 /// The deletion of a NodePort Service gives the bitmap of ports the value that the backup has.
-// Proves K452.
 #[test]
 #[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
 fn a_released_node_port_does_not_make_an_older_backup_the_newer_state() {

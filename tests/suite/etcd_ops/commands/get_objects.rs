@@ -317,7 +317,7 @@ fn managed(path: &str, kind: &str, field: &str, value: &str, manager: &str) -> (
     object(path, "v1", kind, content)
 }
 
-// Proves K443, K444, K500.
+// Proves K444.
 #[test]
 fn manifests_keep_what_a_client_has_set_and_follow_their_prerequisites() {
     const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";

@@ -115,7 +115,7 @@ fn move_prefix_in_both(case: &Case, etcd: &Etcd) -> usize {
     moved.values().filter(|(_, lease)| *lease != 0).count()
 }
 
-// Proves U100, K16.
+// Proves K16.
 #[test]
 fn edits_of_literal_keys_give_the_keys_of_etcdctl() {
     let (mut edits, mut moved_leases) = (0, 0);
@@ -168,7 +168,7 @@ fn a_key_that_cannot_get_its_lease_is_an_unsafe_edit() {
     assert!(output.stderr.contains("is an ordinary bucket"), "{output}");
 }
 
-// Proves U100, U502.
+// Proves U502.
 #[test]
 fn an_ambiguous_write_keeps_its_meaning_as_a_path_and_names_both() {
     commit_unsafe_edits();
@@ -189,7 +189,6 @@ fn an_ambiguous_write_keeps_its_meaning_as_a_path_and_names_both() {
     assert!(rest.text().ends_with("/dns/zone\nnew") && !rest.text().contains("/t/"), "{rest}");
 }
 
-// Proves U106.
 #[test]
 fn a_write_to_another_key_than_was_spelled_names_that_key() {
     let case = Case::cluster();

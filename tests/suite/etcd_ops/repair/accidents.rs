@@ -291,7 +291,6 @@ fn generated_recoveries_are_never_worse_than_their_inputs() {
     judge_generated_recoveries(Judge::new());
 }
 
-// Proves K452.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn generated_recoveries_with_repeated_values_are_never_worse_than_their_inputs() {
@@ -406,7 +405,6 @@ fn has_keys_of_emptied_member(state: &State) -> bool {
     state.keys().any(|key| key.contains("/emptied-written/"))
 }
 
-// Proves K236.
 #[test]
 fn a_member_that_only_the_cluster_id_ties_is_no_base_without_force() {
     let mut judge = Judge::new();
@@ -432,7 +430,6 @@ fn a_member_that_only_the_cluster_id_ties_is_no_base_without_force() {
     judge.finish();
 }
 
-// Proves K236.
 #[test]
 fn an_older_member_that_records_tie_is_still_a_base() {
     let mut judge = Judge::new();
@@ -532,7 +529,6 @@ fn an_older_member_does_not_refute_a_backup_that_is_ahead_of_the_wal() {
     judge.finish();
 }
 
-// Proves K321.
 #[test]
 fn a_member_without_its_wal_is_repaired_with_the_backup_and_reports_the_loss() {
     let mut judge = Judge::new();
@@ -544,7 +540,6 @@ fn a_member_without_its_wal_is_repaired_with_the_backup_and_reports_the_loss() {
     judge.finish();
 }
 
-// Proves K321.
 #[test]
 fn the_printed_restore_of_a_snapshot_names_one_member_of_several() {
     let judge = Judge::new();

@@ -88,7 +88,7 @@ fn the_wal_is_not_applied_twice_to_a_restored_database() {
     }
 }
 
-// Proves K62, K63.
+// Proves K62.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_database_of_another_cluster_never_turns_authentication_off() {
@@ -109,7 +109,7 @@ fn the_database_of_another_cluster_never_turns_authentication_off() {
     assert_eq!(read_keys(&root.expect("root logs in")).len(), 40);
 }
 
-// Proves K64, K63.
+// Proves K64.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_snapshot_that_is_newer_than_the_directory_is_used() {

@@ -23,7 +23,6 @@ fn first_hint(report: &str) -> &str {
     report.lines().find(|line| line.starts_with("hint: ")).expect(report)
 }
 
-// Proves K701.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_wrong_page_header_is_repaired_with_all_keys() {
@@ -46,7 +45,6 @@ fn a_wrong_page_header_is_repaired_with_all_keys() {
     }
 }
 
-// Proves K701.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_received_database_with_a_wrong_page_header_is_no_source() {
@@ -61,7 +59,6 @@ fn a_received_database_with_a_wrong_page_header_is_no_source() {
     assert_exact(&source.keys, &dirs.keys_served("d"));
 }
 
-// Proves K702.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_backup_mends_an_object_with_a_bad_sector() {
@@ -93,7 +90,6 @@ fn a_backup_mends_an_object_with_a_bad_sector() {
     assert_exact(&truth, &dirs.keys_served("d"));
 }
 
-// Proves K702.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_bad_object_of_a_client_leads_to_its_removal() {
@@ -141,7 +137,6 @@ fn the_value_in_which_a_bad_sector_begins_is_doubtful_and_no_other() {
     assert!(garbled_count >= 2, "{garbled_count}");
 }
 
-// Proves K1004.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_bad_sector_costs_only_the_records_that_touch_it() {

@@ -62,7 +62,6 @@ fn keep_writing(dirs: &DataDirs) -> Keys {
     keys
 }
 
-// Proves K453.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_database_shows_at_which_restart_the_alarm_has_ended() {
@@ -81,7 +80,6 @@ fn the_database_shows_at_which_restart_the_alarm_has_ended() {
     }
 }
 
-// Proves K453.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_key_from_after_the_alarm_can_be_undeleted_after_a_compaction() {
@@ -98,7 +96,6 @@ fn a_key_from_after_the_alarm_can_be_undeleted_after_a_compaction() {
     assert_eq!(wrong_values(&truth, &dirs.keys_served("d")), [""; 0]);
 }
 
-// Proves K453, K506.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn without_a_database_the_later_puts_are_reported_and_can_be_kept() {
@@ -138,7 +135,6 @@ fn a_restore_in_place_says_to_go_back_before_the_later_puts_can_be_kept() {
     assert_eq!(wrong_values(&truth, &dirs.keys_served("d")), [""; 0]);
 }
 
-// Proves K453, K506.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_alarm_that_has_outlasted_a_restart_leaves_a_repair_exact() {
@@ -169,7 +165,6 @@ fn refill_and_cure_online(dirs: &DataDirs, work: impl FnOnce(&Etcd)) -> Keys {
     keys
 }
 
-// Proves K453.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_disarm_of_a_second_alarm_does_not_hide_the_end_of_the_first() {
@@ -203,7 +198,6 @@ fn assert_new_member_gets_all_keys(dirs: &DataDirs) {
     assert_eq!(read(&Gateway::new(&second)), read(&Gateway::new(&first)));
 }
 
-// Proves K453.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_member_that_joins_after_a_repair_gets_the_later_puts() {
@@ -214,7 +208,6 @@ fn a_member_that_joins_after_a_repair_gets_the_later_puts() {
     assert_new_member_gets_all_keys(&dirs);
 }
 
-// Proves K453.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn after_a_raft_snapshot_a_new_member_needs_no_repair() {
@@ -227,7 +220,6 @@ fn after_a_raft_snapshot_a_new_member_needs_no_repair() {
     assert_new_member_gets_all_keys(&dirs);
 }
 
-// Proves K453, K506.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_alarms_of_a_backup_may_have_ended_too() {
@@ -277,7 +269,6 @@ fn the_puts_that_an_inherited_alarm_has_refused_are_no_damage() {
     }
 }
 
-// Proves K456.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_alarm_that_the_wal_must_keep_stays_until_the_printed_command_ends_it() {
@@ -305,7 +296,7 @@ fn an_alarm_that_the_wal_must_keep_stays_until_the_printed_command_ends_it() {
     }
 }
 
-// Proves K310, K505.
+// Proves K310.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn members_that_have_replayed_the_alarm_do_not_outvote_the_complete_one() {

@@ -23,7 +23,7 @@ fn assert_all_healthy(cluster: &Cluster) {
     }
 }
 
-// Proves K41, K281.
+// Proves K41.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn killed_members_and_members_with_a_leader_snapshot_are_healthy() {
@@ -152,7 +152,6 @@ fn members_join_a_repaired_forced_cluster_without_diverging() {
     }
 }
 
-// Proves K402.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_writes_after_etcds_forced_new_cluster_survive_the_page_of_the_cut_write() {
@@ -234,7 +233,6 @@ fn a_learner_does_not_count_for_quorum() {
     put(&Gateway::new(&cluster.start(1)), "/written", "x");
 }
 
-// Proves K403.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_forced_start_without_later_writes_does_not_hide_the_other_members() {

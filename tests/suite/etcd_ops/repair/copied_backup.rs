@@ -33,7 +33,6 @@ fn edited_after_backup(has_alarm: bool, puts: usize) -> (DataDirs, Keys) {
     (dirs, truth)
 }
 
-// Proves K459.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_repair_keeps_the_puts_of_the_wal_and_offers_the_replaced_member() {
@@ -51,7 +50,6 @@ fn a_repair_keeps_the_puts_of_the_wal_and_offers_the_replaced_member() {
     }
 }
 
-// Proves K459.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_alarm_of_the_backup_never_excuses_the_puts_of_the_wal() {
@@ -73,7 +71,6 @@ fn the_alarm_of_the_backup_never_excuses_the_puts_of_the_wal() {
     assert_eq!(wrong_values(&truth, &dirs.keys_served("d")), ["/app/k002", "/app/k003", "/edited"]);
 }
 
-// Proves K459.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_alarm_that_outlasts_a_commit_is_no_damage() {

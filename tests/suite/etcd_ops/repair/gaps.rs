@@ -51,7 +51,6 @@ fn write(gateway: &Gateway, key: &str, value: Option<&str>) {
     assert!(write_if(gateway, key, mod_revision(gateway, key), value));
 }
 
-// Proves K288.
 #[test]
 fn after_a_gap_each_key_has_its_last_write_that_did_not_conflict() {
     let dirs = DataDirs::new();
@@ -179,7 +178,6 @@ fn assert_only_permitted_keys(dirs: &DataDirs) {
     assert_eq!(keys, [&b"/app/own"[..], b"/marker", b"/secret/1"]);
 }
 
-// Proves K288.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn requests_that_etcd_has_denied_stay_denied_after_a_gap() {
@@ -188,7 +186,6 @@ fn requests_that_etcd_has_denied_stay_denied_after_a_gap() {
     assert_only_permitted_keys(&dirs);
 }
 
-// Proves K288.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn permissions_that_have_changed_in_a_gap_are_unknown() {
@@ -202,7 +199,6 @@ fn permissions_that_have_changed_in_a_gap_are_unknown() {
     assert_only_permitted_keys(&dirs);
 }
 
-// Proves K288.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_old_database_is_offered_and_no_estimated_revision_is_named() {

@@ -60,7 +60,7 @@ fn the_recorded_databases_lack_the_names_and_the_promotions() {
     assert_eq!(members.iter().filter(|(_, json)| is_outdated(json)).count(), 2, "{members:?}");
 }
 
-// Proves K720, K722.
+// Proves K722.
 #[test]
 fn generated_wal_damage_neither_splits_a_cluster_nor_swaps_its_members() {
     let (mut kept, mut asked) = (0, 0);
@@ -104,7 +104,6 @@ fn generated_wal_damage_neither_splits_a_cluster_nor_swaps_its_members() {
     assert_floor("members that the user must name", asked, Floor { quick: 0, full: 8 });
 }
 
-// Proves K720.
 #[test]
 fn a_file_alone_has_the_quorum_of_its_cluster() {
     for history in HISTORIES {
@@ -121,7 +120,6 @@ fn a_file_alone_has_the_quorum_of_its_cluster() {
     }
 }
 
-// Proves K720.
 #[test]
 fn a_stale_conf_state_adds_no_voter_and_only_a_readable_one_shows_a_learner() {
     let case = grown_cluster("2-learner");
@@ -136,7 +134,6 @@ fn a_stale_conf_state_adds_no_voter_and_only_a_readable_one_shows_a_learner() {
     assert_eq!(quorum_after("boltfs rm --force s meta/confState"), "2\n");
 }
 
-// Proves K720.
 #[test]
 fn a_lost_wal_asks_for_the_name_despite_force_and_makes_the_other_steps_conditional() {
     let case = grown_cluster("2-learner");
@@ -148,7 +145,6 @@ fn a_lost_wal_asks_for_the_name_despite_force_and_makes_the_other_steps_conditio
     assert_eq!(only_member(&case, "m0"), identity(0));
 }
 
-// Proves K720.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_member_that_is_added_behind_the_damage_is_still_known_never_to_have_started() {

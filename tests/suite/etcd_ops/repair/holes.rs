@@ -274,7 +274,7 @@ fn create_with_stale_leaf(dirs: &DataDirs, before_stop: fn(&Gateway)) -> (Member
     (d, truth)
 }
 
-// Proves K40, K504.
+// Proves K40.
 #[test]
 fn the_writes_of_a_stale_leaf_are_recovered_from_before_a_gap_in_the_wal() {
     let dirs = DataDirs::new();
@@ -300,7 +300,7 @@ fn a_repair_stops_at_a_stale_leaf_after_the_end_of_the_wal() {
     assert_exact(&keys_up_to(&truth, revision), &dirs.keys_served("d"));
 }
 
-// Proves K40, K504.
+// Proves K40.
 #[test]
 fn an_alarm_does_not_hide_a_stale_leaf() {
     let dirs = DataDirs::new();
@@ -339,7 +339,6 @@ fn a_record_that_was_deleted_before_a_restore_is_no_loss() {
     assert_exact(&truth, &dirs.keys_served("d"));
 }
 
-// Proves K236.
 #[test]
 fn a_backup_of_another_cluster_causes_no_reported_loss() {
     let dirs = DataDirs::new();

@@ -36,7 +36,6 @@ enum Kept {
     Nothing,
 }
 
-// Proves K321.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_member_identity_is_recovered_from_any_one_file() {

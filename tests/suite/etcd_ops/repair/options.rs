@@ -78,7 +78,7 @@ fn the_directory_of_a_running_etcd_is_refused() {
     assert_exact(&source.keys, &read_keys(&Gateway::new(&etcd)));
 }
 
-// Proves K238, K63.
+// Proves K238.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_lost_database_with_a_recent_wal_needs_a_snapshot_or_force() {
@@ -111,7 +111,6 @@ fn a_snapshot_that_the_wal_continues_fills_the_gaps_exactly() {
     assert_eq!(fingerprint(&dirs.case, "early.snapshot"), snapshot);
 }
 
-// Proves K236.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_snapshot_of_another_cluster_is_never_merged() {
@@ -232,7 +231,6 @@ fn a_snapshot_after_an_inexact_repair_leads_to_the_old_member() {
     assert_exact(&source.keys, &dirs.keys_served("NEWDIR"));
 }
 
-// Proves K63.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_database_that_has_lost_only_its_roots_needs_no_force() {
@@ -242,7 +240,6 @@ fn a_database_that_has_lost_only_its_roots_needs_no_force() {
     assert_eq!(wrong_values(&source.keys, &dirs.keys_served("d")), [""; 0]);
 }
 
-// Proves K63.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_missing_wal_directory_needs_force() {

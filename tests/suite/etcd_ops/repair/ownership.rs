@@ -22,7 +22,6 @@ fn run(dirs: &DataDirs, directory: &str, snapshot: &str, work: impl FnOnce(&Gate
     keys
 }
 
-// Proves K236.
 #[test]
 fn a_backup_from_before_a_repair_supplies_its_records() {
     let dirs = DataDirs::new();
@@ -37,7 +36,6 @@ fn a_backup_from_before_a_repair_supplies_its_records() {
     assert_exact(&truth, &dirs.keys_served("d"));
 }
 
-// Proves K236.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_backup_of_an_abandoned_history_never_replaces_newer_writes() {
@@ -75,7 +73,6 @@ fn a_backup_of_an_abandoned_history_never_replaces_newer_writes() {
     }
 }
 
-// Proves K236.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_cluster_with_the_same_member_id_supplies_nothing() {
@@ -111,7 +108,6 @@ fn a_cluster_with_the_same_member_id_supplies_nothing() {
     assert_contains(&dirs.exits(0, "ls d authUsers"), "first-user-17");
 }
 
-// Proves K236.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_backup_that_nothing_ties_to_the_directory_needs_force() {

@@ -134,21 +134,18 @@ fn assert_wal_is_kept(cause: Break, prepare: &str, options: &str) {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-// Proves K452.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_older_backup_does_not_displace_the_writes_of_the_wal() {
     assert_wal_is_kept(Break::Purge, ":", "--from nightly.db");
 }
 
-// Proves K452.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_backup_in_place_of_the_database_does_not_displace_them() {
     assert_wal_is_kept(Break::Purge, "cp nightly.db d/member/snap/db", "");
 }
 
-// Proves K452.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_backup_from_which_the_cluster_was_restored_does_not_displace_them() {
@@ -156,7 +153,6 @@ fn the_backup_from_which_the_cluster_was_restored_does_not_displace_them() {
     assert_wal_is_kept(Break::Restore, ":", "--from nightly.db --force");
 }
 
-// Proves K452.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_backup_from_after_a_restore_is_newer_despite_its_low_raft_index() {
@@ -173,7 +169,6 @@ fn a_backup_from_after_a_restore_is_newer_despite_its_low_raft_index() {
     assert_eq!(failure_of(&dirs, "--from newer.db", &truth), None);
 }
 
-// Proves K452.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn updates_after_a_restore_do_not_tie_the_old_raft_index_to_the_new_wal() {
@@ -196,7 +191,6 @@ fn updates_after_a_restore_do_not_tie_the_old_raft_index_to_the_new_wal() {
     assert_eq!(failure_of(&dirs, "--from nightly.db", &truth), None);
 }
 
-// Proves K452.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_later_backup_of_a_restored_cluster_stays_later_if_it_has_compacted_most_puts() {
@@ -218,7 +212,7 @@ fn a_later_backup_of_a_restored_cluster_stays_later_if_it_has_compacted_most_put
     assert_eq!(failure_of(&dirs, "--from newer.db", &truth), None);
 }
 
-// Proves K40, K504.
+// Proves K40.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn repeated_requests_do_not_make_an_old_edit_look_like_damage() {

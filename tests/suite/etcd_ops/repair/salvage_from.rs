@@ -4,7 +4,6 @@ use super::load::small_etcd;
 use crate::common::case::assert_failed;
 use crate::etcd::support::data_dirs::WalSpan::Whole;
 
-// Proves R724.
 #[test]
 fn salvage_from_of_a_data_directory_advises_its_repair() {
     let (dirs, source, d) = small_etcd(Whole);

@@ -45,7 +45,6 @@ fn cluster_with_dropped_write() -> Option<Cluster> {
     is_dropped.then_some(cluster)
 }
 
-// Proves K402.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_repair_names_the_write_that_a_forced_start_has_dropped() {

@@ -190,7 +190,6 @@ fn a_raft_snapshot_or_a_truncated_record_reveals_a_lost_wal_end() {
     assert_contains(&dirs.exits(1, "repair d"), "the end of the WAL is lost");
 }
 
-// Proves K63.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_restored_cluster_with_damaged_first_records_is_not_mistaken_for_a_new_one() {

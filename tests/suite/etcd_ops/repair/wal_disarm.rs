@@ -105,7 +105,6 @@ fn etcd_applies_the_disarm_with_authentication_and_a_separate_wal() {
     dirs.start("d").ask(&["--user=root:secret", "put", "/later", "v"]);
 }
 
-// Proves K456.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_kill_or_an_error_at_any_step_loses_nothing() {
@@ -132,7 +131,6 @@ fn a_kill_or_an_error_at_any_step_loses_nothing() {
     assert_contains(before_rename, ".wal>");
 }
 
-// Proves K456.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_torn_append_loses_nothing() {
@@ -163,7 +161,6 @@ fn a_torn_append_loses_nothing() {
     }
 }
 
-// Proves K456.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_wal_that_is_not_safe_to_continue_stays_unchanged() {
@@ -199,7 +196,6 @@ fn a_wal_that_is_not_safe_to_continue_stays_unchanged() {
     assert_eq!(member.wal_bytes(), before);
 }
 
-// Proves K456.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn records_that_etcd_appends_during_the_compaction_of_a_copy_are_kept() {

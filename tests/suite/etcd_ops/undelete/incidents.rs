@@ -114,7 +114,7 @@ fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
     assert_eq!(after, expected);
 }
 
-// Proves K50, K194, K600.
+// Proves K50.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_name_selects_from_its_incident_with_its_dependents() {
@@ -329,7 +329,7 @@ fn a_backup_names_the_keys_of_a_deleted_range() {
     assert_eq!(cluster.values(), before);
 }
 
-// Proves K186, K194, K502.
+// Proves K186.
 #[test]
 fn a_directory_that_does_not_come_back_whole_is_not_called_complete() {
     let mut cluster = Cluster::new();
@@ -374,7 +374,7 @@ fn the_member_that_a_restore_has_replaced_is_no_part_of_the_history() {
     assert_eq!(cluster.incidents(""), [""; 0]);
 }
 
-// Proves K187, K194.
+// Proves K187.
 #[test]
 fn the_printed_undo_still_works_after_a_commit_has_raised_the_revision() {
     let mut cluster = Cluster::new();
@@ -402,7 +402,6 @@ fn the_printed_undo_still_works_after_a_commit_has_raised_the_revision() {
     assert_eq!(cluster.values(), before);
 }
 
-// Proves K194.
 #[test]
 fn a_backup_that_has_the_whole_deletion_leaves_no_doubt_about_its_start() {
     let mut cluster = Cluster::new();

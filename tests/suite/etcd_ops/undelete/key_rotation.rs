@@ -21,7 +21,7 @@ fn undelete(
     (report, value.unwrap_or_default())
 }
 
-// Proves K442, K501, K1737.
+// Proves K1737.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_value_under_a_retired_key_is_encrypted_again_or_refused() {

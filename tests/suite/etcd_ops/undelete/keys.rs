@@ -55,7 +55,7 @@ fn a_key_keeps_a_lease_that_exists_and_an_expired_key_stays_away() {
     assert!(cluster.values().keys().eq(["/app/plain"]));
 }
 
-// Proves K50, K194.
+// Proves K50.
 #[test]
 fn the_last_of_several_deletions_is_undone_and_the_previous_one_is_named() {
     let mut cluster = Cluster::new();

@@ -23,7 +23,6 @@ fn deleted_per_incident(cluster: &mut Cluster) -> Vec<String> {
     names.map(|names| names.replace("configmap/", "")).collect()
 }
 
-// Proves K194.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_time_of_one_other_write_or_another_namespace_separates_deletions() {
@@ -70,7 +69,6 @@ fn the_time_of_one_other_write_or_another_namespace_separates_deletions() {
     cluster.run_offline("boltfs etcd get d cm/{old,c,x,z} -n blog");
 }
 
-// Proves K194.
 #[test]
 fn an_unreadable_dependent_in_the_next_incident_is_named() {
     let mut cluster = Cluster::new();
@@ -90,7 +88,7 @@ fn an_unreadable_dependent_in_the_next_incident_is_named() {
     assert_contains_all(&report, &["may be dependents", "/secrets/shop/s\n"]);
 }
 
-// Proves K50, K194.
+// Proves K50.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_request_that_deletes_a_range_is_an_incident_of_its_own() {

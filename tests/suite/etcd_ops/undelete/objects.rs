@@ -69,7 +69,7 @@ fn a_namespace_comes_back_exactly_and_nothing_else_changes() {
     }
 }
 
-// Proves K186, K187, K194.
+// Proves K186, K187.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn live_objects_stay_and_a_terminating_one_loses_its_mark() {
@@ -99,7 +99,7 @@ fn live_objects_stay_and_a_terminating_one_loses_its_mark() {
     assert!(after.contains_key("/registry/configmaps/shop/app"));
 }
 
-// Proves K186, K194.
+// Proves K186.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn claims_bring_their_volumes_and_no_others() {
@@ -137,7 +137,7 @@ fn claims_bring_their_volumes_and_no_others() {
     assert_eq!(cluster.values(), expected);
 }
 
-// Proves K187, K194.
+// Proves K187.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn values_that_are_older_than_the_wal_are_named_and_come_from_the_old_member() {
@@ -173,7 +173,6 @@ fn values_that_are_older_than_the_wal_are_named_and_come_from_the_old_member() {
     assert_eq!(after, before);
 }
 
-// Proves K236, K194, K502.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_snapshot_that_was_compacted_during_the_deletion_is_not_called_complete() {
@@ -210,7 +209,7 @@ fn a_snapshot_that_was_compacted_during_the_deletion_is_not_called_complete() {
     assert_contains_all(&cluster.undelete(2, &arguments), &["two clusters"]);
 }
 
-// Proves K50, K194.
+// Proves K50.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn objects_are_named_as_in_kubectl_and_checked_against_the_cluster() {
@@ -255,7 +254,7 @@ fn objects_are_named_as_in_kubectl_and_checked_against_the_cluster() {
     assert!(!has("configmaps/ci/app") && !has("services/specs/shop/web"));
 }
 
-// Proves K50, K194.
+// Proves K50.
 #[test]
 fn a_definition_comes_back_with_its_custom_resources() {
     const DEFINITION: &str = "apiextensions.k8s.io/customresourcedefinitions/widgets.example.com";
@@ -314,7 +313,7 @@ fn encrypted_objects_need_the_key_only_to_show_a_deletion_mark() {
     assert_eq!(cluster.values(), before);
 }
 
-// Proves K114, K10.
+// Proves K114.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_ciphertext_is_copied_back_from_a_compacted_revision_to_its_own_key_only() {

@@ -260,7 +260,6 @@ fn what_etcd_or_a_manifest_names_is_no_slip_of_a_tool() {
     assert_eq!(cluster.values(), expected);
 }
 
-// Proves U77.
 #[test]
 fn a_refused_edit_of_a_secret_leaves_no_plaintext() {
     let mut cluster = cluster_after("secret shop s YQ==; save new.db");

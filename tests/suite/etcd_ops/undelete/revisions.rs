@@ -40,7 +40,7 @@ fn one_listed_command_undoes_a_prune_across_namespaces() {
     assert_eq!(cluster.values(), before);
 }
 
-// Proves K50, K600.
+// Proves K50.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_key_that_was_created_and_deleted_since_the_revision_is_counted() {
@@ -52,7 +52,7 @@ fn a_key_that_was_created_and_deleted_since_the_revision_is_counted() {
     assert!(cluster.values().keys().eq(["/a", "/b"]));
 }
 
-// Proves K194, K285.
+// Proves K285.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_bad_apply_is_named_and_overwritten_on_request() {
@@ -171,7 +171,6 @@ status: {phase: Bound}"
     assert_eq!(cluster.values(), recreated);
 }
 
-// Proves K194.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_overwritten_value_that_is_older_than_the_history_is_named() {
@@ -230,7 +229,6 @@ fn a_stored_object_is_not_judged_as_a_manifest() {
     assert_eq!(cluster.values(), before);
 }
 
-// Proves K317.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn routine_deletions_are_undone_only_by_name() {
@@ -266,7 +264,6 @@ fn routine_deletions_are_undone_only_by_name() {
     assert_eq!(cluster.values(), all);
 }
 
-// Proves K194, K502.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_value_that_was_replaced_after_the_backup_is_outdated() {

@@ -183,7 +183,6 @@ fn commands_without_a_mount_accept_the_key_file() {
     assert!(live_values(database)[SECRET].starts_with(b"k8s:enc:aescbc:v1:cbc32:"));
 }
 
-// Proves K10.
 #[test]
 fn an_edit_without_the_key_file_is_refused_and_names_the_option() {
     let cluster = Cluster::providers();

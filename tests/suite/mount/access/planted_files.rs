@@ -234,7 +234,6 @@ fn a_rescue_file_avoids_a_planted_name_as_root() {
     }
 }
 
-// Proves T621.
 #[test]
 fn a_rescue_file_in_the_temporary_directory_is_private_as_root() {
     needs_root!();

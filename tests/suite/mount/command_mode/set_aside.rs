@@ -87,7 +87,6 @@ fn a_failed_recovery_keeps_its_own_files_apart_from_the_recovered_ones() {
     assert_eq!(case.value("b", "file"), None);
 }
 
-// Proves T1581.
 #[test]
 fn a_later_refusal_goes_to_the_records_and_its_hint_gets_it_back() {
     let case = case();

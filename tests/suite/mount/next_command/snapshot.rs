@@ -29,7 +29,6 @@ fn assert_edits_are_recovered(case: &Case) {
     assert!(has_edit(&case.db()));
 }
 
-// Proves T174.
 #[test]
 fn etcd_restores_the_edits_and_accepts_their_hash() {
     commit_unsafe_edits();
@@ -76,7 +75,6 @@ fn move_during_fault(case: &Case, fault: &str) -> bool {
     trace.contains("(INJECTED)") || trace.contains("killed by SIGKILL")
 }
 
-// Proves T174.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_kill_or_an_error_at_any_write_loses_nothing_as_root() {
@@ -104,7 +102,6 @@ fn a_kill_or_an_error_at_any_write_loses_nothing_as_root() {
 }
 
 /// The disk has space for the new file, but for only half of the growth of the old one.
-// Proves T174.
 #[test]
 fn a_full_disk_leaves_the_old_file_and_the_journal_as_root() {
     needs_root!();
@@ -125,7 +122,6 @@ fn a_full_disk_leaves_the_old_file_and_the_journal_as_root() {
 }
 
 /// The test waits for the kernel, because a shorter lease would be a setting of the whole machine.
-// Proves T174.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_reader_after_an_expired_lease_keeps_the_old_file_and_the_journal() {
@@ -136,7 +132,7 @@ fn a_reader_after_an_expired_lease_keeps_the_old_file_and_the_journal() {
     assert_edits_are_recovered(&case);
 }
 
-// Proves T80, T174, T500.
+// Proves T80.
 #[test]
 fn a_waiting_writer_gets_an_invalid_file() {
     let case = snapshot_case();
@@ -150,7 +146,7 @@ fn a_waiting_writer_gets_an_invalid_file() {
     assert!(has_edit(&case.db()));
 }
 
-// Proves T80, T174.
+// Proves T80.
 #[test]
 fn another_hard_link_keeps_the_old_content() {
     let case = snapshot_case();
@@ -160,7 +156,6 @@ fn another_hard_link_keeps_the_old_content() {
     assert_edits_are_recovered(&case);
 }
 
-// Proves T174.
 #[test]
 fn without_a_reader_no_journal_is_kept() {
     let case = snapshot_case();
@@ -169,7 +164,6 @@ fn without_a_reader_no_journal_is_kept() {
 }
 
 /// strace extends the daemon's pause for the writer, so that the load of the machine does not matter.
-// Proves T174, T500.
 #[test]
 fn a_backup_that_is_copied_over_the_snapshot_stays() {
     let case = snapshot_case();

@@ -16,7 +16,6 @@ fn named_copy(case: &Case) -> Option<PathBuf> {
     report.split_whitespace().find(|word| word.ends_with(".db")).map(|path| case.join(path))
 }
 
-// Proves T620.
 #[test]
 fn a_database_that_is_deleted_after_a_failed_backup_survives() {
     for case in [Case::new(), Case::of_fixture("etcd-snapshot.db")] {
@@ -30,7 +29,6 @@ fn a_database_that_is_deleted_after_a_failed_backup_survives() {
     }
 }
 
-// Proves T620.
 #[test]
 fn a_failed_commit_leaves_a_copy_on_the_volume_of_a_deleted_directory_as_root() {
     needs_root!();
@@ -51,7 +49,6 @@ fn a_failed_commit_leaves_a_copy_on_the_volume_of_a_deleted_directory_as_root() 
 }
 
 /// A refused commit releases the lease early, to examine the database.
-// Proves T620.
 #[test]
 fn a_refused_commit_leaves_a_copy() {
     let case = Case::new().with_undo_records();
@@ -68,7 +65,6 @@ fn a_refused_commit_leaves_a_copy() {
     assert!(std::fs::read(copy).unwrap() == std::fs::read(case.join("original")).unwrap());
 }
 
-// Proves T620.
 #[test]
 fn a_copy_is_no_undo_record_and_expires_like_one() {
     let case = Case::new().with_undo_records();
@@ -82,7 +78,6 @@ fn a_copy_is_no_undo_record_and_expires_like_one() {
     assert!(!copy.exists());
 }
 
-// Proves T620.
 #[test]
 fn a_program_that_waits_or_no_program_leaves_no_copy() {
     for next in
@@ -95,7 +90,6 @@ fn a_program_that_waits_or_no_program_leaves_no_copy() {
     }
 }
 
-// Proves T620.
 #[test]
 fn without_undo_records_or_above_their_limit_the_report_only_warns() {
     // The limit of a file's size is also that of a record.

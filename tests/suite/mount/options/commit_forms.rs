@@ -320,7 +320,7 @@ fn force_commits_what_is_refused() {
     }
 }
 
-// Proves T43, V1580.
+// Proves T43.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_script_needs_no_strict_for_an_unsafe_edit_and_gets_the_undo_command() {

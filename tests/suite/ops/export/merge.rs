@@ -53,7 +53,7 @@ fn a_bucket_moved_on_both_sides_is_a_conflict() {
     }
 }
 
-// Proves U4, U340.
+// Proves U4.
 #[test]
 fn a_moved_key_that_the_database_has_deleted_is_a_conflict() {
     for (ours, advice) in [

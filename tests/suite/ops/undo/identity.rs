@@ -87,7 +87,6 @@ fn the_name_of_a_record_does_not_depend_on_the_device() {
     case.sh_ok(&format!("boltfs rm db b/k; ls {RECORDS}/3-*-{hash:x}-3-*"));
 }
 
-// Proves U131.
 #[test]
 fn the_record_of_an_edited_copy_is_found_and_needs_force() {
     let case = Case::new().with_undo_records();

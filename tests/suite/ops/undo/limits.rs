@@ -110,7 +110,6 @@ fn a_commit_that_is_too_large_for_a_record_is_announced_as_root() {
         .expect_success();
 }
 
-// Proves U730.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_large_record_is_named_and_undoes_a_purge_after_the_application_has_run_as_root() {
@@ -136,7 +135,7 @@ fn a_large_record_is_named_and_undoes_a_purge_after_the_application_has_run_as_r
     ).expect_success();
 }
 
-// Proves U83, U730.
+// Proves U83.
 #[test]
 fn large_and_small_records_do_not_push_each_other_out() {
     Case::rich().with_undo_records().sh_ok(&format!(

@@ -24,7 +24,7 @@ fn application_commits(case: &Case, edit: Edit) {
     Oracle::shared().edit(&case.db(), &[vec![edit]], Options::default()).unwrap();
 }
 
-// Proves U81, U340.
+// Proves U81.
 #[test]
 fn an_undo_does_not_revive_a_moved_key_that_was_deleted_since() {
     let in_export = |edits| format!("boltfs export db out; (cd out; {edits}); boltfs apply out");
@@ -42,7 +42,6 @@ fn an_undo_does_not_revive_a_moved_key_that_was_deleted_since() {
     }
 }
 
-// Proves U340.
 #[test]
 fn force_restores_a_key_that_only_seems_to_be_moved() {
     let edits = "rm out/users/ann; printf \"ann's data\" > out/b/unrelated";

@@ -16,7 +16,6 @@ fn after_four_commits() -> Case {
     case
 }
 
-// Proves U732.
 #[test]
 fn a_range_is_one_commit_that_keeps_the_transactions_without_a_record() {
     let expected = Case::rich();
@@ -39,7 +38,6 @@ fn a_range_is_one_commit_that_keeps_the_transactions_without_a_record() {
     }
 }
 
-// Proves U732.
 #[test]
 fn a_dry_run_an_output_and_a_backup_keep_the_database() {
     let case = after_four_commits();
@@ -51,7 +49,6 @@ fn a_dry_run_an_output_and_a_backup_keep_the_database() {
     Case::rich().content().assert_same(&case.content(), "after the undo");
 }
 
-// Proves U732.
 #[test]
 fn a_conflict_names_its_transaction_and_the_printed_command_undoes_the_rest() {
     let case = after_four_commits();
@@ -76,7 +73,6 @@ fn deletion(bucket: &str, key: &str) -> Edit {
     Edit::Delete { path: vec![bucket.into()], key: key.into() }
 }
 
-// Proves U902.
 #[test]
 fn a_key_that_the_application_has_deleted_returns_only_with_force() {
     let without_key = Case::rich();
@@ -101,7 +97,6 @@ fn no_hint_offers_the_rest_if_each_change_has_a_conflict() {
     assert!(refusal.contains("--force") && !refusal.contains("--partial"), "{refusal}");
 }
 
-// Proves U902.
 #[test]
 fn a_partial_undo_keeps_the_only_copy_of_a_value_that_two_commits_have_moved() {
     let (copy, delete) = ("printf value | boltfs put db b/new", "boltfs rm db b/k");
@@ -118,7 +113,6 @@ fn a_partial_undo_keeps_the_only_copy_of_a_value_that_two_commits_have_moved() {
     }
 }
 
-// Proves U902.
 #[test]
 fn a_partial_undo_does_not_revive_a_key_with_a_conflict() {
     let case = Case::new().with_undo_records();
@@ -130,7 +124,6 @@ fn a_partial_undo_does_not_revive_a_key_with_a_conflict() {
     assert_eq!(["k", "other"].map(|key| case.value("b", key)), [None, None]);
 }
 
-// Proves U902.
 #[test]
 fn a_partial_undo_restores_a_bucket_at_the_path_that_a_rename_has_left_empty() {
     let case = Case::new().with_undo_records();
@@ -140,7 +133,6 @@ fn a_partial_undo_restores_a_bucket_at_the_path_that_a_rename_has_left_empty() {
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
 }
 
-// Proves U732.
 #[test]
 fn a_partial_undo_lists_twenty_conflicts_in_all_and_its_dry_run_lists_each() {
     let case = Case::new().with_undo_records();
@@ -154,7 +146,6 @@ fn a_partial_undo_lists_twenty_conflicts_in_all_and_its_dry_run_lists_each() {
     assert_eq!(case.value("b", "31"), None);
 }
 
-// Proves U732.
 #[test]
 fn both_ends_need_a_usable_record_and_no_record_may_be_damaged() {
     for (change, range, reason) in [
@@ -174,7 +165,6 @@ fn both_ends_need_a_usable_record_and_no_record_may_be_damaged() {
     }
 }
 
-// Proves U732.
 #[test]
 fn a_stale_record_inside_the_range_stays_and_a_step_that_is_undone_is_skipped() {
     let case = after_four_commits();
@@ -187,7 +177,6 @@ fn a_stale_record_inside_the_range_stays_and_a_step_that_is_undone_is_skipped() 
     assert_eq!(case.value("b", "text").as_deref(), Some("some text"));
 }
 
-// Proves U732.
 #[test]
 fn a_file_with_the_name_of_a_range_is_a_record() {
     let case = after_four_commits();

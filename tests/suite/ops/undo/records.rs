@@ -60,7 +60,7 @@ fn a_commit_is_undone_and_redone_after_the_application_has_run() {
     }
 }
 
-// Proves U80, U505.
+// Proves U80.
 #[test]
 fn a_sequence_that_is_lower_than_before_the_commit_is_raised() {
     for commits in [
@@ -159,7 +159,7 @@ fn each_commit_of_a_mount_has_its_own_record() {
     before.assert_same(&case.content(), "after both undos");
 }
 
-// Proves U80, U505.
+// Proves U80.
 #[test]
 fn a_sequence_stays_if_its_bucket_has_changed() {
     let case = Case::new().with_undo_records();

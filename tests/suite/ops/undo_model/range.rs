@@ -55,7 +55,6 @@ fn assert_only_leaves_out(before: &Tree, single_undos: &Tree, result: &Tree) {
     }
 }
 
-// Proves U732.
 #[test]
 fn a_range_equals_its_single_undos() {
     let mut counts = Counts::new();

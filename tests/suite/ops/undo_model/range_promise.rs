@@ -145,7 +145,6 @@ fn check_history(rng: &mut Rng, counts: &mut Counts) {
     assert_no_id_is_reused(&history, now, &result);
 }
 
-// Proves U902.
 #[test]
 fn a_range_keeps_the_writes_of_the_application_and_each_only_copy() {
     let mut counts = Counts::new();
@@ -160,7 +159,6 @@ fn a_range_keeps_the_writes_of_the_application_and_each_only_copy() {
     }
 }
 
-// Proves U732, U902.
 #[test]
 fn a_range_is_not_refused_for_writes_elsewhere_or_for_an_undo_by_hand() {
     let mut counts = Counts::new();

@@ -221,7 +221,7 @@ fn value_at(content: &Tree, path: &str) -> Vec<u8> {
     content.value(&[bucket.into()], key.as_bytes()).unwrap().to_vec()
 }
 
-// Proves V19, V20, V21, V45.
+// Proves V19, V20, V21.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn each_bucket_reads_what_was_typed_unless_boltfs_objects() {
@@ -342,7 +342,7 @@ fn database_for_copies(rng: &mut Rng, record: (Type, &Value), lone: (Type, &Valu
     content
 }
 
-// Proves V21, V50.
+// Proves V21.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn copies_beside_text_among_older_records_and_in_new_buckets_stay_readable() {

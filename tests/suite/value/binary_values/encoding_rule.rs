@@ -142,7 +142,7 @@ fn no_hint_leads_to_a_value_that_cannot_be_decoded() {
            boltfs value --int 1028 --bytes 4 --little-endian | boltfs put --strict db ints/zero"#);
 }
 
-// Proves V50, V1620.
+// Proves V1620.
 #[test]
 fn a_record_from_a_backup_does_not_become_text() {
     run(r"raw servers/a '\n\3one\20\1'
@@ -185,7 +185,6 @@ fn a_gob_string_from_another_database_does_not_become_text() {
            echo '"ann"' | boltfs put -p db plain/ann"#);
 }
 
-// Proves V321.
 #[test]
 fn other_values_of_the_bucket_show_how_to_encode_a_nil_time() {
     run(r#"time='\326\377\147\166\2\45' name='\244Name\243job'
@@ -208,7 +207,6 @@ fn other_values_of_the_bucket_show_how_to_encode_a_nil_time() {
            has jobs/short "\202$name\244Done$time""#);
 }
 
-// Proves V45.
 #[test]
 fn a_new_key_with_broken_json_among_objects_is_unsafe() {
     commit_unsafe_edits();

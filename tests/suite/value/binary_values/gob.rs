@@ -190,7 +190,6 @@ fn strict_refuses_broken_strings_and_streams() {
     );
 }
 
-// Proves V45.
 #[test]
 fn new_json_is_unsafe_only_in_a_bucket_of_gob_values() {
     commit_unsafe_edits();

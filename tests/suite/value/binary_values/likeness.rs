@@ -77,7 +77,7 @@ fn likeness_to_another_bucket_is_encoded_only_with_force() {
     ]);
 }
 
-// Proves V21, V50, V1620.
+// Proves V21, V1620.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn plain_json_and_unedited_copies_need_no_force() {

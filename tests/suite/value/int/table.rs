@@ -61,7 +61,7 @@ fn keyed(form: Form, ids: &[u8], node: &Node) -> Node {
     Node::Bucket(Tree { seq: 200, nodes })
 }
 
-// Proves V332, V334.
+// Proves V334.
 #[test]
 fn a_typed_value_is_stored_as_meant_or_its_model_stops_it() {
     for form in VALUES {
@@ -98,7 +98,7 @@ fn a_typed_value_is_stored_as_meant_or_its_model_stops_it() {
     }
 }
 
-// Proves U345, U341, V335.
+// Proves U341.
 #[test]
 fn a_typed_key_is_written_as_meant_or_reported() {
     for form in KEYS {
@@ -140,7 +140,7 @@ fn a_typed_key_is_written_as_meant_or_reported() {
     }
 }
 
-// Proves U345, V332, V334, V335, V500.
+// Proves V334.
 #[test]
 fn the_verdict_follows_the_evidence() {
     let float = |x: f64| Node::Value(x.to_le_bytes().into());
@@ -204,7 +204,6 @@ fn the_verdict_follows_the_evidence() {
     }
 }
 
-// Proves U342.
 #[test]
 fn a_spelled_bound_selects_the_keys_of_its_encoded_form() {
     let days = bucket([("2026-01", value("v")), ("2026-06", value("v"))]);
@@ -228,7 +227,6 @@ fn a_spelled_bound_selects_the_keys_of_its_encoded_form() {
     }
 }
 
-// Proves U343, U501.
 #[test]
 fn a_range_of_decimal_text_is_refused_if_the_numbers_give_another() {
     let of = |keys: Vec<u32>| bucket(keys.iter().map(|n| (n.to_string(), value("v"))));

@@ -15,7 +15,6 @@ fn queue_with_moved_jobs(last_moved: u64) -> Database {
     db
 }
 
-// Proves R1200.
 #[test]
 fn moved_keys_are_reattached_to_their_new_bucket() {
     let db = queue_with_moved_jobs(160);
@@ -24,7 +23,6 @@ fn moved_keys_are_reattached_to_their_new_bucket() {
     truth.assert_same(&db.salvage_with_backup().1, "the salvage");
 }
 
-// Proves R1200.
 #[test]
 fn nested_buckets_do_not_become_the_leaves_of_their_lost_parent() {
     let db = Database::new().with_users();
@@ -37,7 +35,6 @@ fn nested_buckets_do_not_become_the_leaves_of_their_lost_parent() {
     truth.assert_same(&db.salvage_with_backup().1, "the salvage");
 }
 
-// Proves R1200.
 #[test]
 fn a_bucket_with_a_hole_gives_no_leaf_to_a_sibling_with_the_same_ids() {
     let db = Database::new().with_users();
@@ -52,7 +49,6 @@ fn a_bucket_with_a_hole_gives_no_leaf_to_a_sibling_with_the_same_ids() {
     truth.assert_same(&db.salvage_with_backup().1, "the salvage");
 }
 
-// Proves R1201.
 #[test]
 fn an_old_leaf_in_place_of_the_top_page_does_not_hide_its_bucket() {
     let db = Database::new().with_users();
@@ -63,7 +59,6 @@ fn an_old_leaf_in_place_of_the_top_page_does_not_hide_its_bucket() {
     truth.assert_same(&db.salvage_with_backup().1, "the salvage");
 }
 
-// Proves R1200, R1201.
 #[test]
 fn a_queue_of_one_leaf_gets_no_finished_jobs_back() {
     let db = queue_with_moved_jobs(194);
@@ -75,7 +70,6 @@ fn a_queue_of_one_leaf_gets_no_finished_jobs_back() {
     assert_eq!(saved.bucket(&pending), truth.bucket(&pending));
 }
 
-// Proves R1201.
 #[test]
 fn an_orphaned_leaf_does_not_supersede_itself() {
     let db = Database::new().with_users();
@@ -92,7 +86,6 @@ fn an_orphaned_leaf_does_not_supersede_itself() {
     truth.assert_same(&db.salvage_with_backup().1, "the salvage");
 }
 
-// Proves R1201.
 #[test]
 fn an_old_version_of_the_only_leaf_does_not_supersede_that_leaf() {
     let db = Database::new().with_users();

@@ -129,7 +129,6 @@ fn lost_leaves_get_exactly_the_keys_of_the_backup() {
     assert_floor("backups that differ in a lost range", differing, Floor { quick: 2, full: 20 });
 }
 
-// Proves R1200.
 #[test]
 fn moved_keys_do_not_let_the_backup_spoil_an_exact_salvage() {
     let mut exact = 0;
@@ -163,7 +162,6 @@ fn moved_keys_do_not_let_the_backup_spoil_an_exact_salvage() {
     assert_floor("exact salvages without the backup", exact, Floor { quick: 1, full: 12 });
 }
 
-// Proves R1201.
 #[test]
 fn a_bucket_with_an_own_leaf_as_its_top_page_is_no_worse_than_in_the_backup() {
     let mut exact = 0;
@@ -185,7 +183,6 @@ fn a_bucket_with_an_own_leaf_as_its_top_page_is_no_worse_than_in_the_backup() {
     assert_floor("exact salvages", exact, Floor { quick: 0, full: 6 });
 }
 
-// Proves R722.
 #[test]
 fn any_lost_pages_give_no_key_the_value_of_another_bucket() {
     let (mut wrong, mut wrong_in_backup) = (0, 0);

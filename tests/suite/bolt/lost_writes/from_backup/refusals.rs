@@ -31,7 +31,6 @@ fn follow_hint(db: &Database, output: &Output) -> Output {
     db.boltfs(hint.unwrap_or_else(|| panic!("no hint: {output}")).1)
 }
 
-// Proves R724.
 #[test]
 fn a_backup_of_another_installation_needs_force() {
     let (db, _) = damaged();
@@ -43,7 +42,6 @@ fn a_backup_of_another_installation_needs_force() {
     assert_output(&follow_hint(&db, &refusal), 1, "from the backup: bucket users");
 }
 
-// Proves R724.
 #[test]
 fn a_damaged_backup_is_refused_until_it_is_salvaged() {
     let (db, truth) = damaged();
@@ -67,7 +65,6 @@ fn a_compressed_backup_is_accepted() {
     truth.assert_same(&db.content("saved"), "the salvage");
 }
 
-// Proves R724.
 #[test]
 fn a_higher_transaction_id_only_warns() {
     let db = Database::new().with_users();
@@ -82,7 +79,6 @@ fn a_higher_transaction_id_only_warns() {
     truth.assert_same(&saved, "the salvage");
 }
 
-// Proves R724.
 #[test]
 fn a_file_of_etcd_is_refused_on_either_side() {
     let (db, _) = damaged();

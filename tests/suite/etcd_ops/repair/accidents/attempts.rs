@@ -217,7 +217,7 @@ impl<'a> Trial<'a> {
     }
 }
 
-// Proves K402, K403, K404, K405.
+// Proves K404, K405.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn generated_recoveries_after_an_attempt_keep_the_writes_of_the_chosen_side() {
@@ -245,7 +245,6 @@ fn generated_recoveries_after_an_attempt_keep_the_writes_of_the_chosen_side() {
     }
 }
 
-// Proves K403.
 #[test]
 fn a_forced_start_that_has_panicked_does_not_hide_the_other_members() {
     for release in RELEASES {
@@ -258,7 +257,7 @@ fn a_forced_start_that_has_panicked_does_not_hide_the_other_members() {
     }
 }
 
-// Proves K402, K406.
+// Proves K406.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn lost_records_prove_neither_a_whole_history_nor_another_cluster() {
@@ -273,7 +272,6 @@ fn lost_records_prove_neither_a_whole_history_nor_another_cluster() {
     }
 }
 
-// Proves K402.
 #[test]
 fn a_backup_in_place_of_the_database_does_not_hide_a_forced_cut() {
     for release in RELEASES {

@@ -4,7 +4,6 @@ use super::history::Accident;
 use super::{HAS_RESULT, Judge};
 use crate::common::rng::{Floor, assert_floor, seeded};
 
-// Proves K720.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn generated_recoveries_of_grown_clusters_are_never_worse_than_their_inputs() {

@@ -35,7 +35,7 @@ fn repair(recordings: &Path, fates: [Fate; 3], is_purged: bool, member: &str) ->
     Outcome { comparison, repair, hides_loss }
 }
 
-// Proves K239, K281.
+// Proves K239.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn generated_recoveries_without_the_newest_wal_report_their_loss() {
@@ -50,7 +50,6 @@ fn generated_recoveries_without_the_newest_wal_report_their_loss() {
     });
 }
 
-// Proves K281.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn generated_recoveries_count_the_raft_index_of_a_damaged_database() {

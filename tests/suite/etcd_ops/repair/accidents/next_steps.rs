@@ -38,7 +38,6 @@ fn follow_to_action(operator: &mut Operator<'_>, command: &str) -> bool {
     lacks_quorum
 }
 
-// Proves K450.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn generated_recoveries_always_have_a_next_step() {

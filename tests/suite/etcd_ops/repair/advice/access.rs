@@ -101,7 +101,6 @@ fn an_unreadable_directory_is_reported_as_permission_denied() {
     }
 }
 
-// Proves K54.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn files_that_etcds_user_cannot_open_are_found_and_repaired_as_root() {
@@ -134,7 +133,6 @@ fn files_that_etcds_user_cannot_open_are_found_and_repaired_as_root() {
     }
 }
 
-// Proves K54.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_new_member_belongs_to_etcds_user_as_root() {
@@ -180,7 +178,6 @@ fn etcd_starts_from_a_new_directory_after_the_printed_chown_as_root() {
     }
 }
 
-// Proves K54.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_printed_chown_corrects_a_file_with_hard_links_as_root() {
@@ -191,7 +188,6 @@ fn the_printed_chown_corrects_a_file_with_hard_links_as_root() {
     assert_eq!(count_keys_served_to_user(&dirs), Some(20));
 }
 
-// Proves K54.
 #[test]
 fn repair_does_not_change_the_owner_of_a_link_target_as_root() {
     needs_root!();

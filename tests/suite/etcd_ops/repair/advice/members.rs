@@ -44,7 +44,6 @@ fn run_printed_repair(cluster: &Cluster, report: &str) -> (i32, Keys) {
     (output.code().unwrap(), read_keys(&Gateway::new(&etcd)))
 }
 
-// Proves K281.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn check_chooses_the_member_with_the_latest_recoverable_state() {

@@ -19,7 +19,6 @@ fn single_member() -> DataDirs {
     })
 }
 
-// Proves K400.
 #[test]
 fn a_peer_url_is_accepted_if_etcdctl_accepts_it() {
     let dirs = single_member();

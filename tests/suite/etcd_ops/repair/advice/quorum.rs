@@ -53,7 +53,6 @@ fn interrupt_forced_start(cluster: &Cluster) {
     forced.kill();
 }
 
-// Proves K450.
 #[test]
 fn a_member_whose_only_peer_is_gone_gets_the_steps_to_a_new_cluster() {
     let cluster = Cluster::new(&[]);
@@ -79,7 +78,6 @@ fn a_member_whose_only_peer_is_gone_gets_the_steps_to_a_new_cluster() {
     assert_contains(&start, "as it is");
 }
 
-// Proves K450.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_forced_start_that_ends_before_its_election_still_needs_the_peers() {
@@ -96,7 +94,7 @@ fn a_forced_start_that_ends_before_its_election_still_needs_the_peers() {
     assert_contains(hints.last().unwrap(), "replace this one");
 }
 
-// Proves K40, K451.
+// Proves K40.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_interrupted_forced_start_does_not_cure_a_voter_that_never_started() {
@@ -120,7 +118,6 @@ fn an_interrupted_forced_start_does_not_cure_a_voter_that_never_started() {
     put(&Gateway::new(&etcd), "/written", "x");
 }
 
-// Proves K451.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn each_form_of_check_names_the_member_that_never_started() {
@@ -170,7 +167,6 @@ fn each_form_of_check_names_the_member_that_never_started() {
     assert!(!exits(case, 0, "check m0 m1 m2").contains("never"));
 }
 
-// Proves K451.
 #[test]
 fn the_alarm_of_a_file_is_named_and_its_hint_works_after_a_restore() {
     let dirs = DataDirs::stopped_after(&[], |etcd| {
