@@ -6,6 +6,7 @@ pub mod failure;
 pub mod file;
 pub mod invocation;
 pub mod mount;
+pub mod parallel;
 pub mod pipeline;
 pub mod process;
 pub mod sync;
