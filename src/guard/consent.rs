@@ -92,11 +92,6 @@ impl Consent {
         self.force || self.strictness == Strictness::Lenient
     }
 
-    /// Returns true if an unsafe edit is refused. A question that nobody has answered counts as no.
-    pub fn refuses_unsafe(self) -> bool {
-        self.is_strict() || !self.answers_yes()
-    }
-
     /// Returns true if no option decides about all unsafe edits, so that a user at a terminal is asked.
     pub fn needs_confirmation(self) -> bool {
         !self.force && self.strictness == Strictness::Ask

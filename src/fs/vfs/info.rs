@@ -78,7 +78,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns what 1.3.0 sends for a database of etcd.
+    /// Returns what 2.0.0 sends for a database of etcd.
     fn released() -> Value {
         let etcd = json!({
             "directory": ".etcd", "revision": 9, "oldest_revision": null, "raised_by": null,
@@ -87,7 +87,7 @@ mod tests {
         });
         json!({
             "database": "/db", "mountpoint": "/mnt", "mode": "read-write", "output": null,
-            "backup": null, "started": "2026-01-02T03:04:05Z", "user": 1000, "version": "1.3.0",
+            "backup": null, "started": "2026-01-02T03:04:05Z", "user": 1000, "version": "2.0.0",
             "pid": 42, "read_only": false, "raw": false, "values": "all", "journal": null,
             "pending": 0, "committed": null, "txid": u64::MAX, "meta": 1, "newer": null,
             "page_size": 4096, "pages": 6, "file_size": 32768, "freelist_stored": true,

@@ -144,6 +144,8 @@ pub enum Unreachable {
     Nobody,
     /// The process that listens does not know the secret.
     Impostor,
+    /// The daemon is of a release before 2.0, which would commit unsafe edits unasked.
+    Outdated,
     /// Another reason.
     Io(io::Error),
 }

@@ -78,8 +78,6 @@ fn every_way_to_a_new_cluster_keeps_the_last_acknowledged_write() {
         "boltfs repair m0 --force-new-cluster",
         "rm m0/member/snap/db; boltfs repair m0 --force-new-cluster",
         "boltfs rm m0 .etcd/b",
-        // Runbooks of earlier releases have this option.
-        "boltfs rm m0 .etcd/b --include-uncommitted",
         "boltfs etcd restore m0 m0",
         "boltfs etcd restore before.db m0 --wal m0",
         "boltfs snapshot m0 copy.db; boltfs etcd restore copy.db m0",
