@@ -6,12 +6,14 @@ use std::path::Path;
 use clap::Command;
 
 use super::options::operand_indices;
-use crate::cli::aliases::{inspect, is_database, key_name};
+use crate::cli::aliases::{inspect, is_database};
 use crate::cli::help::definition;
 use crate::fs::program::TREE;
 use crate::host::command_line::CommandLine;
 use crate::host::terminal::message::Note;
 use crate::ops::direct::path::{path_components, resolve_etcd_key};
+use crate::value::name::{self, Parent};
+use crate::value::time_name;
 
 /// The parts of a command line with a guessed option.
 struct GuessedListing {
@@ -116,5 +118,15 @@ impl GuessedListing {
         args.extend(path.map(OsString::from));
         ls.clone().try_get_matches_from(&args).ok()?;
         Some(CommandLine::of_args(args))
+    }
+}
+
+/// Encodes a typed key as a file name of a mount, unless it already is a valid one. Users of other
+/// programs are used to typing a key as it is stored.
+fn key_name(typed: &[u8]) -> Vec<u8> {
+    if name::decode(typed, Parent::Other).is_ok() || time_name::key(typed).is_some() {
+        typed.to_vec()
+    } else {
+        name::encode(typed, Parent::Other)
     }
 }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::cli::aliases::{GENERAL_FORMS, GUESSES, ONLY_HELP};
+use crate::cli::aliases::{GENERAL_FORMS, ONLY_HELP};
 use crate::cli::is_valid;
 
 fn words(line: &str) -> Vec<OsString> {
@@ -45,19 +45,11 @@ fn with_database(line: &str) -> String {
 
 #[test]
 fn the_parser_accepts_every_guess() {
-    for guess in GUESSES {
-        let mut line = guess.line.replace("{SHELL}", "bash").replace("{DB}", "examples/app.db");
-        for name in guess.operands.split_whitespace() {
-            line = line.replace(&format!("{{{name}}}"), "operand");
-        }
-        assert_accepted(&line);
-    }
     for form in GENERAL_FORMS {
         let without_redirection = form.line.split(['<', '>']).next().unwrap();
         assert_accepted(&with_database(without_redirection));
     }
-    let commands = GUESSES.iter().map(|guess| guess.command);
-    for command in commands.chain(ONLY_HELP.iter().map(|(_, command)| *command)) {
+    for (_, command) in ONLY_HELP {
         assert_accepted(&String::from(see_help(command).command.unwrap()));
     }
 }
@@ -65,7 +57,6 @@ fn the_parser_accepts_every_guess() {
 #[test]
 fn an_unknown_command_gets_the_line_that_was_meant() {
     for (line, expected) in [
-        ("count DB users", "to count the keys: boltfs stats DB users"),
         ("etcd cat DB /k /l", "to read a key: boltfs cat DB /k /l"),
         ("etcd cat DB k", "see: boltfs cat --help"),
         ("etcd cat --prefix DB /k", "see: boltfs cat --help"),
@@ -196,7 +187,7 @@ fn an_unambiguous_alias_is_expanded() {
     ] {
         assert_eq!(meaning_of(line), Meaning::Run(words(expected)), "{line}");
     }
-    assert!(message_for("revert Cargo.toml").ends_with("boltfs undo Cargo.toml"));
+    assert!(message_for("revert Cargo.toml").contains("boltfs undo DB\n"));
     assert!(message_for("src").contains("the database before it is missing"));
 }
 

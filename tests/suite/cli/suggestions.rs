@@ -1,7 +1,7 @@
 //! For a mistyped or guessed command, boltfs suggests another one. Each suggestion must run as
-//! printed, and do what the user intended. One that can change a database has placeholders instead.
+//! printed, and do what the user intended. A guessed word gets a general form, with placeholders.
 
-use boltfs::cli::aliases::{GENERAL_FORMS, GUESSES, ONLY_HELP};
+use boltfs::cli::aliases::{GENERAL_FORMS, ONLY_HELP};
 
 use crate::common::case::Case;
 
@@ -16,44 +16,23 @@ const KILLED: &str = "boltfs db mnt
     not boltfs umount mnt";
 const CLUSTER: &str = concat!("cp '", env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db' db");
 
-/// One row for each entry of [`GUESSES`], in the same order: the setup, the operands, and the
-/// check. The output of the suggested command is in the file `out`.
-#[rustfmt::skip]
-const FORMS: &[(&str, &str, &str)] = &[
-    ("", "db", "grep -x c/ out"),
-    ("", "db c/deep", "grep -x c/deep/k out"),
-    ("", "db b/text", "grep -x 'some text' out"),
-    ("echo found | boltfs put db 'b/a%2F b'", "db b 'a/ b'", "grep -x found out"),
-    ("", "db b/text c/deep/k", "grep -x 'some textv' out"),
-    ("", "db", "grep 'some text' out"),
-    ("", "db 'me te'", "grep -x 'b/text:some text' out"),
-    ("", "three db", "grep -x b/line:three out"),
-    (CLUSTER, "db ry/secr", "grep -x .etcd/registry/secrets/ out"),
-    (CLUSTER, "db -name '[ms]e*s'", "grep -x .etcd/registry/secrets/ out; grep -x members/ out"),
-    (CLUSTER, "db / -name secrets", "grep -x .etcd/registry/secrets/ out"),
-    ("", "db eep/", "grep -x c/deep/k out"),
-    ("", "db -name '[!a-s]?x*'", "echo b/text | cmp - out"),
-    ("", "db c -name 'de*'", "echo c/deep/ | cmp - out"),
-    ("", "db", "grep -i pages out"),
-    (MOUNTED, "mnt", "grep b/text out"),
-    ("cp db other; boltfs rm other b/text; status=1", "db other", "grep -e '-some text' out"),
-    ("export EDITOR='sed -i s/.*/new/'", "db b text", IS_NEW),
-    ("", "other", "boltfs check other"),
-    ("", "other mnt", "mkdir mnt/e; boltfs umount mnt; boltfs ls other e"),
-    ("boltfs rm db b/text", "db", "grep -e '-some text' out"),
-    ("", "db", "grep -i 'no error\\|ok\\|sound' out"),
-    ("", "db other", "boltfs diff db other"),
-    ("", "db other", "test $(stat -c %s other) -lt $(stat -c %s db)"),
-    ("", "fish", "grep 'complete -c boltfs' out"),
-    ("", "", "grep '^.TH BOLTFS' out"),
-    ("", "db", "grep -E '^ *6 .*[(]all' out"),
-    ("", "db b", "grep -E '^ *5 .*[(]all of b' out"),
-];
-
 /// One row for each entry of [`GENERAL_FORMS`], in the same order: the setup, and the check. The
-/// command runs with [`PLACEHOLDERS`] filled in.
+/// command runs with [`PLACEHOLDERS`] filled in, and its output is in the file `out`.
 #[rustfmt::skip]
 const GENERAL_ROWS: &[(&str, &str)] = &[
+    ("", "grep -x c/ out"),
+    ("", "grep -x b/text out"),
+    ("", "grep -x 'some text' out"),
+    ("", "grep 'some text' out"),
+    ("", "grep -x 'b/text:some text' out"),
+    ("", "grep -x c/deep/k out; not grep -x b/ out"),
+    (CLUSTER, "grep -x .etcd/registry/secrets/ out"),
+    ("", "grep -E '^ *6 .*[(]all' out"),
+    ("", "grep -E '^ *5 .*[(]all of b' out"),
+    ("", "grep -i pages out"),
+    (MOUNTED, "grep b/text out"),
+    ("cp db other; boltfs rm other b/text; status=1", "grep -e '-some text' out"),
+    ("", "grep '^.TH BOLTFS' out"),
     ("", IS_NEW),
     ("printf new >file", IS_NEW),
     ("", IS_GONE),
@@ -72,6 +51,7 @@ const GENERAL_ROWS: &[(&str, &str)] = &[
     (MOUNTED, "grep -x 'some text' mnt/b/text"),
     ("", "grep -i 'no error\\|ok\\|sound' out"),
     (KILLED, "grep -x new mnt/b/text"),
+    ("", "boltfs diff db other"),
     ("", "test $(stat -c %s other) -lt $(stat -c %s db)"),
     ("cp db before", "test $(stat -c %s db) -lt $(stat -c %s before)"),
 ];
@@ -79,7 +59,7 @@ const GENERAL_ROWS: &[(&str, &str)] = &[
 /// A script for `sed` that fills in the placeholders of a general form.
 const PLACEHOLDERS: &str = "s,OTHER_DB,other,; s,NEW_FILE,other,; s,DB,db,g; s,BUCKET,b,; \
     s,KEY,text,; s,VALUE,new,; s,FROM,b/text,; s,TO,b/moved,; s,PATH,c,; s,FILE,file,; \
-    s,DIR,files,; s,MOUNTPOINT,mnt,";
+    s,DIR,files,; s,MOUNTPOINT,mnt,; s,PATTERN,e,";
 
 /// Defines `suggested ARGS`, which prints the command that `boltfs ARGS` suggests, if any.
 const SUGGESTED: &str = r#"suggested() {
@@ -108,46 +88,29 @@ fn run_suggestion(before: &str, args: &str, check: &str) {
 
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn every_suggestion_runs_and_has_the_intended_effect() {
-    assert_eq!(FORMS.len(), GUESSES.len(), "each form needs a row");
-    for (guess, (before, operands, check)) in GUESSES.iter().zip(FORMS) {
-        let (first, others) = guess.words.split_once(' ').unwrap_or((guess.words, ""));
-        let before = format!(
-            "{before}\nfor word in {first} {others}; do
-                 test \"$(suggested $word {operands})\" = \"$(suggested {first} {operands})\"
-                 grep -F 'hint: to {}: ' msgs
-             done",
-            guess.purpose
+fn a_word_without_a_general_form_suggests_an_existing_help_page() {
+    for (word, command) in ONLY_HELP {
+        run_suggestion(
+            "",
+            &format!("{word} -n db b k"),
+            &format!("grep 'Usage: boltfs {command}' out"),
         );
-        run_suggestion(&before, &format!("{first} {operands}"), check);
     }
 }
 
 #[test]
-#[ignore = "slow: scripts/test --all"]
-fn unmatched_operands_suggest_an_existing_help_page() {
-    let mut words: Vec<_> = GUESSES
-        .iter()
-        .flat_map(|guess| guess.words.split(' '))
-        .chain(ONLY_HELP.iter().map(|only| only.0))
-        .collect();
-    // A command gets the error of the argument parser.
-    words.retain(|word| !["edit", "vi", "vim", "info"].contains(word));
-    words.retain(|word| {
-        !GENERAL_FORMS.iter().any(|form| form.words.split(' ').any(|it| it == *word))
-    });
-    words.sort_unstable();
-    words.dedup();
-    let lines = format!(
-        "{SUGGESTED}
-         for word in {}; do
-             suggested $word -n db b k l m | grep .
-         done >all
-         not grep -v -e '--help$' all
-         sort -u all | sh -e | grep -c Usage:",
-        words.join(" ")
-    );
-    Case::new().sh(&lines).expect_success();
+fn a_command_with_the_operands_of_another_one_gets_the_right_form() {
+    Case::rich().sh_ok(&format!(
+        r#"{SUGGESTED}
+           export EDITOR='sed -i s/.*/new/'
+           for word in edit vi vim; do suggested $word db b text; done | uniq >line
+           {IS_OLD}
+           sh -c "$(sed '{PLACEHOLDERS}' line)"
+           {IS_NEW}
+           boltfs export db files; printf newer >files/b/text
+           boltfs info files 2>msgs && false
+           sh -c "$(sed -n 's/^hint: to list the edits: //p' msgs)" | grep b/text"#
+    ));
 }
 
 #[test]
@@ -161,10 +124,6 @@ fn a_corrected_command_line_runs_as_suggested() {
         ("dupm db", "grep 'some text' out"),
         ("dupm", is_help),
         ("--dry-run compact --in-place db", is_help),
-        ("read -n db b text", is_help),
-        ("read db b c", is_help),
-        ("read db b/text b/none", is_help),
-        ("read db c/deep k", "grep -x v out"),
         ("mnt", is_help),
     ] {
         run_suggestion("", args, check);
@@ -244,12 +203,19 @@ fn every_general_form_has_the_intended_effect_once_it_is_filled_in() {
     assert_eq!(GENERAL_ROWS.len(), GENERAL_FORMS.len(), "each form needs a row");
     for (form, (before, check)) in GENERAL_FORMS.iter().zip(GENERAL_ROWS) {
         // `import` is an alias, unless its operand is an export.
-        let word = form.words.rsplit(' ').next().unwrap();
+        let words = form.words.replace("import ", "");
         let purpose = form.purpose;
         Case::rich().sh_ok(&format!(
-            r#"{before}
-               not 2 boltfs {word} 2>msgs
-               sh -c "$(sed -n 's/^hint: to {purpose}: //p' msgs | sed '{PLACEHOLDERS}')" >out
+            r#"status=0
+               {before}
+               for word in {words}; do
+                   not 2 boltfs $word 2>msgs
+                   line=$(sed -n 's/^hint: to {purpose}: //p' msgs | sed '{PLACEHOLDERS}')
+                   test -n "$line"
+               done
+               actual=0
+               sh -c "$line" >out || actual=$?
+               test $actual = $status
                {check}"#
         ));
     }
@@ -265,6 +231,7 @@ fn no_hint_for_a_guessed_word_changes_a_database() {
            boltfs export db files; printf new >files/b/text
            for guess in 'cp db:b new.db:b' 'cp db b folder/' 'copy db other' 'delete db b' \
                'move db b other' 'write db b text new' 'set db b text new' 'shrink db' \
+               'rescue db new' 'init new' 'revert db' 'shrink db new' \
                'import files' 'save files' 'mkdri db e' 'wiep db' 'etcd del etcd.db /registry/secrets' \
                'etcd mv etcd.db /registry/secrets /e' 'etcd mkdir db e'; do
                suggested $guess >lines; grep ^hint: msgs
@@ -288,9 +255,6 @@ fn a_guessed_prefix_or_depth_gets_the_command_that_lists() {
         (odd_keys, "ls db c --prefix 'a/[b]'", "'c/a%2F[b]c'"),
         (CLUSTER, "ls db --prefix /registry/secr", ".etcd/registry/secrets/"),
         (CLUSTER, "ls db .etcd --prefix /registry/secr", ".etcd/registry/secrets/"),
-        (odd_keys, "find db -name 'a/b*'", "c/a%2Fb"),
-        (odd_keys, "find db -name a%2Fb", "c/a%2Fb"),
-        ("echo v | boltfs put db c/50%25", "find db -name 50%", "c/50%25"),
         ("boltfs mkdir db c/deep/er", "tree -d -L 1 db /c", "c/deep/"),
         ("boltfs mkdir db c/deep/er", "tree -d -L 1 db ./c", "c/deep/"),
         ("", "tree -L 1 db", "b/ c/ d/"),
