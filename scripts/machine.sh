@@ -1,8 +1,11 @@
 # Prepares the machine for scripts/demo and scripts/test, which source this file in the root of the repository.
 # shellcheck shell=bash
 
+# The name in messages. A script in another folder sets it first.
+script_name=${script_name-scripts/${0##*/}}
+
 fail() {
-    echo "scripts/${0##*/}: $*" >&2
+    echo "$script_name: $*" >&2
     exit 1
 }
 
@@ -95,10 +98,10 @@ create_fuse() {
 
 print_changes() {
     if ((${#changes[@]})); then
-        echo "scripts/${0##*/} will:"
+        echo "$script_name will:"
         printf '  - %s\n' "${changes[@]}"
     else
-        echo "scripts/${0##*/} will install nothing and change no setting of this machine."
+        echo "$script_name will install nothing and change no setting of this machine."
     fi
 }
 
@@ -115,7 +118,7 @@ make_changes() {
         [[ $answer == [yY]* ]] || return 0
     fi
     for index in "${!changes[@]}"; do
-        "${change_functions[index]}" || echo "scripts/${0##*/}: warning: failed to ${changes[index]}" >&2
+        "${change_functions[index]}" || echo "$script_name: warning: failed to ${changes[index]}" >&2
     done
 }
 

@@ -13,8 +13,8 @@ use crate::sources;
 const NOT_READ: [&str; 4] = [".git", "target", "tests/fuzz/corpus", "tests/fuzz/regressions"];
 
 /// The folders of the repository with which a path can start.
-const TOP_FOLDERS: [&str; 8] =
-    [".ci", ".github", "benches", "docs", "examples", "scripts", "src", "tests"];
+const TOP_FOLDERS: [&str; 9] =
+    [".ci", ".github", "benches", "docs", "examples", "release", "scripts", "src", "tests"];
 
 /// Adds the paths below `folder`, relative to the root of the repository.
 fn collect_paths(folder: &Path, found: &mut Vec<String>) {
@@ -35,7 +35,7 @@ fn prose<'a>(path: &str, line: &'a str) -> &'a str {
         Some("rs" | "go") => comment("//"),
         Some("py") => comment("# "),
         Some("md" | "sh" | "toml" | "yml") => line,
-        _ if path.starts_with("scripts/") || path.starts_with(".ci/") => line,
+        _ if [".ci/", "release/", "scripts/"].iter().any(|folder| path.starts_with(folder)) => line,
         _ => "",
     }
 }

@@ -667,7 +667,7 @@ impl Version {
     }
 }
 
-/// Releases whose sources were read, and on which `scripts/test-kernels` has passed. An older
+/// Releases whose sources were read, and on which `release/test-kernels` has passed. An older
 /// number may stand for a newer FUSE, as in the kernels of Red Hat, so the protocol counts too.
 const RELEASES: RangeInclusive<Version> = Version::new(4, 18)..=Version::new(7, 3);
 
