@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use crate::bolt;
 use crate::fs::overlay::diff::pending::{ChangeKind, SequenceChange, ShownChange};
 use crate::fs::overlay::form::Objects;
-use crate::fs::overlay::{Change, ChangeFilter, Form, Values};
+use crate::fs::overlay::{Change, ChangeFilter, Form};
 use crate::fs::program::ObjectFormat;
 use crate::fs::vfs::Vfs;
 use crate::host::text::plural::{count, list_counts};
@@ -273,9 +273,7 @@ fn as_json(value: &[u8], form: Form) -> Option<Cow<'_, [u8]>> {
     if form == Form::Raw {
         return None;
     }
-    // `editable::shown` has the same JSON for gob, but takes the time to indent it.
-    let gob = gob::json::compact(value).map(|(_, text)| text.into_bytes());
-    gob.or_else(|| editable::shown(value, Values::All)).map(Cow::Owned)
+    editable::compact(value).map(|text| Cow::Owned(text.into_bytes()))
 }
 
 /// Describes a change of the format or the prefix, neither of which the JSON of a value shows.

@@ -85,7 +85,15 @@ impl Name {
 
 /// Returns the filter for the member `name`, such as `.id` or `."2"`.
 pub fn member_path(name: &str) -> String {
-    let is_identifier = name.starts_with(|c: char| !c.is_ascii_digit())
-        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-    if is_identifier { format!(".{name}") } else { format!(".{}", serde_json::Value::from(name)) }
+    if is_identifier(name) {
+        format!(".{name}")
+    } else {
+        format!(".{}", serde_json::Value::from(name))
+    }
+}
+
+/// Returns true if `name` needs no quotes after a dot.
+pub fn is_identifier(name: &str) -> bool {
+    name.starts_with(|c: char| !c.is_ascii_digit())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
 }

@@ -10,7 +10,7 @@ use jaq_json::{Map, Val};
 
 use super::error::FilterError;
 use super::write::{Style, write, write_name};
-use crate::value::object::json::string_len;
+use crate::value::object::json::for_each_part;
 
 /// Returns the JSON of `new`. `text` is the valid JSON of `old`.
 pub fn splice(text: &[u8], old: &Val, new: &Val) -> Result<Vec<u8>, FilterError> {
@@ -111,38 +111,32 @@ struct OldChild<'t> {
 
 /// Splits an object or an array that is not empty. Returns its children, and the text after the last.
 fn children(text: &[u8]) -> Option<(Vec<OldChild<'_>>, &[u8])> {
-    let (&bracket, mut rest) = text.split_first()?;
-    let space_len = |text: &[u8]| text.len() - text.trim_ascii_start().len();
+    let mut parts = Vec::new();
+    for_each_part(text, |part| parts.push(part));
+    let parts_per_child = if text.starts_with(b"{") { 2 } else { 1 };
     let mut children = Vec::new();
-    loop {
-        let space = rest.split_off(..space_len(rest))?;
-        let name = rest.split_off(..if bracket == b'{' { string_len(rest)? } else { 0 })?;
-        let is_in_colon = |byte: &&u8| **byte == b':' || byte.is_ascii_whitespace();
-        let colon = rest.split_off(..rest.iter().take_while(is_in_colon).count())?;
-        let value = rest.split_off(..value_len(rest)?)?;
-        let mut child = OldChild { space, name, colon, value, space_before_comma: &[] };
-        if !rest.trim_ascii_start().starts_with(b",") {
-            children.push(child);
+    // The offset after the bracket, or after the last comma.
+    let mut start = 1;
+    for child_parts in parts.chunks_exact(parts_per_child) {
+        let (name, value) = match child_parts {
+            [name, value] => (name.clone(), value),
+            [item] => (item.start..item.start, item),
+            _ => return None,
+        };
+        let rest = &text[value.end..];
+        let (space_after, next) = rest.split_at(rest.len() - rest.trim_ascii_start().len());
+        let is_last = !next.starts_with(b",");
+        children.push(OldChild {
+            space: &text[start..name.start],
+            colon: &text[name.end..value.start],
+            name: &text[name],
+            value: &text[value.clone()],
+            space_before_comma: if is_last { &[] } else { space_after },
+        });
+        if is_last {
             return Some((children, rest));
         }
-        child.space_before_comma = rest.split_off(..space_len(rest))?;
-        children.push(child);
-        rest.split_off_first();
+        start = value.end + space_after.len() + 1;
     }
-}
-
-/// Returns the length of the JSON value at the start of `text`, which continues after it.
-fn value_len(text: &[u8]) -> Option<usize> {
-    let mut len = 0;
-    let mut depth = 0usize;
-    loop {
-        match text.get(len)? {
-            b'"' => len += string_len(&text[len..])? - 1,
-            b'{' | b'[' => depth += 1,
-            b'}' | b']' | b',' | b' ' | b'\t' | b'\r' | b'\n' if depth == 0 => return Some(len),
-            b'}' | b']' => depth -= 1,
-            _ => {}
-        }
-        len += 1;
-    }
+    None
 }

@@ -5,8 +5,10 @@
 //! must know each escape that the writer can write.
 
 use std::collections::HashMap;
+use std::ops::Range;
 
 use compact_str::CompactString;
+use memchr::memchr2;
 
 use super::{FieldPath, MapMember, Node, Reason, ValidationError, Value};
 use crate::value::codec::go_json;
@@ -187,11 +189,35 @@ fn earlier_line(
 pub fn string_len(text: &[u8]) -> Option<usize> {
     let mut at = 1;
     loop {
-        match text.get(at)? {
-            b'"' => return Some(at + 1),
-            b'\\' => at += 2,
-            _ => at += 1,
+        at += memchr2(b'"', b'\\', text.get(at..)?)?;
+        if text[at] == b'"' {
+            return Some(at + 1);
         }
+        at += r"\n".len();
+    }
+}
+
+/// Splits a valid array into its items, or a valid object into alternating names and values. Calls
+/// `each` with the range of each part, without the white space around it.
+pub fn for_each_part(container: &[u8], mut each: impl FnMut(Range<usize>)) {
+    let mut depth = 0usize;
+    let (mut start, mut at) = (1, 1);
+    while at < container.len() {
+        match container[at] {
+            b'"' => at += string_len(&container[at..]).unwrap_or(container.len()) - 1,
+            b'{' | b'[' => depth += 1,
+            b'}' | b']' if depth > 0 => depth -= 1,
+            b',' | b':' | b'}' | b']' if depth == 0 => {
+                let part = container[start..at].trim_ascii_start();
+                let part_start = at - part.len();
+                if !part.is_empty() {
+                    each(part_start..part_start + part.trim_ascii_end().len());
+                }
+                start = at + 1;
+            }
+            _ => {}
+        }
+        at += 1;
     }
 }
 

@@ -5,8 +5,9 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use memchr::memchr2;
 use similar::{Algorithm, DiffTag, capture_diff_slices};
+
+use crate::value::object::json::for_each_part;
 
 /// The depth from which objects and arrays are compared as a whole. Each level reads its text again.
 const MAX_DEPTH: usize = 32;
@@ -138,35 +139,6 @@ impl<'a> Comparison<'_, 'a> {
 /// Splits a valid array into its items, or a valid object into alternating names and values.
 fn parts(container: &[u8]) -> Vec<&[u8]> {
     let mut parts = Vec::with_capacity(32);
-    let mut depth = 0usize;
-    let (mut start, mut at) = (1, 1);
-    while at < container.len() {
-        match container[at] {
-            b'"' => at = closing_quote(container, at + 1),
-            b'{' | b'[' => depth += 1,
-            b'}' | b']' if depth > 0 => depth -= 1,
-            b',' | b':' | b'}' | b']' if depth == 0 => {
-                let part = container[start..at].trim_ascii();
-                if !part.is_empty() {
-                    parts.push(part);
-                }
-                start = at + 1;
-            }
-            _ => {}
-        }
-        at += 1;
-    }
+    for_each_part(container, |part| parts.push(&container[part]));
     parts
-}
-
-/// Returns the offset of the quote that ends the string whose content starts at `at`.
-fn closing_quote(text: &[u8], mut at: usize) -> usize {
-    while let Some(distance) = text.get(at..).and_then(|rest| memchr2(b'"', b'\\', rest)) {
-        at += distance;
-        if text[at] == b'"' {
-            return at;
-        }
-        at += r"\n".len();
-    }
-    text.len()
 }

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use super::compare::{Difference, Step};
 use super::excerpt;
 use super::row::{Key, Row, Tally};
+use crate::value::filter::is_identifier;
 
 /// The number of members that are listed at the top of a record.
 const MAX_TOP_NAMES: usize = 50;
@@ -165,11 +166,6 @@ fn extend_path(path: &str, step: Step<'_>) -> String {
         Some(name) if is_identifier(name) => format!("{path}.{name}"),
         _ => format!("{base}[{}]", excerpt::escape(&quoted)),
     }
-}
-
-fn is_identifier(name: &str) -> bool {
-    name.starts_with(|c: char| !c.is_ascii_digit())
-        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
 }
 
 fn describe(difference: Difference<'_>) -> String {
