@@ -2,7 +2,7 @@
 
 use regex::Regex;
 
-use crate::sources::{File, files};
+use crate::sources::files;
 
 /// The words of the subcommands of boltfs.
 const COMMANDS: &str = "apply|cat|check|commit|compact|diff|discard|du|dump|edit|etcd|export|get|\
@@ -14,10 +14,7 @@ const COMMANDS: &str = "apply|cat|check|commit|compact|diff|discard|du|dump|edit
 fn advised_commands_are_built_by_command_line() {
     let by_hand = Regex::new(&format!(r"boltfs (?:(?:{COMMANDS}|-[a-z-]+) )+\{{")).unwrap();
     let mut found = Vec::new();
-    // A unit test passes the templates of the aliases to the parser.
-    let is_exempt =
-        |file: &File| file.path.ends_with("tests.rs") || file.path.ends_with("aliases.rs");
-    for file in files(&["src"], "rs").iter().filter(|file| !is_exempt(file)) {
+    for file in files(&["src"], "rs").iter().filter(|file| !file.path.ends_with("tests.rs")) {
         let product = file.text.split("#[cfg(test)]\nmod tests").next().unwrap();
         let lines = product.lines().filter(|line| !line.trim_start().starts_with("//"));
         let lines = lines.filter(|line| by_hand.is_match(line));

@@ -22,7 +22,7 @@ use hmac::{Hmac, Mac};
 use nix::unistd::{Gid, Uid};
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal};
 use rustix::rand::{GetRandomFlags, getrandom};
 use serde_json::Value;
 use sha2::Sha256;
@@ -145,7 +145,11 @@ pub enum Unreachable {
     /// The process that listens does not know the secret.
     Impostor,
     /// The daemon is of a release before 2.0, which would commit unsafe edits unasked.
-    Outdated,
+    Outdated {
+        /// The daemon's PID, if it is visible and runs as this user. The program of another user is
+        /// not to be trusted.
+        own_pid: Option<Pid>,
+    },
     /// Another reason.
     Io(io::Error),
 }
