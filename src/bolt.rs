@@ -46,7 +46,7 @@
 //! These pages leave out the components from which `boltfs` builds its commands: `Snapshot`,
 //! `commit`, and modules such as `repair`, `salvage`, `compact` and `stats`. These hidden
 //! items are public only for the tests of `boltfs`. Any release may change or remove them.
-//! `docs/reference/format.md` in the repository describes the file format.
+//! `docs/reference/formats.md` in the repository describes the file format.
 
 #![warn(missing_debug_implementations)]
 // Only the program uses some of the private items.

@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | boltfs(1) | the options of a mount, and `manual/boltfs.md` |
 //! | boltfs-COMMAND(1) | the command's help, and its section of `manual/commands.md`, if any |
-//! | boltfs-semantics(7) | the pages of docs/reference/, except the file formats |
+//! | boltfs-semantics(7) | docs/reference/ except the formats, etcd's reference, and the rules of a repair |
 
 use std::io::{self, Write};
 
@@ -17,8 +17,9 @@ use super::version::VERSION;
 
 const OVERVIEW: &str = include_str!("manual/boltfs.md");
 const COMMAND_NOTES: &str = include_str!("manual/commands.md");
-const SEMANTICS: [&str; 7] = [
+const SEMANTICS: [&str; 8] = [
     include_str!("../../docs/reference/guarantees.md"),
+    include_str!("../../docs/reference/refusals.md"),
     include_str!("../../docs/reference/keys.md"),
     include_str!("../../docs/reference/values.md"),
     include_str!("../../docs/reference/filters.md"),
@@ -26,6 +27,10 @@ const SEMANTICS: [&str; 7] = [
     include_str!("../../docs/reference/copies.md"),
     include_str!("../../docs/etcd/reference.md"),
 ];
+
+/// The page on repairs. It has transcripts, so boltfs-semantics(7) takes only one of its sections.
+const REPAIR: &str = include_str!("../../docs/etcd/repair.md");
+const RULES_OF_REPAIR: &str = "\n## What a repair can recover\n";
 
 /// The first section of the overview that follows the options and commands.
 const AFTER_COMMANDS: &str = "\n# MOUNT OPTIONS\n";
@@ -115,7 +120,9 @@ pub fn semantics() -> io::Result<ManPage> {
     let (_, guarantees) = split_before(SEMANTICS[0], "\n1. ");
     let (guarantees, _) = split_before(guarantees, "\n\n");
     write_markdown(&format!("# Main guarantees\n{guarantees}"), &mut page.text)?;
-    for document in SEMANTICS {
+    let (_, repair) = split_before(REPAIR, RULES_OF_REPAIR);
+    let (repair, _) = split_before(repair, "\n## Choose a member\n");
+    for document in SEMANTICS.into_iter().chain([repair]) {
         // Skip the title and the table of contents, and raise each heading by one level.
         let (_, sections) = split_before(document, "\n## ");
         write_markdown(&sections.replace("\n##", "\n#"), &mut page.text)?;

@@ -7,8 +7,9 @@ use regex::Regex;
 
 use crate::sources::{self, root};
 
-const PAGES: [&str; 6] = [
+const PAGES: [&str; 7] = [
     "docs/guide.md",
+    "docs/reference/refusals.md",
     "docs/reference/keys.md",
     "docs/reference/values.md",
     "docs/reference/mounts.md",

@@ -10,8 +10,9 @@ use regex::Regex;
 
 use crate::sources::{self, root};
 
-const PAGES: [&str; 6] = [
+const PAGES: [&str; 7] = [
     "docs/reference/guarantees.md",
+    "docs/reference/refusals.md",
     "docs/reference/keys.md",
     "docs/reference/values.md",
     "docs/reference/mounts.md",
@@ -27,6 +28,7 @@ fn read_page(page: &str) -> String {
 fn labels() -> Vec<String> {
     let mut labels = labels_in(&read_page("README.md"));
     labels.extend(labels_in(&read_page("ARCHITECTURE.md")));
+    labels.extend(labels_in(&read_page("UPGRADING.md")));
     for page in sources::files(&["docs", "src"], "md") {
         labels.extend(labels_in(&page.text));
     }

@@ -1,19 +1,20 @@
 //! Runs the commands of README.md and docs/: one module for each page.
 
 mod damage;
-mod etcd;
-mod etcd_recovery;
+mod errors;
 mod guide;
 mod kubernetes;
 mod programs;
 // Quick tier: needs bbolt, fuse, jq.
 mod readme;
 mod recipes;
+mod refusals;
+mod repair;
+mod runbooks;
 mod scripts;
 mod scripts_keys;
 mod transcript;
 mod troubleshooting;
-mod values;
 
 use std::fs;
 use std::path::Path;

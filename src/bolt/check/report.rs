@@ -31,7 +31,7 @@ pub enum Severity {
     Error,
 }
 
-/// The kind of a finding. P1 to P9 are the B+tree invariants in `docs/reference/format.md`.
+/// The kind of a finding. P1 to P9 are the B+tree invariants in `docs/reference/formats.md`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Kind {
     /// A page, an element or a bucket header is unreadable, and its content is lost.

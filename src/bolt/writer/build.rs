@@ -6,7 +6,7 @@
 //! then the subtree's outermost pages are *absorbed* (merged with that content and rewritten). Each
 //! level buffers little more than one page, so memory use does not depend on the amount of change.
 //!
-//! The new tree is valid whatever the shape of the old one (docs/reference/format.md, P1 to P6): branch keys
+//! The new tree is valid whatever the shape of the old one (docs/reference/formats.md, P1 to P6): branch keys
 //! are the actual first keys of the children, and each subtree is linked at the level that matches
 //! its actual height.
 //!

@@ -21,8 +21,6 @@ transcripts! {
     #[test]
     numbers: "Numbers",
     #[test]
-    keys_that_are_times: "Keys that are times",
-    #[test]
     add_a_record: "Add a record",
     // Quick tier: needs bbolt, fuse, jq.
     #[test]
@@ -30,20 +28,12 @@ transcripts! {
     #[test]
     catch_broken_edits: "Catch broken edits",
     #[test]
-    copy_a_bucket: "Copy a bucket",
-    #[test]
     without_a_mount: "Without a mount",
     #[test]
     export_and_apply: "Export and apply",
     #[test]
     count_and_select: "Count and select",
-    #[test]
-    compare_databases: "Compare databases",
-    #[test]
-    review_a_migration: "Review a migration",
     // Quick tier: needs bbolt, jq.
     #[test]
     a_running_application: "A running application",
-    #[test]
-    dumps_and_fixtures: "Dumps and fixtures",
 }

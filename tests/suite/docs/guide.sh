@@ -8,14 +8,6 @@ fresh() {
     mask 'since 20…' 'since DATE'
 }
 
-# Adds the bucket `events`. Each key is a time in nanoseconds, and its value is that time as text.
-add_events() {
-    local time
-    for time in 2025-01-15T08:00:00Z 2025-03-01T09:30:00Z 2025-06-20T17:45:00Z 2025-07-01T00:10:00Z; do
-        printf '{"path":"events/0x%016x","text":"%s "}\n' "$(date -ud "$time" +%s%N)" "$time"
-    done | boltfs load db
-}
-
 # Checks the kinds of names that app.db lacks.
 escaped_and_long_names_work() {
     local long

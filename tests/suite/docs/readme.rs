@@ -7,10 +7,10 @@ transcripts! {
     not_run: [
         // The tests in cli::installed run scripts/install.
         "cargo build --release",
-        // scripts/test-bare runs the demo and the tests.
+        // release/test-bare runs the demo and the tests.
         "scripts/demo",
-        // scripts/test-release runs the static binary in an empty root.
-        "scripts/release",
+        // release/test-packages runs the static binary in an empty root.
+        "release/build",
     ],
     #[test]
     the_first_screen: "",

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154
-. "$repository/tests/suite/docs/etcd_recovery.sh"
+. "$repository/tests/suite/docs/runbooks.sh"
 
 # `boltfs tree` draws the buckets only on a terminal, so script(1) provides one.
 tree_draws_as_on_a_terminal() {

@@ -11,6 +11,16 @@ transcripts! {
     #[test]
     shrink_a_file: "Shrink a file",
     #[test]
+    keys_that_are_times: "Keys that are times",
+    #[test]
+    copy_a_bucket: "Copy a bucket",
+    #[test]
+    compare_databases: "Compare databases",
+    #[test]
+    review_a_migration: "Review a migration",
+    #[test]
+    dumps_and_fixtures: "Dumps and fixtures",
+    #[test]
     delete_records_by_a_condition: "Delete records by a condition",
     #[test]
     rewrite_urls: "Rewrite URLs",

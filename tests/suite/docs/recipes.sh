@@ -1,6 +1,14 @@
 # The hidden steps of docs/recipes.md.
 
-. "$repository/tests/suite/docs/judges.sh"
+. "$repository/tests/suite/docs/guide.sh"
+
+# Adds the bucket `events`. Each key is a time in nanoseconds, and its value is that time as text.
+add_events() {
+    local time
+    for time in 2025-01-15T08:00:00Z 2025-03-01T09:30:00Z 2025-06-20T17:45:00Z 2025-07-01T00:10:00Z; do
+        printf '{"path":"events/0x%016x","text":"%s "}\n' "$(date -ud "$time" +%s%N)" "$time"
+    done | boltfs load db
+}
 
 is_smaller() { (($(stat -c %s "$1") < $(stat -c %s "$2"))); }
 

@@ -445,10 +445,11 @@ fn a_hidden_line_that_fails_ends_the_section_and_leaves_no_mount() {
 
 #[test]
 fn every_page_with_a_transcript_has_tests() {
-    let pages = ["docs", "docs/reference", "benches"].into_iter().flat_map(|directory| {
-        let files = fs::read_dir(Path::new(REPOSITORY).join(directory)).unwrap();
-        files.map(move |file| format!("{directory}/{}", file.unwrap().file_name().display()))
-    });
+    let pages =
+        ["docs", "docs/etcd", "docs/reference", "benches"].into_iter().flat_map(|directory| {
+            let files = fs::read_dir(Path::new(REPOSITORY).join(directory)).unwrap();
+            files.map(move |file| format!("{directory}/{}", file.unwrap().file_name().display()))
+        });
     let modules = include_str!("../docs.rs");
     for page in pages.filter(|page| page.ends_with(".md")).chain(["README.md".to_owned()]) {
         if super::read_page(&page).contains("```console") {

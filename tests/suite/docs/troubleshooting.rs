@@ -9,9 +9,6 @@ transcripts! {
     silent_surprises: "Silent surprises",
     #[test]
     a_lost_freelist: "Errors of bbolt",
-    #[test]
-    #[ignore = "slow: scripts/test --all"]
-    snapshots_that_etcd_refuses: "Errors of etcd snapshots",
     // Quick tier: needs bbolt, fuse, jq.
     #[test]
     a_killed_mount: "Errors of boltfs and its mounts",

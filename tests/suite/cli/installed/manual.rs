@@ -145,6 +145,7 @@ fn the_semantics_page_has_every_statement() {
     let text = &PAGES["boltfs-semantics.7"];
     let semantics = concat!(
         include_str!("../../../../docs/reference/guarantees.md"),
+        include_str!("../../../../docs/reference/refusals.md"),
         include_str!("../../../../docs/reference/keys.md"),
         include_str!("../../../../docs/reference/values.md"),
         include_str!("../../../../docs/reference/mounts.md"),
@@ -163,7 +164,8 @@ fn the_semantics_page_has_every_statement() {
     for title in titles {
         assert!(page.contains(&letters(title)), "no {title} in {text}");
     }
-    for part in ["\nError codes\n", "\n   Recovery after a crash\n", "\nEncryption at rest\n"] {
+    let parts = ["\nError codes\n", "\n   Recovery after a crash\n", "\nEncryption at rest\n"];
+    for part in parts.into_iter().chain(["\nWhat a repair can recover\n", "\n   Exact repairs\n"]) {
         assert!(text.contains(part), "no {part} in {text}");
     }
     let label = regex::Regex::new(r"\b[A-Z][0-9]{1,3}\b|<!--").unwrap();

@@ -117,7 +117,7 @@ fn the_hints_of_check_under_nospace_compact_all_members_at_one_revision() {
     assert_passes_corruption_check(&members);
 }
 
-/// Follows docs/troubleshooting.md, after the member has started without the printed compaction.
+/// Follows docs/etcd/errors.md, after the member has started without the printed compaction.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_alarm_after_a_skipped_compaction_can_be_cleared() {

@@ -3,7 +3,7 @@
 
 # Both files define etcd_serves. This page uses the one of the runbooks.
 . "$repository/tests/suite/docs/judges.sh"
-. "$repository/tests/suite/docs/etcd_recovery.sh"
+. "$repository/tests/suite/docs/runbooks.sh"
 
 # a.db is the sample with a hash. b.db is from a real etcd, and has a key with a lease and a key that
 # a.db has too.
