@@ -1,4 +1,5 @@
-//! Every option of every command of 1.3.0 is still accepted.
+//! Every option of every command of 2.0.0 is still accepted, except those that CHANGELOG.md lists
+//! as breaks.
 
 use crate::common::environment::new_command;
 use crate::common::process::run;
@@ -21,6 +22,6 @@ fn an_unknown_option_is_rejected() {
 
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn the_options_of_1_3_0_are_accepted() {
-    assert_eq!(rejected_flags(include_str!("1.3.0/flags.txt")), [""; 0]);
+fn the_options_of_2_0_0_are_accepted() {
+    assert_eq!(rejected_flags(include_str!("2.0.0/flags.txt")), [""; 0]);
 }

@@ -1,4 +1,4 @@
-//! Every JSON key of 1.3.0 is still printed, with the same type.
+//! Every JSON key of 2.0.0 is still printed, with the same type.
 
 use std::collections::HashSet;
 
@@ -6,10 +6,10 @@ use super::RELEASED;
 use crate::common::case::Case;
 
 #[test]
-fn the_json_keys_of_1_3_0_are_printed() {
-    let released = include_str!("1.3.0/json-keys.txt");
+fn the_json_keys_of_2_0_0_are_printed() {
+    let released = include_str!("2.0.0/json-keys.txt");
     let root = env!("CARGO_MANIFEST_DIR");
-    let script = format!("root='{root}'; source '{RELEASED}/1.3.0/json-keys.sh'");
+    let script = format!("root='{root}'; source '{RELEASED}/2.0.0/json-keys.sh'");
     let printed = Case::new().sh(&script).expect_success().text();
     let printed: HashSet<_> = printed.lines().collect();
 

@@ -1,4 +1,4 @@
-//! A program that uses the documented items of the library as 1.3.0 released them, with their fields and
+//! A program that uses the documented items of the library as 2.0.0 released them, with their fields and
 //! variants. It must compile with each later version, and get the same results.
 
 mod errors;

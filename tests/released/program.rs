@@ -1,4 +1,4 @@
-//! The options and JSON keys of 1.3.0 keep working, and so do the files of every release.
+//! The options and JSON keys of 2.0.0 keep working, and so do the files of every release.
 //!
 //! The directories named after a version hold files that this version wrote. Never regenerate them.
 //!
@@ -16,8 +16,8 @@
 //! | c079a46 | 1.0.0 | `1.0.0`: the same |
 //! | a8daf05 | 1.1.0 | `1.1.0`: the same |
 //! | f790b5a | 1.2.0 | `1.2.0`: the same, and a rescue copy |
-//! | d95ba11 | 1.3.0 | `1.3.0`: the same, and the only lists of flags and JSON keys |
-//! | 2c45672 | 2.0.0 | `2.0.0`: a dump of format 1 with an integer that no double holds |
+//! | d95ba11 | 1.3.0 | `1.3.0`: the same |
+//! | 2c45672 | 2.0.0 | `2.0.0`: a dump of format 1 with an integer that no double holds, and the only lists of flags and JSON keys |
 //! | | 2.1.0 | `2.1.0`: the same dump in format 2; its journal and export (format 6) have `--names times` |
 
 mod crashed_member;

@@ -1,5 +1,5 @@
 # Prints the path and the type of each key in the JSON that boltfs prints or writes. Runs in an
-# empty directory, with the root of the repository in $root. json-keys.txt is the output of 1.3.0.
+# empty directory, with the root of the repository in $root. json-keys.txt is the output of 2.0.0.
 
 keys() {
     jq -r --arg name "$1" '
@@ -136,3 +136,16 @@ cp "$rescued/copy.db" rescued.db
 allow_1 boltfs check --json rescued.db | keys "check, rescue copy"
 allow_1 boltfs salvage rescued.db saved-3.db --from "$rescued/original.db" --report report-3.json >/dev/null
 keys "salvage, with a backup" <report-3.json
+
+cp app.db edited.db
+printf text | boltfs put -p edited.db new/key
+boltfs sequence edited.db new 2
+boltfs rm edited.db users/bob
+boltfs cat --values all app.db jobs/0x0000000000000002 | sed s/failed/pending/ |
+    boltfs put --values all edited.db jobs/0x0000000000000002
+allow_1 boltfs diff --json app.db edited.db | keys diff
+allow_1 boltfs diff --json --int --values all app.db edited.db | keys "diff, numbers and all values"
+boltfs app.db mnt
+mv mnt/users mnt/people
+allow_1 boltfs diff --json mnt | keys "diff, moved bucket"
+boltfs umount --discard mnt
