@@ -186,8 +186,6 @@ fn long_options(text: &str) -> BTreeSet<String> {
 fn the_man_pages_have_every_option() {
     // The pages also mention this option of kube-apiserver.
     let mut known = BTreeSet::from(["--encryption-provider-config".to_owned()]);
-    // This option has no effect, so only the pages list it.
-    known.insert("--include-uncommitted".to_owned());
     for command in listed_commands().into_iter().chain([String::new()]) {
         let words: Vec<_> = command.split_whitespace().collect();
         let in_help = long_options(&stdout_of(&[&words[..], &["--help"]].concat()));
