@@ -94,6 +94,10 @@ fn has_index(parent: Bucket<'_>, name: &[u8]) -> bool {
 }
 
 fn has_bucket_with_prefix(bucket: Bucket<'_>, prefix: &[u8]) -> bool {
+    // bbolt stores a bucket inline only if it contains no other.
+    if bucket.at().is_inline() {
+        return false;
+    }
     let first = bucket.iter_from(prefix).next();
     matches!(first, Some(Ok(element)) if element.is_bucket() && element.key.starts_with(prefix))
 }
