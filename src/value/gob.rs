@@ -23,7 +23,7 @@ use super::decoded::out::MAX_INPUT;
 /// The deepest nesting. A map counts twice, because its JSON can have two levels.
 pub const MAX_NESTING: usize = 64;
 
-/// The number of fields for which memory is reserved before they are read.
+/// The number of fields or items for which memory is reserved before they are read.
 const MAX_RESERVED: usize = 16;
 
 /// The ID of a type. Each process numbers its types anew, so an ID is valid only in its value.
@@ -403,9 +403,11 @@ impl<'a> GobReader<'a> {
             }
             Type::List { item, len } => {
                 let count = self.read_len().filter(|&count| len.is_none_or(|len| len == count))?;
-                let items = 0..self.count_fields(count)?;
-                let items = items.map(|_| self.read_item(item, site(0), depth + 1));
-                Item::List(items.collect::<Option<_>>()?)
+                let mut items = Vec::with_capacity(count.min(MAX_RESERVED));
+                for _ in 0..self.count_fields(count)? {
+                    items.push(self.read_item(item, site(0), depth + 1)?);
+                }
+                Item::List(items)
             }
             Type::Map { key, item } => {
                 let count = self.read_len()?;
