@@ -116,17 +116,13 @@ impl Printer {
         self.print_values(&shown, values.each_ref().map(Option::as_deref));
     }
 
-    /// Prints a change with its whole old and new value, in any layout but JSON.
-    fn print_values(&mut self, change: &ShownChange, [old, new]: [Option<&[u8]>; 2]) {
-        if let Layout::Fields { .. } = self.layout {
-            self.is_different = true;
-            return self.summary.add(change, old.zip(new).map(Into::into));
-        }
-        self.print_change(change, [old, new].map(|value| value.map(ChangeValue::of)));
+    /// Prints a change with its whole old and new value, in any layout but JSON and fields.
+    fn print_values(&mut self, change: &ShownChange, values: [Option<&[u8]>; 2]) {
+        self.print_change(change, values.map(|value| value.map(ChangeValue::of)));
     }
 
-    /// Prints a line of the [`Summary`] that a mount daemon has made. It may come from another
-    /// user's process, so control characters are escaped.
+    /// Prints a line of a [`Summary`]. It may come from a mount daemon, which can be another user's
+    /// process, so control characters are escaped.
     pub fn print_summary_line(&mut self, text: &str) {
         self.is_different = true;
         self.write(&format!("{}\n", line(text)));

@@ -7,6 +7,7 @@ use std::mem;
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
 
+use super::fields::{OwnedChange, Summary};
 use super::json::{JsonChange, Side};
 use super::selection::SelectedPaths;
 use super::{Layout, Printer, fields};
@@ -36,6 +37,35 @@ pub fn print_differences(
     selected: &SelectedPaths,
     layout: Layout,
 ) -> Result<u8> {
+    let form = view.form_in_buckets();
+    let mut printer = Printer::new(form, layout);
+    let mut summary = Summary::new(form);
+    let encrypted = summary.add_all(|summarize| {
+        let mut output = Output {
+            printer: &mut printer,
+            summarize,
+            layout,
+            encrypted: EncryptedValues::default(),
+            unconfirmed: Unconfirmed::default(),
+        };
+        compare(stores, view, selected, &mut output).map(|()| output.encrypted)
+    })?;
+    // Clear the progress line before the rest of the output is flushed. The guard only holds back
+    // updates of the line, and none follows.
+    drop(progress::erase());
+    summary.text().lines().for_each(|line| printer.print_summary_line(line));
+    let status = printer.finish()?;
+    encrypted.warning("compared as stored").into_iter().for_each(logging::warn);
+    Ok(status)
+}
+
+/// Passes the `selected` differences between `stores` to `output`.
+fn compare(
+    stores: [&Store; 2],
+    view: &ViewOptions,
+    selected: &SelectedPaths,
+    output: &mut Output<'_>,
+) -> Result<()> {
     let to_failure = |e: vfs::Error| {
         let [old, new] = stores.map(|store| CommandLine::on("check", store.path()));
         Failure::of(format!("the databases cannot be compared: {e}")).with_all([
@@ -47,14 +77,8 @@ pub fn print_differences(
     let [old, new] = stores.map(Store::vfs);
     let progress = ProgressReporter::shown(new_store.path());
     let mut on_compared = progress_counter(&progress, &new);
-    let mut output = Output {
-        printer: Printer::new(view.form_in_buckets(), layout),
-        layout,
-        encrypted: EncryptedValues::default(),
-        unconfirmed: Unconfirmed::default(),
-    };
 
-    let objects = stores.map(|store| object_view(store, view, layout));
+    let objects = stores.map(|store| object_view(store, view, output.layout));
     let mut walk =
         Walk { trees: objects.each_ref(), selected, skipped: None, on_compared: &mut on_compared };
     // The MVCC records are not listed again as a bucket if they were compared as keys.
@@ -73,21 +97,14 @@ pub fn print_differences(
         let pair = walk.look_up(name).map_err(to_failure)?;
         let is_whole = selected.has("") || selected.has(name);
         let start = Bucket { pair, partial_path: (!is_whole).then(|| name.to_owned()) };
-        walk.print(start, &mut output).map_err(to_failure)?;
+        walk.print(start, output).map_err(to_failure)?;
     }
 
     walk.trees = [&old, &new];
     walk.skipped = records;
     let pair = [Some(root(old_store)?), Some(root(new_store)?)];
     let start = Bucket { pair, partial_path: (!selected.has("")).then(String::new) };
-    walk.print(start, &mut output).map_err(to_failure)?;
-
-    // Clear the progress line before the rest of the output is flushed. The guard only holds back
-    // updates of the line, and none follows.
-    drop(progress::erase());
-    let status = output.printer.finish()?;
-    output.encrypted.warning("compared as stored").into_iter().for_each(logging::warn);
-    Ok(status)
+    walk.print(start, output).map_err(to_failure)
 }
 
 /// Returns the view in which values are compared. JSON does not show every byte, so only the
@@ -143,13 +160,13 @@ impl Walk<'_> {
     }
 
     /// Prints the differences below `start`, until a write fails.
-    fn print(&mut self, start: Bucket, output: &mut Output) -> vfs::Result<()> {
+    fn print(&mut self, start: Bucket, output: &mut Output<'_>) -> vfs::Result<()> {
         let walked = self.walk(start, output);
         // The keys before an error are printed too.
         output.print_unconfirmed(self.trees).and(walked)
     }
 
-    fn walk(&mut self, start: Bucket, output: &mut Output) -> vfs::Result<()> {
+    fn walk(&mut self, start: Bucket, output: &mut Output<'_>) -> vfs::Result<()> {
         let trees = self.trees;
         let mut stack = vec![start];
         while let Some(bucket) = stack.pop()
@@ -179,7 +196,7 @@ impl Walk<'_> {
         &self,
         parents: &EntryPair,
         path: &str,
-        output: &mut Output,
+        output: &mut Output<'_>,
         nested: &mut Vec<Bucket>,
     ) -> vfs::Result<ControlFlow<()>> {
         let mut listings = [Vec::new(), Vec::new()];
@@ -223,8 +240,10 @@ fn whole_path([old, new]: [&Vfs; 2], pair: &EntryPair) -> String {
 }
 
 /// The destination of the differences.
-struct Output {
-    printer: Printer,
+struct Output<'a> {
+    printer: &'a mut Printer,
+    /// Takes the changes of [`Layout::Fields`].
+    summarize: &'a mut dyn FnMut(OwnedChange),
     layout: Layout,
     /// The changed etcd keys that could not be decrypted.
     encrypted: EncryptedValues,
@@ -266,7 +285,7 @@ impl Unconfirmed {
     }
 }
 
-impl Output {
+impl Output<'_> {
     /// Prints `pair` if its entries differ, and adds it to `nested` if its content is to be compared.
     /// Breaks after a write error.
     fn print_entry(
@@ -377,7 +396,11 @@ impl Output {
                 .then_some(SequenceChange { old, new }),
             warnings: Vec::new(),
         };
-        self.printer.print_values(&change, values.each_ref().map(Option::as_deref));
+        if let Layout::Fields { .. } = self.layout {
+            (self.summarize)(OwnedChange { change, values });
+        } else {
+            self.printer.print_values(&change, values.each_ref().map(Option::as_deref));
+        }
         Ok(())
     }
 }

@@ -3,18 +3,20 @@
 //! Invariant: every change is counted in some line, and the number and length of the lines have
 //! fixed limits. A change beyond a limit is counted in a line for the "other" buckets, members or notes.
 //!
+//! - `decoded`: turns binary values into JSON
 //! - `compare`: finds the members in which two JSON texts differ
 //! - `members`: counts those differences by their paths
 //! - `excerpt`: shortens values and paths, and makes them safe for a terminal
 //! - `row`: a count with its example, and the columns of the output
 
 mod compare;
+mod decoded;
 mod excerpt;
 mod members;
 mod row;
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 
 use crate::bolt;
 use crate::fs::overlay::diff::pending::{ChangeKind, SequenceChange, ShownChange};
@@ -22,9 +24,9 @@ use crate::fs::overlay::form::Objects;
 use crate::fs::overlay::{Change, ChangeFilter, Form};
 use crate::fs::program::ObjectFormat;
 use crate::fs::vfs::Vfs;
+use crate::host::pipeline::{Batch, with_pipeline};
 use crate::host::text::plural::{count, list_counts};
-use crate::value::format::{Format, readings};
-use crate::value::{editable, gob, int, json};
+use decoded::Decoded;
 use members::Members;
 use row::{Key, Row, Tally};
 
@@ -44,6 +46,20 @@ pub fn summarize_staged(vfs: &Vfs) -> Result<String, bolt::Error> {
 /// Returns the format in which objects are compared by a view that shows them in `shown`.
 pub(super) fn compared_format(shown: ObjectFormat) -> ObjectFormat {
     if shown == ObjectFormat::Yaml { ObjectFormat::Json } else { shown }
+}
+
+/// A change with its old and its new value.
+pub(super) struct OwnedChange {
+    pub change: ShownChange,
+    pub values: [Option<Vec<u8>>; 2],
+}
+
+impl OwnedChange {
+    /// Returns the values of a changed key.
+    fn values(&self) -> Option<[&[u8]; 2]> {
+        let [old, new] = &self.values;
+        Some([old.as_deref()?, new.as_deref()?])
+    }
 }
 
 /// The summary of the changes so far.
@@ -84,10 +100,33 @@ impl Summary {
     }
 
     /// Counts a change. A changed key has its old and its new value, with objects as JSON.
-    pub(super) fn add(&mut self, change: &ShownChange, values: Option<[&[u8]; 2]>) {
+    fn add(&mut self, change: &ShownChange, values: Option<[&[u8]; 2]>) {
+        self.add_decoded(change, values, &Decoded::new(values, self.form));
+    }
+
+    /// Counts the changes that `feed` passes to its argument, and decodes their values on all cores.
+    pub(super) fn add_all<T>(&mut self, feed: impl FnOnce(&mut dyn FnMut(OwnedChange)) -> T) -> T {
+        let form = self.form;
+        let decode = |change: &OwnedChange, _: &mut Vec<u8>| Decoded::new(change.values(), form);
+        let mut count = |batch: &Batch<OwnedChange, Decoded>| {
+            for (owned, decoded, _) in batch.rendered() {
+                self.add_decoded(&owned.change, owned.values(), decoded);
+            }
+            ControlFlow::<()>::Continue(())
+        };
+        with_pipeline(&decode, |pipeline| {
+            let result = feed(&mut |owned| {
+                let len = owned.values.iter().flatten().map(Vec::len).sum::<usize>();
+                let _ = pipeline.push(owned, len, &mut count);
+            });
+            let _ = pipeline.flush(&mut count);
+            result
+        })
+    }
+
+    fn add_decoded(&mut self, change: &ShownChange, values: Option<[&[u8]; 2]>, decoded: &Decoded) {
         self.change_count += 1;
         let key = Key { number: self.change_count, path: &change.path };
-        let form = self.form;
         let bucket = self.bucket_of(change);
         if change.bucket {
             bucket.add_own_change(change, key);
@@ -95,7 +134,7 @@ impl Summary {
             match change.kind {
                 ChangeKind::Added => bucket.added.add_path(key),
                 ChangeKind::Deleted => bucket.deleted.add_path(key),
-                ChangeKind::Changed | ChangeKind::Moved => bucket.add_changed(key, values, form),
+                ChangeKind::Changed | ChangeKind::Moved => bucket.add_changed(key, values, decoded),
             }
         }
         for note in &change.warnings {
@@ -206,23 +245,22 @@ impl BucketSummary {
         }
     }
 
-    fn add_changed(&mut self, key: Key<'_>, values: Option<[&[u8]; 2]>, form: Form) {
+    fn add_changed(&mut self, key: Key<'_>, values: Option<[&[u8]; 2]>, decoded: &Decoded) {
         self.changed_count += 1;
         let Some(values) = values.filter(|[old, new]| old != new) else {
             return self.shown_alike.add_path(key);
         };
-        let texts = values.map(|value| as_json(value, form));
-        let [Some(old), Some(new)] = &texts else {
-            return self.members.add_whole(key, values, texts.each_ref().map(Option::as_deref));
+        let texts = decoded.texts(values);
+        let [Some(old), Some(new)] = texts else {
+            return self.members.add_whole(key, values, texts);
         };
         let mut is_explained = false;
         compare::for_each_difference([old, new], &mut |path, difference| {
             is_explained = true;
             self.members.add(key, path, difference);
         });
-        let is_binary = texts.iter().any(|text| matches!(text, Some(Cow::Owned(_))));
-        if is_binary && let Some(change) = changed_encoding(values) {
-            self.reencoded.add(key, &change, || change.clone());
+        if let Some(change) = &decoded.changed_encoding {
+            self.reencoded.add(key, change, || change.clone());
         } else if !is_explained {
             self.shown_alike.add_path(key);
         }
@@ -257,46 +295,6 @@ impl BucketSummary {
         rows.retain(|row| row.count > 0);
         rows
     }
-}
-
-/// Returns `value` as valid JSON, if it is JSON, or `--values all` or `--int` shows it as such. Only
-/// a decoded value is owned.
-fn as_json(value: &[u8], form: Form) -> Option<Cow<'_, [u8]>> {
-    if matches!(form, Form::Int(_))
-        && let Some(number) = int::shown(value)
-    {
-        return Some(Cow::Owned(number));
-    }
-    if json::is_json(value) {
-        return Some(Cow::Borrowed(value));
-    }
-    if form == Form::Raw {
-        return None;
-    }
-    editable::compact(value).map(|text| Cow::Owned(text.into_bytes()))
-}
-
-/// Describes a change of the format or the prefix, neither of which the JSON of a value shows.
-fn changed_encoding(values: [&[u8]; 2]) -> Option<String> {
-    // This test saves a second parse.
-    if values.into_iter().all(gob::starts_with_definition) {
-        return None;
-    }
-    let [old, new] = values.map(|value| {
-        let reading = readings(value, &Format::ALL).next();
-        let name = match reading.map(|reading| reading.format) {
-            Some(Format::Json) => "JSON",
-            Some(format) => format.name(),
-            None if json::is_json(value) => "JSON",
-            None => return None,
-        };
-        Some(match value.get(..reading.map_or(0, |reading| reading.prefix_len)) {
-            None | Some([]) => name.to_owned(),
-            Some(prefix) => format!("{name} after {}", excerpt::of_binary(prefix)),
-        })
-    });
-    let (old, new) = (old?, new?);
-    (old != new).then(|| format!("{old} → {new}"))
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@
 use std::io::{self, Write};
 use std::time::Duration;
 
+use memchr::memchr_iter;
 use similar::{ChangeTag, TextDiff};
 
 use crate::fs::overlay::Form;
@@ -336,7 +337,17 @@ pub fn compare_lines<'t>(old: &[&'t str], new: &[&'t str]) -> TextDiff<'t, 't, s
 
 /// Returns the lines of a text, each with its line end.
 pub fn split_lines(text: &str) -> Vec<&str> {
-    text.split_inclusive('\n').collect()
+    let line_ends = || memchr_iter(b'\n', text.as_bytes());
+    let mut lines = Vec::with_capacity(line_ends().count() + 1);
+    let mut start = 0;
+    for end in line_ends() {
+        lines.push(&text[start..=end]);
+        start = end + 1;
+    }
+    if start < text.len() {
+        lines.push(&text[start..]);
+    }
+    lines
 }
 
 #[cfg(test)]
