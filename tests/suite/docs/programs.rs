@@ -4,7 +4,7 @@ use super::transcript::transcripts;
 
 transcripts! {
     page: "docs/programs.md",
-    // scripts/test-programs runs these on the databases of the real programs.
+    // release/test-programs runs these on the databases of the real programs.
     not_run: [
         "boltfs bolt_state.db",
         "boltfs metadata.db -- sh",
