@@ -117,7 +117,7 @@ fn an_export_of_0_6_0_or_later_is_applied() {
         let lines = "not boltfs apply out; boltfs apply --force out";
         assert_commits_the_edits_of(version, &export_of(version), lines);
     }
-    for version in ["0.8.0", "0.9.0", "1.0.0", "1.1.0", "1.2.0", "1.3.0"] {
+    for version in ["0.8.0", "0.9.0", "1.0.0", "1.1.0", "1.2.0", "1.3.0", "2.0.0"] {
         assert_commits_the_edits_of(version, &export_of(version), "boltfs apply out");
     }
 }

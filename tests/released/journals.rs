@@ -118,7 +118,7 @@ fn a_journal_of_0_6_0_or_later_is_recovered() {
 #[test]
 fn a_journal_of_0_8_0_or_later_encodes_its_numbers_again() {
     commit_unsafe_edits();
-    for version in ["0.8.0", "0.9.0", "1.0.0", "1.1.0", "1.2.0", "1.3.0"] {
+    for version in ["0.8.0", "0.9.0", "1.0.0", "1.1.0", "1.2.0", "1.3.0", "2.0.0"] {
         for options in ["--recover", "--recover --int", "--recover-partial"] {
             let lines = format!("boltfs {options} --values all db mnt; boltfs umount mnt");
             assert_commits_the_edits_of(version, &killed_mount(version), &lines);

@@ -3,7 +3,7 @@
 use super::RELEASED;
 use crate::common::case::Case;
 
-const VERSIONS: [&str; 2] = ["1.2.0", "1.3.0"];
+const VERSIONS: [&str; 3] = ["1.2.0", "1.3.0", "2.0.0"];
 
 /// Returns a case with a file of `VERSION/rescued`, whose `commands.sh` describes the damage.
 fn case_with(version: &str, name: &str) -> Case {

@@ -55,6 +55,7 @@ fn the_records_of_0_8_0_or_later_are_used() {
     assert_uses_the_records_of("1.1.0", identity);
     assert_uses_the_records_of("1.2.0", identity);
     assert_uses_the_records_of("1.3.0", identity);
+    assert_uses_the_records_of("2.0.0", identity);
 }
 
 /// Undoes the commits of `version`, whose records have the hash of `identity_of` in their names.
