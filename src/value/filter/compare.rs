@@ -5,6 +5,8 @@
 
 use jaq_core::ops::Cmp;
 use jaq_json::{Num, Val};
+use jiff::Timestamp;
+use jiff::fmt::temporal::DateTimeParser;
 
 use super::error::{FilterError, type_of};
 use crate::value::binary_number::ByteOrder;
@@ -19,17 +21,25 @@ pub struct Operands {
 }
 
 impl Operands {
-    /// Returns true if a side is `.`, as in `.. | select(. == true)`, which meets values of all types.
-    fn have_dot(&self) -> bool {
-        [&self.left, &self.right].iter().any(|side| side.as_deref() == Some("."))
+    /// Returns true if one of the sides is `term`.
+    fn have(&self, term: &str) -> bool {
+        [&self.left, &self.right].iter().any(|side| side.as_deref() == Some(term))
     }
 }
 
 /// Compares two values, unless only their types would decide.
 pub fn compare(op: Cmp, left: &Val, right: &Val, written: &Operands) -> Result<bool, FilterError> {
+    // As text, `00:00:00.000Z` would come before `00:00:00Z`.
+    if written.have("$key")
+        && let Some(left) = instant(left)
+        && let Some(right) = instant(right)
+    {
+        return Ok(op.run(&left, &right));
+    }
     let either_way = |test: fn(&Val, &Val) -> bool| test(left, right) || test(right, left);
     let is_decided_by_types = match op {
-        Cmp::Eq | Cmp::Ne => either_way(spells) || (!written.have_dot() && either_way(stands_for)),
+        // In `.. | select(. == true)`, the dot meets values of all types.
+        Cmp::Eq | Cmp::Ne => either_way(spells) || (!written.have(".") && either_way(stands_for)),
         Cmp::Lt | Cmp::Le | Cmp::Gt | Cmp::Ge => {
             type_of(left) != type_of(right) || either_way(is_hex_beside_text)
         }
@@ -42,6 +52,14 @@ pub fn compare(op: Cmp, left: &Val, right: &Val, written: &Operands) -> Result<b
     let what =
         format!("cannot compare {left_type} with {right_type}: {left} {} {right}", op.as_str());
     Err(FilterError::new(what).with_hint(advice(op, left, right, written)))
+}
+
+/// Returns the time of a string in RFC 3339.
+fn instant(value: &Val) -> Option<Timestamp> {
+    let Val::TStr(text) = value else {
+        return None;
+    };
+    DateTimeParser::new().parse_timestamp(&**text).ok()
 }
 
 /// Returns true if `text` is a string that spells the number or boolean `other`.
@@ -60,12 +78,16 @@ fn spells(text: &Val, other: &Val) -> bool {
 fn stands_for(shown: &Val, meant: &Val) -> bool {
     match (shown, meant) {
         (Val::Num(number), Val::Bool(meant)) => *number == Num::Int((*meant).into()),
-        (Val::TStr(_), Val::Num(meant)) => hex_bytes(shown).is_some_and(|bytes| {
-            bytes.len() <= 8 && *meant == Num::from_integral(ByteOrder::BigEndian.read(&bytes))
-        }),
-        (Val::TStr(_), Val::TStr(meant)) => hex_bytes(shown)
-            .and_then(|key| time_name::date(&key))
-            .is_some_and(|date| **meant == date),
+        (Val::TStr(_), Val::Num(_) | Val::TStr(_)) => {
+            let Some(bytes) = hex_bytes(shown) else {
+                return false;
+            };
+            let id = (bytes.len() <= 8)
+                .then(|| Val::Num(Num::from_integral(ByteOrder::BigEndian.read(&bytes))));
+            let time = || instant(&time_name::date(&bytes)?.into());
+            id.is_some_and(|id| *meant == id || spells(meant, &id))
+                || instant(meant).is_some_and(|meant| time() == Some(meant))
+        }
         _ => false,
     }
 }
@@ -89,19 +111,11 @@ fn advice(op: Cmp, left: &Val, right: &Val, written: &Operands) -> String {
     if let Some((_, missing)) = sides.iter().find(|(value, _)| **value == Val::Null) {
         let (Some(missing), Some(left), Some(right)) = (missing, &written.left, &written.right)
         else {
-            return "test for null first, as in .a != null and .a < 5, or give a default, as in \
-                    (.a // 0) < 5"
-                .to_owned();
+            return "test for null first, as in .a != null and .a < 5".to_owned();
         };
-        let default = sides.iter().find_map(|(value, _)| match value {
-            Val::TStr(_) => Some("\"\""),
-            _ => None,
-        });
         return format!(
-            "to leave out such records, write {missing} != null and {left} {} {right}; for a \
-             default, write ({missing} // {})",
-            op.as_str(),
-            default.unwrap_or("0")
+            "to leave out such records, write {missing} != null and {left} {} {right}",
+            op.as_str()
         );
     }
     if sides.iter().any(|(value, _)| hex_bytes(value).is_some()) {

@@ -71,6 +71,11 @@ pub trait Place {
 
     /// Returns the value of `$key`.
     fn key(&self) -> Val;
+
+    /// Returns the bytes of the key, if `$key` shows them in hex.
+    fn binary_key(&self) -> Option<Vec<u8>> {
+        None
+    }
 }
 
 /// A compiled filter. It holds no values, so all threads can share it.
@@ -139,9 +144,15 @@ impl Program {
         self.facts.mentions(&["del", "delpaths"])
     }
 
-    /// Returns true if the filter or one of its variables spells out null.
+    /// Returns true if the filter or one of its variables spells out null, other than in a comparison.
     pub(super) fn has_null(&self) -> bool {
         self.facts.mentions(&["null"]) || self.arguments.iter().any(|it| it.json.contains("null"))
+    }
+
+    /// Returns true if the filter reads `$key`, and nothing shows that its author expects hex.
+    pub(super) fn takes_key_for_text(&self) -> bool {
+        let mut texts = self.arguments.iter().map(|argument| argument.json).chain([self.code]);
+        self.facts.mentions(&["$key"]) && !texts.any(|text| text.contains("0x"))
     }
 
     /// Calls `each` with the outputs for `input`, until that fails. `inputs` are the further records.

@@ -114,7 +114,25 @@ impl<'a> Record<'a> {
     }
 
     /// Returns true if `condition` selects this record.
+    ///
+    /// For the binary key `20250901` with an ID after it, `$key | startswith("2025")` is false only because
+    /// `$key` is hex. Rule 1 makes that an error.
     pub fn is_selected(&self, condition: &Program, place: &dyn Place) -> Result<bool, FilterError> {
+        let answer = self.answer(condition, place)?;
+        if condition.takes_key_for_text()
+            && let Some(key) = place.binary_key()
+            && self.answer(condition, &KeyAsText { place, key }) == Ok(!answer)
+        {
+            let what = "the key is binary, so $key is hex, and its text would give another result";
+            let hint = "to test the text, add --names text and use $path; to test the hex digits, \
+                        use ($key | ltrimstr(\"0x\"))";
+            return Err(FilterError::new(what).with_hint(hint));
+        }
+        Ok(answer)
+    }
+
+    /// Runs `condition`, which must give a boolean, null or nothing.
+    fn answer(&self, condition: &Program, place: &dyn Place) -> Result<bool, FilterError> {
         let hint = "combine the results with any or all, as in any(.items[]; .n > 1)";
         let output = condition.run_once(self.value.clone(), place, hint);
         let other = match output.map_err(|error| self.explain(error, condition))? {
@@ -163,7 +181,11 @@ impl<'a> Record<'a> {
         self.verify_decoded()?;
         if type_of(old) != type_of(&new) {
             let what = format!("the filter would replace {} by {}", type_of(old), type_of(&new));
-            return Err(self.explain(FilterError::new(what), filter).or_hint(ASSIGN));
+            let mut error = FilterError::new(what);
+            if matches!((old, &new), (Val::TStr(_), Val::Num(_) | Val::Bool(_))) {
+                error = error.with_hint(format!("write: ({}) | tostring", filter.code()));
+            }
+            return Err(self.explain(error, filter).or_hint(ASSIGN));
         }
         let content = match self.encoding {
             Encoding::Text => {
@@ -200,7 +222,7 @@ impl<'a> Record<'a> {
     fn explain(&self, error: FilterError, filter: &Program) -> FilterError {
         let kind = match &self.value {
             Val::Obj(_) => return error,
-            Val::BStr(_) => "binary, in a format that boltfs cannot decode",
+            Val::BStr(_) => "compressed, or in a binary format that filters cannot decode",
             Val::TStr(text) if text.is_empty() => "empty",
             Val::TStr(text) if matches!(text.trim_ascii_start(), [b'{' | b'[', ..]) => {
                 "text that is not valid JSON"
@@ -212,6 +234,22 @@ impl<'a> Record<'a> {
             error.or_hint(&format!("to skip such values, write: objects | {}", filter.code()));
         error.details.push(format!("the value is {kind}"));
         error
+    }
+}
+
+/// A place whose `$key` has the bytes of a binary key as they are.
+struct KeyAsText<'a> {
+    place: &'a dyn Place,
+    key: Vec<u8>,
+}
+
+impl Place for KeyAsText<'_> {
+    fn path(&self) -> String {
+        self.place.path()
+    }
+
+    fn key(&self) -> Val {
+        Val::utf8_str(self.key.clone())
     }
 }
 

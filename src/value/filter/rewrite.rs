@@ -235,8 +235,12 @@ impl Rewrite {
         if self.misplaced_assignment.is_none() {
             self.misplaced_assignment = misplaced_assignment(&left, &op, role);
         }
-        self.term(&mut left, left_role);
-        self.term(&mut right, right_role);
+        for (side, role) in [(&mut left, left_role), (&mut right, right_role)] {
+            // A null that is only compared is no consent to store one.
+            if !matches!((&op, &*side), (BinaryOp::Cmp(_), Term::Call("null", _))) {
+                self.term(side, role);
+            }
+        }
         match op {
             BinaryOp::Assign => call("_assign", [left, right]),
             BinaryOp::Update => call("_update", [left, right]),

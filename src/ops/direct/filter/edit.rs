@@ -146,7 +146,7 @@ fn describe_loss(path: &str, lost: &LostMember) -> String {
         ),
         LostMember::Nulled(name) => format!(
             "{path} loses the value of {}, which becomes null; to skip the records that lack the \
-             source, add a condition such as --where 'has(\"old\")'",
+             source member, add --where 'has(\"NAME\")' with its name",
             member_path(name)
         ),
     };

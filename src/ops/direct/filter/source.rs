@@ -52,13 +52,18 @@ pub fn failure_of(subject: &str, error: FilterError) -> Failure {
 /// Returns the sentence for a name that no record had.
 pub fn describe_unknown(UnknownName { name, path, similar }: &UnknownName) -> String {
     let (member, path) = (member_path(name), path.maybe_quote());
-    let example = match similar {
-        Some(similar) => format!("{path} has {} instead", member_path(similar)),
-        None => format!("{path} is the first without it"),
+    let text = match similar {
+        Some(similar) => {
+            format!(
+                "no record has the member {member}; {path} has {} instead",
+                member_path(similar)
+            )
+        }
+        None => format!(
+            "no record has the member {member} ({path} is the first without it); if that is \
+             expected, write {member}?"
+        ),
     };
-    let text = format!(
-        "no record has the member {member} ({example}); if that is expected, write {member}?"
-    );
     line(&text).into_owned()
 }
 
@@ -112,6 +117,11 @@ impl Place for KeyPlace<'_> {
         } else {
             Val::utf8_str(format!("0x{}", hex::encode(&key)))
         }
+    }
+
+    fn binary_key(&self) -> Option<Vec<u8>> {
+        let key = self.bytes().filter(|key| !is_text(key))?;
+        matches!(self.key(), Val::TStr(shown) if shown.starts_with(b"0x")).then_some(key)
     }
 }
 

@@ -18,7 +18,7 @@ fn types_never_decide_a_comparison() {
 
     let output = case.refuses(&["rm", "db", "c", "--where", ".time < 5"]);
     assert!(output.stderr.contains("c/undated"), "{output}");
-    let advised = output.stderr.split_once("write ").unwrap().1.split_once(';').unwrap().0;
+    let advised = output.stderr.split_once("write ").unwrap().1.lines().next().unwrap();
     case.boltfs(&["rm", "db", "c", "--where", advised]).expect_success();
     assert_eq!(case.sh_ok("boltfs ls db c").text(), "c/new\nc/undated\n");
 }
@@ -34,6 +34,9 @@ fn a_binary_key_and_a_protobuf_flag_are_not_compared_by_their_form() {
     for (bucket, condition, option) in [
         ("ids", "$key != 1", "--int"),
         ("ids", "$key != .id", "--int"),
+        ("ids", r#"$key != "1""#, "--int"),
+        ("ids", r#"$key | IN("1", "3") | not"#, "--int"),
+        ("times", r#"$key != "2025-01-02T04:04:05+01:00""#, "--names times"),
         ("ids", "$key | IN(1) | not", "--int"),
         ("ids", "$key > 1", "--int"),
         ("ids", ".on != true", "protobuf"),
@@ -54,10 +57,54 @@ fn a_binary_key_and_a_protobuf_flag_are_not_compared_by_their_form() {
 
 // Proves Q5.
 #[test]
+fn the_hex_of_a_key_is_not_taken_for_its_text() {
+    // "20250101" and "20250901", each before an ID.
+    let (old, new) = ("0x32303235303130310000000000000001", "0x32303235303930310000000000000002");
+    let case =
+        with_values(&[(&format!("i/{old}"), "old"), (&format!("i/{new}"), "new"), ("i/meta", "m")]);
+    for condition in [
+        r#"$key[0:8] < "20250105""#,
+        r#"$key | startswith("202509") | not"#,
+        r#"$key | test("^202501")"#,
+    ] {
+        let output = case.refuses(&["rm", "db", "i", "--where", condition]);
+        assert!(output.stderr.contains("$path"), "{condition}: {output}");
+    }
+    case.sh_ok(
+        r#"selected() { boltfs query -r db . i "$@" | xargs; }
+           [ "$(selected --where '$key != "meta"')" = 'old new' ]
+           [ "$(selected --where '$key | startswith("me")')" = m ]
+           [ "$(selected --where '$key | ltrimstr("0x") | endswith("02")')" = new ]
+           [ "$(selected --names text --where '$path | startswith("i/202501")')" = old ]"#,
+    );
+}
+
+// Proves Q6.
+#[test]
+fn a_key_is_compared_with_a_time_as_an_instant() {
+    let key = |milliseconds: u64| format!("t/0x{milliseconds:016x}");
+    // The first of March, 2025, and the milliseconds around it.
+    let [before, at, after] = [1_740_787_199_999, 1_740_787_200_000, 1_740_787_200_001].map(key);
+    let case = with_values(&[(&before, "before"), (&at, "at"), (&after, "after")]);
+    case.sh_ok(
+        r#"selected() { boltfs query -r --names times db . t --arg t $time --where "$1" | xargs; }
+           for time in 2025-03-01T00:00:00Z 2025-03-01T01:00:00+01:00; do
+               [ "$(selected '$key < $t')" = before ]
+               [ "$(selected '$key == $t')" = at ]
+               [ "$(selected '$t < $key')" = after ]
+           done
+           [ "$(selected '$key >= "2025-03"')" = 'at after' ]"#,
+    );
+}
+
+// Proves Q5.
+#[test]
 fn a_second_run_of_a_rename_keeps_the_moved_values() {
     let case = with_values(&[("u/1", r#"{"nick":"a"}"#), ("u/2", r#"{"name":"b"}"#)]);
     let rename = ".nick = .name | del(.name)";
-    assert!(case.refuses(&["update", "db", rename, "u"]).stderr.contains("u/1"));
+    for filter in [rename, &format!("select(.gone? == null) | {rename}")] {
+        assert!(case.refuses(&["update", "db", filter, "u"]).stderr.contains("u/1"));
+    }
     case.sh_ok(&format!(
         r#"boltfs update db '{rename}' u --where 'has("name")'
            [ "$(boltfs query -r db .nick u | xargs)" = 'a b' ]
