@@ -187,6 +187,20 @@ fn a_dry_run_leaves_room_for_the_real_run_as_root() {
         .expect_success();
 }
 
+// Proves T1712.
+#[test]
+fn the_temporary_names_of_a_dry_run_do_not_keep_its_room_as_root() {
+    needs_root!();
+    case()
+        .sh_in_namespace(
+            r#"mkdir vol; mount -t tmpfs -o size=20M,mode=755 none vol; cp db vol; head -c 7500000 /dev/urandom >large
+               job='new=$(mktemp -p mnt/b) && cat large >$new && mv $new mnt/b/large'
+               boltfs -n vol/db mnt -- sh -c "$job"; find vol -name '*.edits' | grep .
+               boltfs vol/db mnt -- sh -c "$job"; boltfs cat vol/db b/large | cmp - large"#,
+        )
+        .expect_success();
+}
+
 // Proves T1710.
 #[test]
 fn later_commands_tell_why_a_plain_unmount_was_refused_as_root() {
