@@ -288,6 +288,23 @@ fn the_backup_of_another_cluster_causes_no_step_but_the_replaced_peers_do() {
     assert!(recorded_urls(&report).is_empty() && !report.contains("other member"), "{report}");
 }
 
+// Proves K1732.
+#[test]
+fn an_undo_asks_for_the_data_of_the_other_members_only_if_there_are_some() {
+    let case = grown_cluster("3-whole");
+    let restore_and_undo = |directory: &str| {
+        let lines = format!(
+            "boltfs etcd restore fresh.db {directory} 2>/dev/null
+             boltfs undo {directory} {directory}/member.old-*"
+        );
+        case.sh_ok(&lines).stderr
+    };
+    assert_contains(&restore_and_undo("m1"), "each other member");
+    case.sh_ok("boltfs etcd restore fresh.db alone");
+    let report = restore_and_undo("alone");
+    assert!(!report.contains("other member"), "{report}");
+}
+
 // Proves K1002.
 #[test]
 fn a_restore_warns_only_if_it_has_assumed_the_member() {
