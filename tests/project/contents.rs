@@ -45,7 +45,8 @@ fn the_table_of_contents_links_to_every_section_in_order() {
 fn every_link_leads_to_a_file_and_a_heading() {
     let link = Regex::new(r"\]\(([^):#]*)(#[^)]+)?\)").unwrap();
     let top = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "CHANGELOG.md", "UPGRADING.md"];
-    let pages = sources::files(&["docs", "benches", "release"], "md").into_iter().map(|file| file.path);
+    let pages =
+        sources::files(&["docs", "benches", "release"], "md").into_iter().map(|file| file.path);
     let mut broken = Vec::new();
     for page in pages.chain(top.map(Into::into)) {
         let path = root().join(&page);

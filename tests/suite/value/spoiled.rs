@@ -56,6 +56,18 @@ fn any_compressor_may_replace_a_compressed_value() {
     run(Case::new(), lines);
 }
 
+// Proves V1100.
+#[test]
+fn a_new_text_is_refused_only_if_all_other_values_are_compressed() {
+    let lines = r#"echo '{"a":1}' >plain; gzip <plain >packed
+        store docs/a <packed; quiet boltfs put --dry-run db docs/new plain
+        store docs/b <packed; refused boltfs put db docs/new plain; grep 'are gzip' msgs
+        line docs/new <plain | refused boltfs load db
+        quiet boltfs put db docs/c packed
+        store docs/small <plain; quiet boltfs put db docs/new plain"#;
+    run(Case::new(), lines);
+}
+
 // Proves V1102.
 #[test]
 fn a_record_over_a_compressed_one_is_only_risky_in_a_bucket_with_uncompressed_records() {
