@@ -16,7 +16,7 @@ pub fn reading(place: &Place, runner: &mut Runner<'_>) {
         ("check", format!("check {db}"), "bbolt", format!("bench-check {db}")),
         (
             "first commit",
-            format!("put {db} bucket-000000/key-00000000 /dev/null"),
+            format!("rm {db} bucket-000000/key-00000000"),
             "bbolt's check",
             format!("bench-check {db}"),
         ),

@@ -25,13 +25,14 @@ fn sample(answer: &[u8]) -> Sample {
     }
 }
 
-/// Measures `boltfs umount` after a `change` among JSON values, and bbolt's transaction for `spec`.
-/// Adds one row for the time and one for the memory.
+/// Measures `boltfs umount` after a `change` among JSON values in a mount with these `options`, and
+/// bbolt's transaction for `spec`. Adds one row for the time and one for the memory.
 fn commit_row(
     place: &Place,
     runner: &mut Runner<'_>,
     name: &str,
     spec: &serde_json::Value,
+    options: &[&str],
     change: &dyn Fn(&Mount),
 ) {
     let memory = format!("{name}: peak anonymous memory");
@@ -47,7 +48,7 @@ fn commit_row(
     for round in 0..runner.rounds {
         let mut ours = || {
             place.copy(&database, &mine);
-            let mount = Mount::new(&mine, &[]);
+            let mount = Mount::new(&mine, options);
             change(&mount);
             our_samples.push(time_and_watch(mount.pid, || mount.unmount()));
             drop(mount);
@@ -85,6 +86,7 @@ pub fn committing(place: &Place, runner: &mut Runner<'_>) {
         &serde_json::json!({
             "change": place.keys, "of": place.many, "stride": stride, "value": 450
         }),
+        &[],
         &|mount| {
             for n in 0..place.keys {
                 let key = u64::from(n) * stride % u64::from(place.many);
@@ -102,15 +104,24 @@ pub fn committing(place: &Place, runner: &mut Runner<'_>) {
         runner,
         &empty,
         &serde_json::json!({"empty": true, "of": place.many}),
+        &[],
         &|mount| {
             // The names would not fit on a command line.
             sh(&format!("find {} -mindepth 1 -delete", text(&mount.bucket())));
         },
     );
     let drop = format!("umount that deletes a bucket of {many} keys");
-    commit_row(place, runner, &drop, &serde_json::json!({"drop": true}), &|mount| {
-        sh(&format!("rm -r {}", text(&mount.bucket())));
-    });
+    // Deleting the only bucket is an unsafe edit.
+    commit_row(
+        place,
+        runner,
+        &drop,
+        &serde_json::json!({"drop": true}),
+        &["--no-strict"],
+        &|mount| {
+            sh(&format!("rm -r {}", text(&mount.bucket())));
+        },
+    );
 }
 
 /// One `put`, which checks the whole file before it writes. bbolt commits with and without its check.

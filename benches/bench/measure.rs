@@ -5,8 +5,9 @@ use nix::sys::resource::{UsageWho, getrusage};
 use std::fs;
 use std::io::Read;
 use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Instant;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::{Duration, Instant};
 
 /// The cost of one run of one contestant.
 #[derive(Clone, Copy, Default)]
@@ -67,20 +68,18 @@ pub fn time(server: Option<u32>, work: impl FnOnce()) -> Sample {
 
 /// Like [`time`], and samples the peak memory of the server during `work`.
 pub fn time_and_watch(server: u32, work: impl FnOnce()) -> Sample {
-    let done = AtomicBool::new(false);
-    let peak = AtomicU64::new(0);
-    let mut sample = Sample::default();
-    std::thread::scope(|scope| {
-        scope.spawn(|| {
-            while !done.load(Ordering::Relaxed) {
+    let peak = &AtomicU64::new(0);
+    let mut sample = std::thread::scope(|scope| {
+        // The sender is dropped at the end of `work`, also if that panics.
+        let (_working, end) = mpsc::channel::<()>();
+        scope.spawn(move || {
+            while end.recv_timeout(Duration::from_millis(2)) == Err(RecvTimeoutError::Timeout) {
                 peak.fetch_max(anonymous(server), Ordering::Relaxed);
-                std::thread::sleep(std::time::Duration::from_millis(2));
             }
         });
-        sample = time(Some(server), work);
-        done.store(true, Ordering::Relaxed);
+        time(Some(server), work)
     });
-    sample.memory = peak.into_inner().max(sample.memory);
+    sample.memory = peak.load(Ordering::Relaxed).max(sample.memory);
     sample
 }
 
