@@ -156,6 +156,9 @@ fn a_mount_does_not_delete_all_keys_of_etcd() {
         "cp '{sample}' db; boltfs --etcd db mnt
          not fusermount3 -u mnt 3<mnt; not rm -rf mnt; not boltfs umount mnt
          boltfs umount --discard mnt; cmp db '{sample}'
+         not 125 boltfs --etcd db mnt -- sh -c 'find mnt/* -type f -delete' 2>msgs
+         grep 'everything was deleted' msgs
+         boltfs -n --etcd db mnt -- sh -c 'find mnt/* -type f | sed 1d | xargs rm'
          boltfs --etcd db mnt -- sh -c 'rm -r mnt/*; printf 1 >mnt/flag'
          boltfs --etcd db mnt -- sed -i s/1/2/ mnt/flag
          not 125 boltfs --etcd db mnt -- rm mnt/flag
