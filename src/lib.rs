@@ -5,7 +5,7 @@
 //! corrupted ones. Without the default features, the crate contains only that library:
 //!
 //! ```toml
-//! boltfs = { version = "2.0", default-features = false }
+//! boltfs = { version = "2.1", default-features = false }
 //! ```
 //!
 //! The other modules make up the `boltfs` program. They are public only for its tests and change
