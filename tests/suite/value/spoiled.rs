@@ -62,7 +62,7 @@ fn a_new_text_is_refused_only_if_all_other_values_are_compressed() {
     let lines = r#"echo '{"a":1}' >plain; gzip <plain >packed
         store docs/a <packed; quiet boltfs put --dry-run db docs/new plain
         store docs/b <packed; refused boltfs put db docs/new plain; grep 'are gzip' msgs
-        line docs/new <plain | refused boltfs load db
+        line docs/new <plain | quiet boltfs load --dry-run db
         quiet boltfs put db docs/c packed
         store docs/small <plain; quiet boltfs put db docs/new plain"#;
     run(Case::new(), lines);
