@@ -27,7 +27,7 @@ mod write;
 pub use error::FilterError;
 pub use jaq_json::{Num, Val};
 pub use names::{UnknownName, is_identifier, member_path};
-pub use program::{Argument, Inputs, Place, Program, unknown_names};
+pub use program::{Argument, BinaryKey, Inputs, Place, Program, unknown_names};
 pub use record::{Encoding, LostMember, Record, Update};
 pub use write::{Layout, write_output};
 

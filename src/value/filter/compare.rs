@@ -7,6 +7,7 @@ use jaq_core::ops::Cmp;
 use jaq_json::{Num, Val};
 use jiff::Timestamp;
 use jiff::fmt::temporal::DateTimeParser;
+use jiff::tz::Offset;
 
 use super::error::{FilterError, type_of};
 use crate::value::binary_number::ByteOrder;
@@ -54,12 +55,14 @@ pub fn compare(op: Cmp, left: &Val, right: &Val, written: &Operands) -> Result<b
     Err(FilterError::new(what).with_hint(advice(op, left, right, written)))
 }
 
-/// Returns the time of a string in RFC 3339.
+/// Returns the time of a string that has a date and a time of day. Without a zone, it is in UTC.
 fn instant(value: &Val) -> Option<Timestamp> {
     let Val::TStr(text) = value else {
         return None;
     };
-    DateTimeParser::new().parse_timestamp(&**text).ok()
+    let parser = DateTimeParser::new();
+    let in_utc = || Offset::UTC.to_timestamp(parser.parse_datetime(&**text).ok()?).ok();
+    text.contains(&b':').then(|| parser.parse_timestamp(&**text).ok().or_else(in_utc))?
 }
 
 /// Returns true if `text` is a string that spells the number or boolean `other`.
@@ -74,7 +77,7 @@ fn spells(text: &Val, other: &Val) -> bool {
 }
 
 /// Returns true if boltfs shows the value `meant` as `shown`, for lack of its type: protobuf's `true` as
-/// 1, and a binary ID or time in hex.
+/// 1, and a binary ID, time or UUID in hex.
 fn stands_for(shown: &Val, meant: &Val) -> bool {
     match (shown, meant) {
         (Val::Num(number), Val::Bool(meant)) => *number == Num::Int((*meant).into()),
@@ -87,6 +90,7 @@ fn stands_for(shown: &Val, meant: &Val) -> bool {
             let time = || instant(&time_name::date(&bytes)?.into());
             id.is_some_and(|id| *meant == id || spells(meant, &id))
                 || instant(meant).is_some_and(|meant| time() == Some(meant))
+                || bare_hex_bytes(meant) == Some(bytes)
         }
         _ => false,
     }
@@ -106,6 +110,15 @@ fn hex_bytes(value: &Val) -> Option<Vec<u8>> {
     hex::decode(text.strip_prefix(b"0x")?).filter(|bytes| bytes.len() >= 4)
 }
 
+/// Returns the bytes of a hash or a UUID: hex digits without `0x`, with any dashes.
+fn bare_hex_bytes(value: &Val) -> Option<Vec<u8>> {
+    let Val::TStr(text) = value else {
+        return None;
+    };
+    let digits = text.iter().filter(|&&byte| byte != b'-').map(u8::to_ascii_lowercase);
+    hex::decode(Vec::from_iter(digits))
+}
+
 fn advice(op: Cmp, left: &Val, right: &Val, written: &Operands) -> String {
     let sides = [(left, written.left.as_deref()), (right, written.right.as_deref())];
     if let Some((_, missing)) = sides.iter().find(|(value, _)| **value == Val::Null) {
@@ -120,7 +133,7 @@ fn advice(op: Cmp, left: &Val, right: &Val, written: &Operands) -> String {
     }
     if sides.iter().any(|(value, _)| hex_bytes(value).is_some()) {
         return "with --int, the $key of an ID is a number, and with --names times, that of a time is \
-                a date; compare other bytes in hex"
+                a date; compare other bytes with 0x and their hex digits, without dashes"
             .to_owned();
     }
     if matches!((left, right), (Val::Num(_), Val::Bool(_)) | (Val::Bool(_), Val::Num(_))) {

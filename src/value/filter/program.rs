@@ -11,7 +11,7 @@ use jaq_std::input::RcIter;
 
 use super::context::{Context, Kind};
 use super::error::FilterError;
-use super::names::UnknownName;
+use super::names::{UnknownName, member_path};
 use super::natives::{natives, parse_json};
 use super::rewrite::Rewrite;
 
@@ -72,10 +72,18 @@ pub trait Place {
     /// Returns the value of `$key`.
     fn key(&self) -> Val;
 
-    /// Returns the bytes of the key, if `$key` shows them in hex.
-    fn binary_key(&self) -> Option<Vec<u8>> {
+    /// Returns the key, if `$key` shows it in hex.
+    fn binary_key(&self) -> Option<BinaryKey> {
         None
     }
+}
+
+/// A key that `$key` shows in hex.
+pub struct BinaryKey {
+    /// The bytes of the key.
+    pub bytes: Vec<u8>,
+    /// The command has `--names text`.
+    pub is_named_as_text: bool,
 }
 
 /// A compiled filter. It holds no values, so all threads can share it.
@@ -144,9 +152,12 @@ impl Program {
         self.facts.mentions(&["del", "delpaths"])
     }
 
-    /// Returns true if the filter or one of its variables spells out null, other than in a comparison.
-    pub(super) fn has_null(&self) -> bool {
-        self.facts.mentions(&["null"]) || self.arguments.iter().any(|it| it.json.contains("null"))
+    /// Returns true if the filter or one of its variables has a null that may be meant for the member
+    /// `name`.
+    pub(super) fn has_null_for(&self, name: &str) -> bool {
+        self.facts.nulled_paths.contains(&member_path(name))
+            || self.facts.mentions(&["null"])
+            || self.arguments.iter().any(|it| it.json.contains("null"))
     }
 
     /// Returns true if the filter reads `$key`, and nothing shows that its author expects hex.

@@ -12,6 +12,7 @@ use super::error::{FilterError, type_of};
 use super::program::{Place, Program};
 use super::splice::splice;
 use super::write::{Layout, write_output};
+use crate::value::codec::hex;
 use crate::value::editable;
 use crate::value::editable::part::MAX_TEXT;
 use crate::value::object::builder::{Builder, Scalar};
@@ -66,7 +67,7 @@ pub struct Update {
 pub enum LostMember {
     /// The member is missing, and the filter has no `del`.
     Removed(String),
-    /// The member has become null, and the filter has no `null`. A second run of
+    /// The member has become null, and the filter has no `null` for it. A second run of
     /// `.new = .old | del(.old)` does that.
     Nulled(String),
 }
@@ -116,16 +117,22 @@ impl<'a> Record<'a> {
     /// Returns true if `condition` selects this record.
     ///
     /// For the binary key `20250901` with an ID after it, `$key | startswith("2025")` is false only because
-    /// `$key` is hex. Rule 1 makes that an error.
+    /// `$key` is hex. So is `startswith("3230")`, because of the `0x`. Rule 1 makes both an error, unless
+    /// `--names text` chooses the text.
     pub fn is_selected(&self, condition: &Program, place: &dyn Place) -> Result<bool, FilterError> {
         let answer = self.answer(condition, place)?;
-        if condition.takes_key_for_text()
-            && let Some(key) = place.binary_key()
-            && self.answer(condition, &KeyAsText { place, key }) == Ok(!answer)
-        {
-            let what = "the key is binary, so $key is hex, and its text would give another result";
-            let hint = "to test the text, add --names text and use $path; to test the hex digits, \
-                        use ($key | ltrimstr(\"0x\"))";
+        let Some(key) = condition.takes_key_for_text().then(|| place.binary_key()).flatten() else {
+            return Ok(answer);
+        };
+        let answer_for = |key| self.answer(condition, &OtherKey { place, key });
+        if key.is_named_as_text {
+            return answer_for(key.bytes);
+        }
+        let digits = hex::encode(&key.bytes).into_bytes();
+        if [key.bytes, digits].into_iter().any(|key| answer_for(key) == Ok(!answer)) {
+            let what = "the key is binary, and the result depends on the form in which $key has it";
+            let hint = "to test its text, add --names text; to test its hex digits, write \
+                        ($key | ltrimstr(\"0x\")) in place of $key";
             return Err(FilterError::new(what).with_hint(hint));
         }
         Ok(answer)
@@ -237,13 +244,13 @@ impl<'a> Record<'a> {
     }
 }
 
-/// A place whose `$key` has the bytes of a binary key as they are.
-struct KeyAsText<'a> {
+/// A place with another form of its `$key`.
+struct OtherKey<'a> {
     place: &'a dyn Place,
     key: Vec<u8>,
 }
 
-impl Place for KeyAsText<'_> {
+impl Place for OtherKey<'_> {
     fn path(&self) -> String {
         self.place.path()
     }
@@ -258,7 +265,7 @@ fn lost_member(old: &Map, new: &Map, filter: &Program) -> Option<LostMember> {
         let text = || String::from_utf8_lossy(name.as_bytes().unwrap_or_default()).into_owned();
         match new.get(name) {
             None if !filter.deletes() => Some(LostMember::Removed(text())),
-            Some(Val::Null) if *value != Val::Null && !filter.has_null() => {
+            Some(Val::Null) if *value != Val::Null && !filter.has_null_for(&text()) => {
                 Some(LostMember::Nulled(text()))
             }
             _ => None,

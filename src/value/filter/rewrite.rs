@@ -30,6 +30,8 @@ pub struct Rewrite {
     pub names: Vec<Name>,
     /// The first entry is for the comparisons of the prelude.
     pub comparisons: Vec<Operands>,
+    /// The simple paths that the filter sets to null, as in `.a = null`.
+    pub nulled_paths: Vec<String>,
     /// The functions that the filter calls, and the variables that it reads.
     mentioned: Vec<&'static str>,
     /// The functions that the filter defines, and their parameters.
@@ -47,6 +49,7 @@ impl Rewrite {
         let mut rewrite = Rewrite {
             names: Vec::new(),
             comparisons: vec![Operands::default()],
+            nulled_paths: Vec::new(),
             mentioned: Vec::new(),
             defined: Vec::new(),
             misplaced_assignment: None,
@@ -235,9 +238,15 @@ impl Rewrite {
         if self.misplaced_assignment.is_none() {
             self.misplaced_assignment = misplaced_assignment(&left, &op, role);
         }
+        // A null that is only compared, or is assigned to one path, is no consent to store others.
+        let mut has_bound_null = matches!(op, BinaryOp::Cmp(_));
+        if let (BinaryOp::Assign, Some(path), Term::Call("null", _)) = (&op, &written.left, &right)
+        {
+            self.nulled_paths.push(path.clone());
+            has_bound_null = true;
+        }
         for (side, role) in [(&mut left, left_role), (&mut right, right_role)] {
-            // A null that is only compared is no consent to store one.
-            if !matches!((&op, &*side), (BinaryOp::Cmp(_), Term::Call("null", _))) {
+            if !(has_bound_null && matches!(side, Term::Call("null", _))) {
                 self.term(side, role);
             }
         }

@@ -23,9 +23,9 @@ use crate::store::Store;
 use crate::value::codec::hex;
 use crate::value::dump::path::decode_name;
 use crate::value::filter::{
-    FilterError, Num, Place, Program, Record, UnknownName, Val, member_path,
+    BinaryKey, FilterError, Num, Place, Program, Record, UnknownName, Val, member_path,
 };
-use crate::value::name::Parent;
+use crate::value::name::{Parent, TextKeys};
 use crate::value::time_name;
 
 /// The bytes that a record counts for in the pipeline, beyond its own. Running a filter takes as long
@@ -119,9 +119,11 @@ impl Place for KeyPlace<'_> {
         }
     }
 
-    fn binary_key(&self) -> Option<Vec<u8>> {
-        let key = self.bytes().filter(|key| !is_text(key))?;
-        matches!(self.key(), Val::TStr(shown) if shown.starts_with(b"0x")).then_some(key)
+    fn binary_key(&self) -> Option<BinaryKey> {
+        let bytes = self.bytes().filter(|key| !is_text(key))?;
+        let is_named_as_text = self.store.vfs().options().view.names.text == TextKeys::Text;
+        matches!(self.key(), Val::TStr(shown) if shown.starts_with(b"0x"))
+            .then_some(BinaryKey { bytes, is_named_as_text })
     }
 }
 

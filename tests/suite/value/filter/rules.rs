@@ -66,17 +66,24 @@ fn the_hex_of_a_key_is_not_taken_for_its_text() {
         r#"$key[0:8] < "20250105""#,
         r#"$key | startswith("202509") | not"#,
         r#"$key | test("^202501")"#,
+        r#"$key | startswith("3230323530") | not"#,
     ] {
         let output = case.refuses(&["rm", "db", "i", "--where", condition]);
-        assert!(output.stderr.contains("$path"), "{condition}: {output}");
+        assert!(output.stderr.contains("--names text"), "{condition}: {output}");
     }
     case.sh_ok(
         r#"selected() { boltfs query -r db . i "$@" | xargs; }
            [ "$(selected --where '$key != "meta"')" = 'old new' ]
            [ "$(selected --where '$key | startswith("me")')" = m ]
            [ "$(selected --where '$key | ltrimstr("0x") | endswith("02")')" = new ]
-           [ "$(selected --names text --where '$path | startswith("i/202501")')" = old ]"#,
+           [ "$(selected --where '$key | ltrimstr("0x") | startswith("3230323530") | not')" = m ]
+           [ "$(selected --names text --where '$key[0:8] < "20250105"')" = old ]
+           [ "$(selected --names text --where '$key | startswith("202509") | not')" = 'old m' ]"#,
     );
+
+    let uuid = r#"{"id":"6B86B273-ff34-4ce1-9d6b-804eff5a3f57"}"#;
+    let case = with_values(&[("u/0x6b86b273ff344ce19d6b804eff5a3f57", uuid)]);
+    case.refuses(&["rm", "db", "u", "--where", "$key != .id"]);
 }
 
 // Proves Q6.
@@ -87,8 +94,8 @@ fn a_key_is_compared_with_a_time_as_an_instant() {
     let [before, at, after] = [1_740_787_199_999, 1_740_787_200_000, 1_740_787_200_001].map(key);
     let case = with_values(&[(&before, "before"), (&at, "at"), (&after, "after")]);
     case.sh_ok(
-        r#"selected() { boltfs query -r --names times db . t --arg t $time --where "$1" | xargs; }
-           for time in 2025-03-01T00:00:00Z 2025-03-01T01:00:00+01:00; do
+        r#"selected() { boltfs query -r --names times db . t --arg t "$time" --where "$1" | xargs; }
+           for time in 2025-03-01T00:00:00Z 2025-03-01T01:00:00+01:00 '2025-03-01 00:00:00'; do
                [ "$(selected '$key < $t')" = before ]
                [ "$(selected '$key == $t')" = at ]
                [ "$(selected '$t < $key')" = after ]
@@ -102,7 +109,9 @@ fn a_key_is_compared_with_a_time_as_an_instant() {
 fn a_second_run_of_a_rename_keeps_the_moved_values() {
     let case = with_values(&[("u/1", r#"{"nick":"a"}"#), ("u/2", r#"{"name":"b"}"#)]);
     let rename = ".nick = .name | del(.name)";
-    for filter in [rename, &format!("select(.gone? == null) | {rename}")] {
+    for filter in
+        [rename, &format!("select(.gone? == null) | {rename}"), ".nick = .name | .name = null"]
+    {
         assert!(case.refuses(&["update", "db", filter, "u"]).stderr.contains("u/1"));
     }
     case.sh_ok(&format!(
