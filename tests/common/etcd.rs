@@ -244,6 +244,13 @@ impl Etcd {
         self.ask(&[&["member", "add", name, "--peer-urls", peer], options].concat())
     }
 
+    /// Waits until raft knows that the last change of the members is applied. etcd answers that change
+    /// earlier, and raft silently drops a further one until then. A linearizable read passes through raft.
+    #[track_caller]
+    pub fn await_applied(&self) {
+        self.ask(&["get", "any"]);
+    }
+
     /// Returns true once etcd has joined its cluster and accepts client requests.
     pub fn is_ready(&self) -> bool {
         // With `--logger=zap`, etcd 3.4 logs only the second message.

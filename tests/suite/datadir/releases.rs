@@ -237,6 +237,7 @@ fn an_updated_learner_does_not_count_for_quorum() {
     let url = || format!("--peer-urls=http://127.0.0.1:{}", free_port());
     let added = etcd.ask(&["member", "add", "two", "--learner", &url()]);
     let id = advised_command(&added, "Member ").split_whitespace().next().unwrap();
+    etcd.await_applied();
     etcd.ask(&["member", "update", id, &url()]);
     put_keys(&etcd, "/new", 2);
     etcd.kill();

@@ -117,17 +117,19 @@ fn membership_changes_are_validated() {
     etcd.ask(&["put", "k", "v"]);
     let backup = save_backup(&dir, &etcd, "backup.db", &[]);
     let urls = [(); 3].map(|()| free_url());
-    let add = |url: &str| {
-        let request = json!({"peerURLs": [url], "isLearner": true});
-        gateway.call("cluster/member/add", &request).unwrap()
+    let change = |path: &str, request: Value| {
+        let answer = gateway.call(&format!("cluster/member/{path}"), &request).unwrap();
+        etcd.await_applied();
+        answer
     };
+    let add = |url: &str| change("add", json!({"peerURLs": [url], "isLearner": true}));
     assert!(add(etcd.peer()).is_none());
     let added = add(&urls[0]).expect("the first learner is added");
     assert!(add(&urls[1]).is_none());
     let update = json!({"ID": added["header"]["member_id"], "peerURLs": [urls[0]]});
-    assert!(!try_request(&gateway, "cluster/member/update", update));
+    assert!(change("update", update).is_none());
     let remove = json!({"ID": added["member"]["ID"]});
-    assert!(try_request(&gateway, "cluster/member/remove", remove));
+    assert!(change("remove", remove).is_some());
     assert!(add(&urls[2]).is_some());
     let expected = save_backup(&dir, &etcd, "wanted.db", &[]);
 
