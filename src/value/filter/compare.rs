@@ -26,16 +26,30 @@ impl Operands {
     fn have(&self, term: &str) -> bool {
         [&self.left, &self.right].iter().any(|side| side.as_deref() == Some(term))
     }
+
+    /// Returns true if a side is `$key`, or if the sides are not known, as in `IN`.
+    fn may_have_key(&self) -> bool {
+        self.have("$key") || (self.left.is_none() && self.right.is_none())
+    }
 }
 
 /// Compares two values, unless only their types would decide.
 pub fn compare(op: Cmp, left: &Val, right: &Val, written: &Operands) -> Result<bool, FilterError> {
-    // As text, `00:00:00.000Z` would come before `00:00:00Z`.
-    if written.have("$key")
-        && let Some(left) = instant(left)
-        && let Some(right) = instant(right)
+    if written.may_have_key()
+        && left != right
+        && let Some(left_time) = instant(left)
+        && let Some(right_time) = instant(right)
     {
-        return Ok(op.run(&left, &right));
+        match op {
+            // As text, `00:00:00.000Z` would come before `00:00:00Z`.
+            Cmp::Lt | Cmp::Le | Cmp::Gt | Cmp::Ge => return Ok(op.run(&left_time, &right_time)),
+            // Both spellings can be keys of one bucket, so neither result is safe.
+            Cmp::Eq | Cmp::Ne if left_time == right_time => {
+                let what = format!("{left} and {right} are one time in two spellings");
+                return Err(FilterError::new(what).with_hint("spell both times alike"));
+            }
+            Cmp::Eq | Cmp::Ne => {}
+        }
     }
     let either_way = |test: fn(&Val, &Val) -> bool| test(left, right) || test(right, left);
     let is_decided_by_types = match op {

@@ -97,11 +97,21 @@ fn a_key_is_compared_with_a_time_as_an_instant() {
         r#"selected() { boltfs query -r --names times db . t --arg t "$time" --where "$1" | xargs; }
            for time in 2025-03-01T00:00:00Z 2025-03-01T01:00:00+01:00 '2025-03-01 00:00:00'; do
                [ "$(selected '$key < $t')" = before ]
-               [ "$(selected '$key == $t')" = at ]
+               [ "$(selected '$key >= $t and $key <= $t')" = at ]
                [ "$(selected '$t < $key')" = after ]
            done
-           [ "$(selected '$key >= "2025-03"')" = 'at after' ]"#,
+           [ "$(selected '$key >= "2025-03"')" = 'at after' ]
+           [ "$(selected '$key == "2025-03-01T00:00:00.000Z"')" = at ]"#,
     );
+    for condition in
+        [r#"$key != "2025-03-01T00:00:00Z""#, r#"$key | IN("2025-03-01T00:00:00Z") | not"#]
+    {
+        case.refuses(&["rm", "--names", "times", "db", "t", "--where", condition]);
+    }
+
+    let case =
+        with_values(&[("t/2025-03-01T00:00:00Z", "a"), ("t/2025-03-01T01:00:00+01:00", "b")]);
+    case.refuses(&["rm", "db", "t", "--where", r#"$key == "2025-03-01T00:00:00Z""#]);
 }
 
 // Proves Q5.
@@ -122,6 +132,15 @@ fn a_second_run_of_a_rename_keeps_the_moved_values() {
            not 2 boltfs update db '.nick = .nick // "x"' u
            boltfs update db '.nick = (.nick // "x")' u"#
     ));
+}
+
+#[test]
+fn the_hint_for_a_number_over_a_text_stores_its_digits() {
+    let case = with_values(&[("settings/port", "80")]);
+    let output = case.refuses(&["update", "db", "9090", "settings"]);
+    let advised = output.stderr.split_once("write: ").unwrap().1.lines().next().unwrap();
+    case.boltfs(&["update", "db", advised, "settings"]).expect_success();
+    assert_eq!(case.value("settings", "port").as_deref(), Some("9090"));
 }
 
 #[test]
