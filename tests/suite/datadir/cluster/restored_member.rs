@@ -3,6 +3,8 @@
 use super::Cluster;
 use crate::common::Etcd;
 use crate::common::process::free_url;
+use crate::datadir::generations::ids;
+use crate::datadir::{advised_command, key_names};
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::grown::{
     grown_cluster, identity, member_id, only_member, peer_url, recorded_urls,
@@ -303,6 +305,32 @@ fn an_undo_asks_for_the_data_of_the_other_members_only_if_there_are_some() {
     case.sh_ok("boltfs etcd restore fresh.db alone");
     let report = restore_and_undo("alone");
     assert!(!report.contains("other member"), "{report}");
+}
+
+// Proves K1732.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_old_cluster_runs_again_after_an_undo_and_its_steps() {
+    let cluster = Cluster::new(&[]);
+    let members = cluster.grow(cluster.start(0));
+    let backup = cluster.case.join("backup.db");
+    members[0].ask(&["snapshot", "save", backup.to_str().unwrap()]);
+    members[0].ask(&["put", "/after-backup", "1"]);
+    let old_cluster = ids(&members[0]).cluster;
+    members.into_iter().for_each(Etcd::stop);
+
+    let report = cluster.sh("boltfs etcd restore backup.db m0");
+    assert_contains(&report, STOP_STEP);
+    cluster.sh("mv m1 m1.away; mv m2 m2.away");
+    let way_back = advised_command(&report, "to go back, stop etcd and run: ");
+    assert_contains(&cluster.sh(way_back), "put back the old data of each other member");
+    cluster.sh("mv m1.away m1; mv m2.away m2");
+
+    for member in &[0, 1, 2].map(|n| cluster.launch(n)) {
+        member.wait_until_healthy();
+        assert_eq!(ids(member).cluster, old_cluster, "{}", member.name());
+        assert_eq!(key_names(member), ["/after-backup"], "{}", member.name());
+    }
 }
 
 // Proves K1002.

@@ -1,10 +1,11 @@
 //! Edits after which Kubernetes may erase a volume. The real controllers judge them: they must erase
-//! the storage after each edit that boltfs refuses, and keep it after a restore.
+//! the storage after each edit that boltfs refuses, and keep it after a restore. They also judge the
+//! advice for a terminating namespace.
 
 use std::{fs, thread};
 
-use super::server::ApiServer;
-use super::undelete::ControllerManager;
+use super::server::{ApiServer, start_new};
+use super::undelete::{ControllerManager, await_field};
 use crate::common::case::Case;
 use crate::common::process::{WAIT_LIMIT, wait_until};
 use crate::common::{Etcd, TempDir};
@@ -194,4 +195,40 @@ fn commit_with_the_least_consent(case: &Case, operation: &Operation) {
     if *storage == Storage::Erased {
         mount("--force").expect_success();
     }
+}
+
+#[test]
+#[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
+fn a_terminating_namespace_is_usable_again_after_the_advised_edit() {
+    let dir = TempDir::new("apiserver-terminating");
+    let case = Case::with(|_| {});
+    // Without controllers, the namespace stays in the phase Terminating.
+    let server = start_new(&dir, "before");
+    server.ask(&["create", "namespace", "shop"]);
+    server.ask(&["-n", "shop", "create", "configmap", "old"]);
+    server.ask(&["delete", "namespace", "shop", "--wait=false"]);
+    let peer = server.etcd.peer().to_owned();
+    server.save_and_stop(&case.join("db"));
+
+    fs::write(case.join("new"), "apiVersion: v1\nkind: ConfigMap\ndata: {a: b}\n").unwrap();
+    let put = "boltfs put db .etcd/registry/configmaps/shop/new new";
+    let refusal = case.sh(put).expect_failure().stderr;
+    for step in ["remove metadata.deletionTimestamp from", "status.phase Active"] {
+        assert!(refusal.contains(step), "{refusal}");
+    }
+    case.sh_ok(&format!(
+        "boltfs cat db .etcd/registry/namespaces/shop |
+             sed '/^  deletionTimestamp:/d; s/phase: Terminating/phase: Active/' >namespace
+         boltfs put db .etcd/registry/namespaces/shop namespace
+         {put}
+         boltfs etcd restore db d --name one --peer-url {peer}"
+    ));
+
+    let etcd = Etcd::start_existing(&case.join("d"), "one", &peer);
+    let server = ApiServer::start(etcd, &dir.join("after"));
+    let _controllers = ControllerManager::start(&server, &dir.join("after"));
+    // The controllers create this account only in an active namespace.
+    await_field(&server, "serviceaccounts", "metadata.name", "default");
+    server.ask(&["-n", "shop", "create", "configmap", "online"]);
+    await_field(&server, "configmaps", "metadata.name", "new old online");
 }
