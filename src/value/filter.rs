@@ -6,6 +6,8 @@
 //! - `program`: compiles a filter and runs it. `rewrite` first turns its operators and lookups into
 //!   calls of the `natives`, and of the definitions in `prelude.jq`. `context` is the state of one run.
 //! - `arithmetic`, `compare`, `paths`, `regex`: the logic of those functions
+//! - `key_test`: the tests of a binary `$key`, which must not depend on its form
+//! - `loss`: the members that an update loses
 //! - `names`: the member names that a filter spells out, and whether any object had them
 //! - `record`: a stored value as the input of a filter, and the meaning of the output
 //! - `write`: a value as JSON; `splice` keeps the bytes of everything that is unchanged
@@ -14,6 +16,8 @@ mod arithmetic;
 mod compare;
 mod context;
 mod error;
+mod key_test;
+mod loss;
 mod names;
 mod natives;
 mod paths;
@@ -26,9 +30,11 @@ mod write;
 
 pub use error::FilterError;
 pub use jaq_json::{Num, Val};
+pub use key_test::BinaryKey;
+pub use loss::LostMember;
 pub use names::{UnknownName, is_identifier, member_path};
-pub use program::{Argument, BinaryKey, Inputs, Place, Program, unknown_names};
-pub use record::{Encoding, LostMember, Record, Update};
+pub use program::{Argument, Inputs, Place, Program, unknown_names};
+pub use record::{Encoding, Record, Update};
 pub use write::{Layout, write_output};
 
 #[cfg(test)]

@@ -41,7 +41,7 @@ impl FilterArgs {
 
     /// Compiles the condition, if there is one.
     pub fn compile_condition(&self, view: &ViewArgs) -> Result<Option<Program>, Failed> {
-        let compile = |code| self.compile(view, "invalid condition", code, Inputs::Each);
+        let compile = |code| self.compile(view, "invalid condition", code, Inputs::Tested);
         self.condition.as_deref().map(compile).transpose()
     }
 

@@ -51,6 +51,9 @@ pub fn compare(op: Cmp, left: &Val, right: &Val, written: &Operands) -> Result<b
             Cmp::Eq | Cmp::Ne => {}
         }
     }
+    if written.have("$key") && !matches!(op, Cmp::Eq | Cmp::Ne) {
+        verify_dates_are_alike(left, right)?;
+    }
     let either_way = |test: fn(&Val, &Val) -> bool| test(left, right) || test(right, left);
     let is_decided_by_types = match op {
         // In `.. | select(. == true)`, the dot meets values of all types.
@@ -69,14 +72,42 @@ pub fn compare(op: Cmp, left: &Val, right: &Val, written: &Operands) -> Result<b
     Err(FilterError::new(what).with_hint(advice(op, left, right, written)))
 }
 
-/// Returns the time of a string that has a date and a time of day. Without a zone, it is in UTC.
+/// Refuses to order a date against other text, such as the key `meta`, `"2025-1-3"` or Unix seconds.
+fn verify_dates_are_alike(left: &Val, right: &Val) -> Result<(), FilterError> {
+    const DATE: &[u8] = b"0000-00-00";
+    const YEAR: usize = 4;
+    let starts_like_date = |text: &[u8], min_len| {
+        let fits = |(byte, pattern): (&u8, &u8)| {
+            if *pattern == b'0' { byte.is_ascii_digit() } else { byte == pattern }
+        };
+        text.len() >= min_len && text.iter().zip(DATE).all(fits)
+    };
+    for (date, other) in [(left, right), (right, left)] {
+        // A key in hex has a message of its own.
+        if let (Val::TStr(date_text), Val::TStr(other_text)) = (date, other)
+            && starts_like_date(date_text, DATE.len())
+            && !starts_like_date(other_text, YEAR)
+            && hex_bytes(other).is_none()
+        {
+            let what = format!("cannot order the date {date} against the text {other}");
+            let hint = "write a date as 2025-01-03 or 2025-01-03T04:05:06Z; to leave out keys that are \
+                        no dates, put this before the comparison: ($key | test(\"^[0-9]{4}-\")) and";
+            return Err(FilterError::new(what).with_hint(hint));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the time of a string that has a date and a time of day. Without a zone, it is in UTC. The
+/// string may be the name of a time, which ends in `%`.
 fn instant(value: &Val) -> Option<Timestamp> {
     let Val::TStr(text) = value else {
         return None;
     };
+    let text = text.strip_suffix(b"%").unwrap_or(text);
     let parser = DateTimeParser::new();
-    let in_utc = || Offset::UTC.to_timestamp(parser.parse_datetime(&**text).ok()?).ok();
-    text.contains(&b':').then(|| parser.parse_timestamp(&**text).ok().or_else(in_utc))?
+    let in_utc = || Offset::UTC.to_timestamp(parser.parse_datetime(text).ok()?).ok();
+    text.contains(&b':').then(|| parser.parse_timestamp(text).ok().or_else(in_utc))?
 }
 
 /// Returns true if `text` is a string that spells the number or boolean `other`.

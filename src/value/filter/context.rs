@@ -9,6 +9,7 @@ use jaq_std::input::{HasInputs, Inputs};
 
 use super::compare::Operands;
 use super::error::FilterError;
+use super::key_test::KeyForms;
 use super::names::Name;
 
 /// The types with which jaq runs a filter.
@@ -27,6 +28,8 @@ pub struct Context<'a> {
     pub inputs: Inputs<'a, Val>,
     /// Returns the path of the record that is being read.
     pub path: &'a dyn Fn() -> String,
+    /// The forms of a binary key, if the filter may take it for text.
+    pub key_forms: Option<KeyForms>,
     /// The last error of [`Context::raise`]. The filter may have caught it.
     pub raised: RefCell<Option<FilterError>>,
 }
@@ -37,6 +40,14 @@ impl Context<'_> {
         let raised = Error::str(&error.what);
         self.raised.replace(Some(error));
         raised
+    }
+
+    /// Returns `value`, or if it is the binary key, the form of it that the running test gets.
+    pub fn in_key_form(&self, value: Val) -> Val {
+        match &self.key_forms {
+            Some(forms) => forms.convert(value),
+            None => value,
+        }
     }
 
     /// Converts an exception that has ended the run.

@@ -5,7 +5,7 @@
 use jaq_core::box_iter::box_once;
 use jaq_core::native::{Fun, bome, v};
 use jaq_core::ops::{Cmp, Math};
-use jaq_core::{Bind, Ctx, Cv, Native, ValT as _};
+use jaq_core::{Bind, Ctx, Cv, Native, ValT as _, ValXs};
 use jaq_json::read::{parse_single, parse_single_num};
 use jaq_json::{Error, Num, Rc, Val, ValR, ValX};
 use jaq_std::ValT as _;
@@ -14,6 +14,7 @@ use super::arithmetic::{calculate, is_inexact};
 use super::compare::compare;
 use super::context::{Context, Kind};
 use super::error::FilterError;
+use super::key_test::KeyForms;
 use super::names::Name;
 use super::paths;
 use super::regex::Search;
@@ -56,6 +57,8 @@ pub fn natives() -> Vec<Fun<Kind>> {
         ("_at_most", v(3), Native::new(|cv| bome(comparison(Cmp::Le, cv)))),
         ("_greater", v(3), Native::new(|cv| bome(comparison(Cmp::Gt, cv)))),
         ("_at_least", v(3), Native::new(|cv| bome(comparison(Cmp::Ge, cv)))),
+        ("_test", [Bind::Fun(())].into(), Native::new(|cv| test(cv))),
+        ("_in_key_form", v(0), Native::new(|cv| bome(Ok(cv.0.data().in_key_form(cv.1))))),
         ("_is_inexact", v(0), Native::new(|cv| bome(Ok(is_inexact(&cv.1).into())))),
         ("_name", v(0), Native::new(|cv| bome(name(cv)))),
         ("_to_json", v(0), Native::new(|cv| bome(to_json(cv)))),
@@ -141,9 +144,23 @@ fn math(op: Math, (mut context, input): Cv<'_, Kind>) -> ValR {
 
 fn comparison(op: Cmp, (mut context, _): Cv<'_, Kind>) -> ValR {
     let data = *context.data();
-    let (left, right) = (context.pop_var(), context.pop_var());
+    let [left, right] = [context.pop_var(), context.pop_var()].map(|side| data.in_key_form(side));
     let written = pop_entry(&mut context, data.comparisons);
     compare(op, &left, &right, written).map(Val::from).map_err(|error| data.raise(error))
+}
+
+/// Runs a test, whose answer must not depend on the form of a binary key.
+fn test<'a>((mut context, input): Cv<'a, Kind>) -> ValXs<'a, Val> {
+    let data = *context.data();
+    let (test, context) = context.pop_fun();
+    let run = || test.run((context.clone(), data.in_key_form(input.clone())));
+    let Some(forms) = data.key_forms.as_ref().filter(|forms| !forms.is_testing()) else {
+        return run();
+    };
+    match forms.run_test(|| run().collect(), |error| data.raise(error).into()) {
+        Ok(outputs) => Box::new(outputs.into_iter().map(Ok)),
+        Err(exception) => box_once(Err(exception)),
+    }
 }
 
 /// Verifies the computed name of a member.
@@ -192,6 +209,12 @@ fn pop_search(context: &mut Ctx<'_, Kind>) -> Result<Rc<Search>, Error> {
 }
 
 fn search((mut context, input): Cv<'_, Kind>, method: fn(&Search, &Val) -> ValR) -> ValR {
+    // The text of a binary key need not be UTF-8.
+    let is_testing_key = context.data().key_forms.as_ref().is_some_and(KeyForms::is_testing);
+    let input = match &input {
+        Val::TStr(text) if is_testing_key => String::from_utf8_lossy(text).into_owned().into(),
+        _ => input,
+    };
     method(&*pop_search(&mut context)?, &input)
 }
 

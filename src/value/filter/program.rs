@@ -11,7 +11,8 @@ use jaq_std::input::RcIter;
 
 use super::context::{Context, Kind};
 use super::error::FilterError;
-use super::names::{UnknownName, member_path};
+use super::key_test::{BinaryKey, KeyForms};
+use super::names::UnknownName;
 use super::natives::{natives, parse_json};
 use super::rewrite::Rewrite;
 
@@ -58,6 +59,8 @@ impl Argument {
 pub enum Inputs {
     /// The filter runs once for each record, and has `$path` and `$key`.
     Each,
+    /// The filter is a condition on each record, and has `$path` and `$key`.
+    Tested,
     /// The filter runs once, with an array of all records.
     Slurped,
     /// The filter runs once, and reads the records with `inputs`.
@@ -78,14 +81,6 @@ pub trait Place {
     }
 }
 
-/// A key that `$key` shows in hex.
-pub struct BinaryKey {
-    /// The bytes of the key.
-    pub bytes: Vec<u8>,
-    /// The command has `--names text`.
-    pub is_named_as_text: bool,
-}
-
 /// A compiled filter. It holds no values, so all threads can share it.
 pub struct Program {
     code: &'static str,
@@ -94,6 +89,8 @@ pub struct Program {
     arguments: Vec<Argument>,
     /// The filter reads `$path` or `$key`.
     needs_place: bool,
+    /// The filter reads `$key`, and nothing shows that its author expects hex.
+    takes_key_for_text: bool,
 }
 
 impl Program {
@@ -106,13 +103,20 @@ impl Program {
         let code: &'static str = code.to_owned().leak();
         let mut body =
             load::parse(code, |parser| parser.term()).ok_or_else(|| syntax_error(code))?;
-        let facts = Rewrite::of(&mut body)?;
+        let has_place = matches!(inputs, Inputs::Each | Inputs::Tested);
+        let mut texts = arguments.iter().map(|argument| argument.json).chain([code]);
+        let takes_key_for_text =
+            has_place && code.contains("$key") && !texts.any(|text| text.contains("0x"));
+        let facts = Rewrite::of(&mut body, takes_key_for_text)?;
+        if inputs == Inputs::Tested {
+            facts.mark_as_test(&mut body);
+        }
         if inputs != Inputs::OnDemand && facts.mentions(&["input", "inputs"]) {
             let error = FilterError::new("input and inputs have nothing to read");
             return Err(error.with_hint("they need `boltfs query -n`"));
         }
         let is_shadowed = |name: &&str| arguments.iter().any(|argument| argument.name == *name);
-        let place_variables = PLACE_VARIABLES.iter().filter(|_| inputs == Inputs::Each);
+        let place_variables = PLACE_VARIABLES.iter().filter(|_| has_place);
         let needs_place =
             place_variables.clone().any(|it| facts.mentions(&[it]) && !is_shadowed(it));
         let variables = place_variables.copied().filter(|_| needs_place);
@@ -139,7 +143,14 @@ impl Program {
             let first = errors.iter().flat_map(|(_, errors)| errors).next();
             undefined(first.map_or("a name", |(name, _)| name), code)
         })?;
-        Ok(Program { code, filter, facts, arguments: arguments.to_vec(), needs_place })
+        Ok(Program {
+            code,
+            filter,
+            facts,
+            arguments: arguments.to_vec(),
+            needs_place,
+            takes_key_for_text,
+        })
     }
 
     /// Returns the text of the filter.
@@ -153,17 +164,11 @@ impl Program {
     }
 
     /// Returns true if the filter or one of its variables has a null that may be meant for the member
-    /// `name`.
-    pub(super) fn has_null_for(&self, name: &str) -> bool {
-        self.facts.nulled_paths.contains(&member_path(name))
+    /// at `path`. In `.a |= (.b = null)`, the filter spells only the end of that path.
+    pub(super) fn has_null_for(&self, path: &str) -> bool {
+        self.facts.nulled_paths.iter().any(|nulled| path.ends_with(nulled))
             || self.facts.mentions(&["null"])
             || self.arguments.iter().any(|it| it.json.contains("null"))
-    }
-
-    /// Returns true if the filter reads `$key`, and nothing shows that its author expects hex.
-    pub(super) fn takes_key_for_text(&self) -> bool {
-        let mut texts = self.arguments.iter().map(|argument| argument.json).chain([self.code]);
-        self.facts.mentions(&["$key"]) && !texts.any(|text| text.contains("0x"))
     }
 
     /// Calls `each` with the outputs for `input`, until that fails. `inputs` are the further records.
@@ -175,7 +180,9 @@ impl Program {
         each: &mut dyn FnMut(Val) -> Result<(), FilterError>,
     ) -> Result<(), FilterError> {
         let inputs = RcIter::new(inputs.map(Ok));
+        let binary_key = self.takes_key_for_text.then(|| place.binary_key()).flatten();
         let context = Context {
+            key_forms: binary_key.map(|key| KeyForms::new(key, place.key())),
             lut: &self.filter.lut,
             names: &self.facts.names,
             comparisons: &self.facts.comparisons,

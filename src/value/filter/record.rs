@@ -9,10 +9,10 @@ use jaq_std::ValT as _;
 
 use super::arithmetic::{is_inexact, whole};
 use super::error::{FilterError, type_of};
+use super::loss::{LostMember, lost_member};
 use super::program::{Place, Program};
 use super::splice::splice;
 use super::write::{Layout, write_output};
-use crate::value::codec::hex;
 use crate::value::editable;
 use crate::value::editable::part::MAX_TEXT;
 use crate::value::object::builder::{Builder, Scalar};
@@ -62,16 +62,6 @@ pub struct Update {
     pub lost_member: Option<LostMember>,
 }
 
-/// A top-level member whose value is gone, although the filter does not say so.
-#[derive(Debug, Clone)]
-pub enum LostMember {
-    /// The member is missing, and the filter has no `del`.
-    Removed(String),
-    /// The member has become null, and the filter has no `null` for it. A second run of
-    /// `.new = .old | del(.old)` does that.
-    Nulled(String),
-}
-
 impl<'a> Record<'a> {
     /// Decodes `stored` as `cat --values all` does, but every integer is a number. With `int`, so is a
     /// value that `--int` shows in decimal.
@@ -114,32 +104,8 @@ impl<'a> Record<'a> {
         Some(Record { value, encoding: Encoding::Object, source: Cow::Owned(rendered) })
     }
 
-    /// Returns true if `condition` selects this record.
-    ///
-    /// For the binary key `20250901` with an ID after it, `$key | startswith("2025")` is false only because
-    /// `$key` is hex. So is `startswith("3230")`, because of the `0x`. Rule 1 makes both an error, unless
-    /// `--names text` chooses the text.
+    /// Returns true if `condition` selects this record. It must give a boolean, null or nothing.
     pub fn is_selected(&self, condition: &Program, place: &dyn Place) -> Result<bool, FilterError> {
-        let answer = self.answer(condition, place)?;
-        let Some(key) = condition.takes_key_for_text().then(|| place.binary_key()).flatten() else {
-            return Ok(answer);
-        };
-        let answer_for = |key| self.answer(condition, &OtherKey { place, key });
-        if key.is_named_as_text {
-            return answer_for(key.bytes);
-        }
-        let digits = hex::encode(&key.bytes).into_bytes();
-        if [key.bytes, digits].into_iter().any(|key| answer_for(key) == Ok(!answer)) {
-            let what = "the key is binary, and the result depends on the form in which $key has it";
-            let hint = "to test its text, add --names text; to test its hex digits, write \
-                        ($key | ltrimstr(\"0x\")) in place of $key";
-            return Err(FilterError::new(what).with_hint(hint));
-        }
-        Ok(answer)
-    }
-
-    /// Runs `condition`, which must give a boolean, null or nothing.
-    fn answer(&self, condition: &Program, place: &dyn Place) -> Result<bool, FilterError> {
         let hint = "combine the results with any or all, as in any(.items[]; .n > 1)";
         let output = condition.run_once(self.value.clone(), place, hint);
         let other = match output.map_err(|error| self.explain(error, condition))? {
@@ -208,11 +174,7 @@ impl<'a> Record<'a> {
                 splice(text.ok_or_else(too_long)?.as_bytes(), old, &new)?
             }
         };
-        let lost_member = match (old, &new) {
-            (Val::Obj(old), Val::Obj(new)) => lost_member(old, new, filter),
-            _ => None,
-        };
-        Ok(Some(Update { content, lost_member }))
+        Ok(Some(Update { content, lost_member: lost_member(old, &new, filter) }))
     }
 
     /// Refuses an edit of a value whose content no filter has seen.
@@ -242,35 +204,6 @@ impl<'a> Record<'a> {
         error.details.push(format!("the value is {kind}"));
         error
     }
-}
-
-/// A place with another form of its `$key`.
-struct OtherKey<'a> {
-    place: &'a dyn Place,
-    key: Vec<u8>,
-}
-
-impl Place for OtherKey<'_> {
-    fn path(&self) -> String {
-        self.place.path()
-    }
-
-    fn key(&self) -> Val {
-        Val::utf8_str(self.key.clone())
-    }
-}
-
-fn lost_member(old: &Map, new: &Map, filter: &Program) -> Option<LostMember> {
-    old.iter().find_map(|(name, value)| {
-        let text = || String::from_utf8_lossy(name.as_bytes().unwrap_or_default()).into_owned();
-        match new.get(name) {
-            None if !filter.deletes() => Some(LostMember::Removed(text())),
-            Some(Val::Null) if *value != Val::Null && !filter.has_null_for(&text()) => {
-                Some(LostMember::Nulled(text()))
-            }
-            _ => None,
-        }
-    })
 }
 
 /// Builds the value of a filter from a binary value.

@@ -15,6 +15,9 @@ use super::names::{Name, member_path};
 /// A term of a filter. Its text is never freed, so that a name becomes a value without a copy.
 pub type Term = parse::Term<&'static str>;
 
+/// The functions that answer a question about a string.
+const STRING_TESTS: [&str; 6] = ["startswith", "endswith", "contains", "inside", "test", "IN"];
+
 /// The role of a term.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
@@ -38,14 +41,16 @@ pub struct Rewrite {
     defined: Vec<&'static str>,
     /// The first assignment whose result is tested for truth.
     misplaced_assignment: Option<FilterError>,
+    /// The tests of the filter may take a binary `$key` for text.
+    tests_key: bool,
 }
 
 impl Rewrite {
-    /// Rewrites `filter`.
+    /// Rewrites `filter`. With `tests_key`, its tests can run with each form of a binary `$key`.
     ///
     /// # Errors
     /// The filter breaks rule 4, or calls an internal function.
-    pub fn of(filter: &mut Term) -> Result<Rewrite, FilterError> {
+    pub fn of(filter: &mut Term, tests_key: bool) -> Result<Rewrite, FilterError> {
         let mut rewrite = Rewrite {
             names: Vec::new(),
             comparisons: vec![Operands::default()],
@@ -53,6 +58,7 @@ impl Rewrite {
             mentioned: Vec::new(),
             defined: Vec::new(),
             misplaced_assignment: None,
+            tests_key,
         };
         rewrite.term(filter, Role::Value);
         if let Some(error) = rewrite.misplaced_assignment {
@@ -70,6 +76,18 @@ impl Rewrite {
         self.mentioned.iter().any(|name| names.contains(name))
     }
 
+    /// Makes the rewritten `term` a test in the sense of [`super::key_test`].
+    pub fn mark_as_test(&self, term: &mut Term) {
+        if self.tests_key {
+            *term = call("_test", [mem::take(term)]);
+        }
+    }
+
+    fn condition(&mut self, term: &mut Term) {
+        self.term(term, Role::Condition);
+        self.mark_as_test(term);
+    }
+
     fn values<'t>(&mut self, terms: impl IntoIterator<Item = &'t mut Term>) {
         for term in terms {
             self.term(term, Role::Value);
@@ -80,7 +98,12 @@ impl Rewrite {
         match term {
             Term::Id | Term::Recurse | Term::Break(_) => {}
             Term::Num(digits) => *digits = without_exponent(digits),
-            Term::Var(name) => self.mentioned.push(name),
+            Term::Var(name) => {
+                self.mentioned.push(name);
+                if self.tests_key && *name == "$key" {
+                    pipe_into(term, call("_in_key_form", []));
+                }
+            }
             Term::Arr(items) => self.values(items.as_deref_mut()),
             Term::Neg(inner) => self.term(inner, Role::Value),
             Term::Label(_, inner) => self.term(inner, role),
@@ -107,7 +130,7 @@ impl Rewrite {
             }
             Term::IfThenElse(branches, otherwise) => {
                 for (condition, then) in branches {
-                    self.term(condition, Role::Condition);
+                    self.condition(condition);
                     self.term(then, role);
                 }
                 if let Some(otherwise) = otherwise {
@@ -165,7 +188,7 @@ impl Rewrite {
         match (name, &mut arguments[..]) {
             ("select" | "any" | "all", [sources @ .., condition]) => {
                 self.values(sources);
-                self.term(condition, Role::Condition);
+                self.condition(condition);
             }
             ("has", [member]) if !self.defined.contains(&name) => match literal(member) {
                 Some(member) => return call("_has_member", [self.name(member, Role::Value)]),
@@ -173,7 +196,11 @@ impl Rewrite {
             },
             (_, arguments) => self.values(arguments),
         }
-        Term::Call(name, arguments)
+        let mut term = Term::Call(name, arguments);
+        if STRING_TESTS.contains(&name) && !self.defined.contains(&name) {
+            self.mark_as_test(&mut term);
+        }
+        term
     }
 
     /// Returns the position of the member name `text` in the table, as an argument.
@@ -258,7 +285,10 @@ impl Rewrite {
             BinaryOp::Math(op) => call(functions_of(op).0, [right, left]),
             BinaryOp::Cmp(op) => {
                 self.comparisons.push(written);
-                call(comparison_of(op), [number(self.comparisons.len() - 1), right, left])
+                let position = number(self.comparisons.len() - 1);
+                let mut comparison = call(comparison_of(op), [position, right, left]);
+                self.mark_as_test(&mut comparison);
+                comparison
             }
             op => Term::BinOp(left.into(), op, right.into()),
         }

@@ -1,6 +1,7 @@
 //! `query`, `update` and `rm --where`. The real jq judges the language, and the real bbolt the edits.
 
 mod edits;
+mod keys;
 mod language;
 mod queries;
 // Quick tier.

@@ -21,9 +21,7 @@ use crate::ops::direct::steps::store_value;
 use crate::ops::direct::vfs_failure;
 use crate::ops::direct::walk::FoundKey;
 use crate::store::Store;
-use crate::value::filter::{
-    FilterError, LostMember, Place, Program, Record, member_path, unknown_names,
-};
+use crate::value::filter::{FilterError, LostMember, Place, Program, Record, unknown_names};
 use crate::value::name::MAX_NAME;
 
 /// The edit of a selected record.
@@ -139,15 +137,18 @@ fn stage_change(source: &Source<'_>, key: &FoundKey, change: Change) -> vfs::Res
 fn describe_loss(path: &str, lost: &LostMember) -> String {
     let path = path.maybe_quote();
     let text = match lost {
-        LostMember::Removed(name) => format!(
-            "{path} loses its member {0}; to keep it, assign to the parts that change, as in \
-             .a.b = 3, and to remove it, write del({0})",
-            member_path(name)
+        LostMember::Removed(member) => format!(
+            "{path} loses its member {member}; to keep it, assign to the parts that change, as in \
+             .a.b = 3, and to remove it, write del({member})"
         ),
-        LostMember::Nulled(name) => format!(
-            "{path} loses the value of {}, which becomes null; to skip the records that lack the \
-             source member, add --where 'has(\"NAME\")' with its name",
-            member_path(name)
+        LostMember::Nulled { parent, member } if parent.is_empty() => format!(
+            "{path} loses the value of {member}, which becomes null; to skip the records that lack \
+             the source member, add --where 'has(\"NAME\")' with its name"
+        ),
+        LostMember::Nulled { parent, member } => format!(
+            "{path} loses the value of {parent}{member}, which becomes null; to skip the objects that \
+             lack the source member NAME, write ({parent} | select(has(\"NAME\"))) |= ({member} = .NAME \
+             | del(.NAME))"
         ),
     };
     line(&text).into_owned()

@@ -61,7 +61,9 @@ impl Query<'_> {
         let source = Source { store, vfs: &store.vfs(), condition: self.condition };
         let mut is_complete = true;
         let end = match self.inputs {
-            Inputs::Each => self.print_each(&source, entries, out, &mut is_complete),
+            Inputs::Each | Inputs::Tested => {
+                self.print_each(&source, entries, out, &mut is_complete)
+            }
             Inputs::Slurped | Inputs::OnDemand => self.print_once(&source, entries, out),
         };
         printed(out.flush())?;

@@ -86,6 +86,64 @@ fn the_hex_of_a_key_is_not_taken_for_its_text() {
     case.refuses(&["rm", "db", "u", "--where", "$key != .id"]);
 }
 
+// Proves Q5.
+#[test]
+fn every_test_in_a_filter_has_the_rule_for_a_binary_key() {
+    // "user:" and "order:", each before an ID that is not UTF-8.
+    let (user, order) = ("0x757365723a0000000000000080", "0x6f726465723a0000000000000081");
+    let record = |name, key| format!(r#"{{"name":"{name}","key":"{key}"}}"#);
+    let case = with_values(&[
+        (&format!("b/{user}"), &record("user", user)),
+        (&format!("b/{order}"), &record("order", order)),
+    ]);
+    for filter in [
+        r#"select($key | startswith("user:")) | .name"#,
+        r#"select($key | test("^order:") | not) | .name"#,
+        r#"select($key | split(":") | .[0] == "user") | .name"#,
+        r#"if $key[:5] == "user:" then .name else empty end"#,
+        r#"$key as $k | select($k | startswith("user:")) | .name"#,
+        r#"def is_user: $key | contains("user:"); select(is_user) | .name"#,
+        r#".is_user = ($key | startswith("user:")) | select(.is_user) | .name"#,
+        r#".name as $name | $key | select(startswith("user:")) | $name"#,
+    ] {
+        let output = case.refuses(&["query", "db", filter, "b"]);
+        assert!(output.stderr.contains("--names text"), "{filter}: {output}");
+        let output = case.boltfs(&["query", "-r", "--names", "text", "db", filter, "b"]);
+        assert_eq!(output.expect_success().text(), "user\n", "{filter}");
+    }
+    case.sh_ok(&format!(
+        r#"not boltfs rm db b --where '$key | test("^user:") | not'
+           for option in "" --names=text; do
+               printed() {{ boltfs query -r $option db "$1" b | xargs; }}
+               [ "$(printed 'select(.name == "user") | $key')" = {user} ]
+               [ "$(printed 'select($key == .key) | .name')" = 'order user' ]
+               [ "$(printed '.name as $key | select($key | startswith("us")) | $key')" = user ]
+           done"#
+    ));
+}
+
+// Proves Q5.
+#[test]
+fn a_date_is_not_ordered_against_other_text() {
+    let case = with_values(&[("t/0x0000000067760225", "time"), ("t/2025-01-03_7", "text")]);
+    let selected = |condition: &str| {
+        case.boltfs(&["query", "-r", "--names", "times", "db", ".", "t", "--where", condition])
+    };
+    for text in ["", "1735862400", "2025-1-3", "20250103"] {
+        selected(&format!(r#"$key > "{text}""#)).expect_failure();
+    }
+    for text in ["2025-01-03", "2025-01-02T12:00:00Z", "2025-01-02T03:04:05Z%"] {
+        assert_eq!(selected(&format!(r#"$key > "{text}""#)).expect_success().text(), "text\n");
+    }
+
+    case.sh_ok("printf meta | boltfs put db t/meta");
+    let condition = r#"$key >= "2025-01-03""#;
+    let refusal = selected(condition).expect_failure().stderr;
+    let (_, advice) = refusal.split_once("before the comparison: ").expect(&refusal);
+    let output = selected(&format!("{} {condition}", advice.lines().next().unwrap()));
+    assert_eq!(output.expect_success().text(), "text\n");
+}
+
 // Proves Q6.
 #[test]
 fn a_key_is_compared_with_a_time_as_an_instant() {
@@ -132,6 +190,39 @@ fn a_second_run_of_a_rename_keeps_the_moved_values() {
            not 2 boltfs update db '.nick = .nick // "x"' u
            boltfs update db '.nick = (.nick // "x")' u"#
     ));
+}
+
+// Proves Q5.
+#[test]
+fn a_nested_rename_keeps_the_values_that_are_already_moved() {
+    let case = with_values(&[
+        ("c/1", r#"{"cfg":{"p":80},"items":[{"p":1},{"port":2}]}"#),
+        ("c/2", r#"{"cfg":{"port":81},"items":[]}"#),
+    ]);
+    for filter in [".cfg.p = .cfg.port | del(.cfg.port)", ".items[] |= (.p = .port | del(.port))"] {
+        let refusal = case.refuses(&["update", "db", filter, "c"]).stderr;
+        let (_, advice) = refusal.split_once("NAME, write ").expect(&refusal);
+        let advice = advice.lines().next().unwrap().replace("NAME", "port");
+        case.boltfs(&["update", "db", &advice, "c"]).expect_success();
+    }
+    assert_eq!(case.value("c", "1").unwrap(), r#"{"cfg":{"p":80},"items":[{"p":1},{"p":2}]}"#);
+    assert_eq!(case.value("c", "2").unwrap(), r#"{"cfg":{"p":81},"items":[]}"#);
+}
+
+// Proves Q5.
+#[test]
+fn a_nested_null_that_is_written_or_copied_is_no_loss() {
+    let record = r#"{"to":{"a":1},"from":{"a":null},"items":[{"n":2,"a":1},{"n":1,"a":null}]}"#;
+    for filter in [
+        ".to.a = null",
+        ".to |= (.a = null)",
+        ".items[].a = null",
+        ".to = .from",
+        ".items |= sort_by(.n)",
+        "del(.items[0])",
+    ] {
+        with_values(&[("c/1", record)]).boltfs(&["update", "db", filter, "c"]).expect_success();
+    }
 }
 
 #[test]

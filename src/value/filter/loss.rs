@@ -1,0 +1,100 @@
+//! Rule 3, "only `del` removes members": finds a value that an update drops without saying so.
+
+use std::cell::LazyCell;
+use std::collections::HashSet;
+
+use jaq_json::{Rc, Val};
+use jaq_std::ValT as _;
+
+use super::names::member_path;
+use super::program::Program;
+
+/// A member whose value is gone, although the filter does not say so.
+#[derive(Debug, Clone)]
+pub enum LostMember {
+    /// The top-level member with this path is missing, and the filter has no `del`.
+    Removed(String),
+    /// The member has become null, and the filter has no `null` for it. A second run of
+    /// `.new = .old | del(.old)` does that.
+    Nulled {
+        /// The path of the member's object, such as `.items[]`. That of the record is empty.
+        parent: String,
+        /// The path of the member in that object.
+        member: String,
+    },
+}
+
+/// Returns the first member that `filter` loses by turning the record `old` into `new`.
+pub fn lost_member(old: &Val, new: &Val, filter: &Program) -> Option<LostMember> {
+    if let (Val::Obj(old), Val::Obj(new)) = (old, new)
+        && !filter.deletes()
+        && let Some(name) = old.keys().find(|name| !new.contains_key(*name))
+    {
+        return Some(LostMember::Removed(path_of(name)));
+    }
+    // An object that the filter has moved or copied over another one brings its own nulls.
+    let old_objects = LazyCell::new(|| objects_in(old));
+    let is_lost =
+        |object: &Val, path: &str| !filter.has_null_for(path) && !old_objects.contains(object);
+    find_nulled(old, new, &mut Vec::new(), &is_lost)
+}
+
+/// Returns the first member that is null only in `new`, and that `is_lost` accepts with its object
+/// and its path. `steps` lead to these values; `None` stands for an item of an array.
+fn find_nulled<'v>(
+    old: &'v Val,
+    new: &'v Val,
+    steps: &mut Vec<Option<&'v Val>>,
+    is_lost: &dyn Fn(&Val, &str) -> bool,
+) -> Option<LostMember> {
+    let descend = |steps: &mut Vec<_>, step, old, new| {
+        steps.push(step);
+        let lost = find_nulled(old, new, steps, is_lost);
+        steps.pop();
+        lost
+    };
+    match (old, new) {
+        (Val::Obj(before), Val::Obj(after)) if !Rc::ptr_eq(before, after) => {
+            before.iter().find_map(|(name, value)| match after.get(name)? {
+                Val::Null if *value != Val::Null => {
+                    let step = |step: &Option<&Val>| step.map_or_else(|| "[]".to_owned(), path_of);
+                    let mut parent: String = steps.iter().map(step).collect();
+                    if parent.starts_with('[') {
+                        parent.insert(0, '.');
+                    }
+                    let member = path_of(name);
+                    is_lost(new, &format!("{parent}{member}"))
+                        .then_some(LostMember::Nulled { parent, member })
+                }
+                changed => descend(steps, Some(name), value, changed),
+            })
+        }
+        // In an array of another length, the items cannot be paired.
+        (Val::Arr(before), Val::Arr(after))
+            if before.len() == after.len() && !Rc::ptr_eq(before, after) =>
+        {
+            before.iter().zip(after.iter()).find_map(|(old, new)| descend(steps, None, old, new))
+        }
+        _ => None,
+    }
+}
+
+/// Returns the objects below `record`.
+fn objects_in(record: &Val) -> HashSet<&Val> {
+    let (mut objects, mut pending) = (HashSet::new(), vec![record]);
+    while let Some(value) = pending.pop() {
+        match value {
+            Val::Arr(items) => pending.extend(items.iter()),
+            Val::Obj(members) => {
+                pending.extend(members.values());
+                objects.extend((!std::ptr::eq(value, record)).then_some(value));
+            }
+            _ => {}
+        }
+    }
+    objects
+}
+
+fn path_of(name: &Val) -> String {
+    member_path(&String::from_utf8_lossy(name.as_bytes().unwrap_or_default()))
+}
