@@ -30,7 +30,6 @@ mod write;
 
 pub use error::FilterError;
 pub use jaq_json::{Num, Val};
-pub use key_test::BinaryKey;
 pub use loss::LostMember;
 pub use names::{UnknownName, is_identifier, member_path};
 pub use program::{Argument, Inputs, Place, Program, unknown_names};

@@ -12,6 +12,7 @@ use jiff::tz::Offset;
 use super::error::{FilterError, type_of};
 use crate::value::binary_number::ByteOrder;
 use crate::value::codec::hex;
+use crate::value::text::is_text;
 use crate::value::time_name;
 
 /// The two sides of a comparison as the user has written them, as far as they are simple terms.
@@ -54,12 +55,13 @@ pub fn compare(op: Cmp, left: &Val, right: &Val, written: &Operands) -> Result<b
     if written.have("$key") && !matches!(op, Cmp::Eq | Cmp::Ne) {
         verify_dates_are_alike(left, right)?;
     }
-    let either_way = |test: fn(&Val, &Val) -> bool| test(left, right) || test(right, left);
+    let either_way = |test: &dyn Fn(&Val, &Val) -> bool| test(left, right) || test(right, left);
+    let stands_for = |shown: &Val, meant: &Val| stands_for(shown, meant, written.may_have_key());
     let is_decided_by_types = match op {
         // In `.. | select(. == true)`, the dot meets values of all types.
-        Cmp::Eq | Cmp::Ne => either_way(spells) || (!written.have(".") && either_way(stands_for)),
+        Cmp::Eq | Cmp::Ne => either_way(&spells) || (!written.have(".") && either_way(&stands_for)),
         Cmp::Lt | Cmp::Le | Cmp::Gt | Cmp::Ge => {
-            type_of(left) != type_of(right) || either_way(is_hex_beside_text)
+            type_of(left) != type_of(right) || either_way(&is_hex_beside_text)
         }
     };
     if !is_decided_by_types {
@@ -75,18 +77,21 @@ pub fn compare(op: Cmp, left: &Val, right: &Val, written: &Operands) -> Result<b
 /// Refuses to order a date against other text, such as the key `meta`, `"2025-1-3"` or Unix seconds.
 fn verify_dates_are_alike(left: &Val, right: &Val) -> Result<(), FilterError> {
     const DATE: &[u8] = b"0000-00-00";
-    const YEAR: usize = 4;
-    let starts_like_date = |text: &[u8], min_len| {
-        let fits = |(byte, pattern): (&u8, &u8)| {
-            if *pattern == b'0' { byte.is_ascii_digit() } else { byte == pattern }
-        };
-        text.len() >= min_len && text.iter().zip(DATE).all(fits)
+    let fits = |(byte, pattern): (&u8, &u8)| {
+        if *pattern == b'0' { byte.is_ascii_digit() } else { byte == pattern }
+    };
+    let is_date = |text: &[u8]| text.len() >= DATE.len() && text.iter().zip(DATE).all(fits);
+    // A year or a month, with a dash or not. `~` sorts after all of its dates.
+    let is_period = |text: &[u8]| {
+        let text = text.strip_suffix(b"~").unwrap_or(text);
+        matches!(text.len(), 4 | 5 | 7 | 8) && text.iter().zip(DATE).all(fits)
     };
     for (date, other) in [(left, right), (right, left)] {
         // A key in hex has a message of its own.
         if let (Val::TStr(date_text), Val::TStr(other_text)) = (date, other)
-            && starts_like_date(date_text, DATE.len())
-            && !starts_like_date(other_text, YEAR)
+            && is_date(date_text)
+            && !is_date(other_text)
+            && !is_period(other_text)
             && hex_bytes(other).is_none()
         {
             let what = format!("cannot order the date {date} against the text {other}");
@@ -122,12 +127,14 @@ fn spells(text: &Val, other: &Val) -> bool {
 }
 
 /// Returns true if boltfs shows the value `meant` as `shown`, for lack of its type: protobuf's `true` as
-/// 1, and a binary ID, time or UUID in hex.
-fn stands_for(shown: &Val, meant: &Val) -> bool {
+/// 1, and a binary ID, time or UUID in hex. A key can also have its own bytes, and the user may spell
+/// its hex differently.
+fn stands_for(shown: &Val, meant: &Val, may_be_key: bool) -> bool {
     match (shown, meant) {
         (Val::Num(number), Val::Bool(meant)) => *number == Num::Int((*meant).into()),
         (Val::TStr(_), Val::Num(_) | Val::TStr(_)) => {
-            let Some(bytes) = hex_bytes(shown) else {
+            let own_bytes = || may_be_key.then(|| binary_key_bytes(shown))?;
+            let Some(bytes) = hex_bytes(shown).or_else(own_bytes) else {
                 return false;
             };
             let id = (bytes.len() <= 8)
@@ -135,6 +142,7 @@ fn stands_for(shown: &Val, meant: &Val) -> bool {
             let time = || instant(&time_name::date(&bytes)?.into());
             id.is_some_and(|id| *meant == id || spells(meant, &id))
                 || instant(meant).is_some_and(|meant| time() == Some(meant))
+                || (may_be_key && meant != shown && is_in_hex(meant, &bytes))
                 || bare_hex_bytes(meant) == Some(bytes)
         }
         _ => false,
@@ -153,6 +161,23 @@ fn hex_bytes(value: &Val) -> Option<Vec<u8>> {
         return None;
     };
     hex::decode(text.strip_prefix(b"0x")?).filter(|bytes| bytes.len() >= 4)
+}
+
+/// Returns true if `value` is `0x` and the hex digits of `bytes`, in any case.
+fn is_in_hex(value: &Val, bytes: &[u8]) -> bool {
+    let Val::TStr(text) = value else {
+        return false;
+    };
+    text.strip_prefix(b"0x")
+        .is_some_and(|digits| digits.eq_ignore_ascii_case(hex::encode(bytes).as_bytes()))
+}
+
+/// Returns the bytes of a string that is no text, as `$key` can be with `--names text`.
+fn binary_key_bytes(value: &Val) -> Option<Vec<u8>> {
+    match value {
+        Val::TStr(bytes) if bytes.len() >= 4 && !is_text(bytes) => Some(bytes.to_vec()),
+        _ => None,
+    }
 }
 
 /// Returns the bytes of a hash or a UUID: hex digits without `0x`, with any dashes.
@@ -176,9 +201,13 @@ fn advice(op: Cmp, left: &Val, right: &Val, written: &Operands) -> String {
             op.as_str()
         );
     }
+    if sides.iter().any(|(value, _)| binary_key_bytes(value).is_some()) {
+        return "with --names text, $key has the bytes of a key; leave out that option".to_owned();
+    }
     if sides.iter().any(|(value, _)| hex_bytes(value).is_some()) {
         return "with --int, the $key of an ID is a number, and with --names times, that of a time is \
-                a date; compare other bytes with 0x and their hex digits, without dashes"
+                a date; with --names text, it has the text of a key; compare other bytes with 0x and their \
+                hex digits, in lower case and without dashes"
             .to_owned();
     }
     if matches!((left, right), (Val::Num(_), Val::Bool(_)) | (Val::Bool(_), Val::Num(_))) {

@@ -1,7 +1,6 @@
 //! Rule 3, "only `del` removes members": finds a value that an update drops without saying so.
 
-use std::cell::LazyCell;
-use std::collections::HashSet;
+use std::borrow::Cow;
 
 use jaq_json::{Rc, Val};
 use jaq_std::ValT as _;
@@ -32,30 +31,28 @@ pub fn lost_member(old: &Val, new: &Val, filter: &Program) -> Option<LostMember>
     {
         return Some(LostMember::Removed(path_of(name)));
     }
-    // An object that the filter has moved or copied over another one brings its own nulls.
-    let old_objects = LazyCell::new(|| objects_in(old));
-    let is_lost =
-        |object: &Val, path: &str| !filter.has_null_for(path) && !old_objects.contains(object);
-    find_nulled(old, new, &mut Vec::new(), &is_lost)
+    find_nulled(old, new, &mut Vec::new(), filter)
 }
 
-/// Returns the first member that is null only in `new`, and that `is_lost` accepts with its object
-/// and its path. `steps` lead to these values; `None` stands for an item of an array.
+/// Returns the first member that is null only in `new`, although `filter` has no null for it. `steps`
+/// lead to these values; `None` stands for an item of an array.
 fn find_nulled<'v>(
     old: &'v Val,
     new: &'v Val,
     steps: &mut Vec<Option<&'v Val>>,
-    is_lost: &dyn Fn(&Val, &str) -> bool,
+    filter: &Program,
 ) -> Option<LostMember> {
     let descend = |steps: &mut Vec<_>, step, old, new| {
         steps.push(step);
-        let lost = find_nulled(old, new, steps, is_lost);
+        let lost = find_nulled(old, new, steps, filter);
         steps.pop();
         lost
     };
     match (old, new) {
         (Val::Obj(before), Val::Obj(after)) if !Rc::ptr_eq(before, after) => {
             before.iter().find_map(|(name, value)| match after.get(name)? {
+                // A nested object that the filter has moved or copied brings its own nulls.
+                Val::Null if !steps.is_empty() && !filter.assigns(&text_of(name)) => None,
                 Val::Null if *value != Val::Null => {
                     let step = |step: &Option<&Val>| step.map_or_else(|| "[]".to_owned(), path_of);
                     let mut parent: String = steps.iter().map(step).collect();
@@ -63,8 +60,8 @@ fn find_nulled<'v>(
                         parent.insert(0, '.');
                     }
                     let member = path_of(name);
-                    is_lost(new, &format!("{parent}{member}"))
-                        .then_some(LostMember::Nulled { parent, member })
+                    let is_meant = filter.has_null_for(&format!("{parent}{member}"));
+                    (!is_meant).then_some(LostMember::Nulled { parent, member })
                 }
                 changed => descend(steps, Some(name), value, changed),
             })
@@ -79,22 +76,10 @@ fn find_nulled<'v>(
     }
 }
 
-/// Returns the objects below `record`.
-fn objects_in(record: &Val) -> HashSet<&Val> {
-    let (mut objects, mut pending) = (HashSet::new(), vec![record]);
-    while let Some(value) = pending.pop() {
-        match value {
-            Val::Arr(items) => pending.extend(items.iter()),
-            Val::Obj(members) => {
-                pending.extend(members.values());
-                objects.extend((!std::ptr::eq(value, record)).then_some(value));
-            }
-            _ => {}
-        }
-    }
-    objects
+fn text_of(name: &Val) -> Cow<'_, str> {
+    String::from_utf8_lossy(name.as_bytes().unwrap_or_default())
 }
 
 fn path_of(name: &Val) -> String {
-    member_path(&String::from_utf8_lossy(name.as_bytes().unwrap_or_default()))
+    member_path(&text_of(name))
 }

@@ -14,7 +14,6 @@ use super::arithmetic::{calculate, is_inexact};
 use super::compare::compare;
 use super::context::{Context, Kind};
 use super::error::FilterError;
-use super::key_test::KeyForms;
 use super::names::Name;
 use super::paths;
 use super::regex::Search;
@@ -209,12 +208,6 @@ fn pop_search(context: &mut Ctx<'_, Kind>) -> Result<Rc<Search>, Error> {
 }
 
 fn search((mut context, input): Cv<'_, Kind>, method: fn(&Search, &Val) -> ValR) -> ValR {
-    // The text of a binary key need not be UTF-8.
-    let is_testing_key = context.data().key_forms.as_ref().is_some_and(KeyForms::is_testing);
-    let input = match &input {
-        Val::TStr(text) if is_testing_key => String::from_utf8_lossy(text).into_owned().into(),
-        _ => input,
-    };
     method(&*pop_search(&mut context)?, &input)
 }
 

@@ -11,7 +11,7 @@ use jaq_std::input::RcIter;
 
 use super::context::{Context, Kind};
 use super::error::FilterError;
-use super::key_test::{BinaryKey, KeyForms};
+use super::key_test::KeyForms;
 use super::names::UnknownName;
 use super::natives::{natives, parse_json};
 use super::rewrite::Rewrite;
@@ -76,7 +76,7 @@ pub trait Place {
     fn key(&self) -> Val;
 
     /// Returns the key, if `$key` shows it in hex.
-    fn binary_key(&self) -> Option<BinaryKey> {
+    fn binary_key(&self) -> Option<Vec<u8>> {
         None
     }
 }
@@ -105,8 +105,8 @@ impl Program {
             load::parse(code, |parser| parser.term()).ok_or_else(|| syntax_error(code))?;
         let has_place = matches!(inputs, Inputs::Each | Inputs::Tested);
         let mut texts = arguments.iter().map(|argument| argument.json).chain([code]);
-        let takes_key_for_text =
-            has_place && code.contains("$key") && !texts.any(|text| text.contains("0x"));
+        let expects_hex = texts.any(has_hex_prefix) || code.contains("$key[2:]");
+        let takes_key_for_text = has_place && code.contains("$key") && !expects_hex;
         let facts = Rewrite::of(&mut body, takes_key_for_text)?;
         if inputs == Inputs::Tested {
             facts.mark_as_test(&mut body);
@@ -161,6 +161,11 @@ impl Program {
     /// Returns true if the filter calls a function whose purpose is to remove members.
     pub(super) fn deletes(&self) -> bool {
         self.facts.mentions(&["del", "delpaths"])
+    }
+
+    /// Returns true if the left side of an assignment has the member `name`.
+    pub(super) fn assigns(&self, name: &str) -> bool {
+        self.facts.assigned.contains(&name)
     }
 
     /// Returns true if the filter or one of its variables has a null that may be meant for the member
@@ -227,6 +232,11 @@ pub fn unknown_names(programs: &[&Program]) -> Vec<UnknownName> {
         }
     }
     unknown
+}
+
+/// Returns true if a word of `text` starts with `0x`. The `0x` in `1920x1080` does not count.
+fn has_hex_prefix(text: &str) -> bool {
+    text.split(|c: char| !c.is_alphanumeric()).any(|word| word.starts_with("0x"))
 }
 
 fn undefined(name: &str, code: &str) -> FilterError {

@@ -1,6 +1,7 @@
 //! Regular expressions by the crate regex. jaq's own engine knows only ASCII letters, and compiles its
 //! pattern at each call.
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::mem;
 use std::ops::Range;
@@ -50,7 +51,7 @@ impl Search {
 
     /// Returns true if the string `input` has a match.
     pub fn test(&self, input: &Val) -> ValR {
-        Ok(self.regex.is_match(text_of(input)?).into())
+        Ok(self.regex.is_match(text_of(&as_utf8(input))?).into())
     }
 
     fn matches_in<'t>(&self, text: &'t str) -> impl Iterator<Item = (Range<usize>, Captures<'t>)> {
@@ -66,6 +67,7 @@ impl Search {
 
     /// Returns the groups of each match in the string `input`, as jaq's `match` and `scan` expect them.
     pub fn matches(&self, input: &Val) -> ValR {
+        let input = &as_utf8(input);
         let text = text_of(input)?;
         let (mut last_start, mut chars_before) = (0, 0);
         let matches = self.matches_in(text).map(|(all, groups)| {
@@ -124,6 +126,14 @@ impl Search {
             )
         });
         objects.collect()
+    }
+}
+
+/// Replaces the bytes of a string that are not UTF-8, as jq does. A binary key has such bytes.
+fn as_utf8(value: &Val) -> Val {
+    match value.as_utf8_bytes().map(String::from_utf8_lossy) {
+        Some(Cow::Owned(text)) => text.into(),
+        _ => value.clone(),
     }
 }
 

@@ -33,6 +33,8 @@ pub struct Rewrite {
     pub names: Vec<Name>,
     /// The first entry is for the comparisons of the prelude.
     pub comparisons: Vec<Operands>,
+    /// The member names on the left sides of assignments.
+    pub assigned: Vec<&'static str>,
     /// The simple paths that the filter sets to null, as in `.a = null`.
     pub nulled_paths: Vec<String>,
     /// The functions that the filter calls, and the variables that it reads.
@@ -54,6 +56,7 @@ impl Rewrite {
         let mut rewrite = Rewrite {
             names: Vec::new(),
             comparisons: vec![Operands::default()],
+            assigned: Vec::new(),
             nulled_paths: Vec::new(),
             mentioned: Vec::new(),
             defined: Vec::new(),
@@ -211,6 +214,7 @@ impl Rewrite {
         });
         if role == Role::Target {
             self.names[position].mark_as_known();
+            self.assigned.push(text);
         }
         number(position)
     }

@@ -122,7 +122,10 @@ fn write_string(out: &mut Vec<u8>, bytes: &[u8], style: Style) -> Result {
         out.push(b'"');
         return Ok(());
     }
-    let text = str::from_utf8(bytes).map_err(|_| FilterError::new("a string is not UTF-8"))?;
+    let text = str::from_utf8(bytes).map_err(|_| {
+        let hint = "write binary data with @base64; the name of a key is in $path";
+        FilterError::new("a string is not UTF-8").with_hint(hint)
+    })?;
     let quoted = serde_json::Value::from(text).to_string();
     let mut escaped = String::new();
     if is_stored {

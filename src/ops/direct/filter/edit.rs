@@ -146,9 +146,9 @@ fn describe_loss(path: &str, lost: &LostMember) -> String {
              the source member, add --where 'has(\"NAME\")' with its name"
         ),
         LostMember::Nulled { parent, member } => format!(
-            "{path} loses the value of {parent}{member}, which becomes null; to skip the objects that \
-             lack the source member NAME, write ({parent} | select(has(\"NAME\"))) |= ({member} = .NAME \
-             | del(.NAME))"
+            "{path} loses the value of {parent}{member}, which becomes null; to rename OLD only in \
+             the objects that have it, write ({parent} | select(has(\"OLD\"))) |= ({member} = .OLD | \
+             del(.OLD))"
         ),
     };
     line(&text).into_owned()

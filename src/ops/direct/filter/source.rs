@@ -23,7 +23,7 @@ use crate::store::Store;
 use crate::value::codec::hex;
 use crate::value::dump::path::decode_name;
 use crate::value::filter::{
-    BinaryKey, FilterError, Num, Place, Program, Record, UnknownName, Val, member_path,
+    FilterError, Num, Place, Program, Record, UnknownName, Val, member_path,
 };
 use crate::value::name::{Parent, TextKeys};
 use crate::value::time_name;
@@ -112,18 +112,17 @@ impl Place for KeyPlace<'_> {
         if let Some(number) = names.number_of_key(&key) {
             return Val::Num(Num::from_integral(number));
         }
-        if is_text(&key) {
+        if is_text(&key) || names.text == TextKeys::Text {
             Val::utf8_str(key)
         } else {
             Val::utf8_str(format!("0x{}", hex::encode(&key)))
         }
     }
 
-    fn binary_key(&self) -> Option<BinaryKey> {
+    fn binary_key(&self) -> Option<Vec<u8>> {
         let bytes = self.bytes().filter(|key| !is_text(key))?;
-        let is_named_as_text = self.store.vfs().options().view.names.text == TextKeys::Text;
-        matches!(self.key(), Val::TStr(shown) if shown.starts_with(b"0x"))
-            .then_some(BinaryKey { bytes, is_named_as_text })
+        let is_hex = |shown: &[u8]| shown.starts_with(b"0x") && shown != bytes;
+        matches!(self.key(), Val::TStr(shown) if is_hex(&shown)).then_some(bytes)
     }
 }
 

@@ -39,6 +39,8 @@ fn a_binary_key_and_a_protobuf_flag_are_not_compared_by_their_form() {
         ("times", r#"$key != "2025-01-02T04:04:05+01:00""#, "--names times"),
         ("ids", "$key | IN(1) | not", "--int"),
         ("ids", "$key > 1", "--int"),
+        ("ids", "$key as $k | [1] | index($k) | not", "--int"),
+        ("times", r#"$key | startswith("2025-") | not"#, "--names times"),
         ("ids", ".on != true", "protobuf"),
         ("times", r#"$key < "2020-01-01""#, "--names times"),
         ("times", r#"$key != "2025-01-02T03:04:05Z""#, "--names times"),
@@ -50,6 +52,7 @@ fn a_binary_key_and_a_protobuf_flag_are_not_compared_by_their_form() {
         r#"[ $(boltfs query -n db '[inputs | .. | select(. == true)] | length' ids) = 1 ]
            [ $(boltfs query db .id ids --where '$key > "0x0000000000000001"') = 2 ]
            boltfs rm --names times db times --where '$key < "2020-01-01"'
+           not boltfs rm --names text db ids --where '$key != 1'
            boltfs rm --int db ids --where '$key != 1'
            [ $(boltfs query -s db length) = 2 ]"#,
     );
@@ -66,6 +69,7 @@ fn the_hex_of_a_key_is_not_taken_for_its_text() {
         r#"$key[0:8] < "20250105""#,
         r#"$key | startswith("202509") | not"#,
         r#"$key | test("^202501")"#,
+        r#"($key | startswith("202509") | not) and . != "1920x1080""#,
         r#"$key | startswith("3230323530") | not"#,
     ] {
         let output = case.refuses(&["rm", "db", "i", "--where", condition]);
@@ -83,7 +87,11 @@ fn the_hex_of_a_key_is_not_taken_for_its_text() {
 
     let uuid = r#"{"id":"6B86B273-ff34-4ce1-9d6b-804eff5a3f57"}"#;
     let case = with_values(&[("u/0x6b86b273ff344ce19d6b804eff5a3f57", uuid)]);
-    case.refuses(&["rm", "db", "u", "--where", "$key != .id"]);
+    for condition in ["$key != .id", r#"$key != "0x6B86B273FF344CE19D6B804EFF5A3F57""#] {
+        case.refuses(&["rm", "db", "u", "--where", condition]);
+    }
+    let refusal = case.refuses(&["query", "db", r#"select($key | endswith("3f57"))"#]).stderr;
+    assert!(refusal.contains("hint: if the filter tests hex digits"), "{refusal}");
 }
 
 // Proves Q5.
@@ -113,12 +121,17 @@ fn every_test_in_a_filter_has_the_rule_for_a_binary_key() {
     }
     case.sh_ok(&format!(
         r#"not boltfs rm db b --where '$key | test("^user:") | not'
-           for option in "" --names=text; do
-               printed() {{ boltfs query -r $option db "$1" b | xargs; }}
-               [ "$(printed 'select(.name == "user") | $key')" = {user} ]
-               [ "$(printed 'select($key == .key) | .name')" = 'order user' ]
-               [ "$(printed '.name as $key | select($key | startswith("us")) | $key')" = user ]
-           done"#
+           printed() {{ boltfs query -r db "$@" b | xargs; }}
+           [ "$(printed 'select(.name == "user") | $key')" = {user} ]
+           [ "$(printed 'select($key == .key) | .name')" = 'order user' ]
+           [ "$(printed '.name as $key | select($key | startswith("us")) | $key')" = user ]
+           [ "$(printed 'select($key[2:] | endswith("80")) | .name')" = user ]
+
+           [ "$(printed --names text '$key | split(":")[0]')" = 'order user' ]
+           [ "$(printed --names text '$key | capture("^(?<kind>[a-z]+):").kind')" = 'order user' ]
+           [ "$(printed --names text 'select($key > "p" and .name != "1920x1080").name')" = user ]
+           not boltfs rm --names text db b --where '$key != .key'
+           not boltfs update --names text db '.key = $key' b"#
     ));
 }
 
@@ -129,11 +142,15 @@ fn a_date_is_not_ordered_against_other_text() {
     let selected = |condition: &str| {
         case.boltfs(&["query", "-r", "--names", "times", "db", ".", "t", "--where", condition])
     };
-    for text in ["", "1735862400", "2025-1-3", "20250103"] {
+    for text in ["", "1735862400", "2025-1-3", "2025-1", "2025-01-3", "20250103"] {
         selected(&format!(r#"$key > "{text}""#)).expect_failure();
     }
     for text in ["2025-01-03", "2025-01-02T12:00:00Z", "2025-01-02T03:04:05Z%"] {
         assert_eq!(selected(&format!(r#"$key > "{text}""#)).expect_success().text(), "text\n");
+    }
+    for text in ["2026", "2025-02", "2025-01~"] {
+        let output = selected(&format!(r#"$key < "{text}""#));
+        assert_eq!(output.expect_success().text(), "time\ntext\n");
     }
 
     case.sh_ok("printf meta | boltfs put db t/meta");
@@ -201,8 +218,8 @@ fn a_nested_rename_keeps_the_values_that_are_already_moved() {
     ]);
     for filter in [".cfg.p = .cfg.port | del(.cfg.port)", ".items[] |= (.p = .port | del(.port))"] {
         let refusal = case.refuses(&["update", "db", filter, "c"]).stderr;
-        let (_, advice) = refusal.split_once("NAME, write ").expect(&refusal);
-        let advice = advice.lines().next().unwrap().replace("NAME", "port");
+        let (_, advice) = refusal.split_once("have it, write ").expect(&refusal);
+        let advice = advice.lines().next().unwrap().replace("OLD", "port");
         case.boltfs(&["update", "db", &advice, "c"]).expect_success();
     }
     assert_eq!(case.value("c", "1").unwrap(), r#"{"cfg":{"p":80},"items":[{"p":1},{"p":2}]}"#);
@@ -218,7 +235,8 @@ fn a_nested_null_that_is_written_or_copied_is_no_loss() {
         ".to |= (.a = null)",
         ".items[].a = null",
         ".to = .from",
-        ".items |= sort_by(.n)",
+        ".items |= (sort_by(.n) | map(.n += 1))",
+        ".items = .items[1:] + [{n: 3}]",
         "del(.items[0])",
     ] {
         with_values(&[("c/1", record)]).boltfs(&["update", "db", filter, "c"]).expect_success();
