@@ -13,7 +13,7 @@ pub fn operand_indices(args: &[OsString], command: &Command) -> Vec<usize> {
             Some("--") => break,
             Some(option) if option.starts_with('-') && option.len() > 1 => {
                 if takes_next_argument(option, command) {
-                    args.next();
+                    args.nth(value_count(option, command) - 1);
                 }
             }
             _ => operands.push(index),
@@ -34,6 +34,12 @@ pub(super) fn takes_next_argument(option: &str, command: &Command) -> bool {
         }
     }
     false
+}
+
+/// Returns the number of values of an option that takes some. `--arg NAME TEXT` has two.
+fn value_count(option: &str, command: &Command) -> usize {
+    let arg = option.strip_prefix("--").and_then(|long| long_option(long, command));
+    arg.and_then(Arg::get_num_args).map_or(1, |range| range.min_values().max(1))
 }
 
 fn long_option<'a>(long: &str, command: &'a Command) -> Option<&'a Arg> {
