@@ -70,9 +70,21 @@ fn find_nulled<'v>(
         (Val::Arr(before), Val::Arr(after))
             if before.len() == after.len() && !Rc::ptr_eq(before, after) =>
         {
-            before.iter().zip(after.iter()).find_map(|(old, new)| descend(steps, None, old, new))
+            let mut items = before.iter().zip(after.iter());
+            let lost = items.find_map(|(old, new)| descend(steps, None, old, new))?;
+            // Items that are only in another order have as many nulls as before.
+            (count_nulls(new) > count_nulls(old)).then_some(lost)
         }
         _ => None,
+    }
+}
+
+fn count_nulls(value: &Val) -> usize {
+    match value {
+        Val::Null => 1,
+        Val::Arr(items) => items.iter().map(count_nulls).sum(),
+        Val::Obj(members) => members.values().map(count_nulls).sum(),
+        _ => 0,
     }
 }
 

@@ -138,6 +138,8 @@ fn as_utf8(value: &Val) -> Val {
 }
 
 fn text_of(value: &Val) -> Result<&str, Error> {
-    let text = value.as_utf8_bytes().and_then(|bytes| str::from_utf8(bytes).ok());
-    text.ok_or_else(|| Error::typ(value.clone(), "string"))
+    let bytes = value.as_utf8_bytes().ok_or_else(|| Error::typ(value.clone(), "string"))?;
+    str::from_utf8(bytes).map_err(|_| {
+        Error::str("sub and splits need a string in UTF-8; use capture, or split with a fixed text")
+    })
 }

@@ -236,11 +236,20 @@ fn a_nested_null_that_is_written_or_copied_is_no_loss() {
         ".items[].a = null",
         ".to = .from",
         ".items |= (sort_by(.n) | map(.n += 1))",
+        ".items |= (map(.a |= if . then . + 1 else . end) | sort_by(.n))",
+        ".a = 1 | .items |= reverse",
         ".items = .items[1:] + [{n: 3}]",
         "del(.items[0])",
     ] {
         with_values(&[("c/1", record)]).boltfs(&["update", "db", filter, "c"]).expect_success();
     }
+}
+
+#[test]
+fn a_variable_before_the_database_does_not_replace_the_hint() {
+    let case = with_values(&[("c/1", r#"{"n":1}"#)]);
+    let output = case.refuses(&["query", "--arg", "p", "5", "db", ".n < $p", "c"]);
+    assert!(output.stderr.contains("--argjson"), "{output}");
 }
 
 #[test]
