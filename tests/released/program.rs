@@ -18,7 +18,8 @@
 //! | f790b5a | 1.2.0 | `1.2.0`: the same, and a rescue copy |
 //! | d95ba11 | 1.3.0 | `1.3.0`: the same |
 //! | 2c45672 | 2.0.0 | `2.0.0`: the same; its dump (format 1) has an integer that no double holds. Also the only lists of flags and JSON keys |
-//! | | 2.1.0 | `2.1.0`: the same dump in format 2; its journal and export (format 6) have `--names times` |
+//! | 87df997 | before 2.1.0 | `2.1.0/dumped`: the same dump in format 2 |
+//! | c1300e6 | before 2.1.0 | the rest of `2.1.0`: its journal and export (format 6) have `--names times` |
 
 mod crashed_member;
 // Quick tier: needs bbolt.
