@@ -321,6 +321,7 @@ fn a_move_onto_a_key_with_another_lease_is_unsafe() {
 }
 
 // Proves K1735.
+#[cfg(feature = "mount")]
 #[test]
 fn a_move_onto_another_lease_is_unsafe_in_a_mount_but_a_saved_file_is_not() {
     let case = Case::cluster();
@@ -337,4 +338,30 @@ fn a_move_onto_another_lease_is_unsafe_in_a_mount_but_a_saved_file_is_not() {
     }
     in_mount("sed -i s/old/new/ leased; mv lasting equal").expect_success();
     case.sh_ok("boltfs ls --json db /leased | grep lease; test $(boltfs cat db /leased) = new");
+}
+
+// Proves K1735.
+#[cfg(feature = "mount")]
+#[test]
+fn a_move_onto_another_lease_is_judged_by_the_last_commit_of_a_mount() {
+    Case::cluster().sh_ok(
+        r#"lease=$(boltfs keys --format hex db lease)
+           printf '{"path":"/%s","text":"v","lease":"%s"}\n' leased $lease | boltfs load db
+           boltfs db mnt
+           printf new >mnt/.etcd/new
+           boltfs commit mnt
+           mv mnt/.etcd/new mnt/.etcd/leased
+           not boltfs commit mnt 2>refusal
+           grep -q 'its own expiry' refusal
+           boltfs commit --no-strict mnt
+
+           printf lasting >mnt/.etcd/lasting
+           boltfs umount mnt
+           boltfs db mnt
+           mv mnt/.etcd/lasting mnt/.etcd/leased
+           boltfs commit --no-strict mnt
+           printf edited >mnt/.etcd/leased
+           boltfs umount mnt
+           test $(boltfs cat db /leased) = edited"#,
+    );
 }
