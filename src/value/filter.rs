@@ -6,7 +6,7 @@
 //! - `program`: compiles a filter and runs it. `rewrite` first turns its operators and lookups into
 //!   calls of the `natives`, and of the definitions in `prelude.jq`. `context` is the state of one run.
 //! - `arithmetic`, `compare`, `paths`, `regex`: the logic of those functions
-//! - `key_test`: the tests of a binary `$key`, which must not depend on its form
+//! - `key_forms`: the conditions on a binary `$key`, which must not depend on its form
 //! - `loss`: the members that an update loses
 //! - `names`: the member names that a filter spells out, and whether any object had them
 //! - `record`: a stored value as the input of a filter, and the meaning of the output
@@ -16,7 +16,7 @@ mod arithmetic;
 mod compare;
 mod context;
 mod error;
-mod key_test;
+mod key_forms;
 mod loss;
 mod names;
 mod natives;

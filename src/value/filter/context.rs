@@ -9,7 +9,7 @@ use jaq_std::input::{HasInputs, Inputs};
 
 use super::compare::Operands;
 use super::error::FilterError;
-use super::key_test::KeyForms;
+use super::key_forms::KeyForms;
 use super::names::Name;
 
 /// The types with which jaq runs a filter.

@@ -1,6 +1,7 @@
 //! Rule 3, "only `del` removes members": finds a value that an update drops without saying so.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use jaq_json::{Rc, Val};
 use jaq_std::ValT as _;
@@ -70,21 +71,30 @@ fn find_nulled<'v>(
         (Val::Arr(before), Val::Arr(after))
             if before.len() == after.len() && !Rc::ptr_eq(before, after) =>
         {
-            let mut items = before.iter().zip(after.iter());
-            let lost = items.find_map(|(old, new)| descend(steps, None, old, new))?;
+            let items = before.iter().zip(after.iter());
+            let mut lost = items.filter_map(|(old, new)| descend(steps, None, old, new)).peekable();
+            lost.peek()?;
             // Items that are only in another order have as many nulls as before.
-            (count_nulls(new) > count_nulls(old)).then_some(lost)
+            let mut gained = BTreeMap::new();
+            count_nulls(new, 1, &mut gained);
+            count_nulls(old, -1, &mut gained);
+            lost.find(
+                |lost| matches!(lost, LostMember::Nulled { member, .. } if gained[member] > 0),
+            )
         }
         _ => None,
     }
 }
 
-fn count_nulls(value: &Val) -> usize {
+/// For each member within `value` that is null, adds `step` to the count of its name.
+fn count_nulls(value: &Val, step: isize, counts: &mut BTreeMap<String, isize>) {
     match value {
-        Val::Null => 1,
-        Val::Arr(items) => items.iter().map(count_nulls).sum(),
-        Val::Obj(members) => members.values().map(count_nulls).sum(),
-        _ => 0,
+        Val::Arr(items) => items.iter().for_each(|item| count_nulls(item, step, counts)),
+        Val::Obj(members) => members.iter().for_each(|(name, value)| match value {
+            Val::Null => *counts.entry(path_of(name)).or_default() += step,
+            inner => count_nulls(inner, step, counts),
+        }),
+        _ => {}
     }
 }
 

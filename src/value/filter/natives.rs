@@ -56,7 +56,7 @@ pub fn natives() -> Vec<Fun<Kind>> {
         ("_at_most", v(3), Native::new(|cv| bome(comparison(Cmp::Le, cv)))),
         ("_greater", v(3), Native::new(|cv| bome(comparison(Cmp::Gt, cv)))),
         ("_at_least", v(3), Native::new(|cv| bome(comparison(Cmp::Ge, cv)))),
-        ("_test", [Bind::Fun(())].into(), Native::new(|cv| test(cv))),
+        ("_condition", [Bind::Fun(())].into(), Native::new(|cv| condition(cv))),
         ("_in_key_form", v(0), Native::new(|cv| bome(Ok(cv.0.data().in_key_form(cv.1))))),
         ("_is_inexact", v(0), Native::new(|cv| bome(Ok(is_inexact(&cv.1).into())))),
         ("_name", v(0), Native::new(|cv| bome(name(cv)))),
@@ -148,15 +148,15 @@ fn comparison(op: Cmp, (mut context, _): Cv<'_, Kind>) -> ValR {
     compare(op, &left, &right, written).map(Val::from).map_err(|error| data.raise(error))
 }
 
-/// Runs a test, whose answer must not depend on the form of a binary key.
-fn test<'a>((mut context, input): Cv<'a, Kind>) -> ValXs<'a, Val> {
+/// Runs a condition, whose answer must not depend on the form of a binary key.
+fn condition<'a>((mut context, input): Cv<'a, Kind>) -> ValXs<'a, Val> {
     let data = *context.data();
-    let (test, context) = context.pop_fun();
-    let run = || test.run((context.clone(), data.in_key_form(input.clone())));
-    let Some(forms) = data.key_forms.as_ref().filter(|forms| !forms.is_testing()) else {
+    let (condition, context) = context.pop_fun();
+    let run = || condition.run((context.clone(), data.in_key_form(input.clone())));
+    let Some(forms) = data.key_forms.as_ref().filter(|forms| !forms.is_in_condition()) else {
         return run();
     };
-    match forms.run_test(|| run().collect(), |error| data.raise(error).into()) {
+    match forms.run_condition(|| run().collect(), |error| data.raise(error).into()) {
         Ok(outputs) => Box::new(outputs.into_iter().map(Ok)),
         Err(exception) => box_once(Err(exception)),
     }

@@ -11,7 +11,7 @@ use jaq_std::input::RcIter;
 
 use super::context::{Context, Kind};
 use super::error::FilterError;
-use super::key_test::KeyForms;
+use super::key_forms::KeyForms;
 use super::names::UnknownName;
 use super::natives::{natives, parse_json};
 use super::rewrite::Rewrite;
@@ -109,7 +109,7 @@ impl Program {
         let takes_key_for_text = has_place && code.contains("$key") && !expects_hex;
         let facts = Rewrite::of(&mut body, takes_key_for_text)?;
         if inputs == Inputs::Tested {
-            facts.mark_as_test(&mut body);
+            facts.mark_as_condition(&mut body);
         }
         if inputs != Inputs::OnDemand && facts.mentions(&["input", "inputs"]) {
             let error = FilterError::new("input and inputs have nothing to read");
@@ -169,9 +169,14 @@ impl Program {
     }
 
     /// Returns true if the filter or one of its variables has a null that may be meant for the member
-    /// at `path`. In `.a |= (.b = null)`, the filter spells only the end of that path.
+    /// at `path`. In `.a |= (.b = null)`, the filter spells only the end of that path. The
+    /// assignment that spells the most decides, so `.a.b = .b | .b = null` has no null for `.a.b`.
     pub(super) fn has_null_for(&self, path: &str) -> bool {
-        self.facts.nulled_paths.iter().any(|nulled| path.ends_with(nulled))
+        let matches = self.facts.set_paths.iter().filter(|(end, _)| path.ends_with(end));
+        matches
+            .map(|(end, is_null)| (end.len(), *is_null))
+            .max()
+            .is_some_and(|(_, is_null)| is_null)
             || self.facts.mentions(&["null"])
             || self.arguments.iter().any(|it| it.json.contains("null"))
     }

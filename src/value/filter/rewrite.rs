@@ -16,7 +16,7 @@ use super::names::{Name, member_path};
 pub type Term = parse::Term<&'static str>;
 
 /// The functions that answer a question about a string.
-const STRING_TESTS: [&str; 6] = ["startswith", "endswith", "contains", "inside", "test", "IN"];
+const STRING_PREDICATES: [&str; 6] = ["startswith", "endswith", "contains", "inside", "test", "IN"];
 
 /// The role of a term.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -35,33 +35,33 @@ pub struct Rewrite {
     pub comparisons: Vec<Operands>,
     /// The member names on the left sides of assignments.
     pub assigned: Vec<&'static str>,
-    /// The simple paths that the filter sets to null, as in `.a = null`.
-    pub nulled_paths: Vec<String>,
+    /// The simple paths on the left side of `=`, each with whether the right side is `null`.
+    pub set_paths: Vec<(String, bool)>,
     /// The functions that the filter calls, and the variables that it reads.
     mentioned: Vec<&'static str>,
     /// The functions that the filter defines, and their parameters.
     defined: Vec<&'static str>,
     /// The first assignment whose result is tested for truth.
     misplaced_assignment: Option<FilterError>,
-    /// The tests of the filter may take a binary `$key` for text.
-    tests_key: bool,
+    /// The conditions of the filter may take a binary `$key` for text.
+    checks_key: bool,
 }
 
 impl Rewrite {
-    /// Rewrites `filter`. With `tests_key`, its tests can run with each form of a binary `$key`.
+    /// Rewrites `filter`. With `checks_key`, its conditions can run with each form of a binary `$key`.
     ///
     /// # Errors
     /// The filter breaks rule 4, or calls an internal function.
-    pub fn of(filter: &mut Term, tests_key: bool) -> Result<Rewrite, FilterError> {
+    pub fn of(filter: &mut Term, checks_key: bool) -> Result<Rewrite, FilterError> {
         let mut rewrite = Rewrite {
             names: Vec::new(),
             comparisons: vec![Operands::default()],
             assigned: Vec::new(),
-            nulled_paths: Vec::new(),
+            set_paths: Vec::new(),
             mentioned: Vec::new(),
             defined: Vec::new(),
             misplaced_assignment: None,
-            tests_key,
+            checks_key,
         };
         rewrite.term(filter, Role::Value);
         if let Some(error) = rewrite.misplaced_assignment {
@@ -79,16 +79,16 @@ impl Rewrite {
         self.mentioned.iter().any(|name| names.contains(name))
     }
 
-    /// Makes the rewritten `term` a test in the sense of [`super::key_test`].
-    pub fn mark_as_test(&self, term: &mut Term) {
-        if self.tests_key {
-            *term = call("_test", [mem::take(term)]);
+    /// Makes the rewritten `term` a condition in the sense of [`super::key_forms`].
+    pub fn mark_as_condition(&self, term: &mut Term) {
+        if self.checks_key {
+            *term = call("_condition", [mem::take(term)]);
         }
     }
 
     fn condition(&mut self, term: &mut Term) {
         self.term(term, Role::Condition);
-        self.mark_as_test(term);
+        self.mark_as_condition(term);
     }
 
     fn values<'t>(&mut self, terms: impl IntoIterator<Item = &'t mut Term>) {
@@ -103,7 +103,7 @@ impl Rewrite {
             Term::Num(digits) => *digits = without_exponent(digits),
             Term::Var(name) => {
                 self.mentioned.push(name);
-                if self.tests_key && *name == "$key" {
+                if self.checks_key && *name == "$key" {
                     pipe_into(term, call("_in_key_form", []));
                 }
             }
@@ -200,8 +200,8 @@ impl Rewrite {
             (_, arguments) => self.values(arguments),
         }
         let mut term = Term::Call(name, arguments);
-        if STRING_TESTS.contains(&name) && !self.defined.contains(&name) {
-            self.mark_as_test(&mut term);
+        if STRING_PREDICATES.contains(&name) && !self.defined.contains(&name) {
+            self.mark_as_condition(&mut term);
         }
         term
     }
@@ -271,10 +271,9 @@ impl Rewrite {
         }
         // A null that is only compared, or is assigned to one path, is no consent to store others.
         let mut has_bound_null = matches!(op, BinaryOp::Cmp(_));
-        if let (BinaryOp::Assign, Some(path), Term::Call("null", _)) = (&op, &written.left, &right)
-        {
-            self.nulled_paths.push(path.clone());
-            has_bound_null = true;
+        if let (BinaryOp::Assign, Some(path)) = (&op, &written.left) {
+            has_bound_null = matches!(right, Term::Call("null", _));
+            self.set_paths.push((path.clone(), has_bound_null));
         }
         for (side, role) in [(&mut left, left_role), (&mut right, right_role)] {
             if !(has_bound_null && matches!(side, Term::Call("null", _))) {
@@ -291,7 +290,7 @@ impl Rewrite {
                 self.comparisons.push(written);
                 let position = number(self.comparisons.len() - 1);
                 let mut comparison = call(comparison_of(op), [position, right, left]);
-                self.mark_as_test(&mut comparison);
+                self.mark_as_condition(&mut comparison);
                 comparison
             }
             op => Term::BinOp(left.into(), op, right.into()),

@@ -1,5 +1,5 @@
 //! Generated conditions on `$key`. The user means an ID, a time or a day, whatever its stored form. So
-//! `rm --where` must delete exactly the keys that the user means, or fail and delete nothing.
+//! `rm --where` and `update` must change exactly the keys that the user means, or fail and change nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -104,7 +104,7 @@ const OPERATORS: [Operator; 6] = [
 // Proves Q5, Q6.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn a_condition_deletes_the_keys_that_it_means_or_nothing() {
+fn a_condition_changes_the_keys_that_it_means_or_nothing() {
     let (mut committed, mut refused) = (0, 0);
     seeded(0x6b65, 240, |_, rng| {
         let form = *rng.pick(&KeyForm::ALL);
@@ -125,7 +125,16 @@ fn a_condition_deletes_the_keys_that_it_means_or_nothing() {
             _ => format!("{key} {operator} {literal}"),
         };
         let options = if rng.one_in(2) { form.options() } else { &[] };
-        let output = case.boltfs(&[&["rm", "db", "b", "--where", &condition], options].concat());
+        let filter = match rng.below(4) {
+            0 => Some(format!("select({condition}) | .selected = true")),
+            1 => Some(format!("if {condition} then .selected = true else . end")),
+            _ => None,
+        };
+        let command: &[&str] = match &filter {
+            Some(filter) => &["update", "db", filter, "b"],
+            None => &["rm", "db", "b", "--where", &condition],
+        };
+        let output = case.boltfs(&[command, options].concat());
 
         let mut expected = keys;
         if output.is_success() {
@@ -138,8 +147,10 @@ fn a_condition_deletes_the_keys_that_it_means_or_nothing() {
             assert!(options != form.options() || may_be_two_spellings, "{form:?}: {output}");
         }
         let content = case.content();
-        let found = content.bucket(&[b"b".to_vec()]).unwrap().nodes.keys();
-        assert!(found.eq(expected.keys()), "{form:?}, {points:?}: {condition}: {output}");
+        let bucket = [b"b".to_vec()];
+        let found = content.bucket(&bucket).unwrap().nodes.keys();
+        let unchanged = found.filter(|key| content.value(&bucket, key).unwrap() == b"{}");
+        assert!(unchanged.eq(expected.keys()), "{form:?}, {points:?}: {command:?}: {output}");
     });
     assert_floor("commits", committed, Floor { quick: 8, full: 120 });
     assert_floor("refusals", refused, Floor { quick: 3, full: 50 });

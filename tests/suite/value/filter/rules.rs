@@ -96,7 +96,7 @@ fn the_hex_of_a_key_is_not_taken_for_its_text() {
 
 // Proves Q5.
 #[test]
-fn every_test_in_a_filter_has_the_rule_for_a_binary_key() {
+fn every_condition_in_a_filter_has_the_rule_for_a_binary_key() {
     // "user:" and "order:", each before an ID that is not UTF-8.
     let (user, order) = ("0x757365723a0000000000000080", "0x6f726465723a0000000000000081");
     let record = |name, key| format!(r#"{{"name":"{name}","key":"{key}"}}"#);
@@ -133,6 +133,21 @@ fn every_test_in_a_filter_has_the_rule_for_a_binary_key() {
            not boltfs rm --names text db b --where '$key != .key'
            not boltfs update --names text db '.key = $key' b"#
     ));
+}
+
+#[test]
+fn the_hints_for_a_key_that_is_not_utf8_work() {
+    let case = with_values(&[("b/0x753a80", "{}")]);
+    for (refused, hint, advised, printed) in [
+        ("$key", "@base64", "$key | @base64", "dTqA\n"),
+        (r#"$key | sub(":.*"; "")"#, "use capture", r#"$key | capture("(?<a>.*):").a"#, "u\n"),
+        (r#"$key | splits(":")"#, "split with a fixed text", r#"$key | split(":")[0]"#, "u\n"),
+    ] {
+        let output = case.refuses(&["query", "--names", "text", "db", refused, "b"]);
+        assert!(output.stderr.contains(hint), "{output}");
+        let output = case.boltfs(&["query", "-r", "--names", "text", "db", advised, "b"]);
+        assert_eq!(output.expect_success().text(), printed);
+    }
 }
 
 // Proves Q5.
@@ -228,11 +243,23 @@ fn a_nested_rename_keeps_the_values_that_are_already_moved() {
 
 // Proves Q5.
 #[test]
+fn another_null_does_not_hide_a_nested_loss() {
+    let case = with_values(&[("c/1", r#"{"to":{"a":1},"a":null,"items":[{"p":1,"x":null}]}"#)]);
+    for filter in [".to.a = .a | .a = null", ".items[] |= (.p = .port? | del(.x))"] {
+        let output = case.refuses(&["update", "db", filter, "c"]);
+        assert!(output.stderr.contains("becomes null"), "{output}");
+    }
+}
+
+// Proves Q5.
+#[test]
 fn a_nested_null_that_is_written_or_copied_is_no_loss() {
     let record = r#"{"to":{"a":1},"from":{"a":null},"items":[{"n":2,"a":1},{"n":1,"a":null}]}"#;
     for filter in [
         ".to.a = null",
         ".to |= (.a = null)",
+        ".a = 1 | .to |= (.a = null)",
+        ".a = .to.a | .to.a = null",
         ".items[].a = null",
         ".to = .from",
         ".items |= (sort_by(.n) | map(.n += 1))",

@@ -1,8 +1,8 @@
-//! The part of rule 1 that keeps a test from taking the hex of a binary `$key` for its meaning.
+//! The part of rule 1 that keeps a condition from taking the hex of a binary `$key` for its meaning.
 //!
 //! For the binary key `20250901` with an ID after it, `$key | startswith("2025")` is false only because
-//! `$key` is hex. So is `startswith("3230")`, because of the `0x`. A test that reads the key therefore runs
-//! again with its other forms, and fails if the answers differ.
+//! `$key` is hex. So is `startswith("3230")`, because of the `0x`. A condition that reads the key
+//! therefore runs again with its other forms, and fails if the answers differ.
 
 use std::cell::{Cell, RefCell};
 
@@ -24,9 +24,9 @@ pub struct KeyForms {
     bytes: Vec<u8>,
     /// The value of `$key`.
     shown: Val,
-    /// The form that the running test gets, if a test is running.
+    /// The form that the running condition gets, if one is running.
     current: RefCell<Option<Val>>,
-    /// The running test has read the key.
+    /// The running condition has read the key.
     is_read: Cell<bool>,
 }
 
@@ -35,7 +35,7 @@ impl KeyForms {
         KeyForms { bytes, shown, current: RefCell::default(), is_read: Cell::default() }
     }
 
-    /// Returns the form of the running test if `value` is the key, and otherwise `value`.
+    /// Returns the form of the running condition if `value` is the key, and otherwise `value`.
     pub fn convert(&self, value: Val) -> Val {
         match &*self.current.borrow() {
             Some(form) if value == self.shown => {
@@ -46,20 +46,20 @@ impl KeyForms {
         }
     }
 
-    /// Returns true while a test runs. Its answer covers all tests within it.
-    pub fn is_testing(&self) -> bool {
+    /// Returns true while a condition runs. Its answer covers all conditions within it.
+    pub fn is_in_condition(&self) -> bool {
         self.current.borrow().is_some()
     }
 
-    /// Returns the outputs of `test`. `raise` converts the error of this rule.
-    pub fn run_test<E>(
+    /// Returns the outputs of `condition`. `raise` converts the error of this rule.
+    pub fn run_condition<E>(
         &self,
-        test: impl Fn() -> Result<Vec<Val>, E>,
+        condition: impl Fn() -> Result<Vec<Val>, E>,
         raise: impl FnOnce(FilterError) -> E,
     ) -> Result<Vec<Val>, E> {
         let run_with = |form| {
             self.current.replace(Some(form));
-            let outputs = test();
+            let outputs = condition();
             self.current.replace(None);
             outputs
         };
