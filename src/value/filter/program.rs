@@ -163,7 +163,7 @@ impl Program {
         self.facts.mentions(&["del", "delpaths"])
     }
 
-    /// Returns true if the left side of an assignment has the member `name`.
+    /// Returns true if the filter sets the member `name`, as `.name = 1` and `{name: 1}` do.
     pub(super) fn assigns(&self, name: &str) -> bool {
         self.facts.assigned.contains(&name)
     }

@@ -33,7 +33,7 @@ pub struct Rewrite {
     pub names: Vec<Name>,
     /// The first entry is for the comparisons of the prelude.
     pub comparisons: Vec<Operands>,
-    /// The member names on the left sides of assignments.
+    /// The member names on the left sides of assignments, and in constructed objects.
     pub assigned: Vec<&'static str>,
     /// The simple paths on the left side of `=`, each with whether the right side is `null`.
     pub set_paths: Vec<(String, bool)>,
@@ -160,6 +160,7 @@ impl Rewrite {
 
     fn member(&mut self, name: &mut Term, value: &mut Option<Term>) {
         let is_literal = literal(name).is_some();
+        self.assigned.extend(literal(name));
         if is_literal && value.is_none() {
             let path = Path(vec![(Part::Index(name.clone()), Opt::Essential)]);
             *value = Some(Term::Path(Term::Id.into(), path));

@@ -231,6 +231,9 @@ fn a_nested_rename_keeps_the_values_that_are_already_moved() {
         ("c/1", r#"{"cfg":{"p":80},"items":[{"p":1},{"port":2}]}"#),
         ("c/2", r#"{"cfg":{"port":81},"items":[]}"#),
     ]);
+    for filter in [".cfg |= {p: .port}", ".items |= map({p: .port})", ".cfg = (.items[1] | {p})"] {
+        assert!(case.refuses(&["update", "db", filter, "c/1"]).stderr.contains("becomes null"));
+    }
     for filter in [".cfg.p = .cfg.port | del(.cfg.port)", ".items[] |= (.p = .port | del(.port))"] {
         let refusal = case.refuses(&["update", "db", filter, "c"]).stderr;
         let (_, advice) = refusal.split_once("have it, write ").expect(&refusal);
@@ -262,6 +265,9 @@ fn a_nested_null_that_is_written_or_copied_is_no_loss() {
         ".a = .to.a | .to.a = null",
         ".items[].a = null",
         ".to = .from",
+        ".to = {a: null}",
+        ".to = .from + {b: 1}",
+        ".items |= (map({n, a}) | sort_by(.n))",
         ".items |= (sort_by(.n) | map(.n += 1))",
         ".items |= (map(.a |= if . then . + 1 else . end) | sort_by(.n))",
         ".a = 1 | .items |= reverse",
