@@ -340,6 +340,31 @@ fn a_move_onto_another_lease_is_unsafe_in_a_mount_but_a_saved_file_is_not() {
     case.sh_ok("boltfs ls --json db /leased | grep lease; test $(boltfs cat db /leased) = new");
 }
 
+#[cfg(feature = "mount")]
+#[test]
+fn the_hint_for_a_move_onto_another_lease_moves_the_value_and_its_lease() {
+    for (from, to) in [("leased", "lasting"), ("lasting", "leased")] {
+        Case::cluster().sh_ok(&format!(
+            r#"lease=$(boltfs keys --format hex db lease)
+               printf '{{"path":"/%s","text":"%s","lease":"%s"}}\n' leased leased $lease lasting lasting 0 |
+                   boltfs load db
+               lease_of() {{ boltfs ls --json db /$1 | jq .lease; }}
+               moved=$(lease_of {from})
+               boltfs db mnt
+               mv mnt/.etcd/{from} mnt/.etcd/{to}
+               not boltfs commit mnt 2>refusal
+               grep -q 'undo the move, delete its target, commit, and move again' refusal
+               mv mnt/.etcd/{to} mnt/.etcd/{from}
+               rm -f mnt/.etcd/{to}
+               boltfs commit mnt
+               mv mnt/.etcd/{from} mnt/.etcd/{to}
+               boltfs umount mnt
+               test $(boltfs cat db /{to}) = {from}
+               test $(lease_of {to}) = $moved"#
+        ));
+    }
+}
+
 // Proves K1735.
 #[cfg(feature = "mount")]
 #[test]
