@@ -36,6 +36,7 @@ pub struct Rewrite {
     /// The member names on the left sides of assignments, and in constructed objects.
     pub assigned: Vec<&'static str>,
     /// The simple paths on the left side of `=`, each with whether the right side is `null`.
+    /// `{a: null}` counts as `.a = null`.
     pub set_paths: Vec<(String, bool)>,
     /// The functions that the filter calls, and the variables that it reads.
     mentioned: Vec<&'static str>,
@@ -161,6 +162,10 @@ impl Rewrite {
     fn member(&mut self, name: &mut Term, value: &mut Option<Term>) {
         let is_literal = literal(name).is_some();
         self.assigned.extend(literal(name));
+        // As in an assignment, this null is no consent to store others.
+        if let (Some(name), Some(Term::Call("null", _))) = (literal(name), &value) {
+            return self.set_paths.push((member_path(name), true));
+        }
         if is_literal && value.is_none() {
             let path = Path(vec![(Part::Index(name.clone()), Opt::Essential)]);
             *value = Some(Term::Path(Term::Id.into(), path));

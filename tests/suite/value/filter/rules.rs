@@ -248,7 +248,13 @@ fn a_nested_rename_keeps_the_values_that_are_already_moved() {
 #[test]
 fn another_null_does_not_hide_a_nested_loss() {
     let case = with_values(&[("c/1", r#"{"to":{"a":1},"a":null,"items":[{"p":1,"x":null}]}"#)]);
-    for filter in [".to.a = .a | .a = null", ".items[] |= (.p = .port? | del(.x))"] {
+    for filter in [
+        ".to.a = .a | .a = null",
+        ".items[] |= (.p = .port? | del(.x))",
+        ".to |= {a: .b?, gone: null}",
+        ". + {to: .from?, gone: null}",
+        ".items |= (map({p: .port?}) | sort)",
+    ] {
         let output = case.refuses(&["update", "db", filter, "c"]);
         assert!(output.stderr.contains("becomes null"), "{output}");
     }
@@ -258,6 +264,8 @@ fn another_null_does_not_hide_a_nested_loss() {
 #[test]
 fn a_nested_null_that_is_written_or_copied_is_no_loss() {
     let record = r#"{"to":{"a":1},"from":{"a":null},"items":[{"n":2,"a":1},{"n":1,"a":null}]}"#;
+    let sparse = with_values(&[("c/1", r#"{"items":[{"n":2,"a":1},{"n":1}]}"#)]);
+    sparse.boltfs(&["update", "db", ".items |= (map({n, a}) | reverse)", "c"]).expect_success();
     for filter in [
         ".to.a = null",
         ".to |= (.a = null)",
