@@ -130,6 +130,11 @@ fn the_controllers_erase_what_is_refused_and_nothing_that_a_restore_protects() {
     if server.minor >= 27 {
         operations.extend(&ON_STATEFUL_SETS);
     }
+    // An older garbage collector notices an owner's new name only if it sees the dependent first
+    // (Kubernetes issue 65200), so it erases that storage by chance.
+    if server.minor < 20 {
+        operations.retain(|operation| operation.name != "renamed-owner");
+    }
     // Most of the time of a set-up is spent waiting for a controller.
     thread::scope(|scope| {
         for Operation { name, set_up, .. } in &operations {
