@@ -4,6 +4,7 @@ mod advice;
 #[cfg(feature = "mount")]
 mod aliases;
 mod check_json;
+#[cfg(feature = "mount")]
 mod consent;
 #[cfg(feature = "mount")]
 mod containers;
