@@ -74,35 +74,26 @@ fn find_nulled<'v>(
             let items = before.iter().zip(after.iter());
             let mut lost = items.filter_map(|(old, new)| descend(steps, None, old, new)).peekable();
             lost.peek()?;
-            // Items that are only in another order have as many nulls as before. Sorted items may
-            // also get a null for a missing member, as from `{id, note}`, so their values are counted.
-            let counts_values = filter.reorders();
-            let (more, fewer) = if counts_values { (old, new) } else { (new, old) };
-            let mut losses = BTreeMap::new();
-            count_members(more, counts_values, 1, &mut losses);
-            count_members(fewer, counts_values, -1, &mut losses);
-            lost.find(|lost| match lost {
-                LostMember::Nulled { member, .. } => losses.get(member).is_some_and(|n| *n > 0),
-                LostMember::Removed(_) => true,
-            })
+            // Items that are only in another order have as many nulls as before.
+            let mut gained = BTreeMap::new();
+            count_nulls(new, 1, &mut gained);
+            count_nulls(old, -1, &mut gained);
+            lost.find(
+                |lost| matches!(lost, LostMember::Nulled { member, .. } if gained[member] > 0),
+            )
         }
         _ => None,
     }
 }
 
-/// For each member within `value` that has a value, or else for each that is null, adds `step` to the
-/// count of its name.
-fn count_members(value: &Val, has_value: bool, step: isize, counts: &mut BTreeMap<String, isize>) {
+/// For each member within `value` that is null, adds `step` to the count of its name.
+fn count_nulls(value: &Val, step: isize, counts: &mut BTreeMap<String, isize>) {
     match value {
-        Val::Arr(items) => items.iter().for_each(|it| count_members(it, has_value, step, counts)),
-        Val::Obj(members) => {
-            for (name, value) in members.iter() {
-                if (*value != Val::Null) == has_value {
-                    *counts.entry(path_of(name)).or_default() += step;
-                }
-                count_members(value, has_value, step, counts);
-            }
-        }
+        Val::Arr(items) => items.iter().for_each(|item| count_nulls(item, step, counts)),
+        Val::Obj(members) => members.iter().for_each(|(name, value)| match value {
+            Val::Null => *counts.entry(path_of(name)).or_default() += step,
+            inner => count_nulls(inner, step, counts),
+        }),
         _ => {}
     }
 }

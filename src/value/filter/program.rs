@@ -163,11 +163,6 @@ impl Program {
         self.facts.mentions(&["del", "delpaths"])
     }
 
-    /// Returns true if the filter calls a function that changes the order of an array.
-    pub(super) fn reorders(&self) -> bool {
-        self.facts.mentions(&["sort", "sort_by", "reverse", "group_by", "unique", "unique_by"])
-    }
-
     /// Returns true if the filter sets the member `name`, as `.name = 1` and `{name: 1}` do.
     pub(super) fn assigns(&self, name: &str) -> bool {
         self.facts.assigned.contains(&name)

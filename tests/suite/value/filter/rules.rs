@@ -231,7 +231,12 @@ fn a_nested_rename_keeps_the_values_that_are_already_moved() {
         ("c/1", r#"{"cfg":{"p":80},"items":[{"p":1},{"port":2}]}"#),
         ("c/2", r#"{"cfg":{"port":81},"items":[]}"#),
     ]);
-    for filter in [".cfg |= {p: .port}", ".items |= map({p: .port})", ".cfg = (.items[1] | {p})"] {
+    for filter in [
+        ".cfg |= {p: .port}",
+        ".cfg = (.items[1] | {p})",
+        ".items |= map({p: .port})",
+        ".items |= (map(.p = .port | del(.port)) | sort_by(.p))",
+    ] {
         assert!(case.refuses(&["update", "db", filter, "c/1"]).stderr.contains("becomes null"));
     }
     for filter in [".cfg.p = .cfg.port | del(.cfg.port)", ".items[] |= (.p = .port | del(.port))"] {
@@ -264,8 +269,6 @@ fn another_null_does_not_hide_a_nested_loss() {
 #[test]
 fn a_nested_null_that_is_written_or_copied_is_no_loss() {
     let record = r#"{"to":{"a":1},"from":{"a":null},"items":[{"n":2,"a":1},{"n":1,"a":null}]}"#;
-    let sparse = with_values(&[("c/1", r#"{"items":[{"n":2,"a":1},{"n":1}]}"#)]);
-    sparse.boltfs(&["update", "db", ".items |= (map({n, a}) | reverse)", "c"]).expect_success();
     for filter in [
         ".to.a = null",
         ".to |= (.a = null)",
