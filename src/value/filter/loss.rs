@@ -71,19 +71,49 @@ fn find_nulled<'v>(
         (Val::Arr(before), Val::Arr(after))
             if before.len() == after.len() && !Rc::ptr_eq(before, after) =>
         {
-            let items = before.iter().zip(after.iter());
-            let mut lost = items.filter_map(|(old, new)| descend(steps, None, old, new)).peekable();
-            lost.peek()?;
             // Items that are only in another order have as many nulls as before.
             let mut gained = BTreeMap::new();
             count_nulls(new, 1, &mut gained);
             count_nulls(old, -1, &mut gained);
-            lost.find(
+            gained.values().find(|&&count| count > 0)?;
+            let items = pair_items(before, after);
+            items.filter_map(|(old, new)| descend(steps, None, old, new)).find(
                 |lost| matches!(lost, LostMember::Nulled { member, .. } if gained[member] > 0),
             )
         }
         _ => None,
     }
+}
+
+/// Pairs each item of `before` with the item of `after` that it has become.
+///
+/// The filter may have reordered the items. They are recognized by the members that have the same
+/// values in both arrays, such as an ID. Items that these members do not tell apart keep their order.
+fn pair_items<'v>(before: &'v [Val], after: &'v [Val]) -> impl Iterator<Item = (&'v Val, &'v Val)> {
+    let members = |item: &'v Val| match item {
+        Val::Obj(members) => Some(members),
+        _ => None,
+    };
+    // As text, because the order of long integers and floats is not total, and a sort may panic then.
+    let member = |item: &'v Val, name: &Val| members(item)?.get(name).map(Val::to_string);
+    let sorted_values = |items: &'v [Val], name: &Val| {
+        let mut values: Vec<_> = items.iter().map(|it| member(it, name)).collect::<Option<_>>()?;
+        values.sort();
+        Some(values)
+    };
+    let names = before.first().and_then(members).into_iter().flat_map(|members| members.keys());
+    let unchanged: Vec<_> = names
+        .filter(|name| {
+            sorted_values(before, name).is_some_and(|old| Some(old) == sorted_values(after, name))
+        })
+        .collect();
+    let identity = |item| Vec::from_iter(unchanged.iter().map(|name| member(item, name)));
+    let sorted = |items: &'v [Val]| {
+        let mut items: Vec<_> = items.iter().collect();
+        items.sort_by_cached_key(|item| identity(*item));
+        items
+    };
+    sorted(before).into_iter().zip(sorted(after))
 }
 
 /// For each member within `value` that is null, adds `step` to the count of its name.

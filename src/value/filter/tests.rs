@@ -1,6 +1,7 @@
-//! Tests on generated JSON that an update stores the filter's result, and keeps all other bytes.
+//! Tests on generated JSON that an update stores the filter's result, and keeps all other bytes. They also
+//! test that it reports a lost member.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::*;
 use crate::splitmix::Rng;
@@ -103,6 +104,42 @@ fn remove_gone(value: &mut Value) {
         }
         _ => {}
     }
+}
+
+// Proves Q5.
+#[test]
+fn a_rename_in_an_array_is_a_loss_exactly_if_it_overwrites_a_value() {
+    let renames = [
+        "map(.new = .old | del(.old))",
+        "map({id, kind, new: .old})",
+        "map({new: .old, price: (.price * 2), kind, id})",
+    ];
+    let orders = [".", "reverse", "sort_by(.id)", "sort_by(.price)", "(group_by(.kind) | add)"];
+    let (mut losses, mut others) = (0, 0);
+    for seed in 0..300 {
+        let rng = &mut Rng::new(seed);
+        let (mut items, mut is_loss) = (Vec::new(), false);
+        for id in 0..rng.range(2, 7) {
+            let mut item = json!({"id": id, "kind": rng.below(2), "price": rng.range(1, 9)});
+            // An item has the old name, the new name, both or neither.
+            let (has_old, has_new) = (rng.one_in(2), rng.one_in(4));
+            for (name, _) in [("old", has_old), ("new", has_new)].iter().filter(|(_, has)| *has) {
+                item[name] = rng.below(3).into();
+            }
+            is_loss |= has_new && !has_old;
+            items.insert(rng.below(id + 1), item);
+        }
+        let stored = json!({"items": items}).to_string();
+        let (rename, order) = (rng.pick(&renames), rng.pick(&orders));
+        let (first, second) = if rng.one_in(2) { (rename, order) } else { (order, rename) };
+        let code = format!(".items |= ({first} | {second})");
+        let filter = Program::compile(&code, &[], Inputs::Each).unwrap();
+        let update = Record::decode(stored.as_bytes(), false).update(&filter, &Nowhere).unwrap();
+        let lost = update.and_then(|update| update.lost_member);
+        assert_eq!(lost.is_some(), is_loss, "seed {seed}: {code} on {stored}");
+        *if is_loss { &mut losses } else { &mut others } += 1;
+    }
+    assert!(losses > 75 && others > 75, "{losses}, {others}");
 }
 
 #[test]

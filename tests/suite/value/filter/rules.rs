@@ -269,6 +269,8 @@ fn another_null_does_not_hide_a_nested_loss() {
 #[test]
 fn a_nested_null_that_is_written_or_copied_is_no_loss() {
     let record = r#"{"to":{"a":1},"from":{"a":null},"items":[{"n":2,"a":1},{"n":1,"a":null}]}"#;
+    let sparse = with_values(&[("c/1", r#"{"items":[{"n":2,"a":1},{"n":1}]}"#)]);
+    sparse.boltfs(&["update", "db", ".items |= (map({n, a}) | reverse)", "c"]).expect_success();
     for filter in [
         ".to.a = null",
         ".to |= (.a = null)",
